@@ -16,11 +16,12 @@ run: setup
 	cargo build -q --workspace --bin weir
 	$(CARGO_TARGET_DIR)/debug/weir sql --parallelism 2 --result $$([ -t 1 ] && echo table || echo changelog) examples/nexmark/hot_items.sql
 
-# One test at a time: many start clusters and services of their own.
+# Two tests at a time: most of them wait for clusters and services of their own.
+test: export RUST_TEST_THREADS ?= 2
 test:
 	tools/setup.sh test
 	cargo build --workspace --all-targets
-	RUST_TEST_THREADS=1 cargo test --workspace --no-fail-fast
+	cargo test --workspace --no-fail-fast
 
 build: setup
 	cargo build --release --workspace --bin weir

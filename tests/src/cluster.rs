@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
@@ -49,10 +51,18 @@ pub struct Cluster {
     pub task_managers: Vec<Option<Process>>,
 }
 
-/// A port that was free a moment ago.
+/// A port that is free, and that no other test of this process gets.
+///
+/// It lies below those that the kernel hands out by itself, so it is still free when a server that was killed comes back.
 pub fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("loopback has ports");
-    listener.local_addr().expect("bound").port()
+    const FIRST: u16 = 10_000;
+    const COUNT: u16 = 20_000;
+    // Tests of another process begin elsewhere.
+    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| rand::random_range(0..COUNT).into());
+    (0..COUNT)
+        .map(|_| FIRST + NEXT.fetch_add(1, Ordering::Relaxed) % COUNT)
+        .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
+        .expect("loopback has ports")
 }
 
 impl Cluster {
@@ -280,7 +290,8 @@ impl Cluster {
 
     /// Submits a script of one job; its id.
     pub fn submit(&self, script: &str, arguments: &[&str]) -> anyhow::Result<String> {
-        let path = self.dir.path().join(format!("script-{}.sql", free_port()));
+        let name = format!("script-{}.sql", rand::random::<u64>());
+        let path = self.dir.path().join(name);
         std::fs::write(&path, script)?;
         let path = path.display().to_string();
         self.call("run", &[&[path.as_str()], arguments].concat())

@@ -1,4 +1,4 @@
-//! Real servers, started by the scripts under `tests/services`; one of each kind a test binary, on ports of its own.
+//! Real servers, started by the scripts under `tests/services`; each test has its own, on ports of their own.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -23,10 +23,7 @@ impl Service {
         let port = free_port();
         let mut environment = vec![
             (port_variable.to_owned(), port.to_string()),
-            (
-                "WEIR_INSTANCE".to_owned(),
-                format!("{instance}-{}", std::process::id()),
-            ),
+            ("WEIR_INSTANCE".to_owned(), format!("{instance}-{port}")),
             ("WEIR_FRESH".to_owned(), "1".to_owned()),
         ];
         environment.extend(
@@ -61,6 +58,8 @@ impl Service {
         let own = [
             ("KAFKA_CONTROLLER_PORT", controller.as_str()),
             ("KAFKA_HEAP", "512m"),
+            // A broker that lives for a minute spends more on Java's optimising compiler than it gains.
+            ("KAFKA_TIER", "1"),
         ];
         Self::start("kafka", instance, "KAFKA_PORT", &[&own, more].concat())
     }

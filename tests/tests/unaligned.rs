@@ -1,4 +1,6 @@
 //! Under full backpressure unaligned checkpoints complete at once, and what they hold is restored exactly, at any parallelism.
+//!
+//! A program of its own, so that no other test runs beside it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

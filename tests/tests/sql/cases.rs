@@ -1,6 +1,6 @@
 //! Every file under `tests/sql` (its README tells the format), plain at three parallelisms and with a restore in the middle.
 //!
-//! `WEIR_SQL_CASE=joins/left cargo test --test sql` runs the cases whose name holds this text.
+//! `WEIR_SQL_CASE=joins/left cargo test --test sql cases` runs the cases whose name holds this text.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,0 +1,6 @@
+//! Queries give Flink's rows.
+
+mod cases;
+mod nexmark_cluster;
+mod nexmark_embedded;
+mod nexmark_restored;
