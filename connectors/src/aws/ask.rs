@@ -6,7 +6,7 @@ use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 use aws_smithy_runtime_api::client::result::SdkError;
 use aws_smithy_types::error::metadata::ProvideErrorMetadata;
 
-use super::{Backoff, Failure};
+use super::{Backoff, Class, Failure};
 
 const ATTEMPTS: u32 = 8;
 const FIRST_WAIT: Duration = Duration::from_millis(100);
@@ -30,5 +30,21 @@ where
             }
             answer => return answer,
         }
+    }
+}
+
+/// [`ask`] for a writer, which can do without the answer. `None` if the service withholds it: who may write need not have the right to ask, and an
+/// account may ask only a few times a second, which is less than the subtasks of a large job do.
+///
+/// # Errors
+/// Any other last failure.
+pub(crate) async fn ask_if_allowed<T, E, F>(call: impl FnMut() -> F) -> Result<Option<T>, Failure>
+where
+    E: ProvideErrorMetadata + std::error::Error + 'static,
+    F: Future<Output = Result<T, SdkError<E, HttpResponse>>>,
+{
+    match ask(call).await {
+        Err(failure) if failure.is_forbidden() || failure.class == Class::Throttled => Ok(None),
+        answer => answer.map(Some),
     }
 }

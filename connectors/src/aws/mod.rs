@@ -9,7 +9,7 @@ mod credentials;
 mod failure;
 mod options;
 
-pub(crate) use ask::ask;
+pub(crate) use ask::{ask, ask_if_allowed};
 pub(crate) use backoff::Backoff;
 pub(crate) use failure::{Class, Failure};
 pub(crate) use options::AwsOptions;

@@ -13,7 +13,7 @@ use weir_dataflow::{Error, Result};
 use super::SYSTEM;
 use super::item::{Change, item_json};
 use crate::async_sink::{Destination, Entry, Sent, with_timeout};
-use crate::aws::{AwsOptions, Class, Failure, ask};
+use crate::aws::{AwsOptions, Class, Failure, ask_if_allowed};
 use crate::options::quoted;
 
 /// A column that is declared to be of the key.
@@ -65,20 +65,14 @@ impl Table {
             let request = table.client.describe_table();
             request.table_name(&table.name).send()
         };
-        match ask(call).await {
-            Ok(answer) => {
-                if let Some(description) = answer.table() {
-                    table.check_key(description, &key)?;
-                }
-                Ok(table)
-            }
-            // Who may write need not have the right to ask.
-            Err(failure) if failure.is_forbidden() => Ok(table),
-            Err(failure) => {
-                let context = format!("cannot use {}", Destination::name(&table));
-                Err(failure.into_error(SYSTEM, &context))
-            }
+        let answer = ask_if_allowed(call).await.map_err(|failure| {
+            let context = format!("cannot use {}", Destination::name(&table));
+            failure.into_error(SYSTEM, &context)
+        })?;
+        if let Some(description) = answer.and_then(|answer| answer.table) {
+            table.check_key(&description, &key)?;
         }
+        Ok(table)
     }
 
     fn check_key(&self, table: &TableDescription, declared: &[KeyColumn]) -> Result<()> {

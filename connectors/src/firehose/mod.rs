@@ -14,7 +14,7 @@ use weir_proto::v1;
 use crate::async_sink::{
     AsyncSink, AsyncSinkOptions, Defaults, Destination, Encode, Entry, Sent, with_timeout,
 };
-use crate::aws::{AwsOptions, Class, Failure, ask};
+use crate::aws::{AwsOptions, Class, Failure, ask_if_allowed};
 use crate::context::SinkContext;
 use crate::format::{EncodedRecords, Encoder, Format};
 use crate::layout::check_metadata;
@@ -141,20 +141,11 @@ impl DeliveryStream {
             let request = self.client.describe_delivery_stream();
             request.delivery_stream_name(&self.name).send()
         };
-        let answer = match ask(call).await {
-            Ok(answer) => answer,
-            // Who may write need not have the right to ask. And an account may ask five times a second, which is less than the subtasks of a
-            // large job do.
-            Err(failure) if failure.is_forbidden() || failure.class == Class::Throttled => {
-                return Ok(());
-            }
-            Err(failure) => {
-                let context = format!("cannot use {}", self.name());
-                return Err(failure.into_error(SYSTEM, &context));
-            }
-        };
-        let description = answer.delivery_stream_description();
-        let kind = description.map(|stream| stream.delivery_stream_type().clone());
+        let answer = ask_if_allowed(call).await.map_err(|failure| {
+            failure.into_error(SYSTEM, &format!("cannot use {}", self.name()))
+        })?;
+        let description = answer.and_then(|answer| answer.delivery_stream_description);
+        let kind = description.map(|stream| stream.delivery_stream_type);
         match kind {
             Some(kind) if kind != DeliveryStreamType::DirectPut => Err(Error::Config(format!(
                 "firehose: {} takes no records from writers: its type is {}; write to what feeds it",

@@ -22,7 +22,7 @@ use crate::async_sink::{
     AsyncSink, AsyncSinkOptions, Defaults, Destination, Encode, Entry, Numbers, Sent, key_of,
     with_timeout,
 };
-use crate::aws::{AwsOptions, Class, Failure, ask};
+use crate::aws::{AwsOptions, Failure, ask_if_allowed};
 use crate::context::SinkContext;
 use crate::format::{EncodedRecords, Encoder, Format};
 use crate::layout::{check_metadata, partition_place};
@@ -311,18 +311,14 @@ impl Destined {
             let request = request.set_stream_arn(stream.arn.clone());
             request.set_stream_name(name).send()
         };
-        match ask(call).await {
-            // Who may write need not have the right to ask, and what throttles is there.
-            Err(failure) if !failure.is_forbidden() && failure.class != Class::Throttled => {
-                let context = kinesis.context("write to", &stream);
-                Err(failure.into_error(SYSTEM, &context))
-            }
-            _ => Ok(Self {
-                client: kinesis.client,
-                stream,
-                region: kinesis.region,
-            }),
-        }
+        ask_if_allowed(call)
+            .await
+            .map_err(|failure| failure.into_error(SYSTEM, &kinesis.context("write to", &stream)))?;
+        Ok(Self {
+            client: kinesis.client,
+            stream,
+            region: kinesis.region,
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use weir_tests::aws::front::{DynamoDb, Faults, Front};
 use weir_tests::aws::{Caller, access};
 use weir_tests::cluster::{Cluster, ClusterOptions};
+use weir_tests::eventually::eventually;
 use weir_tests::said::{sql, weir_says};
 use weir_tests::services::Service;
 
@@ -274,4 +275,30 @@ fn rows_are_looked_up_by_the_whole_key_or_its_partition_over_throttling_and_unre
         }
     }
     println!("{:?} in {:?}", front.injected(), front.calls());
+}
+
+#[test]
+fn a_job_starts_although_no_question_about_its_table_is_answered() {
+    let service = Service::dynamodb("throttled").unwrap();
+    let caller = Caller::dynamodb(&service.endpoint()).unwrap();
+    create(&caller, "shops", ("shop", "N"));
+    let faults = Faults {
+        throttled: 1.0,
+        ..Faults::default()
+    };
+    let front = Front::start(DynamoDb, &service.endpoint(), faults, 1).unwrap();
+    let script = format!(
+        "CREATE TABLE shops (shop INT, PRIMARY KEY (shop) NOT ENFORCED) WITH ('connector' = 'dynamodb', 'table-name' = 'shops', {});
+         INSERT INTO shops VALUES (7);",
+        access(&front.endpoint)
+    );
+    let job = std::thread::spawn(move || sql(&script));
+    eventually("it tries to write", Duration::from_secs(60), || {
+        (job.is_finished() || front.calls().contains_key("BatchWriteItem")).then_some(())
+    })
+    .unwrap();
+    front.set(Faults::default());
+    let said = job.join().unwrap();
+    assert_eq!(said.code, Some(0), "{said:?}");
+    assert_eq!(scan(&caller, "shops"), [json!({"shop": {"N": "7"}})]);
 }
