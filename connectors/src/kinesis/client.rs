@@ -45,7 +45,7 @@ pub(super) enum Shards {
 pub(super) struct Attempts {
     backoff: Backoff,
     patience: Duration,
-    since: Option<Instant>,
+    failing_since: Option<Instant>,
 }
 
 impl Attempts {
@@ -53,19 +53,23 @@ impl Attempts {
         Self {
             backoff: Backoff::new(FIRST_WAIT, LONGEST_WAIT),
             patience,
-            since: None,
+            failing_since: None,
         }
     }
 
     pub(super) fn succeeded(&mut self) {
         self.backoff.reset();
-        self.since = None;
+        self.failing_since = None;
     }
 
     /// Waits after a failure that may pass; gives the others back, and those that last.
     pub(super) async fn wait(&mut self, failure: Failure, context: &str) -> Result<()> {
-        let since = *self.since.get_or_insert_with(Instant::now);
-        let lasts = failure.class == Class::Transient && since.elapsed() >= self.patience;
+        // A service that throttles is there.
+        self.failing_since = (failure.class == Class::Transient)
+            .then(|| self.failing_since.unwrap_or_else(Instant::now));
+        let lasts = self
+            .failing_since
+            .is_some_and(|since| since.elapsed() >= self.patience);
         if lasts || !failure.is_retryable() {
             return Err(failure.into_error("kinesis", context));
         }
@@ -226,5 +230,22 @@ fn convert(id: &str, keys: Option<&types::HashKeyRange>) -> Result<Shard> {
             system: "kinesis",
             message: format!("the service names no hash keys of shard '{id}'"),
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn time_under_throttling_is_no_part_of_an_outage() {
+        // No wait is shorter.
+        let mut attempts = Attempts::new(FIRST_WAIT / 2);
+        let mut after = async |code| attempts.wait(Failure::of_record(code, ""), "").await;
+        after("ProvisionedThroughputExceededException")
+            .await
+            .unwrap();
+        after("InternalFailure").await.unwrap();
+        after("InternalFailure").await.unwrap_err();
     }
 }
