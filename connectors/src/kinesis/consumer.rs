@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use aws_sdk_kinesis::types::ConsumerStatus;
+use tokio::time::Instant;
 use weir_dataflow::{Error, Result};
 
 use super::client::{Attempts, Kinesis};
@@ -12,7 +13,15 @@ use crate::aws::{Backoff, Failure};
 const MISSING: &str = "ResourceNotFoundException";
 /// Another subtask was faster.
 const REGISTERED: &str = "ResourceInUseException";
+/// Too many calls, which passes, or too many consumers, which does not: only the message tells them apart.
+const LIMITED: &str = "LimitExceededException";
+const TOO_MANY_CALLS: &str = "Rate exceeded";
 const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The stream takes no more consumers.
+fn is_full(failure: &Failure) -> bool {
+    failure.code == LIMITED && !failure.message.contains(TOO_MANY_CALLS)
+}
 
 impl Kinesis {
     async fn arn(&self, stream: &Stream) -> Result<String> {
@@ -78,6 +87,7 @@ impl Kinesis {
     async fn register(&self, stream: &Stream, arn: &str, name: &str) -> Result<()> {
         let context = self.context(&format!("register consumer '{name}' of"), stream);
         let mut attempts = Attempts::new(PATIENCE);
+        let began = Instant::now();
         loop {
             let request = self.client.register_stream_consumer();
             match request.stream_arn(arn).consumer_name(name).send().await {
@@ -86,6 +96,15 @@ impl Kinesis {
                     let failure = Failure::of_call(&error);
                     if failure.code == REGISTERED {
                         return Ok(());
+                    }
+                    // Not at once: consumers that are being made or removed count, too.
+                    if is_full(&failure) && began.elapsed() >= PATIENCE {
+                        return Err(Error::External {
+                            system: "kinesis",
+                            message: format!(
+                                "{context}: {failure}; deregister a consumer that is not used, or set 'source.reader.type' = 'POLLING'"
+                            ),
+                        });
                     }
                     attempts.wait(failure, &context).await?;
                 }

@@ -20,6 +20,9 @@ use super::call::JSON;
 use super::stream::{Answer, Stream, refuse};
 pub use super::stream::{Limits, Refusal};
 
+/// Of one stream, as AWS has it.
+pub const CONSUMERS_MAX: usize = 20;
+
 /// How the service behaves.
 #[derive(Debug, Clone, Copy)]
 pub struct Settings {
@@ -290,6 +293,12 @@ impl Service {
                     return refuse(
                         "ResourceInUseException",
                         format!("Consumer {consumer} exists"),
+                    );
+                }
+                if stream.consumers.len() >= CONSUMERS_MAX {
+                    return refuse(
+                        "LimitExceededException",
+                        format!("The stream has {CONSUMERS_MAX} consumers"),
                     );
                 }
                 stream.consumers.insert(consumer.to_owned(), now);

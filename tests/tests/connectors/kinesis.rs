@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
-use weir_tests::aws::Caller;
 use weir_tests::aws::front::{self, Faults, Front};
-use weir_tests::aws::kinesis::{Kinesis, Settings};
+use weir_tests::aws::kinesis::{CONSUMERS_MAX, Kinesis, Settings};
+use weir_tests::aws::{Caller, access};
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::rows::{fold_debezium, read_lines};
@@ -221,6 +221,26 @@ fn what_is_wrong_is_said_in_the_services_words() {
     .refuses(&["SYS_PROP", "not supported"]);
     let absent = "'stream' = 's', 'aws.region' = 'eu-west-1', 'aws.credentials.provider' = 'PROFILE', 'aws.credentials.profile.name' = 'nobody'";
     sql(&table(absent)).refuses(&["kinesis", "aws.credentials.provider"]);
+}
+
+#[test]
+fn a_stream_that_takes_no_more_consumers_is_not_waited_for_without_end() {
+    let kinesis = Kinesis::start(Settings::default(), None).unwrap();
+    let caller = Caller::kinesis(&kinesis.endpoint).unwrap();
+    create(&caller, "full", 1);
+    let arn = "arn:aws:kinesis:us-east-1:000000000000:stream/full";
+    for number in 0..CONSUMERS_MAX {
+        let request = json!({"StreamARN": arn, "ConsumerName": format!("other-{number}")});
+        caller.call("RegisterStreamConsumer", &request).unwrap();
+    }
+    sql(&format!(
+        "SET 'restart-strategy.type' = 'none';
+         CREATE TABLE t (a INT) WITH ('connector' = 'kinesis', 'stream.arn' = '{arn}', 'format' = 'json', {},
+           'source.reader.type' = 'EFO', 'source.efo.consumer.name' = 'weir');
+         SELECT a FROM t;",
+        access(&kinesis.endpoint)
+    ))
+    .refuses(&["LimitExceededException", "'full'", "deregister a consumer"]);
 }
 
 /// The same calls, with what both answer.
