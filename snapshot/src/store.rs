@@ -208,6 +208,15 @@ impl Store {
         Ok(info)
     }
 
+    /// Writes an empty object and deletes it again, so that a folder that takes nothing is found before anything depends on it.
+    pub async fn check_writable(&self) -> Result<()> {
+        let path = format!(".writable-{:016x}", rand::random::<u64>());
+        self.put(&path, Bytes::new()).await?;
+        // Who may write need not have the right to delete.
+        let _ = self.delete_one(&path).await;
+        Ok(())
+    }
+
     /// Creates an object only if there is none of that name. Of several callers exactly one gets [`Created::Created`]; after a
     /// lost answer even that one may get [`Created::AlreadyExists`], so the content tells whose it is.
     pub async fn create_new(&self, path: &str, content: Bytes) -> Result<Created> {

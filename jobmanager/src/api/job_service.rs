@@ -104,7 +104,7 @@ impl JobService for Jobs {
         let request = request.into_inner();
         let leader = self.leader.get()?;
         let record = active(&leader, &request.job_id)?;
-        let base = savepoint_folder(&leader, &record, &request.directory)?;
+        let base = savepoint_folder(&leader, &record, &request.directory).await?;
         let job = running(&leader, &record)?;
         job.attached().await;
         let path = ask(&job, |reply| Message::Savepoint(base, reply)).await?;
@@ -131,7 +131,7 @@ impl JobService for Jobs {
                 _ => Err(ended(&record)),
             };
         }
-        let base = savepoint_folder(&leader, &record, &request.savepoint_directory)?;
+        let base = savepoint_folder(&leader, &record, &request.savepoint_directory).await?;
         let job = running(&leader, &record)?;
         job.attached().await;
         let request_id = match request.request_id {
@@ -294,7 +294,9 @@ fn running(leader: &Arc<Leadership>, record: &v1::JobRecord) -> Result<JobHandle
 }
 
 /// The new folder for a savepoint: below the one of the request, else the job's.
-fn savepoint_folder(
+///
+/// Whether that can be written is tried first: a job whose sources have stopped for a savepoint that fails has to restart.
+async fn savepoint_folder(
     leader: &Leadership,
     record: &v1::JobRecord,
     directory: &str,
@@ -317,6 +319,9 @@ fn savepoint_folder(
     }
     let store = Store::open(directory, &leader.s3)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
+    store.check_writable().await.map_err(|error| {
+        Status::invalid_argument(format!("no savepoint is taken, and the job runs on: {error}; name a folder that job managers and task managers may write to"))
+    })?;
     let id: JobId = record
         .job_id
         .parse()

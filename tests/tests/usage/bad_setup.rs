@@ -119,6 +119,18 @@ fn wrong_calls_to_a_cluster_are_refused() {
 }
 
 #[test]
+fn a_savepoint_folder_that_cannot_be_written_does_not_disturb_the_job() {
+    let cluster = small_cluster();
+    let script = with_checkpoints(&cluster.dir.path().join("checkpoints"), COUNTING);
+    let job = cluster.submit(&script, &[]).unwrap();
+    cluster.wait_for_state(&job, "RUNNING", WAIT).unwrap();
+    call(&cluster, "stop", &[&job, "--savepoint", "/proc/weir"])
+        .refuses(&["/proc/weir", "the job runs on"]);
+    cluster.wait_for_checkpoint_after_now(&job, WAIT).unwrap();
+    assert_eq!(cluster.status(&job).unwrap()["attempt"], 1);
+}
+
+#[test]
 fn savepoints_that_do_not_fit_are_refused_by_name() {
     let cluster = small_cluster();
     let folder = cluster.dir.path().to_owned();
