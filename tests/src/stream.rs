@@ -1,7 +1,8 @@
 //! The pipeline of the fault tests: numbered records through Kafka into windows and running counts, with the answer worked out by hand.
 
 use std::collections::BTreeMap;
-use std::sync::mpsc::Receiver;
+use std::sync::mpsc::{Sender, channel};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -18,6 +19,20 @@ pub struct Stream {
     pub records: u64,
     pub keys: u64,
     pub partitions: i32,
+}
+
+/// Records that are being written: see [`Stream::feed`].
+pub struct Feed {
+    release: Sender<()>,
+    thread: JoinHandle<anyhow::Result<()>>,
+}
+
+impl Feed {
+    /// Lets the last records go, and waits until all are written.
+    pub fn finish(self) -> anyhow::Result<()> {
+        drop(self.release);
+        self.thread.join().expect("the producer does not panic")
+    }
 }
 
 /// Event time between two records.
@@ -57,19 +72,25 @@ impl Stream {
         )
     }
 
-    /// Writes all records over `duration`, evenly.
-    pub fn produce(&self, duration: Duration) -> anyhow::Result<()> {
-        self.produce_paced(duration, |_| ())
+    /// Writes all records at once.
+    pub fn produce(&self) -> anyhow::Result<()> {
+        self.produce_paced(Duration::ZERO, |_| ())
     }
 
-    /// As [`Self::produce`], but the last records come only when `release` has something or is closed: until then the job goes on.
-    pub fn produce_held(&self, duration: Duration, release: &Receiver<()>) -> anyhow::Result<()> {
+    /// Writes the records evenly over `duration`, beside the caller. The last tenth waits for [`Feed::finish`], so the job goes on until then,
+    /// however slow the machine is.
+    pub fn feed(&self, duration: Duration) -> Feed {
+        let (release, held) = channel();
+        let stream = self.clone();
         let held_from = self.records - self.records / 10;
-        self.produce_paced(duration, |number| {
-            if number == held_from {
-                let _ = release.recv();
-            }
-        })
+        let thread = std::thread::spawn(move || {
+            stream.produce_paced(duration, |number| {
+                if number == held_from {
+                    let _ = held.recv();
+                }
+            })
+        });
+        Feed { release, thread }
     }
 
     fn produce_paced(&self, duration: Duration, before: impl Fn(u64)) -> anyhow::Result<()> {

@@ -100,7 +100,7 @@ fn stream(kafka: &Service, name: &str, records: u64) -> anyhow::Result<Stream> {
         partitions: 4,
     };
     stream.create_topics()?;
-    stream.produce(Duration::ZERO)?;
+    stream.produce()?;
     Ok(stream)
 }
 

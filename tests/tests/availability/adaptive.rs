@@ -70,11 +70,7 @@ fn a_reactive_job_follows_the_task_managers_that_come_and_die() {
     let kafka = Service::kafka("reactive").unwrap();
     let stream = stream(&kafka, "reactive", 90_000);
     let mut cluster = cluster();
-    let (release, held) = std::sync::mpsc::channel();
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce_held(Duration::from_secs(10), &held))
-    };
+    let feed = stream.feed(Duration::from_secs(10));
     let settings = "SET 'scheduler-mode' = 'reactive';
         SET 'jobmanager.adaptive-scheduler.executing.cooldown-after-rescaling' = '1 s';
         SET 'jobmanager.adaptive-scheduler.executing.resource-stabilization-timeout' = '500 ms';";
@@ -102,8 +98,7 @@ fn a_reactive_job_follows_the_task_managers_that_come_and_die() {
     let refused = cluster.try_call("rescale", &[&job, "--parallelism", "2"]);
     let message = String::from_utf8_lossy(&refused.unwrap().stderr).into_owned();
     assert!(message.contains("follows the slots there are"), "{message}");
-    drop(release);
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     cluster.wait_for_state(&job, "FINISHED", PATIENCE).unwrap();
     check(cluster, &stream);
 }
@@ -113,11 +108,7 @@ fn a_task_manager_that_comes_back_in_time_changes_no_parallelism() {
     let kafka = Service::kafka("adaptive").unwrap();
     let stream = stream(&kafka, "adaptive", 60_000);
     let mut cluster = cluster();
-    let (release, held) = std::sync::mpsc::channel();
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce_held(Duration::from_secs(6), &held))
-    };
+    let feed = stream.feed(Duration::from_secs(6));
     let settings = "SET 'jobmanager.scheduler' = 'adaptive';
         SET 'jobmanager.adaptive-scheduler.submission.resource-stabilization-timeout' = '20 s';";
     let job = submit(&cluster, &stream, settings);
@@ -137,8 +128,7 @@ fn a_task_manager_that_comes_back_in_time_changes_no_parallelism() {
         (&status["attempt"], &status["restarts"]),
         (&2.into(), &1.into())
     );
-    drop(release);
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     let status = cluster.wait_for_state(&job, "FINISHED", PATIENCE).unwrap();
     assert_eq!(status["attempt"], 2, "{status}");
     check(cluster, &stream);

@@ -44,11 +44,7 @@ fn a_rolling_restart_of_all_task_managers_loses_nothing_and_counts_no_restart() 
     let mut cluster = Cluster::start(options).unwrap();
     let folder = cluster.dir.path().display().to_string();
     let script = stream.script(&format!("file://{folder}/checkpoints"), "500 ms");
-    let (release, held) = std::sync::mpsc::channel();
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce_held(Duration::from_secs(20), &held))
-    };
+    let feed = stream.feed(Duration::from_secs(20));
     let job = cluster.submit(&script, &["--parallelism", "4"]).unwrap();
     cluster
         .wait_for_state(&job, "RUNNING", Duration::from_secs(60))
@@ -72,8 +68,7 @@ fn a_rolling_restart_of_all_task_managers_loses_nothing_and_counts_no_restart() 
         })
         .unwrap();
     }
-    drop(release);
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     let status = cluster
         .wait_for_state(&job, "FINISHED", Duration::from_secs(120))
         .unwrap();

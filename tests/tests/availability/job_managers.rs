@@ -243,19 +243,16 @@ fn job_managers_are_never_the_reason_for_a_restart() {
     let folder = cluster.dir.path().join("checkpoints");
     let script = stream.script(&format!("file://{}", folder.display()), "1 s");
     let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
-    let producer = {
-        let stream = stream.clone();
-        // The input has to last until the last change.
-        let time = Duration::from_secs(45) + Duration::from_secs(5) * leader_kills();
-        std::thread::spawn(move || stream.produce(time))
-    };
+    // The input has to last until the last change.
+    let time = Duration::from_secs(45) + Duration::from_secs(5) * leader_kills();
+    let feed = stream.feed(time);
     cluster.wait_for_state(&job, "RUNNING", WAIT).unwrap();
     let observer = Observer::start(&cluster.addresses, &job);
     // The first one dies before there is any checkpoint.
     let changes = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
         run_all(&mut cluster, &job);
     }));
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     let seen = observer.end();
     if changes.is_err() || !seen.wrong.is_empty() {
         panic!(

@@ -78,15 +78,10 @@ fn run(seed: u64) -> anyhow::Result<()> {
     let script = stream.script_with(&checkpoints, "2 s", settings, slow);
     let job = cluster.submit(&script, &["--parallelism", "4"])?;
     // The last records come behind the last kill.
-    let (release, held) = std::sync::mpsc::channel();
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce_held(Duration::from_millis(3000 * kills), &held))
-    };
+    let feed = stream.feed(Duration::from_millis(3000 * kills));
     let mut random = StdRng::seed_from_u64(seed);
     let killed = kill_at_random(&mut cluster, kills, &mut random);
-    drop(release);
-    producer.join().expect("the producer does not panic")?;
+    feed.finish()?;
     let (job_managers, task_managers) = killed?;
     let outcome = cluster
         .wait_for_state(&job, "FINISHED", Duration::from_secs(300))
@@ -150,10 +145,7 @@ fn a_killed_leader_restarts_no_job() {
             &["--parallelism", "2"],
         )
         .unwrap();
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce(Duration::from_secs(25)))
-    };
+    let feed = stream.feed(Duration::from_secs(25));
     cluster
         .wait_for_state(&job, "RUNNING", Duration::from_secs(60))
         .unwrap();
@@ -173,7 +165,7 @@ fn a_killed_leader_restarts_no_job() {
         }
         cluster.start_job_manager(leader).unwrap();
     }
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     let status = cluster
         .wait_for_state(&job, "FINISHED", Duration::from_secs(120))
         .unwrap();

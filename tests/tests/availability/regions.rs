@@ -119,11 +119,7 @@ fn a_killed_task_manager_stops_only_the_pipelines_that_it_ran() {
         "",
     );
     let script = script.replace("END;", &(always.insert() + &once.insert() + "END;"));
-    let (release, held) = std::sync::mpsc::channel();
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce_held(Duration::from_secs(5), &held))
-    };
+    let feed = stream.feed(Duration::from_secs(5));
     let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
     cluster.wait_for_state(&job, "RUNNING", PATIENCE).unwrap();
     let alone = [
@@ -164,8 +160,7 @@ fn a_killed_task_manager_stops_only_the_pipelines_that_it_ran() {
     assert_eq!(status["restarts"], 1, "{status}");
 
     produce(6000..COPIED);
-    drop(release);
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     cluster.wait_for_state(&job, "FINISHED", PATIENCE).unwrap();
     let copied: Vec<u64> = (0..COPIED).collect();
     let exact = always.arrived() == copied && once.arrived() == copied;

@@ -34,11 +34,7 @@ fn a_running_job_is_rescaled_up_and_down() {
     let cluster = Cluster::start(options).unwrap();
     let folder = cluster.dir.path().display().to_string();
     let script = stream.script(&format!("file://{folder}/checkpoints"), "500 ms");
-    let (release, held) = std::sync::mpsc::channel();
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce_held(Duration::from_secs(10), &held))
-    };
+    let feed = stream.feed(Duration::from_secs(10));
     let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
     cluster
         .wait_for_state(&job, "RUNNING", Duration::from_secs(60))
@@ -61,8 +57,7 @@ fn a_running_job_is_rescaled_up_and_down() {
         let subtasks = most_subtasks_of_a_vertex(&cluster, &job);
         assert_eq!(subtasks.to_string(), parallelism);
     }
-    drop(release);
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     let status = cluster
         .wait_for_state(&job, "FINISHED", Duration::from_secs(120))
         .unwrap();
@@ -105,11 +100,7 @@ fn one_operator_is_rescaled_alone_and_keeps_its_parallelism() {
     let mut cluster = Cluster::start(options).unwrap();
     let folder = cluster.dir.path().display().to_string();
     let script = stream.script(&format!("file://{folder}/checkpoints"), "500 ms");
-    let (release, held) = std::sync::mpsc::channel();
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce_held(Duration::from_secs(8), &held))
-    };
+    let feed = stream.feed(Duration::from_secs(8));
     let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
     cluster
         .wait_for_state(&job, "RUNNING", Duration::from_secs(60))
@@ -164,8 +155,7 @@ fn one_operator_is_rescaled_alone_and_keeps_its_parallelism() {
         &["--operator", "Sink: counts", "--parallelism", "1"],
     );
     expect(&cluster, 1, 3);
-    drop(release);
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     cluster
         .wait_for_state(&job, "FINISHED", Duration::from_secs(120))
         .unwrap();

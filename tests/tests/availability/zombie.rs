@@ -53,10 +53,7 @@ fn attempt(cluster: &Cluster, job: &str) -> u64 {
 fn a_paused_task_manager_is_refused_when_it_comes_back() {
     let kafka = Service::kafka("zombie").unwrap();
     let (stream, cluster, job) = start("zombie", &kafka);
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce(Duration::from_secs(20)))
-    };
+    let feed = stream.feed(Duration::from_secs(20));
     cluster
         .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
         .unwrap();
@@ -77,7 +74,7 @@ fn a_paused_task_manager_is_refused_when_it_comes_back() {
         cluster.logs_contain("refused").then_some(())
     })
     .unwrap();
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     cluster
         .wait_for_state(&job, "FINISHED", Duration::from_secs(120))
         .unwrap();
@@ -88,10 +85,7 @@ fn a_paused_task_manager_is_refused_when_it_comes_back() {
 fn a_paused_leader_is_no_leader_when_it_comes_back() {
     let kafka = Service::kafka("oldleader").unwrap();
     let (stream, cluster, job) = start("oldleader", &kafka);
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce(Duration::from_secs(15)))
-    };
+    let feed = stream.feed(Duration::from_secs(15));
     cluster
         .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
         .unwrap();
@@ -108,7 +102,7 @@ fn a_paused_leader_is_no_leader_when_it_comes_back() {
     )
     .unwrap();
     cluster.signal_job_manager(old, Signal::SIGCONT);
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     let status = cluster
         .wait_for_state(&job, "FINISHED", Duration::from_secs(120))
         .unwrap();

@@ -85,11 +85,7 @@ fn a_broker_that_dies_five_times_changes_no_result() {
             &["--parallelism", "2"],
         )
         .unwrap();
-    let (release, held) = std::sync::mpsc::channel();
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce_held(Duration::from_secs(15), &held))
-    };
+    let feed = stream.feed(Duration::from_secs(15));
     for _ in 0..5 {
         cluster
             .wait_for_checkpoint_after_now(&job, TIMEOUT)
@@ -97,8 +93,7 @@ fn a_broker_that_dies_five_times_changes_no_result() {
         kafka.kill_9().unwrap();
         kafka.start_again().unwrap();
     }
-    drop(release);
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
     let status = cluster
         .wait_for_state(&job, "FINISHED", Duration::from_secs(180))
         .unwrap_or_else(|error| panic!("{error:#}"));

@@ -6,6 +6,8 @@ use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::services::Service;
 use weir_tests::stream::Stream;
 
+const WAIT: Duration = Duration::from_secs(120);
+
 #[test]
 fn a_job_goes_on_from_its_savepoint_at_other_parallelisms() {
     let kafka = Service::kafka("savepoint").unwrap();
@@ -26,41 +28,21 @@ fn a_job_goes_on_from_its_savepoint_at_other_parallelisms() {
     let cluster = Cluster::start(options).unwrap();
     let folder = cluster.dir.path().display().to_string();
     let script = stream.script(&format!("file://{folder}/checkpoints"), "500 ms");
-    let producer = {
-        let stream = stream.clone();
-        std::thread::spawn(move || stream.produce(Duration::from_secs(18)))
-    };
-    let mut from: Option<String> = None;
-    for parallelism in ["2", "3", "1"] {
-        let mut arguments = vec!["--parallelism", parallelism];
-        if let Some(path) = &from {
-            arguments.extend(["--from-savepoint", path]);
-        }
-        let job = cluster.submit(&script, &arguments).unwrap();
-        cluster
-            .wait_for_state(&job, "RUNNING", Duration::from_secs(60))
-            .unwrap();
-        if parallelism == "1" {
-            cluster
-                .wait_for_state(&job, "FINISHED", Duration::from_secs(120))
-                .unwrap();
-            break;
-        }
-        cluster
-            .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
-            .unwrap();
+    let feed = stream.feed(Duration::from_secs(18));
+    let mut job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
+    for parallelism in ["3", "1"] {
+        cluster.wait_for_state(&job, "RUNNING", WAIT).unwrap();
+        cluster.wait_for_checkpoint_after_now(&job, WAIT).unwrap();
+        let target = format!("{folder}/savepoints");
         let path = cluster
-            .call(
-                "stop",
-                &[&job, "--savepoint", &format!("{folder}/savepoints")],
-            )
+            .call("stop", &[&job, "--savepoint", &target])
             .unwrap();
-        cluster
-            .wait_for_state(&job, "FINISHED", Duration::from_secs(60))
-            .unwrap();
-        from = Some(path);
+        cluster.wait_for_state(&job, "FINISHED", WAIT).unwrap();
+        let arguments = ["--parallelism", parallelism, "--from-savepoint", &path];
+        job = cluster.submit(&script, &arguments).unwrap();
     }
-    producer.join().unwrap().unwrap();
+    feed.finish().unwrap();
+    cluster.wait_for_state(&job, "FINISHED", WAIT).unwrap();
     if let Err(error) = stream.check() {
         let logs = cluster.keep_logs();
         panic!("logs in {}: {error:#}", logs.display());
