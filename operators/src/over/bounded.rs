@@ -13,6 +13,11 @@ use super::Rows;
 use super::frames::{FrameCalls, Sorted, take_rows};
 use super::past::PastRows;
 
+/// Frames are not searched for expired rows more often than this.
+const EXPIRY_MS: i64 = 10_000;
+/// A row stays for an eighth longer than it is needed, at most; in Flink, for a half.
+const SEARCHES_PER_FRAME: i64 = 8;
+
 /// Bounded frames.
 pub struct Bounded {
     pub past: PastRows,
@@ -23,6 +28,7 @@ pub struct Bounded {
     preceding: i64,
     /// Rows of one time see each other.
     has_peers: bool,
+    next_expiry_ms: i64,
     encoded: EncodedKeys,
 }
 
@@ -49,6 +55,7 @@ impl Bounded {
             rows_frame: spec.rows,
             has_peers: !spec.processing_time,
             preceding: spec.preceding.unwrap_or_default(),
+            next_expiry_ms: i64::MIN,
             encoded: EncodedKeys::default(),
         })
     }
@@ -181,10 +188,16 @@ impl Bounded {
     }
 
     /// Forgets what no frame of rows behind `watermark_ms` reaches.
+    ///
+    /// The search reads all that is kept, also on disk. So it comes [`SEARCHES_PER_FRAME`] times in the length of a frame: what it costs a row
+    /// does not grow with that length.
     pub fn expire(&mut self, watermark_ms: i64, state: &mut dyn KeyedState) -> Result<()> {
-        if self.rows_frame {
+        // Not at the end of the stream: nothing comes after it.
+        if self.rows_frame || watermark_ms < self.next_expiry_ms || watermark_ms == i64::MAX {
             return Ok(());
         }
+        let pause_ms = EXPIRY_MS.max(self.preceding / SEARCHES_PER_FRAME);
+        self.next_expiry_ms = watermark_ms.saturating_add(pause_ms);
         let oldest = watermark_ms.saturating_sub(self.preceding);
         for slot in 0..self.past.len() {
             self.past.pop_while(slot, |_, time| time < oldest);

@@ -37,8 +37,6 @@ pub(crate) use running::counted_calls;
 const PAST: StateTable = StateTable(3);
 /// Rows that wait for the watermark.
 const PENDING: StateTable = StateTable(4);
-/// Frames are not searched for expired rows more often than this.
-const EXPIRY_MS: i64 = 10_000;
 
 /// See [`v1::OverAggregate`].
 pub struct OverOperator {
@@ -56,7 +54,8 @@ struct Open {
     /// In event time.
     pending: Option<TimeBuffer>,
     progress: Progress,
-    next_expiry_ms: i64,
+    /// A snapshot is being written, of the frames or of the rows that wait. Nothing expires meanwhile: it would be missing there.
+    is_frozen: bool,
     fingerprint: String,
     memory_bytes: usize,
     late: metrics::Counter,
@@ -188,7 +187,7 @@ impl Operator for OverOperator {
             frames,
             pending,
             progress: Progress::restore(&context)?,
-            next_expiry_ms: i64::MIN,
+            is_frozen: false,
             fingerprint,
             memory_bytes: context.memory_bytes,
             late: late_records(&context.info),
@@ -218,10 +217,10 @@ impl Operator for OverOperator {
     }
 
     fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {
-        match self.spec.state_ttl_ms {
-            0 => Ok(()),
-            _ => self.opened()?.frames.end(context.now_ms, context.state),
+        if self.spec.state_ttl_ms == 0 || self.opened()?.is_frozen {
+            return Ok(());
         }
+        self.opened()?.frames.end(context.now_ms, context.state)
     }
 
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
@@ -250,6 +249,7 @@ impl Operator for OverOperator {
             Frames::Running(running) => running.store.freeze(),
             Frames::Bounded(bounded) => bounded.past.freeze(context.state)?,
         }
+        open.is_frozen = true;
         let mut part = SnapshotPart::default();
         fingerprint::put(&mut part.states, Bytes::from(open.fingerprint.clone()));
         open.progress.put(&mut part.states);
@@ -423,14 +423,9 @@ impl Open {
     }
 
     fn expire(&mut self, now_ms: i64, state: &mut dyn KeyedState) -> Result<()> {
-        // Not at the end of the stream: nothing comes after it.
-        if now_ms < self.next_expiry_ms || now_ms == i64::MAX {
-            return Ok(());
-        }
-        self.next_expiry_ms = now_ms.saturating_add(EXPIRY_MS);
         match &mut self.frames {
-            Frames::Bounded(bounded) => bounded.expire(now_ms, state),
-            Frames::Running(_) => Ok(()),
+            Frames::Bounded(bounded) if !self.is_frozen => bounded.expire(now_ms, state),
+            _ => Ok(()),
         }
     }
 
@@ -440,10 +435,11 @@ impl Open {
         {
             return Ok(true);
         }
-        match &mut self.frames {
-            Frames::Running(running) => running.store.write_frozen(FROZEN_ENTRIES, state),
-            Frames::Bounded(bounded) => bounded.past.write_frozen(state),
-        }
+        self.is_frozen = match &mut self.frames {
+            Frames::Running(running) => running.store.write_frozen(FROZEN_ENTRIES, state)?,
+            Frames::Bounded(bounded) => bounded.past.write_frozen(state)?,
+        };
+        Ok(self.is_frozen)
     }
 
     fn memory(&self) -> usize {

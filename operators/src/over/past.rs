@@ -183,13 +183,9 @@ impl PastRows {
         written
     }
 
-    /// Forgets the rows of partitions whose time has come, wherever they are. Whether there were any.
+    /// Forgets the rows of partitions whose time has come, wherever they are. Whether there were any. No snapshot may be open.
     pub fn end_partitions(&mut self, now_ms: i64, state: &mut dyn KeyedState) -> Result<bool> {
         self.now_ms = now_ms;
-        // What is deleted here must not be missing in a snapshot that is being written.
-        if self.is_frozen() {
-            return Ok(false);
-        }
         let Some(mut expiry) = self.expiry.take() else {
             return Ok(false);
         };
@@ -217,14 +213,8 @@ impl PastRows {
         if writes.is_empty() {
             return Ok(false);
         }
-        state.seal()?;
         state.write(writes)?;
         Ok(true)
-    }
-
-    fn is_frozen(&self) -> bool {
-        let unsaved = self.unsaved.front();
-        !self.aside.is_empty() || unsaved.is_some_and(|(number, _)| *number < self.frozen_below)
     }
 
     fn place_of(&self, slot: u32) -> EntryKey {
@@ -344,21 +334,33 @@ impl PastRows {
         self.rows.len() > 1024 && empty() * 2 > self.rows.len()
     }
 
-    /// Deletes the rows of partitions that are in the state only and have none that is younger than `time_ms`.
-    pub fn sweep(&mut self, time_ms: i64, state: &mut dyn KeyedState) -> Result<()> {
+    /// Deletes the rows in front of `time_ms` of partitions that are in the state only. No snapshot may be open.
+    pub fn sweep(&self, time_ms: i64, state: &mut dyn KeyedState) -> Result<()> {
         if self.complete {
             return Ok(());
         }
-        let mut writes = StateWrites::default();
-        let keys = &self.keys;
-        state.scan(self.table, &mut |group, key, _| {
-            let entry = Entry::read(key)?;
-            if entry.time_ms < time_ms && keys.find(entry.key, hash_key(entry.key)).is_none() {
-                writes.delete(self.table, group, key.to_vec());
+        let groups = state.key_groups();
+        for group in groups.first..=groups.last {
+            // In parts: their keys alone may be more than memory holds.
+            let mut next = Some(Vec::new());
+            while let Some(from) = next.take() {
+                let mut writes = StateWrites::default();
+                state.scan_group(self.table, group, Some(&from), &mut |_, key, _| {
+                    if writes.entries.len() == WRITTEN_ROWS {
+                        next = Some(key.to_vec());
+                        return Ok(false);
+                    }
+                    let entry = Entry::read(key)?;
+                    if entry.time_ms < time_ms
+                        && self.keys.find(entry.key, hash_key(entry.key)).is_none()
+                    {
+                        writes.delete(self.table, group, key.to_vec());
+                    }
+                    Ok(true)
+                })?;
+                state.write(writes)?;
             }
-            Ok(true)
-        })?;
-        self.deletions.entries.extend(writes.entries);
+        }
         Ok(())
     }
 

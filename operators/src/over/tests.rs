@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, TimeUnit};
 use proptest::prelude::*;
-use weir_dataflow::testing::{Harness, batch, schema};
+use weir_dataflow::testing::{Harness, batch, open_context, schema};
 
 use super::*;
 use crate::testing::{Cluster, after_restore, assert_frozen, call, rows_in, time};
@@ -188,6 +188,45 @@ fn what_is_frozen_is_as_it_was_at_the_barrier() {
                 time(60),
             ],
         );
+    }
+}
+
+#[test]
+fn rows_that_no_frame_reaches_leave_a_state_that_is_not_in_memory() {
+    let spec = spec(false, Some(1000), &["SUM 2"]);
+    let mut context = open_context(vec![input()], output(&spec), 0, 1);
+    context.memory_bytes = 1;
+    let operator = Box::new(OverOperator::new(&spec).unwrap());
+    let mut harness = Harness::open_with(operator, context).unwrap();
+    let old: Vec<_> = (0..100).map(|t| (t % 3, t, 1)).collect();
+    harness.push(0, rows(&old)).unwrap();
+    harness.watermark(100).unwrap();
+    harness.push(0, rows(&[(7, 10_000, 1)])).unwrap();
+    harness.watermark(10_000).unwrap();
+    assert_eq!(harness.state_entries(), 101);
+    harness.watermark(10_500).unwrap();
+    assert_eq!(harness.state_entries(), 1);
+}
+
+#[test]
+fn waiting_rows_are_in_a_snapshot_during_which_another_partition_expires() {
+    for preceding in [None, Some(2)] {
+        let mut spec = spec(true, preceding, &["SUM 2"]);
+        spec.state_ttl_ms = 1000;
+        let mut harness = open(&spec);
+        harness.push(0, rows(&[(1, 10, 1)])).unwrap();
+        harness.watermark(10).unwrap();
+        harness.snapshot().unwrap();
+        harness.push(0, rows(&[(2, 20, 5)])).unwrap();
+        harness.begin_snapshot().unwrap();
+        harness.tick(60_000).unwrap();
+        let snapshot = harness.finish_snapshot().unwrap();
+
+        let operator = Box::new(OverOperator::new(&spec).unwrap());
+        let context = open_context(vec![input()], output(&spec), 0, 1);
+        let mut restored = Harness::restore(operator, context, &snapshot).unwrap();
+        restored.watermark(20).unwrap();
+        assert_eq!(results(restored.rows().unwrap()), ["5"], "{preceding:?}");
     }
 }
 
