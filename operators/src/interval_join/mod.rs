@@ -113,6 +113,8 @@ impl Operator for IntervalJoinOperator {
             tracks_matches: preserves(kind, input),
             // What was touched last before the watermark is over.
             ttl_ms: 1,
+            // All rows have their time, and 0 is one.
+            adopted_ms: 0,
             by_time: preserves(kind, input),
         });
         let inputs = [Arc::clone(left), Arc::clone(right)];

@@ -70,7 +70,7 @@ impl JoinOperator {
 }
 
 /// What each input keeps.
-fn side_specs(spec: &v1::Join) -> [SideSpec; 2] {
+fn side_specs(spec: &v1::Join, now_ms: i64) -> [SideSpec; 2] {
     let half = matches!(spec.kind(), JoinKind::Semi | JoinKind::Anti);
     [
         SideSpec {
@@ -78,6 +78,7 @@ fn side_specs(spec: &v1::Join) -> [SideSpec; 2] {
             by_time: false,
             tracks_matches: tracks_matches(spec.kind(), 0),
             ttl_ms: spec.left_ttl_ms,
+            adopted_ms: now_ms,
         },
         SideSpec {
             // Of equal right rows a semi join only needs to know how many there are.
@@ -85,6 +86,7 @@ fn side_specs(spec: &v1::Join) -> [SideSpec; 2] {
             by_time: false,
             tracks_matches: tracks_matches(spec.kind(), 1),
             ttl_ms: spec.right_ttl_ms,
+            adopted_ms: now_ms,
         },
     ]
 }
@@ -106,9 +108,10 @@ impl Operator for JoinOperator {
             None => None,
         };
         let keys = [&self.spec.left_keys, &self.spec.right_keys].map(Vec::as_slice);
+        let specs = side_specs(&self.spec, context.clock.now_ms());
         self.opened = Some(Opened {
             kind: self.spec.kind(),
-            store: Store::open(&side_specs(&self.spec), &context, state)?,
+            store: Store::open(&specs, &context, state)?,
             keys: JoinKeys::new(keys.into_iter().zip(&inputs), &self.spec.null_safe)?,
             condition,
             inputs,

@@ -25,9 +25,21 @@ pub struct SideSpec {
     pub tracks_matches: bool,
     /// An entry that was not touched for this long is gone; 0: never.
     pub ttl_ms: u64,
+    /// When an entry counts as touched that was stored without a time, by a job that had no time to live.
+    pub adopted_ms: i64,
     /// The state has an index of the entries by the time of their last touch: whoever ends them finds those whose time has come by
     /// [`super::store::Store::load_due`].
     pub by_time: bool,
+}
+
+impl SideSpec {
+    /// The last touch of an entry, from the time that is stored with it.
+    pub fn touched_ms(self, stored_ms: i64) -> i64 {
+        match stored_ms {
+            0 => self.adopted_ms,
+            _ => stored_ms,
+        }
+    }
 }
 
 /// The bytes of the entries, by their dense number.

@@ -338,22 +338,11 @@ impl Store {
             .swept_to
             .take()
             .unwrap_or((0, groups.first, Vec::new()));
-        let spec = self.sides[number].spec;
-        let table = self.sides[number].table;
-        let mut writes = StateWrites::default();
-        let (mut seen, mut next) = (0, None);
-        if spec.ttl_ms > 0 && !spec.by_time && !self.complete[number] {
-            state.scan_group(table, group, Some(&from), &mut |_, key, value| {
-                seen += 1;
-                if seen > SWEPT_A_TICK {
-                    next = Some(key.to_vec());
-                    return Ok(false);
-                }
-                if Reader::new(value)?.signed()? + spec.ttl_ms as i64 <= now_ms {
-                    writes.delete(table, group, key.to_vec());
-                }
-                Ok(true)
-            })?;
+        let (mut writes, mut next) = self.find_expired(number, group, &from, now_ms, state)?;
+        if !writes.is_empty() {
+            // The last snapshot may have a later touch of them, which reads need not have seen yet.
+            state.write(StateWrites::default())?;
+            (writes, next) = self.find_expired(number, group, &from, now_ms, state)?;
         }
         self.swept_to = match next {
             Some(key) => Some((number, group, key)),
@@ -365,6 +354,34 @@ impl Store {
         }
         state.seal()?;
         state.write(writes)
+    }
+
+    /// Deletions of what has expired in a part of a key group, and the key at which the next part begins.
+    fn find_expired(
+        &self,
+        input: usize,
+        group: KeyGroup,
+        from: &[u8],
+        now_ms: i64,
+        state: &mut dyn KeyedState,
+    ) -> Result<(StateWrites, Option<Vec<u8>>)> {
+        let Side { spec, table, .. } = self.sides[input];
+        let mut writes = StateWrites::default();
+        let (mut seen, mut next) = (0, None);
+        if spec.ttl_ms > 0 && !spec.by_time && !self.complete[input] {
+            state.scan_group(table, group, Some(from), &mut |_, key, value| {
+                seen += 1;
+                if seen > SWEPT_A_TICK {
+                    next = Some(key.to_vec());
+                    return Ok(false);
+                }
+                if spec.touched_ms(Reader::new(value)?.signed()?) + spec.ttl_ms as i64 <= now_ms {
+                    writes.delete(table, group, key.to_vec());
+                }
+                Ok(true)
+            })?;
+        }
+        Ok((writes, next))
     }
 
     /// Most entries in memory are gone, or most keys have none: time for [`Self::compact`].
@@ -439,7 +456,7 @@ fn broken() -> Error {
 fn decode<'a>(spec: SideSpec, key: &'a [u8], value: &'a [u8]) -> Result<Entry<'a>> {
     let mut value = Reader::new(value)?;
     let number = |value: i64| u32::try_from(value).map_err(|_| broken());
-    let touched_ms = value.signed()?;
+    let touched_ms = spec.touched_ms(value.signed()?);
     let count = number(value.signed()?)?;
     let matches = match spec.tracks_matches {
         true => number(value.signed()?)?,

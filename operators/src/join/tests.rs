@@ -367,7 +367,7 @@ fn the_rows_of_a_small_input_stay_in_memory() {
     let mut context = open_context(vec![side(), side()], output(JoinKind::Inner), 0, 1);
     context.memory_bytes = 1 << 12;
     let mut state = MemoryState::new(KeyGroupRange::of_subtask(0, 128, 1));
-    let specs = side_specs(&spec(JoinKind::Inner, true));
+    let specs = side_specs(&spec(JoinKind::Inner, true), 0);
     let mut store = Store::open(&specs, &context, &mut state).unwrap();
     for number in 0..3000u32 {
         let slot = store.slot_of(&number.to_be_bytes());
@@ -395,3 +395,4 @@ fn the_rows_of_a_small_input_stay_in_memory() {
 }
 
 mod model;
+mod time_to_live;

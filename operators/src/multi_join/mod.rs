@@ -98,6 +98,7 @@ impl Operator for MultiJoinOperator {
             counted: input.retracts,
             tracks_matches: false,
             ttl_ms: input.ttl_ms,
+            adopted_ms: context.clock.now_ms(),
             by_time: false,
         });
         let keys = self.spec.inputs.iter().map(|input| input.keys.as_slice());
