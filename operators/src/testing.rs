@@ -43,6 +43,11 @@ pub fn time<'a>(watermark_ms: i64) -> Step<'a> {
     })
 }
 
+/// Processing time.
+pub fn tick<'a>(now_ms: i64) -> Step<'a> {
+    Box::new(move |harness| harness.tick(now_ms).unwrap())
+}
+
 /// Checks that a snapshot which is written while the stream goes on is the one of the barrier, that the stream does not notice,
 /// and that nothing of what changed meanwhile is missing in the next snapshot.
 pub fn assert_frozen(open: &dyn Fn() -> Harness, before: &[Step<'_>], behind: &[Step<'_>]) {

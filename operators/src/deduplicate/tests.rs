@@ -2,7 +2,7 @@ use arrow::datatypes::{DataType, TimeUnit};
 use weir_dataflow::testing::{Harness, batch, schema};
 
 use super::*;
-use crate::testing::{Cluster, after_restore, assert_frozen, rows_in, time};
+use crate::testing::{Cluster, after_restore, assert_frozen, rows_in, tick, time};
 
 const T: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
 
@@ -207,4 +207,22 @@ fn an_updating_input_is_refused() {
     let mut harness = open(&spec(true, false));
     let error = harness.push(0, rows("-D a 1 5")).unwrap_err();
     assert!(error.to_string().contains("insert-only"), "{error}");
+}
+
+#[test]
+fn the_last_rows_in_front_of_a_barrier_have_their_whole_life_after_a_restore() {
+    let mut spec = spec(true, false);
+    spec.state_ttl_ms = 800;
+    let seen = after_restore(
+        &|| operator(&spec),
+        (vec![input()], input()),
+        &[
+            rows_in(0, rows("a 1 1")),
+            tick(800),
+            rows_in(0, rows("b 1 2")),
+        ],
+        &[tick(900), rows_in(0, rows("c 1 3"))],
+    );
+    let changes: Vec<&str> = seen.iter().map(|row| &row[..4]).collect();
+    assert_eq!(changes, ["+U c", "-U b"]);
 }

@@ -23,6 +23,10 @@ impl RowStore {
 
     /// Writes about `limit` of the frozen rows; `true` if more are left. Entries that went come first: a key of one row may have another since.
     pub fn write_frozen(&mut self, limit: usize, state: &mut dyn KeyedState) -> Result<bool> {
+        // The last batch's rows would be restored with the ends that they had before it.
+        if let Some(expiry) = &mut self.expiry {
+            expiry.write(state)?;
+        }
         let mut writes = StateWrites::default();
         if self.frozen_gone.is_empty() {
             writes = std::mem::take(&mut self.thawed);
