@@ -92,20 +92,30 @@ impl TimeBuffer {
         while last.saturating_sub(*first) > self.bucket_ms.saturating_mul(BUCKETS_A_BATCH) {
             self.bucket_ms = self.bucket_ms.saturating_mul(2);
         }
-        let start_of = |time: i64| window_start(time, 0, self.bucket_ms);
-        if start_of(*first) == start_of(*last) {
-            self.bucket(start_of(*first)).add(rows.clone());
+        let start = self.start_of(*first);
+        if start == self.start_of(*last) {
+            self.bucket(start).add(rows.clone());
             return Ok(());
         }
         let mut split: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
         for (row, time) in times.iter().enumerate() {
-            split.entry(start_of(*time)).or_default().push(row as u32);
+            split
+                .entry(self.start_of(*time))
+                .or_default()
+                .push(row as u32);
         }
         for (start, rows_of) in split {
             let part = arrow::compute::take_record_batch(rows, &UInt32Array::from(rows_of))?;
             self.bucket(start).add(part);
         }
         Ok(())
+    }
+
+    /// Of the bucket for a row. Never in front of one from a time when buckets were narrower: that may have earlier rows of the same time.
+    fn start_of(&self, time_ms: i64) -> i64 {
+        let start = window_start(time_ms, 0, self.bucket_ms);
+        let known = self.buckets.range(..=(time_ms, i64::MAX)).next_back();
+        known.map_or(start, |(key, _)| key.0.max(start))
     }
 
     /// The newest generation of a bucket: what came before stands in it.
@@ -127,6 +137,8 @@ impl TimeBuffer {
             .range(..=(time_ms, i64::MAX))
             .map(|(key, _)| *key)
             .collect();
+        // After a rescale a bucket may have several generations. Behind one that is cut all get a new number, to stay behind it.
+        let mut cut_start = None;
         for key in due {
             let Some(mut bucket) = self.buckets.remove(&key) else {
                 continue;
@@ -140,13 +152,16 @@ impl TimeBuffer {
                 .map(|time| Some(*time <= time_ms))
                 .collect();
             match is_due.true_count() {
-                0 => {
+                0 if cut_start != Some(key.0) => {
                     self.buckets.insert(key, bucket);
                     continue;
                 }
                 all if all == rows.num_rows() => taken.push(rows),
-                _ => {
-                    taken.push(filter_record_batch(&rows, &is_due)?);
+                some => {
+                    cut_start = Some(key.0);
+                    if some > 0 {
+                        taken.push(filter_record_batch(&rows, &is_due)?);
+                    }
                     let rest = filter_record_batch(&rows, &not(&is_due)?)?;
                     let next = (key.0, self.next_generation);
                     self.next_generation += 1;

@@ -229,3 +229,42 @@ fn a_snapshot_holds_what_the_barrier_saw() {
     ];
     assert_frozen(&open, &before, &behind);
 }
+
+#[test]
+fn rows_of_one_time_keep_their_order_when_a_batch_spans_a_long_time() {
+    let mut harness = open(&spec());
+    harness.push(0, rows(&[(1, 10, 9), (1, 300, 3)])).unwrap();
+    harness
+        .push(0, rows(&[(1, 300, 5), (2, 20_000, 0)]))
+        .unwrap();
+    harness.watermark(1000).unwrap();
+    assert_eq!(harness.rows().unwrap(), ["+I 1 9 3 5"]);
+}
+
+#[test]
+fn rows_of_one_time_keep_their_order_when_two_subtasks_become_one() {
+    // Some of these keys are on the other subtask.
+    for other in 2..10 {
+        let mut cluster = Cluster {
+            input: input(),
+            output: output(),
+            keys: vec![0],
+            memory_bytes: usize::MAX,
+            create: &|| Box::new(MatchOperator::new(&spec()).unwrap()),
+            subtasks: Vec::new(),
+        };
+        cluster.start(2, None);
+        cluster.push(&rows(&[
+            (1, 20, 9),
+            (1, 100, 3),
+            (other, 5, 0),
+            (other, 200, 0),
+        ]));
+        cluster.watermark(10);
+        cluster.restart(1);
+        cluster.push(&rows(&[(1, 100, 5)]));
+        cluster.watermark(50);
+        cluster.watermark(300);
+        assert_eq!(cluster.rows(), ["+I 1 9 3 5"], "beside key {other}");
+    }
+}
