@@ -4,6 +4,8 @@
 //! Numbers are kept as they are. Texts are kept as their 128-bit hash (xxh3): only counts are taken over them, and two of a billion texts
 //! share a hash with a probability of 10⁻²¹.
 
+use std::collections::BTreeSet;
+
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 use hashbrown::HashTable;
@@ -43,6 +45,8 @@ pub struct DistinctSet {
     marks: Marks,
     /// Entries that are not in the state as they are here.
     dirty: DirtySet,
+    /// Groups from which a value was taken back that they did not have.
+    overdrawn: BTreeSet<u32>,
 }
 
 impl Raw {
@@ -155,6 +159,7 @@ impl DistinctSet {
             values: Raw::empty(data_type),
             marks,
             dirty: DirtySet::default(),
+            overdrawn: BTreeSet::new(),
         }
     }
 
@@ -222,12 +227,20 @@ impl DistinctSet {
                 }
                 let (change, dirty) = self.marks.add(*id as usize, variant, weight);
                 *delta = change;
+                if weight < 0 && self.marks.times(*id as usize, variant) < 0 {
+                    self.overdrawn.insert(self.groups[*id as usize]);
+                }
                 if dirty {
                     self.dirty.mark(*id);
                 }
             }
         }
         deltas
+    }
+
+    /// Whether, since the group came into memory, a value was taken back that it did not have.
+    pub fn was_overdrawn(&self, group: u32) -> bool {
+        self.overdrawn.contains(&group)
     }
 
     /// The group of an entry.
@@ -318,9 +331,27 @@ impl DistinctSet {
     /// All entries: groups, values, and for each variant whether the value is in it.
     pub fn entries(&self) -> (&[u32], &Raw, Vec<Vec<i8>>) {
         let in_variant =
-            |variant| (0..self.len()).map(move |id| i8::from(self.marks.has(id, variant)));
+            |variant| (0..self.len()).map(move |id| i8::from(self.marks.times(id, variant) > 0));
         let variants = (0..self.variants).map(|variant| in_variant(variant).collect());
         (&self.groups, &self.values, variants.collect())
+    }
+
+    /// Rows that add up to the entries of a group: their values, and their weights in each variant. A count beyond a weight's range takes several.
+    pub fn rows_of(&self, group: u32) -> (Raw, Vec<Vec<i8>>) {
+        let (mut ids, mut weights) = (Vec::new(), vec![Vec::new(); self.variants]);
+        for id in (0..self.len()).filter(|id| self.groups[*id] == group) {
+            let times = (0..self.variants).map(|variant| self.marks.times(id, variant));
+            let mut left: Vec<i32> = times.collect();
+            while left.iter().any(|left| *left != 0) {
+                ids.push(id as u32);
+                for (left, weights) in left.iter_mut().zip(&mut weights) {
+                    let weight = (*left).clamp(i8::MIN.into(), i8::MAX.into());
+                    weights.push(weight as i8);
+                    *left -= weight;
+                }
+            }
+        }
+        (self.values.take(&ids), weights)
     }
 
     /// Bytes in memory.
@@ -336,6 +367,7 @@ impl DistinctSet {
         values
             + marks
             + self.groups.capacity() * 4
+            + self.overdrawn.len() * 8
             + self.index.capacity() * 6
             + self.dirty.memory()
     }
@@ -362,12 +394,13 @@ impl Marks {
         }
     }
 
-    fn has(&self, id: usize, variant: usize) -> bool {
+    /// How often the value is there; once at most if nothing is ever taken back.
+    fn times(&self, id: usize, variant: usize) -> i32 {
         match self {
             Self::Bits { stride, bits } => {
-                bits[id * stride + variant / 8] & (1 << (variant % 8)) != 0
+                i32::from((bits[id * stride + variant / 8] >> (variant % 8)) & 1)
             }
-            Self::Counts { stride, counts } => counts[id * stride + variant] > 0,
+            Self::Counts { stride, counts } => counts[id * stride + variant],
         }
     }
 }

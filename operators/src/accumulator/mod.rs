@@ -202,16 +202,8 @@ impl Accumulators {
     pub fn merge_slots(&mut self, plan: &AggregatePlan, from: u32, into: u32) -> Result<()> {
         let mut deltas = Vec::with_capacity(self.sets.len());
         for set in &mut self.sets {
-            let (groups, raw, variants) = set.entries();
-            let ids: Vec<u32> = (0..groups.len() as u32)
-                .filter(|id| groups[*id as usize] == from)
-                .collect();
-            let raw = raw.take(&ids);
-            let variants: Vec<Vec<i8>> = variants
-                .iter()
-                .map(|marks| ids.iter().map(|id| marks[*id as usize]).collect())
-                .collect();
-            let slots = vec![into; ids.len()];
+            let (raw, variants) = set.rows_of(from);
+            let slots = vec![into; variants.first().map_or(0, Vec::len)];
             let weights: Vec<Weights<'_>> = variants.iter().map(|v| Some(v.as_slice())).collect();
             let mut ids = Vec::new();
             set.resolve(&slots, &raw, &weights, &mut ids)?;
@@ -266,7 +258,16 @@ impl Accumulators {
         }
     }
 
-    /// Back to nothing (distinct entries stay: they have counted themselves down).
+    /// Whether distinct entries of a slot without rows have not counted themselves down: rows were taken back that it never had.
+    pub fn has_distinct_left(&self, plan: &AggregatePlan, slot: u32) -> bool {
+        let counts_some = |(column, weighing): (usize, &Weighing)| {
+            matches!(weighing, Weighing::Distinct { .. }) && self.count(column, slot) > 0
+        };
+        plan.weighings.iter().enumerate().any(counts_some)
+            || self.sets.iter().any(|set| set.was_overdrawn(slot))
+    }
+
+    /// Back to nothing. Distinct entries stay: see [`Self::has_distinct_left`].
     pub fn reset(&mut self, slot: u32) {
         self.columns
             .iter_mut()

@@ -347,12 +347,16 @@ impl AggregateStore {
         let mut entry = Reader(entry);
         let key = entry.bytes()?;
         let number = usize::from(entry.byte()?);
-        let slot = self.keys.slot_of(key, self.hash(key)?);
-        if slot >= known {
-            return Err(Error::State(
-                "an entry of a group that does not exist".to_owned(),
-            ));
-        }
+        let slot = match self.keys.find(key, self.hash(key)?) {
+            Some(slot) => slot,
+            // A value that was only ever taken back outlives its group if it was not in memory when that ended.
+            None if table == DISTINCT && self.plan.retracts => return Ok(()),
+            None => {
+                return Err(Error::State(
+                    "an entry of a group that does not exist".to_owned(),
+                ));
+            }
+        };
         let mut value = Reader::new(value)?;
         if table == DISTINCT {
             if let Some(set) = self.accumulators.sets_mut().get_mut(number) {

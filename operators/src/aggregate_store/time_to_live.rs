@@ -81,6 +81,24 @@ impl AggregateStore {
         Ok(true)
     }
 
+    /// Of these groups, ends those that have no rows any more but distinct values: rows from before an expiry were taken back.
+    pub fn end_emptied(&mut self, slots: &[u32], state: &mut dyn KeyedState) -> Result<()> {
+        let Some(rows) = self.plan.row_count.filter(|_| !self.plan.sets.is_empty()) else {
+            return Ok(());
+        };
+        let entries: Vec<EntryKey> = slots
+            .iter()
+            .filter(|slot| self.accumulators.count(rows, **slot) <= 0)
+            .filter(|slot| self.accumulators.has_distinct_left(&self.plan, **slot))
+            .map(|slot| self.place_of(*slot))
+            .collect();
+        if entries.is_empty() {
+            return Ok(());
+        }
+        self.write_all_frozen(state)?;
+        self.end(&entries, state)
+    }
+
     /// Ends groups, wherever they are. Nothing is frozen.
     fn end(&mut self, entries: &[EntryKey], state: &mut dyn KeyedState) -> Result<()> {
         let mut writes = StateWrites::default();

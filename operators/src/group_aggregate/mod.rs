@@ -302,6 +302,7 @@ impl Open {
         self.store
             .count(batch.data(), signs.as_deref(), &self.slots, state)?;
         let after = self.results(&touched)?;
+        self.store.end_emptied(&touched, state)?;
         let row_count = self.store.plan().row_count;
         let alive = |store: &AggregateStore, slot| {
             row_count.is_none_or(|c| store.accumulators().count(c, slot) > 0)

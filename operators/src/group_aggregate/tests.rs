@@ -537,3 +537,43 @@ proptest! {
         check(batches, retracts, if spills { 1 } else { 64 << 20 }, restarts);
     }
 }
+
+#[test]
+fn a_group_that_ends_by_a_row_that_it_never_had_leaves_no_distinct_values() {
+    let spec = spec(&["COUNT DISTINCT 1"], true);
+    for (added, taken_back) in [("7", "5"), ("7", "null"), ("null", "7")] {
+        let mut harness = open(&spec);
+        push(&mut harness, &format!("1 {added} x true 0"));
+        harness.snapshot().unwrap();
+        push(&mut harness, &format!("-D 1 {taken_back} x true 0"));
+        harness.snapshot().unwrap();
+        assert_eq!(harness.state_entries(), 0);
+        assert_eq!(push(&mut harness, "1 7 x true 0"), ["+I 1 1"]);
+    }
+    let step = |text| rows_in(0, batch(&input(), text).unwrap());
+    assert_frozen(
+        &|| open(&spec),
+        &[step("1 7 x true 0")],
+        &[step("-D 1 5 x true 0")],
+    );
+}
+
+#[test]
+fn a_distinct_value_that_outlived_its_group_does_not_prevent_a_restore() {
+    let spec = spec(&["COUNT DISTINCT 1"], true);
+    let mut cluster = Cluster {
+        input: input(),
+        output: output(&spec),
+        keys: vec![0],
+        memory_bytes: 1,
+        create: &|| Box::new(GroupAggregateOperator::new(&spec).unwrap()),
+        subtasks: Vec::new(),
+    };
+    cluster.start(1, None);
+    for row in ["1 null", "1 null", "-D 1 5", "-D 1 null"] {
+        push(&mut cluster.subtasks[0], &format!("{row} x true 0"));
+    }
+    cluster.memory_bytes = usize::MAX;
+    cluster.restart(1);
+    assert_eq!(push(&mut cluster.subtasks[0], "1 5 x true 0"), ["+I 1 1"]);
+}

@@ -232,3 +232,19 @@ proptest! {
         prop_assert_eq!(out, model(&all));
     }
 }
+
+#[test]
+fn a_value_that_merged_sessions_have_many_times_stays_until_all_are_taken_back() {
+    let mut spec = spec();
+    spec.input_retracts = true;
+    let mut harness = open(&spec);
+    harness.push(0, rows(&[(1, 100, 1)])).unwrap();
+    harness.push(0, rows(&[(1, 120, 7); 200])).unwrap();
+    harness.push(0, rows(&[(1, 110, 1)])).unwrap();
+    let taken_back = ["-D 1 1970-01-01T00:00:00.120 7"; 199].join("\n");
+    harness
+        .push(0, batch(&input(), &taken_back).unwrap())
+        .unwrap();
+    harness.watermark(200).unwrap();
+    assert_eq!(short(harness.rows().unwrap()), ["1 3 9 2 0.100 0.130"]);
+}
