@@ -478,6 +478,8 @@ impl Coordinator {
             Purpose::Final | Purpose::Stop { .. } | Purpose::Rescale | Purpose::Relocate
                 if result.is_ok() =>
             {
+                // What follows starts from this one; a periodic one may be due already.
+                self.stop_periodic();
                 out.push(Request::Settled(pending.info.path));
             }
             _ => {}

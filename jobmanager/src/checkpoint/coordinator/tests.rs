@@ -310,3 +310,22 @@ fn an_adaptive_job_takes_no_checkpoint_that_it_could_not_go_on_from() {
     graph.edges[0].set_partitioning(v1::Partitioning::Hash);
     assert!(overtakes(&graph));
 }
+
+#[test]
+fn no_periodic_one_follows_a_slow_checkpoint_to_rescale_from() {
+    let mut coordinator = coordinator(0);
+    coordinator.settings.min_pause_ms = 0;
+    run(
+        &mut coordinator,
+        vec![
+            (10, Event::Wanted(Purpose::Rescale), "allocate"),
+            (11, Event::Allocated(Ok(1)), "trigger-checkpoint:1"),
+            (200, ack(1, 0), ""),
+            (200, ack(1, 1), "publish:1/2"),
+            (201, published(1), "record:1"),
+            (202, recorded(1), "commit:1"),
+            (203, committed(1), "settled:chk-1"),
+            (900, Event::Tick, ""),
+        ],
+    );
+}

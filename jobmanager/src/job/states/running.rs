@@ -240,8 +240,6 @@ impl Running {
             Course::Settled(_) => match &self.next {
                 Some(Change::Parallelism(wanted)) => {
                     let wanted = wanted.clone();
-                    // The next attempt starts from this one.
-                    self.coordinator.stop_periodic();
                     self.bring(context, Bringing::Rest, wanted)
                 }
                 _ => self.leave(context),
