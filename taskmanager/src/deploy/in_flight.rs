@@ -179,7 +179,7 @@ impl<'a> Taker<'a> {
                 })?,
                 None if same => push(batch),
                 None => {
-                    self.check_order(edge, part, &batch)?;
+                    self.check_order(channel.input, part)?;
                     if self.is_heir(edge.partitioning(), part) {
                         push(batch);
                     }
@@ -189,12 +189,15 @@ impl<'a> Taker<'a> {
         Ok(())
     }
 
+    fn edges_into(&self, input: u32) -> impl Iterator<Item = &'a v1::Edge> {
+        let target = (self.vertex.id, input);
+        let edges = self.graph.edges.iter();
+        edges.filter(move |edge| (edge.target_vertex, edge.target_input) == target)
+    }
+
     /// The edge of now that feeds the same input, with the same columns.
     fn edge(&self, channel: &v1::InFlightChannel) -> Result<&'a v1::Edge> {
-        let mut edges = self.graph.edges.iter();
-        let edge = edges.find(|edge| {
-            edge.target_vertex == self.vertex.id && edge.target_input == channel.input
-        });
+        let edge = self.edges_into(channel.input).next();
         let edge =
             edge.ok_or_else(|| self.broken(&format!("it has no input {}", channel.input)))?;
         let (old, new) = (
@@ -219,14 +222,11 @@ impl<'a> Taker<'a> {
     }
 
     /// Changes of one row stay in order because they go the same way. Where that way is not found by the row's key, it ends with the
-    /// parallelism.
-    fn check_order(
-        &self,
-        edge: &v1::Edge,
-        part: &v1::OperatorSnapshot,
-        batch: &Batch,
-    ) -> Result<()> {
-        if edge.partitioning() != Partitioning::Forward || batch.kinds().is_none() {
+    /// parallelism. That holds for an insertion, too, which may be updated later; and of the edges of a union any may have brought it.
+    fn check_order(&self, input: u32, part: &v1::OperatorSnapshot) -> Result<()> {
+        let needs_order =
+            |edge: &v1::Edge| edge.partitioning() == Partitioning::Forward && !edge.append_only;
+        if !self.edges_into(input).any(needs_order) {
             return Ok(());
         }
         Err(Error::Restore(format!(

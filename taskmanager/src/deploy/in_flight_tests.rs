@@ -202,6 +202,24 @@ fn updates_without_a_key_keep_their_parallelism() {
 }
 
 #[test]
+fn insertions_that_may_be_updated_later_keep_their_parallelism() {
+    let manifest = manifest(&graph(Partitioning::Forward, 2), &rows());
+    let mut wider = graph(Partitioning::Forward, 3);
+    assert!(take(&wider, &manifest, 0).is_err());
+    wider.edges[0].append_only = true;
+    assert_eq!(take(&wider, &manifest, 0).unwrap().len(), 100);
+}
+
+#[test]
+fn updates_of_a_unions_second_edge_keep_their_parallelism() {
+    let updates = batch(&columns(), "-U 1 a\n+U 1 b").unwrap();
+    let manifest = manifest(&graph(Partitioning::Forward, 2), &updates);
+    let mut wider = graph(Partitioning::Global, 3);
+    wider.edges.extend(graph(Partitioning::Forward, 3).edges);
+    assert!(take(&wider, &manifest, 0).is_err());
+}
+
+#[test]
 fn a_snapshot_of_another_graph_is_refused_by_name() {
     let manifest = manifest(&graph(Partitioning::Hash, 2), &rows());
     let mut other = graph(Partitioning::Hash, 2);
