@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use weir_common::key_group::hash_key;
 use weir_dataflow::{Committer, Error, OperatorInfo, Result};
 
 /// Shared by the encoder, which takes numbers, and the sink, which saves and restores the count.
@@ -14,7 +15,7 @@ pub(crate) struct Numbers(Arc<Counter>);
 
 #[derive(Default)]
 struct Counter {
-    /// With the job and the subtask.
+    /// With the job, the sink and the subtask.
     prefix: String,
     parallelism: u32,
     subtask: u32,
@@ -24,15 +25,17 @@ struct Counter {
 impl Numbers {
     pub(crate) fn new(info: &OperatorInfo) -> Self {
         let (subtask, parallelism) = (info.subtask, info.parallelism);
+        // Several sinks of a job may write to the same place.
+        let sink = hash_key(info.uid.as_bytes()) as u32;
         Self(Arc::new(Counter {
-            prefix: format!("{}-{parallelism}.{subtask}-", info.job),
+            prefix: format!("{}-{sink:08x}-{parallelism}.{subtask}-", info.job),
             parallelism,
             subtask,
             next: AtomicU64::new(0),
         }))
     }
 
-    /// The id of the next record: `JOB-PARALLELISM.SUBTASK-NUMBER`.
+    /// The id of the next record: `JOB-SINK-PARALLELISM.SUBTASK-NUMBER`.
     pub(crate) fn next_id(&self) -> String {
         let number = self.0.next.fetch_add(1, Ordering::Relaxed);
         format!("{}{number}", self.0.prefix)
@@ -77,6 +80,20 @@ impl Committer for Numbers {
 mod tests {
     use super::*;
     use crate::test_util::info;
+
+    #[test]
+    fn sinks_of_one_job_have_ids_of_their_own() {
+        let job = info(0, 1);
+        let first = |uid: &str| {
+            Numbers::new(&OperatorInfo {
+                uid: uid.into(),
+                ..job.clone()
+            })
+            .next_id()
+        };
+        assert_eq!(first("sink"), first("sink"));
+        assert_ne!(first("sink"), first("sink-2"));
+    }
 
     #[test]
     fn the_count_goes_on_after_a_restore_and_no_id_comes_twice_after_a_rescale() {

@@ -1,7 +1,7 @@
 //! Rows as a function gets them: the event of an SQS event source, so that functions and libraries for that take them as they are.
 //!
 //! ```json
-//! {"Records": [{"messageId": "JOB-1.0-17", "body": "{\"id\":1}", "attributes": {"MessageDeduplicationId": "JOB-1.0-17", "MessageGroupId": "1"},
+//! {"Records": [{"messageId": "JOB-SINK-1.0-17", "body": "{\"id\":1}", "attributes": {"MessageDeduplicationId": "JOB-SINK-1.0-17", "MessageGroupId": "1"},
 //!   "messageAttributes": {}, "eventSource": "weir"}]}
 //! ```
 
