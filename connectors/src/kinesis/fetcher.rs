@@ -189,23 +189,22 @@ impl Work {
     async fn find(&self, kinesis: &Kinesis) -> Result<Vec<Vec<Slice>>> {
         let mut found = Vec::new();
         for (stream, unread) in self.options.streams.iter().zip(&self.unread) {
-            let (keys, start) = match (unread, self.options.start) {
-                // A subtask had not begun when the snapshot was taken: what came since then counts.
-                (Unread::Keys(keys), Start::Latest) => {
-                    (keys.clone(), Start::Timestamp(self.created_ms))
-                }
-                (Unread::Keys(keys), start) => (keys.clone(), start),
-                (
-                    Unread::Share {
-                        subtask,
-                        parallelism,
-                        first,
-                    },
-                    start,
-                ) => {
+            let keys = match unread {
+                Unread::Keys(keys) => keys.clone(),
+                Unread::Share {
+                    subtask,
+                    parallelism,
+                    first,
+                } => {
                     let shards = self.agreed(kinesis, stream).await?;
-                    (first_keys(&shards, *subtask, *parallelism, *first), start)
+                    first_keys(&shards, *subtask, *parallelism, *first)
                 }
+            };
+            // The job began earlier, but no snapshot tells where these keys stood: what came since then counts.
+            let goes_on = matches!(unread, Unread::Keys(_)) || self.info.attempt.0 > 1;
+            let start = match self.options.start {
+                Start::Latest if goes_on => Start::Timestamp(self.created_ms),
+                start => start,
             };
             found.push(self.begin(kinesis, stream, &keys, start).await?);
         }

@@ -224,6 +224,37 @@ fn what_is_wrong_is_said_in_the_services_words() {
 }
 
 #[test]
+fn a_job_that_fails_before_its_first_checkpoint_misses_nothing_since_its_start() {
+    const WAIT: Duration = Duration::from_secs(60);
+    let kinesis = Kinesis::start(Settings::default(), None).unwrap();
+    let caller = Caller::kinesis(&kinesis.endpoint).unwrap();
+    create(&caller, "news", 1);
+    let tell = |text: &str| put(&caller, "news", &[("key".to_owned(), json!({"a": text}))]);
+    tell("before the job");
+    let options = ClusterOptions {
+        job_managers: 1,
+        task_managers: 1,
+        ..ClusterOptions::default()
+    };
+    let mut cluster = Cluster::start(options).unwrap();
+    let script = format!(
+        "SET 'restart-strategy.type' = 'exponential-delay';
+         CREATE TABLE news (a STRING) WITH ('connector' = 'kinesis', 'stream' = 'news', 'format' = 'json', {});
+         CREATE TABLE shown (a STRING) WITH ('connector' = 'print');
+         INSERT INTO shown SELECT a FROM news;",
+        access(&kinesis.endpoint)
+    );
+    let job = cluster.submit(&script, &["--parallelism", "1"]).unwrap();
+    cluster.wait_for_state(&job, "RUNNING", WAIT).unwrap();
+    cluster.kill_task_manager(0);
+    tell("while it was down");
+    cluster.start_task_manager(0).unwrap();
+    let is_read = || cluster.logs_contain("while it was down").then_some(());
+    eventually("the record is read", WAIT, is_read).unwrap();
+    assert!(!cluster.logs_contain("before the job"));
+}
+
+#[test]
 fn a_stream_that_takes_no_more_consumers_is_not_waited_for_without_end() {
     let kinesis = Kinesis::start(Settings::default(), None).unwrap();
     let caller = Caller::kinesis(&kinesis.endpoint).unwrap();
