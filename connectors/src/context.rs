@@ -20,8 +20,6 @@ pub struct SourceContext {
     pub schema: SchemaRef,
     /// States of ALL splits of the operator, whichever subtask wrote them; the reader picks its own.
     pub restored: Vec<Bytes>,
-    /// Whether the attempt was started from a snapshot (which may hold no split).
-    pub is_restored: bool,
     /// Wakes the slot when a reader that said `Pending` has something.
     pub waker: SlotWaker,
     /// Wall clock.
@@ -50,8 +48,6 @@ pub struct SinkContext {
     pub info: OperatorInfo,
     /// What is written: the decoded schema of the sink.
     pub schema: SchemaRef,
-    /// Whether the attempt was started from a snapshot.
-    pub is_restored: bool,
     /// Wakes the slot when a writer that was not ready has room again.
     pub waker: SlotWaker,
     /// Wall clock.
@@ -78,7 +74,6 @@ impl SourceContext {
             info: open.info.clone(),
             schema,
             restored,
-            is_restored: open.is_restored,
             waker: open.waker.clone(),
             clock: open.clock.clone(),
             s3: open.s3.clone(),
@@ -99,7 +94,6 @@ impl SinkContext {
         Self {
             info: open.info.clone(),
             schema,
-            is_restored: open.is_restored,
             waker: open.waker.clone(),
             clock: open.clock.clone(),
             s3: open.s3.clone(),

@@ -43,7 +43,6 @@ pub(crate) fn source_context(
         info: info(subtask, parallelism),
         schema,
         restored: restored.to_vec(),
-        is_restored: !restored.is_empty(),
         waker: SlotWaker::none(),
         clock: Clock::System,
         s3: S3Config::default(),
@@ -56,7 +55,6 @@ pub(crate) fn sink_context(schema: SchemaRef, subtask: u32, parallelism: u32) ->
     SinkContext {
         info: info(subtask, parallelism),
         schema,
-        is_restored: false,
         waker: SlotWaker::none(),
         clock: Clock::System,
         s3: S3Config::default(),

@@ -19,6 +19,7 @@ use super::options::{RESET, Reset, SourceOptions, Start, Stop};
 use super::protocol::Admin;
 use super::raw_records::{RawRecords, Wanted};
 use super::record::Schemas;
+use super::restored::Restored;
 use super::split::{Split, owner};
 use super::topics::Topics;
 use super::{external, offsets, record_set};
@@ -64,23 +65,19 @@ pub struct Fetcher {
     commits: Commits,
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
-    restored_own: Vec<Split>,
 }
 
 impl Fetcher {
-    /// Starts the thread. `restored`: the splits of all subtasks.
+    /// Starts the thread.
     pub fn start(
         options: SourceOptions,
         wanted: Wanted,
         schemas: Schemas,
         lag: Lag,
-        restored: Vec<Split>,
+        restored: Restored,
         context: &SourceContext,
     ) -> Result<Self> {
         let info = &context.info;
-        let mine =
-            |split: &Split| owner(&split.topic, split.partition, info.parallelism) == info.subtask;
-        let restored_own: Vec<Split> = restored.into_iter().filter(mine).collect();
         let (sender, parts) = bounded(QUEUE);
         let commits = Commits::default();
         let stop = Arc::new(AtomicBool::new(false));
@@ -90,9 +87,7 @@ impl Fetcher {
         let worker = Worker {
             subtask: info.subtask,
             parallelism: info.parallelism,
-            // A snapshot taken before any partition was found is no start.
-            is_restored: context.is_restored && !context.restored.is_empty(),
-            known: restored_own.clone(),
+            restored,
             cluster,
             admin: admin.until(Arc::clone(&stop)),
             options,
@@ -119,7 +114,6 @@ impl Fetcher {
             commits,
             stop,
             thread: Some(thread),
-            restored_own,
         })
     }
 
@@ -130,11 +124,6 @@ impl Fetcher {
             Err(TryRecvError::Empty) => Ok(None),
             Err(TryRecvError::Disconnected) => Err(external("the fetcher has ended")),
         }
-    }
-
-    /// What was restored and falls to this subtask.
-    pub fn restored_own(&self) -> Vec<Split> {
-        self.restored_own.clone()
     }
 
     /// Offsets to be committed to the group.
@@ -165,9 +154,7 @@ impl Drop for Fetcher {
 struct Worker {
     subtask: u32,
     parallelism: u32,
-    is_restored: bool,
-    /// Restored splits of this subtask.
-    known: Vec<Split>,
+    restored: Restored,
     cluster: Cluster,
     admin: Admin,
     options: SourceOptions,
@@ -282,7 +269,7 @@ impl Worker {
     fn reset(&mut self, number: usize) -> Result<()> {
         let split = &self.splits[number];
         let (topic, partition, from) = (&*split.topic, split.partition, split.next_offset);
-        let mut known = self.known.iter();
+        let mut known = self.restored.splits.iter();
         let is_known = known.any(|it| it.partition == partition && it.topic == topic);
         let is_new = self.ends[number].is_none() && !is_known && self.options.start != Start::Group;
         let (cluster, options) = (&mut self.cluster, &self.options);
@@ -490,14 +477,14 @@ impl Worker {
         let mut tries = 0;
         loop {
             let found = self.partitions();
-            let mut known = self.known.iter();
+            let mut known = self.restored.splits.iter();
             let is_complete = match &found {
                 Ok(found) => known.all(|split| {
                     let mut found = found.iter();
                     !self.options.topics.contains(&split.topic)
                         || found.any(|it| it.1 == split.partition && it.0 == split.topic)
                 }),
-                Err(_) => self.known.is_empty(),
+                Err(_) => self.restored.splits.is_empty(),
             };
             if is_complete || Instant::now() >= deadline {
                 return found;
@@ -544,7 +531,7 @@ impl Worker {
     }
 
     fn begin(&mut self, topic: String, partition: i32, first: bool) -> Result<Split> {
-        let mut known = self.known.iter();
+        let mut known = self.restored.splits.iter();
         let is_it = |split: &&Split| split.topic == topic && split.partition == partition;
         if let Some(known) = known.find(is_it) {
             return Ok(known.clone());
@@ -553,7 +540,7 @@ impl Worker {
         self.cluster.check_wanted()?;
         let (cluster, admin, options) = (&mut self.cluster, &self.admin, &self.options);
         // A partition that appears later, or since the snapshot, is read whole: none of its records may be missed.
-        let next_offset = match first && !self.is_restored {
+        let next_offset = match first && !self.restored.has_appeared(&topic, partition) {
             true => offsets::start(cluster, admin, options, (&topic, partition))?,
             false => offsets::earliest(cluster, options, (&topic, partition))?,
         };

@@ -29,6 +29,7 @@ mod record_batch;
 mod record_set;
 #[cfg(test)]
 mod record_tests;
+mod restored;
 mod security;
 mod sink;
 mod source;

@@ -16,6 +16,7 @@ use super::metadata;
 use super::options::SourceOptions;
 use super::raw_records::{RawRecords, Wanted};
 use super::record::RecordFormat;
+use super::restored::Restored;
 use super::split::Split;
 use crate::context::SourceContext;
 use crate::format::Decoded;
@@ -28,6 +29,7 @@ pub struct KafkaSource {
     layout: Layout,
     decoder: RecordDecoder,
     fetcher: Fetcher,
+    restored: Restored,
     /// By the number that events carry; finished ones stay, so that their state is kept.
     splits: Vec<Split>,
     events: VecDeque<SourceEvent>,
@@ -55,11 +57,7 @@ impl KafkaSource {
         };
         let lag = Lag::new(&context.info, &spec.table);
         let schemas = format.schemas(&context.runtime);
-        let restored = context
-            .restored
-            .iter()
-            .map(|item| Split::decode(item))
-            .collect::<Result<Vec<_>>>()?;
+        let restored = Restored::read(&context.restored, &context.info)?;
         let commits_offsets = options.commits_offsets;
         let decode_errors = metrics::counter!(
             metric_names::DECODE_ERRORS,
@@ -68,7 +66,8 @@ impl KafkaSource {
         Ok(Self {
             table: spec.table.clone(),
             layout,
-            fetcher: Fetcher::start(options, wanted, schemas, lag, restored, &context)?,
+            fetcher: Fetcher::start(options, wanted, schemas, lag, restored.clone(), &context)?,
+            restored,
             decoder,
             splits: Vec::new(),
             events: VecDeque::new(),
@@ -182,18 +181,19 @@ impl SourceReader for KafkaSource {
     fn snapshot(&mut self, checkpoint_id: u64) -> Result<Vec<Bytes>> {
         let mut splits = self.splits.clone();
         // What was restored counts until the brokers have named it again.
-        for restored in self.fetcher.restored_own() {
+        for restored in &self.restored.splits {
             if !splits
                 .iter()
                 .any(|split| split.topic == restored.topic && split.partition == restored.partition)
             {
-                splits.push(restored);
+                splits.push(restored.clone());
             }
         }
         if self.commits_offsets {
             self.snapshots.push_back((checkpoint_id, splits.clone()));
         }
-        Ok(splits.iter().map(Split::encode).collect())
+        let marks = self.restored.marks().filter(|_| !self.is_discovered);
+        Ok(splits.iter().map(Split::encode).chain(marks).collect())
     }
 
     fn checkpoint_completed(&mut self, checkpoint_id: u64) -> Result<()> {

@@ -139,7 +139,6 @@ impl Reading {
             info,
             schema: Arc::clone(&schema),
             restored: Vec::new(),
-            is_restored: false,
             waker: SlotWaker::new(parker.unparker().clone()),
             clock,
             s3,

@@ -1,0 +1,112 @@
+//! What a snapshot says of the partitions of a subtask: where they stood, or that they were not begun.
+//!
+//! A barrier may reach a subtask before the brokers have named its partitions. It then leaves a mark instead of splits. Without it they would look
+//! like partitions that have appeared since, and be read from their beginning whatever 'scan.startup.mode' says.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use weir_dataflow::{OperatorInfo, Result};
+
+use super::split::{Split, owner};
+
+/// First byte of a mark, where a split has its version. Subtask and parallelism follow, little-endian.
+const MARK: u8 = 0x80;
+
+/// See the module.
+#[derive(Debug, Clone, Default)]
+pub struct Restored {
+    /// Those that fall to this subtask.
+    pub splits: Vec<Split>,
+    /// Subtasks that had not begun, each with the parallelism of its time.
+    not_begun: BTreeSet<(u32, u32)>,
+}
+
+impl Restored {
+    /// `items`: those of all subtasks; none at a first start.
+    pub fn read(items: &[Bytes], info: &OperatorInfo) -> Result<Self> {
+        let mut restored = Self::default();
+        if items.is_empty() {
+            restored.not_begun.insert((info.subtask, info.parallelism));
+        }
+        for item in items {
+            if let Some(mark) = decode_mark(item) {
+                restored.not_begun.insert(mark);
+                continue;
+            }
+            let split = Split::decode(item)?;
+            if owner(&split.topic, split.partition, info.parallelism) == info.subtask {
+                restored.splits.push(split);
+            }
+        }
+        Ok(restored)
+    }
+
+    /// Of a partition without a split: whether its reader had looked and not found it, so that all of its records are new.
+    pub fn has_appeared(&self, topic: &str, partition: i32) -> bool {
+        let mut not_begun = self.not_begun.iter();
+        !not_begun.any(|(subtask, parallelism)| owner(topic, partition, *parallelism) == *subtask)
+    }
+
+    /// Items for a snapshot of a subtask that has not found its partitions yet.
+    pub fn marks(&self) -> impl Iterator<Item = Bytes> {
+        self.not_begun.iter().map(|(subtask, parallelism)| {
+            let numbers = [subtask, parallelism].map(|number| number.to_le_bytes());
+            [&[MARK], numbers.as_flattened()].concat().into()
+        })
+    }
+}
+
+fn decode_mark(item: &[u8]) -> Option<(u32, u32)> {
+    let ([subtask, parallelism], []) = item.strip_prefix(&[MARK])?.as_chunks::<4>() else {
+        return None;
+    };
+    let [subtask, parallelism] = [*subtask, *parallelism].map(u32::from_le_bytes);
+    (subtask < parallelism).then_some((subtask, parallelism))
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::DataType;
+    use weir_dataflow::SourceReader;
+    use weir_dataflow::schema::encode_schema;
+    use weir_dataflow::testing::schema;
+
+    use super::*;
+    use crate::kafka::source::KafkaSource;
+    use crate::test_util::{info, source, source_context};
+
+    /// The snapshot of a subtask that no broker has answered yet.
+    fn cut_early(subtask: u32, parallelism: u32, items: &[Bytes]) -> Vec<Bytes> {
+        let columns = schema(&[("a", DataType::Int32)]);
+        let options = [
+            ("topic", "t"),
+            ("format", "json"),
+            ("properties.bootstrap.servers", "127.0.0.1:1"),
+            ("properties.group.id", "g"),
+        ];
+        let mut spec = source("kafka", &options);
+        spec.table_schema = encode_schema(&columns);
+        let context = source_context(columns, subtask, parallelism, items);
+        let mut reader = KafkaSource::open(&spec, context).unwrap();
+        reader.snapshot(1).unwrap()
+    }
+
+    #[test]
+    fn partitions_of_a_subtask_that_had_not_begun_are_not_taken_for_new_ones() {
+        let begun = Split {
+            topic: "t".into(),
+            partition: 0,
+            next_offset: 42,
+            stop_offset: i64::MAX,
+        };
+        let mut items = cut_early(owner("t", 1, 2), 2, &[]);
+        items.push(begun.encode());
+        // Also behind another early snapshot, at another parallelism.
+        let items: Vec<Bytes> = (0..3).flat_map(|at| cut_early(at, 3, &items)).collect();
+        let restored = Restored::read(&items, &info(0, 1)).unwrap();
+        assert_eq!(restored.splits, [begun]);
+        assert!(!restored.has_appeared("t", 1));
+        assert!(restored.has_appeared("t", 2));
+    }
+}
