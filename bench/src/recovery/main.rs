@@ -122,7 +122,11 @@ fn measure(options: &Options, engine: Engine) -> anyhow::Result<Outcome> {
     let mut cluster = start(options, engine, &job)?;
     let probes = Probes::start(&job)?;
     eprintln!("{engine:?}: {} rows of state are made", job.rows());
-    let checkpoint = filled(&job, cluster.as_mut(), &probes)?;
+    let checkpoint = match filled(&job, cluster.as_mut(), &probes) {
+        Ok(checkpoint) => checkpoint,
+        // If the probes have ended, their own error says why.
+        Err(error) => return probes.stop().and(Err(error)),
+    };
     let state_bytes = checkpoint.state_bytes;
     let (mut kills, mut rescales) = (Vec::new(), Vec::new());
     if options.rescale.is_empty() {

@@ -49,7 +49,7 @@ impl Outcome {
 
 /// A line a change of the parallelism of an engine's job.
 pub(crate) fn rescale_table(outcomes: &[Outcome]) -> String {
-    let mut text = String::from("engine       state MB  parallelism  longest gap of a key s\n");
+    let mut text = String::from("engine        MB each  parallelism  longest gap of a key s\n");
     for one in outcomes {
         for rescale in &one.rescales {
             // Writing to a String cannot fail.
