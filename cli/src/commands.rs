@@ -399,11 +399,18 @@ pub async fn rescale(config: &Config, command: RescaleCommand) -> anyhow::Result
         parallelism: command.parallelism,
         operators: command.operators,
     };
-    client
+    let rescaled = client
         .call(SAVEPOINT_TIMEOUT, async |mut client| {
             Ok(client.rescale_job(request.clone()).await?.into_inner())
         })
         .await?;
+    let why = rescaled.restarted_because;
+    if !why.is_empty() {
+        writeln!(
+            stderr(),
+            "warning: the job could not be rescaled while it ran, and was restarted from a checkpoint: {why}"
+        )?;
+    }
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use weir_common::ids::CheckpointId;
+pub use weir_proto::v1::BarrierRole;
 
 use crate::batch::Batch;
 
@@ -37,9 +38,21 @@ pub struct Barrier {
     /// From this time on (milliseconds UTC) the barrier does not wait in line: it overtakes the rows in front of it, and these go into
     /// the snapshot (an unaligned checkpoint). `None`: it always waits.
     pub overtakes_from_ms: Option<i64>,
+    /// Its part in a handover to the next attempt, if it has one.
+    pub role: BarrierRole,
 }
 
 impl Barrier {
+    /// The last one of an attempt that hands over. It has the highest number, so no checkpoint that is given up takes it along.
+    pub const HANDOVER: Self = Self {
+        checkpoint: CheckpointId(u64::MAX),
+        timestamp_ms: 0,
+        target: SnapshotTarget::Checkpoint,
+        stop_sources: false,
+        overtakes_from_ms: None,
+        role: BarrierRole::Handover,
+    };
+
     /// It does not wait in line any more.
     pub fn overtakes(&self, now_ms: i64) -> bool {
         self.overtakes_from_ms.is_some_and(|from| from <= now_ms)

@@ -22,7 +22,7 @@ pub mod types;
 pub mod waker;
 
 pub use batch::{Batch, RowKind};
-pub use element::{Barrier, Element, SnapshotTarget};
+pub use element::{Barrier, BarrierRole, Element, SnapshotTarget};
 pub use error::{Error, Result};
 pub use lookup::{LookupFuture, LookupRows, LookupTable};
 pub use operator::{

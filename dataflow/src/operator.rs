@@ -210,8 +210,8 @@ pub struct OpenContext {
     pub output_schema: SchemaRef,
     /// Restored lists: UNION ones whole, of SPLIT ones this subtask's share. Empty at a fresh start.
     pub restored: OperatorStates,
-    /// Whether the attempt was started from a snapshot.
-    pub is_restored: bool,
+    /// The lists are those of predecessors that ran until a moment ago, and no complete snapshot has them.
+    pub takes_over: bool,
     /// Wakes this operator's slot.
     pub waker: SlotWaker,
     /// Wall clock.

@@ -55,4 +55,9 @@ pub trait SourceReader: Send {
 
     /// Stops threads and closes connections.
     fn close(&mut self) {}
+
+    /// In place of [`Self::close`] if other readers go on with the splits this moment: what they have in common with this one stays.
+    fn hand_over(&mut self) {
+        self.close();
+    }
 }

@@ -182,7 +182,7 @@ pub fn open_context(
         input_schemas: inputs,
         output_schema: output,
         restored: OperatorStates::default(),
-        is_restored: false,
+        takes_over: false,
         waker: SlotWaker::none(),
         clock: Clock::manual(0),
         memory_bytes: 64 << 20,
@@ -233,7 +233,6 @@ impl Harness {
                 .extend(inside.map(|(key, value)| (key.clone(), value.clone())));
         }
         context.restored = snapshot.states.clone();
-        context.is_restored = true;
         operator.open(context, &mut state)?;
         Ok(Self {
             operator,

@@ -62,6 +62,14 @@ impl Rescale {
         Ok(changed)
     }
 
+    /// Whether it leaves a vertex with several subtasks as it is.
+    pub fn spares_some(&self, graph: &v1::JobGraph) -> bool {
+        let mut changed = graph.clone();
+        self.apply(&mut changed);
+        let mut both = graph.vertices.iter().zip(&changed.vertices);
+        both.any(|(old, new)| old.parallelism > 1 && old.parallelism == new.parallelism)
+    }
+
     /// Changes the graph. Subtasks feed each other one to one only as long as there are as many on both ends of an edge.
     pub fn apply(&self, graph: &mut v1::JobGraph) {
         let before = widths(graph);

@@ -28,6 +28,8 @@ pub struct SinkOperator {
     constraints: Constraints,
     writer: Box<dyn SinkWriter>,
     ledger: Arc<Ledger>,
+    /// What predecessors had prepared when they handed over: it belongs to the first checkpoint.
+    inherited: Vec<Bytes>,
 }
 
 /// Shared with the threads that prepare and commit.
@@ -90,6 +92,7 @@ impl SinkOperator {
             constraints: Constraints::new(&spec, &schema),
             writer,
             ledger: Arc::default(),
+            inherited: Vec::new(),
         })
     }
 }
@@ -101,6 +104,10 @@ impl Operator for SinkOperator {
             return Ok(());
         };
         let restored = context.restored.get(COMMITTABLES);
+        if context.takes_over {
+            self.inherited = committer.take_over(restored)?;
+            return Ok(());
+        }
         if !restored.is_empty() {
             tracing::info!(
                 job = %context.info.job,
@@ -145,8 +152,10 @@ impl Operator for SinkOperator {
         let prepare = self.writer.prepare(checkpoint.0)?;
         self.ledger.lock().begin(checkpoint.0);
         let ledger = Arc::clone(&self.ledger);
+        let inherited = std::mem::take(&mut self.inherited);
         let deferred: Deferred<OperatorStates> = Box::new(move || {
-            let items = ledger.finish(checkpoint.0, prepare())?;
+            let prepared = prepare().map(|own| [inherited, own].concat());
+            let items = ledger.finish(checkpoint.0, prepared)?;
             let mut states = OperatorStates::default();
             if !items.is_empty() {
                 // Every subtask commits all of them at a restore, before it aborts what it does not know: one that was dealt to
@@ -292,6 +301,26 @@ mod tests {
             .iter()
             .map(|item| String::from_utf8(item.to_vec()).unwrap())
             .collect()
+    }
+
+    #[test]
+    fn what_predecessors_have_prepared_waits_for_the_first_checkpoint() {
+        let store = Arc::new(Store::default());
+        let mut context = open_context(Vec::new(), schema(&[]), 0, 1);
+        context.takes_over = true;
+        let theirs = vec![Bytes::from("theirs")];
+        context
+            .restored
+            .put(COMMITTABLES, Redistribution::Union, theirs);
+        let mut sink = Harness::open_with(operator(&store, Vec::new()), context).unwrap();
+        // A new leader announces the checkpoint before the handover once more.
+        sink.complete().unwrap();
+        assert!(committed(&store).is_empty());
+        let snapshot = sink.snapshot().unwrap();
+        assert_eq!(snapshot.states.get(COMMITTABLES), ["theirs", "1:0"]);
+        sink.complete().unwrap();
+        assert_eq!(committed(&store), ["theirs", "1:0"]);
+        assert!(store.aborted.lock().unwrap().is_empty());
     }
 
     #[test]

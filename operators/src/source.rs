@@ -263,6 +263,11 @@ impl SourceOperator {
     pub fn close(&mut self) {
         self.reader.close();
     }
+
+    /// See [`SourceReader::hand_over`].
+    pub fn hand_over(&mut self) {
+        self.reader.hand_over();
+    }
 }
 
 /// Timestamps in milliseconds, rounded down.

@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use weir_common::ids::{AttemptId, CheckpointId, SubtaskId};
-use weir_dataflow::Error;
+use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 use weir_proto::v1::SubtaskState;
 
@@ -21,6 +21,7 @@ use crate::backend::SnapshotTargets;
 use crate::checkpoint::{CutQueue, cut_queue};
 use crate::leader::{CallError, Leader};
 use crate::meter::Meter;
+use crate::slot::guarded;
 use crate::subtask::{EventKind, RegionKey, SubtaskEvent};
 use crate::tell;
 
@@ -52,7 +53,7 @@ pub struct Attempt {
     pub task_manager: String,
     /// The subtasks here.
     pub members: BTreeMap<SubtaskId, Member>,
-    /// Folder of its keyed state, its alone; removed with it.
+    /// Folder of its keyed state; removed with it, unless the region that has taken over from it goes on there.
     pub folder: PathBuf,
     /// Ends everything that works for it.
     pub cancel: CancellationToken,
@@ -64,6 +65,8 @@ pub struct Attempt {
     pub started: AtomicBool,
     /// Checkpoints up to this are over, as the job manager says.
     given_up: AtomicU64,
+    /// Subtasks that are ready to take over.
+    caught_up: watch::Sender<usize>,
     /// Brings the subtasks up; it sees by itself that the attempt has ended, so that what it opened is closed.
     pub bring_up: Mutex<Option<JoinHandle<()>>>,
     events: mpsc::Sender<SubtaskEvent>,
@@ -110,6 +113,7 @@ impl Attempt {
             leader: parts.leader,
             started: AtomicBool::new(false),
             given_up: AtomicU64::new(0),
+            caught_up: watch::Sender::new(0),
             bring_up: Mutex::new(None),
             events,
             reports,
@@ -139,6 +143,30 @@ impl Attempt {
                 () = work => {}
             }
         });
+    }
+
+    /// Does something on a thread that may block.
+    ///
+    /// # Errors
+    /// Its own; a panic becomes one.
+    pub async fn beside<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let done = self.tracker.spawn_blocking(move || guarded(work)).await;
+        done.unwrap_or_else(|error| Err(Error::Internal(error.to_string())))
+    }
+
+    /// One more subtask is ready to take over from its predecessors.
+    pub fn note_caught_up(&self) {
+        self.caught_up.send_modify(|count| *count += 1);
+    }
+
+    /// Waits until all are; false if it has ended before.
+    pub async fn has_caught_up(&self) -> bool {
+        let mut caught_up = self.caught_up.subscribe();
+        let all = caught_up.wait_for(|count| *count == self.members.len());
+        self.cancel.run_until_cancelled(all).await.is_some()
     }
 
     /// Where subtasks tell what happens to them.
@@ -249,6 +277,9 @@ impl Attempt {
                         self.report_failed(subtask, error);
                     }
                 }
+                EventKind::Departed(departure) => {
+                    self.tracker.spawn_blocking(move || departure.complete());
+                }
                 EventKind::Declined { checkpoint, reason } => {
                     let own = Arc::clone(self);
                     self.spawn(async move { own.decline(subtask, checkpoint.0, reason).await });
@@ -321,7 +352,7 @@ impl Attempt {
         }
     }
 
-    /// Waits for everything that works for the attempt, after [`Self::stop`]; removes what was made in its folder since that was set aside.
+    /// Waits for everything that works for the attempt, after [`Self::stop`].
     pub async fn settle(&self, state: SubtaskState) {
         self.tracker.close();
         if tokio::time::timeout(TEAR_DOWN_TIMEOUT, self.tracker.wait())
@@ -335,6 +366,10 @@ impl Attempt {
                 member.meter.set_state(state);
             }
         }
+    }
+
+    /// Removes what was made in its folder since that was set aside.
+    pub async fn remove_folder(&self) {
         match tokio::fs::remove_dir_all(&self.folder).await {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 tracing::warn!(folder = %self.folder.display(), %error, "cannot remove the attempt's folder");

@@ -1,7 +1,7 @@
 //! The keyed state of an operator as a subtask holds it: what operators see, and how it takes part in checkpoints.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use weir_common::config::S3Config;
@@ -13,17 +13,27 @@ use weir_proto::v1;
 use weir_snapshot::Store;
 use weir_state::{PartedState, Transfers, Uploader};
 
+use crate::handover::journal::Journal;
+
 /// Brings the files of a local snapshot to the object store; gives its parts, of which there is one at least. Runs beside the stream.
 pub type Upload = Deferred<Vec<v1::KeyedState>>;
 
 /// Keyed state with its part in checkpoints.
 pub trait KeyedBackend: KeyedState {
-    /// Begins a snapshot of all that is written up to [`KeyedState::seal`], quickly; `None` if there is no keyed state.
+    /// Begins a snapshot of all that is written up to [`KeyedState::seal`], quickly; `None` if there is no keyed state. What is written
+    /// behind that goes into `journal`, too.
     fn snapshot(
         &mut self,
         checkpoint: CheckpointId,
         target: &SnapshotTarget,
+        journal: Weak<Journal>,
     ) -> Result<Option<Upload>>;
+
+    /// False for operators that keep nothing by key.
+    fn is_keyed(&self) -> bool;
+
+    /// The state belongs to another attempt from now on.
+    fn retarget(&mut self, targets: &Arc<SnapshotTargets>);
 
     /// Later snapshots may build on this one's files.
     fn checkpoint_completed(&mut self, checkpoint: CheckpointId);
@@ -95,9 +105,20 @@ impl KeyedState for NoState {
 }
 
 impl KeyedBackend for NoState {
-    fn snapshot(&mut self, _: CheckpointId, _: &SnapshotTarget) -> Result<Option<Upload>> {
+    fn snapshot(
+        &mut self,
+        _: CheckpointId,
+        _: &SnapshotTarget,
+        _: Weak<Journal>,
+    ) -> Result<Option<Upload>> {
         Ok(None)
     }
+
+    fn is_keyed(&self) -> bool {
+        false
+    }
+
+    fn retarget(&mut self, _: &Arc<SnapshotTargets>) {}
 
     fn checkpoint_completed(&mut self, _: CheckpointId) {}
 
@@ -151,14 +172,31 @@ impl SnapshotTargets {
 
 /// State in RocksDB.
 pub struct RocksBackend {
+    operator_uid: Arc<str>,
     state: PartedState,
     targets: Arc<SnapshotTargets>,
+    /// As long as the subtask keeps one.
+    journal: Weak<Journal>,
+    /// Writes belong to the snapshot that was begun last.
+    is_in_snapshot: bool,
 }
 
 impl RocksBackend {
-    /// A state and where its snapshots go.
-    pub fn new(state: PartedState, targets: Arc<SnapshotTargets>) -> Self {
-        Self { state, targets }
+    /// An operator's state and where its snapshots go.
+    pub fn new(operator_uid: Arc<str>, state: PartedState, targets: Arc<SnapshotTargets>) -> Self {
+        Self {
+            operator_uid,
+            state,
+            targets,
+            journal: Weak::new(),
+            is_in_snapshot: false,
+        }
+    }
+
+    fn record(&self, writes: &StateWrites) {
+        if let Some(journal) = self.journal.upgrade().filter(|_| !self.is_in_snapshot) {
+            journal.record(&self.operator_uid, writes);
+        }
     }
 }
 
@@ -176,10 +214,12 @@ impl KeyedState for RocksBackend {
     }
 
     fn write(&mut self, writes: StateWrites) -> Result<()> {
+        self.record(&writes);
         self.state.write(writes)
     }
 
     fn write_behind(&mut self, writes: StateWrites) -> Result<()> {
+        self.record(&writes);
         self.state.write_behind(writes)
     }
 
@@ -188,6 +228,7 @@ impl KeyedState for RocksBackend {
     }
 
     fn seal(&mut self) -> Result<()> {
+        self.is_in_snapshot = false;
         self.state.seal()
     }
 
@@ -219,12 +260,22 @@ impl KeyedBackend for RocksBackend {
         &mut self,
         checkpoint: CheckpointId,
         target: &SnapshotTarget,
+        journal: Weak<Journal>,
     ) -> Result<Option<Upload>> {
+        (self.journal, self.is_in_snapshot) = (journal, true);
         let Some(uploader) = self.targets.uploader(target)? else {
             return Ok(None);
         };
         let pending = self.state.snapshot(checkpoint, target)?;
         Ok(Some(Box::new(move || Ok(pending.run(&uploader)?))))
+    }
+
+    fn is_keyed(&self) -> bool {
+        true
+    }
+
+    fn retarget(&mut self, targets: &Arc<SnapshotTargets>) {
+        self.targets = Arc::clone(targets);
     }
 
     fn checkpoint_completed(&mut self, checkpoint: CheckpointId) {

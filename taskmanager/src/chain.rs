@@ -5,7 +5,6 @@ use std::time::Instant;
 use weir_common::ids::CheckpointId;
 use weir_dataflow::{
     Batch, Context, Deferred, KeyedState, Operator, OperatorInfo, Output, Result, SnapshotPart,
-    SnapshotTarget,
 };
 
 use crate::backend::{KeyedBackend, Upload};
@@ -33,6 +32,9 @@ pub struct OperatorCut {
     /// The keyed state's files; `None`: no keyed state.
     pub keyed: Option<Upload>,
 }
+
+/// Begins the snapshot of an operator's keyed state, if one is wanted.
+pub type CutState<'a> = dyn Fn(&mut dyn KeyedBackend) -> Result<Option<Upload>> + 'a;
 
 /// The operators behind a subtask's input (and behind its source), in order.
 pub struct Chain {
@@ -204,7 +206,7 @@ impl Chain {
     pub fn snapshot(
         &mut self,
         checkpoint: CheckpointId,
-        target: &SnapshotTarget,
+        cut_state: &CutState<'_>,
         now_ms: i64,
     ) -> Result<Vec<OperatorCut>> {
         self.write_all_frozen(now_ms)?;
@@ -214,7 +216,7 @@ impl Chain {
             let part = operator.run(behind, &mut self.outputs, now_ms, |operator, context| {
                 operator.snapshot(checkpoint, context)
             })?;
-            let keyed = operator.state.snapshot(checkpoint, target)?;
+            let keyed = cut_state(operator.state.as_mut())?;
             operator.write_frozen(behind, &mut self.outputs, now_ms)?;
             cuts.push(OperatorCut {
                 info: operator.info.clone(),
@@ -225,6 +227,26 @@ impl Chain {
             rest = behind;
         }
         Ok(cuts)
+    }
+
+    /// Has the operators with keyed state freeze what has changed, as if for a snapshot. Only when nothing is being written.
+    pub fn freeze(&mut self, checkpoint: CheckpointId, now_ms: i64) -> Result<()> {
+        let mut rest = self.operators.as_mut_slice();
+        while let Some((operator, behind)) = rest.split_first_mut() {
+            if operator.state.is_keyed() {
+                operator.run(behind, &mut self.outputs, now_ms, |operator, context| {
+                    operator.snapshot(checkpoint, context)
+                })?;
+                operator.writing = true;
+            }
+            rest = behind;
+        }
+        Ok(())
+    }
+
+    /// Leaves nothing but the outputs.
+    pub fn take_operators(&mut self) -> Vec<ChainedOperator> {
+        std::mem::take(&mut self.operators)
     }
 
     /// What the last snapshot froze is not all written.

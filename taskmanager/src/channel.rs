@@ -297,6 +297,7 @@ mod tests {
             timestamp_ms: 0,
             target: SnapshotTarget::Checkpoint,
             stop_sources: false,
+            role: Default::default(),
             overtakes_from_ms,
         })
     }

@@ -13,7 +13,6 @@ use weir_proto::v1;
 
 use crate::attempt::Attempt;
 use crate::chain::OperatorCut;
-use crate::slot::guarded;
 use crate::subtask::{Cut, millis};
 
 /// Cuts that wait for those before them.
@@ -37,14 +36,13 @@ pub fn cut_queue(attempt: &Arc<Attempt>, subtask: SubtaskId) -> CutQueue {
 async fn complete(attempt: &Arc<Attempt>, subtask: SubtaskId, cut: Cut) {
     let checkpoint = cut.barrier.checkpoint;
     let started = Instant::now();
-    let operators = match beside(attempt, move || finish(cut.operators)).await {
-        Some(Ok(operators)) => operators,
-        Some(Err(error)) => {
+    let operators = match attempt.beside(move || finish(cut.operators)).await {
+        Ok(operators) => operators,
+        Err(error) => {
             return attempt
                 .decline(subtask, checkpoint.0, error.to_string())
                 .await;
         }
-        None => return,
     };
     let mut done = v1::SubtaskAcknowledgement {
         checkpoint_id: checkpoint.0,
@@ -68,30 +66,20 @@ async fn complete(attempt: &Arc<Attempt>, subtask: SubtaskId, cut: Cut) {
             let is_wanted = || !own.has_given_up(checkpoint);
             recorded.upload(&own.targets, &is_wanted)
         };
-        match beside(attempt, upload).await {
-            Some(Ok(in_flight)) => {
+        match attempt.beside(upload).await {
+            Ok(in_flight) => {
                 if let Some(first) = done.operators.first_mut() {
                     first.in_flight = in_flight;
                 }
             }
-            Some(Err(error)) => {
+            Err(error) => {
                 let reason = format!("the rows in flight cannot be stored: {error}");
                 return attempt.decline(subtask, checkpoint.0, reason).await;
             }
-            None => return,
         }
     }
     done.async_ms = millis(started.elapsed());
     attempt.acknowledge(done).await;
-}
-
-/// On a thread that may block. `None`: the runtime is shutting down.
-async fn beside<T: Send + 'static>(
-    attempt: &Attempt,
-    work: impl FnOnce() -> Result<T> + Send + 'static,
-) -> Option<Result<T>> {
-    let work = attempt.tracker.spawn_blocking(move || guarded(work));
-    work.await.ok()
 }
 
 /// Every operator's deferred work runs, also when one before it has failed: it may hold rows of a sink.

@@ -151,6 +151,19 @@ impl Gate {
         }
     }
 
+    /// What it has let through last.
+    pub fn watermark(&self) -> i64 {
+        self.watermark
+    }
+
+    /// Before the first element, in front of operators that have seen this watermark: lower ones of the channels do not count.
+    pub fn resume_at(&mut self, watermark: i64) {
+        self.watermark = watermark;
+        for channel in &mut self.channels {
+            channel.watermark = watermark;
+        }
+    }
+
     /// The channel must not be read now: it waits for the others' barrier.
     pub fn is_blocked(&self, channel: usize) -> bool {
         let aligns = self

@@ -19,6 +19,7 @@ mod exchange;
 mod exchange_memory;
 pub mod fence;
 mod gate;
+mod handover;
 mod in_flight;
 mod input;
 mod leader;

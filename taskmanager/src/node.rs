@@ -168,8 +168,8 @@ impl Node {
         Arc::clone(all.entry(job.clone()).or_default())
     }
 
-    /// Deploys. What runs here of older attempts is torn down before, but for the regions that the command says go on. A repeated command
-    /// changes nothing.
+    /// Deploys. What runs here of older attempts is torn down before, but for the regions that the command says go on or hand over. A repeated
+    /// command changes nothing.
     ///
     /// # Errors
     /// If the command can't be carried out: nothing was started then.
@@ -180,7 +180,10 @@ impl Node {
     ) -> Result<()> {
         let lifecycle = self.lifecycle(&key.job);
         let _guard = lifecycle.lock().await;
-        let running = self.attempts.of_job(&key.job);
+        let mut running = self.attempts.of_job(&key.job);
+        if request.predecessors.is_some() {
+            running.retain(|region| region.belongs_to() != key.before().attempt);
+        }
         let is_repeated = |region: &Arc<Attempt>| region.belongs_to() == key.attempt;
         if !running.is_empty() && running.iter().all(is_repeated) {
             return Ok(());
@@ -423,7 +426,11 @@ impl Node {
         }
     }
 
-    async fn command(&self, slot: usize, command: SlotCommand) -> Result<()> {
+    /// Hands a command to a slot's thread.
+    ///
+    /// # Errors
+    /// If that takes none.
+    pub async fn command(&self, slot: usize, command: SlotCommand) -> Result<()> {
         let slot = self
             .slots
             .get(slot)
@@ -510,8 +517,14 @@ impl Node {
             };
             subtasks.extend(removed);
         }
-        // Their state's files would be removed as they are closed, and the next attempt would wait for that.
-        self.remove_later(&attempt.folder);
+        let is_last_in_folder = self
+            .all_regions()
+            .iter()
+            .all(|it| it.folder != attempt.folder);
+        if is_last_in_folder {
+            // Their state's files would be removed as they are closed, and the next attempt would wait for that.
+            self.remove_later(&attempt.folder);
+        }
         // Connectors may wait for their threads, and the next attempt waits for all of them.
         for mut subtask in subtasks {
             attempt
@@ -519,6 +532,9 @@ impl Node {
                 .spawn_blocking(move || close(&mut subtask, ending));
         }
         attempt.settle(ending.state()).await;
+        if is_last_in_folder {
+            attempt.remove_folder().await;
+        }
         self.attempts.remove(attempt);
         tracing::info!(job = %attempt.key.job, attempt = attempt.key.attempt.0, ?ending, "attempt ended here");
     }

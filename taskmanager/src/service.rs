@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::join_all;
+use futures::stream::BoxStream;
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use weir_common::ids::CheckpointId;
-use weir_dataflow::{Barrier, Error, SnapshotTarget};
+use weir_dataflow::{Barrier, BarrierRole, Error, SnapshotTarget};
 use weir_proto::v1;
-use weir_proto::v1::SnapshotKind;
 use weir_proto::v1::exchange_server::Exchange;
 use weir_proto::v1::task_manager_control_server::TaskManagerControl;
+use weir_proto::v1::{HandoverStep, SnapshotKind};
 use weir_state::Transfers;
 
 use crate::checkpoint::finish;
@@ -24,7 +25,6 @@ use crate::ending::Ending;
 use crate::exchange::receive::StreamKey;
 use crate::fence::Refusal;
 use crate::node::Node;
-use crate::slot::guarded;
 use crate::subtask::AttemptKey;
 
 /// How long a producer may take to say which stream it opens.
@@ -87,6 +87,25 @@ impl Service {
         }
     }
 
+    fn peer(&self, fence: Option<&v1::Fence>) -> Result<AttemptKey, Status> {
+        let checked = self.node.fences.lock().peer(fence);
+        let (job, attempt) = checked.map_err(|refusal| {
+            self.node.refused(&refusal, "exchange");
+            refusal_status(&refusal)
+        })?;
+        Ok(AttemptKey { job, attempt })
+    }
+
+    async fn trigger(&self, key: &AttemptKey, barrier: Barrier) -> Result<(), Status> {
+        let triggered = self.node.trigger(key, barrier).await;
+        triggered.map_err(|error| match error {
+            Error::Config(why) => {
+                Status::not_found(format!("attempt {} of job {}: {why}", key.attempt, key.job))
+            }
+            error => status_of(&error),
+        })
+    }
+
     /// Runs the commits of a complete checkpoint side by side; one that fails, fails its subtask.
     async fn commit(&self, key: &AttemptKey, checkpoint: CheckpointId) -> Result<(), Status> {
         let regions = self.node.regions(key);
@@ -97,13 +116,11 @@ impl Service {
         for region in &regions {
             let commits = self.node.completed(region, checkpoint).await;
             for (subtask, commit) in commits.map_err(|error| status_of(&error))? {
-                let work = region.tracker.spawn_blocking(move || guarded(commit));
-                running.push(async move { (region, subtask, work.await) });
+                running.push(async move { (region, subtask, region.beside(commit).await) });
             }
         }
         let mut failure = None;
         for (region, subtask, result) in join_all(running).await {
-            let result = result.unwrap_or_else(|error| Err(Error::Internal(error.to_string())));
             if let Err(error) = result {
                 failure = Some(Status::internal(format!(
                     "subtask {subtask} cannot commit checkpoint {checkpoint}: {error}"
@@ -125,13 +142,7 @@ impl Service {
         for region in regions {
             let cuts = self.node.last_cuts(&region, last).await;
             for (subtask, cut) in cuts.map_err(|error| status_of(&error))? {
-                let work = region
-                    .tracker
-                    .spawn_blocking(move || guarded(|| finish(cut)));
-                let finished = work.await;
-                if let Err(error) =
-                    finished.unwrap_or_else(|error| Err(Error::Internal(error.to_string())))
-                {
+                if let Err(error) = region.beside(move || finish(cut)).await {
                     let status = Status::internal(format!("subtask {subtask} cannot end: {error}"));
                     region.report_failed(subtask, error);
                     return Err(status);
@@ -170,6 +181,30 @@ impl TaskManagerControl for Service {
         Ok(Response::new(v1::FetchStateResponse {}))
     }
 
+    async fn hand_over(
+        &self,
+        request: Request<v1::HandOverRequest>,
+    ) -> Answer<v1::HandOverResponse> {
+        let request = request.into_inner();
+        let key = self.command(request.fence.as_ref(), "handover")?;
+        match request.step() {
+            HandoverStep::CatchUp => {
+                let regions = self.node.regions(&key);
+                let caught_up = join_all(regions.iter().map(|it| it.has_caught_up())).await;
+                if regions.is_empty() || caught_up.contains(&false) {
+                    return Err(not_here(&key));
+                }
+            }
+            HandoverStep::Switch => self.trigger(&key.before(), Barrier::HANDOVER).await?,
+            HandoverStep::Release => {
+                let kept = BTreeSet::new();
+                self.node.end(&key.before(), &kept, Ending::Attempt).await;
+            }
+            HandoverStep::Unspecified => return Err(Status::invalid_argument("an unknown step")),
+        }
+        Ok(Response::new(v1::HandOverResponse {}))
+    }
+
     async fn trigger_checkpoint(
         &self,
         request: Request<v1::TriggerCheckpointRequest>,
@@ -185,19 +220,17 @@ impl TaskManagerControl for Service {
             timestamp_ms: request.timestamp_ms,
             target,
             stop_sources: request.stop_sources,
+            role: match request.begins_journals {
+                true => BarrierRole::Journal,
+                false => BarrierRole::Snapshot,
+            },
             overtakes_from_ms: request.unaligned_after_ms.map(|after| match after {
                 0 => i64::MIN,
                 after => request.timestamp_ms.saturating_add_unsigned(after),
             }),
         };
-        match self.node.trigger(&key, barrier).await {
-            Ok(()) => Ok(Response::new(v1::TriggerCheckpointResponse {})),
-            Err(Error::Config(why)) => Err(Status::not_found(format!(
-                "attempt {} of job {}: {why}",
-                key.attempt, key.job
-            ))),
-            Err(error) => Err(status_of(&error)),
-        }
+        self.trigger(&key, barrier).await?;
+        Ok(Response::new(v1::TriggerCheckpointResponse {}))
     }
 
     async fn notify_checkpoint(
@@ -277,11 +310,7 @@ impl Exchange for Service {
         else {
             return Err(Status::invalid_argument("the first frame is not a header"));
         };
-        let checked = self.node.fences.lock().peer(header.fence.as_ref());
-        let (job, attempt) = checked.map_err(|refusal| {
-            self.node.refused(&refusal, "exchange");
-            refusal_status(&refusal)
-        })?;
+        let AttemptKey { job, attempt } = self.peer(header.fence.as_ref())?;
         let key = StreamKey {
             job,
             attempt,
@@ -305,5 +334,19 @@ impl Exchange for Service {
             }
         });
         Ok(Response::new(ReceiverStream::new(outbound)))
+    }
+
+    type FollowStream = BoxStream<'static, Result<v1::JournalPart, Status>>;
+
+    async fn follow(&self, request: Request<v1::FollowRequest>) -> Answer<Self::FollowStream> {
+        let request = request.into_inner();
+        let next = self.peer(request.fence.as_ref())?;
+        let parts = self.node.journal(&next, &request).await;
+        let parts = parts.map_err(|error| status_of(&error))?;
+        let messages = parts.map(|part| match part {
+            Ok(part) => Ok(v1::JournalPart { part: Some(part) }),
+            Err(error) => Err(status_of(&error)),
+        });
+        Ok(Response::new(messages.boxed()))
     }
 }

@@ -74,6 +74,15 @@ pub enum SlotCommand {
         /// Becomes their error.
         message: String,
     },
+    /// Calls a subtask, if it runs.
+    Visit {
+        /// Of which region.
+        region: RegionKey,
+        /// Which subtask.
+        subtask: SubtaskId,
+        /// Must not block.
+        visit: Box<dyn FnOnce(&mut Subtask) + Send>,
+    },
     /// Hands the region's subtasks back, to be closed elsewhere.
     Remove {
         /// Which region.
@@ -299,6 +308,16 @@ impl SlotThread {
                     message: message.clone(),
                 })
             }),
+            SlotCommand::Visit {
+                region,
+                subtask,
+                visit,
+            } => {
+                let is_meant = |it: &&mut Subtask| *it.region() == region && it.id() == subtask;
+                if let Some(subtask) = self.running.iter_mut().find(is_meant) {
+                    visit(subtask);
+                }
+            }
             SlotCommand::Remove { region, reply } => {
                 let of_region = |subtask: &mut Subtask| *subtask.region() == region;
                 let mut removed: Vec<_> = self.running.extract_if(.., of_region).collect();

@@ -306,6 +306,10 @@ impl TaskManagerControl for FakeTaskManager {
         Ok(Response::new(v1::FetchStateResponse {}))
     }
 
+    async fn hand_over(&self, _: Request<v1::HandOverRequest>) -> Answer<v1::HandOverResponse> {
+        Err(Status::unimplemented("it has nothing to hand over"))
+    }
+
     async fn trigger_checkpoint(
         &self,
         request: Request<v1::TriggerCheckpointRequest>,

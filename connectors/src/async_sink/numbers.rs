@@ -74,6 +74,10 @@ impl Committer for Numbers {
         }
         Ok(())
     }
+
+    fn take_over(&self, saved: &[Bytes]) -> Result<Vec<Bytes>> {
+        self.commit(saved).map(|()| Vec::new())
+    }
 }
 
 #[cfg(test)]

@@ -206,6 +206,17 @@ impl Committer for FileCommitter {
         }
     }
 
+    /// The files alone: how far event time has come is counted among the subtasks of one parallelism.
+    fn take_over(&self, prepared: &[Bytes]) -> Result<Vec<Bytes>> {
+        let mut files = Vec::new();
+        for committable in prepared {
+            if let Prepared::File(_) = Prepared::decode(committable)? {
+                files.push(committable.clone());
+            }
+        }
+        Ok(files)
+    }
+
     /// All that a snapshot names is committed by now: what else is pending belongs to checkpoints that never completed.
     fn abort_leftovers(&self, of: Leftovers) -> Result<()> {
         self.sweep(of)

@@ -97,6 +97,14 @@ impl Fetcher {
         }
     }
 
+    /// As [`Self::stop`], but a consumer that was registered for the job stays.
+    pub(super) fn hand_over(&mut self) {
+        self.task.abort();
+        // The task must not see its readings end before it does: that is its sign to remove the consumer.
+        let _ = self.ended.recv_timeout(CLOSE_TIMEOUT);
+        self.readings = None;
+    }
+
     /// Ends the task and what it started.
     pub(super) fn stop(&mut self) {
         if self.readings.take().is_none() {

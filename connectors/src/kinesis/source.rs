@@ -295,4 +295,8 @@ impl SourceReader for KinesisSource {
     fn close(&mut self) {
         self.fetcher.stop();
     }
+
+    fn hand_over(&mut self) {
+        self.fetcher.hand_over();
+    }
 }

@@ -174,8 +174,8 @@ impl JobService for Jobs {
                 "the job would need {needed} slots, {open} are there for it: start task managers first"
             )));
         }
-        ask(&job, |reply| Message::Rescale(rescale, reply)).await?;
-        Ok(Response::new(v1::RescaleJobResponse {}))
+        let restarted_because = ask(&job, |reply| Message::Rescale(rescale, reply)).await?;
+        Ok(Response::new(v1::RescaleJobResponse { restarted_because }))
     }
 
     async fn get_cluster(

@@ -128,6 +128,8 @@ pub enum Request {
         stop_sources: bool,
         /// Its barriers overtake rows when it is older than this; `None`: never.
         unaligned_after_ms: Option<u64>,
+        /// A handover to the next attempt follows.
+        begins_journals: bool,
     },
     /// Write the manifest.
     Publish {
@@ -263,6 +265,11 @@ impl Coordinator {
         }
     }
 
+    /// The next periodic one is due at once, if there are any.
+    pub fn hasten(&mut self) {
+        self.due_ms = self.due_ms.map(|_| i64::MIN);
+    }
+
     /// No periodic ones from here on: the job is about to end.
     pub fn stop_periodic(&mut self) {
         self.due_ms = None;
@@ -363,6 +370,10 @@ impl Coordinator {
                     savepoint_base: pending.purpose.savepoint_base().to_owned(),
                     stop_sources: pending.purpose.stops_sources(),
                     unaligned_after_ms: self.settings.unaligned_after_ms.filter(|_| may_overtake),
+                    begins_journals: matches!(
+                        pending.purpose,
+                        Purpose::Rescale | Purpose::Relocate
+                    ),
                 });
             }
             Err(reason) => self.fail(now_ms, reason, out),

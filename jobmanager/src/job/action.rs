@@ -16,7 +16,7 @@ use crate::scheduler::place::Shortage;
 pub enum Input {
     /// Time has passed.
     Tick,
-    /// Answer to [`Action::AllocateSlots`].
+    /// Answer to [`Action::AllocateSlots`] and [`Action::AllocateSuccessors`].
     Slots(Result<Vec<v1::SlotPlace>, Shortage>),
     /// Answer to [`Action::ChooseRestore`]. The error says whether another try may help.
     RestoreChosen(Result<Choice, (String, bool)>),
@@ -26,6 +26,8 @@ pub enum Input {
     Recorded(v1::JobState, Result<(), String>),
     /// Answer to [`Action::Deploy`]. The error says whether another try may help.
     Deployed(u64, Result<(), (String, bool)>),
+    /// Answer to [`Action::HandOver`] to an attempt.
+    HandedOver(u64, v1::HandoverStep, Result<(), String>),
     /// Answer to [`Action::TearDown`].
     TornDown(u64),
     /// Answer to [`Action::Prepare`] of an attempt, however it went.
@@ -88,6 +90,10 @@ pub struct Choice {
 pub enum Action {
     /// Find slots, beside those of what runs on; answered at once.
     AllocateSlots(Wanted),
+    /// Find the slots of the attempt that takes over, at this parallelism if a user wants one; answered at once. Those that the job has stay its own.
+    AllocateSuccessors(Option<Rescale>),
+    /// Give back those that the current attempt does not have.
+    ReleaseFormerSlots,
     /// Give the job's slots back, but for those of what runs on.
     ReleaseSlots,
     /// Read the log and the object store.
@@ -100,14 +106,16 @@ pub enum Action {
         slots: Vec<v1::SlotPlace>,
         /// From what.
         choice: Choice,
-        /// Of every vertex that may be scaled; 0: as it is.
-        parallelism: u32,
+        /// What is different in its graph.
+        rescale: Option<Rescale>,
     },
     /// Enter a change of state into the log.
     Record(v1::JobState, Command),
     /// Deploy the current attempt, beside what runs on.
     Deploy(Restore),
-    /// Cancel the current attempt on its task managers, but for what runs on.
+    /// Take a step of the handover to the current attempt.
+    HandOver(v1::HandoverStep),
+    /// Cancel the current attempt on its task managers, and the one that hands over to it, but for what runs on.
     TearDown,
     /// Bring the state to where subtasks will be at another parallelism, as far as it is known yet.
     Prepare(Rescale),
@@ -132,8 +140,8 @@ pub enum Output {
     Savepoint(Ticket, Result<String, String>),
     /// The folder of the savepoint that the job stopped at.
     Stopped(Result<String, String>),
-    /// The job runs at the parallelism that was asked for.
-    Rescaled(Result<(), String>),
+    /// The job runs at the parallelism that was asked for. With why it had to be restarted for that; empty if not.
+    Rescaled(Result<String, String>),
     /// To the last one who wanted it stopped, and to nobody else: why that is not possible.
     StopRefused(String),
     /// To the last one who wanted another parallelism, and to nobody else: it has it already, or why it cannot.

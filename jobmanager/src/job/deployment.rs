@@ -8,6 +8,8 @@ use weir_common::key_group::KeyGroupRange;
 use weir_proto::v1;
 use weir_snapshot::reduce::{Needed, Reducer};
 
+use super::Former;
+
 /// An attempt's deployment.
 pub struct Deployment {
     /// Without a snapshot.
@@ -22,17 +24,8 @@ impl Deployment {
     /// `common`: what is the same for all, with the graph and the whole snapshot. Slot k has subtask k of every vertex.
     pub fn new(mut common: v1::DeployRequest, slots: &[v1::SlotPlace]) -> Self {
         let mut own: BTreeMap<String, Vec<(u32, u32)>> = BTreeMap::new();
-        let mut known: BTreeMap<&str, u32> = BTreeMap::new();
+        (common.task_managers, common.slots) = locations(slots);
         for (number, place) in (0..).zip(slots) {
-            let next = known.len() as u32;
-            let index = *known.entry(&place.task_manager_id).or_insert_with(|| {
-                common.task_managers.push(v1::TaskManagerLocation {
-                    task_manager_id: place.task_manager_id.clone(),
-                    address: place.address.clone(),
-                });
-                next
-            });
-            common.slots.push(index);
             own.entry(place.task_manager_id.clone())
                 .or_default()
                 .push((number, place.slot));
@@ -101,6 +94,34 @@ impl Deployment {
             base: base.clone(),
             manifest: Some(reducer.reduced(&needed)),
         })
+    }
+}
+
+/// All task managers of these slots, and for each slot the index of its own.
+fn locations(slots: &[v1::SlotPlace]) -> (Vec<v1::TaskManagerLocation>, Vec<u32>) {
+    let (mut task_managers, mut indices) = (Vec::new(), Vec::new());
+    let mut known: BTreeMap<&str, u32> = BTreeMap::new();
+    for place in slots {
+        let next = known.len() as u32;
+        indices.push(*known.entry(&place.task_manager_id).or_insert_with(|| {
+            task_managers.push(v1::TaskManagerLocation {
+                task_manager_id: place.task_manager_id.clone(),
+                address: place.address.clone(),
+            });
+            next
+        }));
+    }
+    (task_managers, indices)
+}
+
+/// What an attempt is told of the one that hands over to it.
+pub fn predecessors(former: &Former) -> v1::Predecessors {
+    let (task_managers, slots) = locations(&former.slots);
+    let vertices = former.graph.vertices.iter();
+    v1::Predecessors {
+        task_managers,
+        slots,
+        parallelism: vertices.map(|it| (it.id, it.parallelism)).collect(),
     }
 }
 

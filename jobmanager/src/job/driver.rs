@@ -9,22 +9,17 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 use weir_common::ids::JobId;
-use weir_common::metric_names;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
-use weir_snapshot::recovery::Verify;
 
-use super::action::{Action, Choice, Input, Output};
-use super::io::Attempt;
-use super::prepare::prepare;
+use super::Job;
+use super::action::{Action, Input, Output};
+use super::calls::{self, Gone, Outgoing};
 use super::status::JobStatus;
-use super::{Job, io, slots_of, snapshots};
 use crate::checkpoint::coordinator::Ticket;
-use crate::checkpoint::storage::{self, Restore};
-use crate::checkpoint::takeover::announcements;
+use crate::checkpoint::storage;
 use crate::error::Undelivered;
 use crate::leadership::Leadership;
-use crate::members::Wanted;
 use crate::meta::view::has_ended;
 use crate::parallelism::Rescale;
 use crate::raft::ProposeError;
@@ -50,8 +45,8 @@ pub enum Message {
     Savepoint(String, Reply<String>),
     /// Stop behind a savepoint: its folder, the request's id.
     Stop(String, String, Reply<String>),
-    /// Run at this parallelism; the reply comes when all subtasks run.
-    Rescale(Rescale, Reply<()>),
+    /// Run at this parallelism; the reply comes when all subtasks run, see [`Output::Rescaled`].
+    Rescale(Rescale, Reply<String>),
     /// Cancel; the reply comes at the end.
     Cancel(Reply<()>),
 }
@@ -117,16 +112,6 @@ impl JobHandle {
     }
 }
 
-/// Why an input does not come.
-pub(super) enum Gone {
-    /// Another leads.
-    Deposed,
-    /// Only the log knows what became of it.
-    Reload,
-}
-
-type Outgoing = Result<Option<Input>, Gone>;
-
 enum Course {
     On,
     Reload,
@@ -143,7 +128,7 @@ pub struct Driver {
     calls: JoinSet<Outgoing>,
     savepoints: HashMap<Ticket, Reply<String>>,
     stops: Vec<Reply<String>>,
-    rescales: Vec<Reply<()>>,
+    rescales: Vec<Reply<String>>,
     cancels: Vec<Reply<()>>,
     next_ticket: u64,
 }
@@ -309,17 +294,26 @@ impl Driver {
                     let now_ms = self.leader.monotonic_ms();
                     queue.extend(job.step(now_ms, rand::random(), Input::Slots(allocated)));
                 }
-                Action::ReleaseSlots => {
-                    let kept = job.context().slots_kept();
+                Action::AllocateSuccessors(rescale) => {
                     let mut members = self.leader.members.lock();
-                    members.release(self.job_id.as_str());
-                    members.hold(self.job_id.as_str(), kept);
+                    let found = calls::successors(&members, job.context(), rescale.as_ref());
+                    members.hold(self.job_id.as_str(), found.as_deref().unwrap_or_default());
+                    drop(members);
+                    let now_ms = self.leader.monotonic_ms();
+                    queue.extend(job.step(now_ms, rand::random(), Input::Slots(found)));
                 }
+                Action::ReleaseSlots => self.hold_only(job.context().slots_kept()),
+                Action::ReleaseFormerSlots => self.hold_only(&job.context().slots),
                 Action::Answer(output) => self.answer(output),
                 Action::Clean => self.leader.clean(self.job_id.as_str()),
                 Action::Reload => return Course::Reload,
                 Action::Done => return Course::Done,
-                action => self.begin(job, action),
+                action => {
+                    let (leader, base) = (Arc::clone(&self.leader), self.checkpoint_base.clone());
+                    if let Some(call) = calls::of(leader, job.context(), base, action) {
+                        self.calls.spawn(call);
+                    }
+                }
             }
         }
         let status = job.status();
@@ -332,92 +326,10 @@ impl Driver {
         Course::On
     }
 
-    /// Starts what takes time.
-    fn begin(&mut self, job: &Job, action: Action) {
-        let context = job.context();
-        let attempt = Attempt {
-            fence: self.leader.fence(self.job_id.as_str(), context.attempt),
-            slots: Arc::clone(&context.slots),
-        };
-        let leader = Arc::clone(&self.leader);
-        let job_id = self.job_id.as_str().to_owned();
-        let base = self.checkpoint_base.clone();
-        match action {
-            Action::ChooseRestore(verify) => {
-                self.calls
-                    .spawn(choose_restore(leader, job_id, base, verify));
-            }
-            Action::StartAttempt {
-                attempt,
-                slots,
-                choice,
-                parallelism,
-            } => {
-                let start = v1::StartAttemptCommand {
-                    job_id,
-                    attempt,
-                    slots,
-                    newest_checkpoint_id: choice.newest_checkpoint_id,
-                    restored_checkpoint_id: choice.restore.checkpoint_id,
-                    parallelism,
-                };
-                self.calls.spawn(start_attempt(leader, start, choice));
-            }
-            Action::Record(state, command) => {
-                self.calls.spawn(record(leader, job_id, state, command));
-            }
-            Action::Deploy(restore) => {
-                let graph = Arc::clone(&context.graph);
-                let kept = context.kept.vertices();
-                self.calls
-                    .spawn(deploy(leader, attempt, graph, restore, base, kept));
-            }
-            Action::TearDown => {
-                let kept = context.kept.vertices();
-                let last = leader.last_snapshot_of_ended(&job_id);
-                self.calls.spawn(async move {
-                    let lives = |id: &str| leader.members.lock().knows(id);
-                    let pool = &leader.task_managers;
-                    let unreached = io::tear_down(pool, &attempt, &kept, last, lives).await;
-                    leader.not_reached(&unreached);
-                    Ok(Some(Input::TornDown(attempt.fence.attempt)))
-                });
-            }
-            Action::Prepare(rescale) => {
-                let mut graph = v1::JobGraph::clone(&context.graph);
-                rescale.apply(&mut graph);
-                let wanted = Wanted::exactly(slots_of(&graph));
-                let members = leader.members.lock();
-                let places = members.plan(&job_id, wanted, &context.slots);
-                drop(members);
-                self.calls.spawn(async move {
-                    let number = attempt.fence.attempt;
-                    prepare(&leader, attempt.fence, graph, places, &base).await;
-                    Ok(Some(Input::Prepared(number)))
-                });
-            }
-            Action::Finish => {
-                self.calls.spawn(async move {
-                    let result = io::finish(&leader.task_managers, &attempt, base.is_empty()).await;
-                    Ok(Some(Input::Finished(attempt.fence.attempt, result)))
-                });
-            }
-            Action::Checkpoint(request) => {
-                let graph = Arc::clone(&context.graph);
-                let number = attempt.fence.attempt;
-                self.calls.spawn(async move {
-                    let event = snapshots::carry_out(leader, attempt, graph, base, request).await?;
-                    Ok(event.map(|event| Input::Checkpoint(number, event)))
-                });
-            }
-            // Handled where they are taken from the queue.
-            Action::AllocateSlots(_)
-            | Action::ReleaseSlots
-            | Action::Answer(_)
-            | Action::Clean
-            | Action::Reload
-            | Action::Done => {}
-        }
+    fn hold_only(&self, slots: &[v1::SlotPlace]) {
+        let mut members = self.leader.members.lock();
+        members.release(self.job_id.as_str());
+        members.hold(self.job_id.as_str(), slots);
     }
 
     fn answer(&mut self, output: Output) {
@@ -434,7 +346,7 @@ impl Driver {
             }
             Output::RescaleAnswered(result) => {
                 if let Some(reply) = self.rescales.pop() {
-                    let _ = reply.send(result);
+                    let _ = reply.send(result.map(|()| String::new()));
                 }
             }
             Output::StopRefused(why) => {
@@ -490,110 +402,6 @@ async fn settled(leader: &Leadership) -> bool {
             Ok(_) | Err(ProposeError::Refused(_) | ProposeError::Membership(_)) => return true,
         }
     }
-}
-
-/// A refusal is an answer; everything else means that this leader knows no more.
-pub(super) fn answered<T>(result: Result<T, ProposeError>) -> Result<Result<T, String>, Gone> {
-    match result {
-        Ok(value) => Ok(Ok(value)),
-        Err(ProposeError::Refused(refusal)) => Ok(Err(refusal.0)),
-        Err(ProposeError::NotLeader) => Err(Gone::Deposed),
-        // Never said of a command about a job.
-        Err(ProposeError::Membership(refusal)) => Ok(Err(refusal.to_string())),
-        Err(ProposeError::Unknown(why)) => {
-            tracing::warn!("an entry of the log has an unknown fate: {why}");
-            Err(Gone::Reload)
-        }
-    }
-}
-
-async fn choose_restore(
-    leader: Arc<Leadership>,
-    job_id: String,
-    base: String,
-    verify: Verify,
-) -> Outgoing {
-    let Some(job) = leader.raft.view().read().job(&job_id) else {
-        return Err(Gone::Reload);
-    };
-    let newest_checkpoint_id = crate::meta::view::newest_checkpoint_id(&job);
-    let chosen = storage::choose_restore(&leader.s3, &job, &base, verify).await;
-    Ok(Some(Input::RestoreChosen(chosen.map(|restore| Choice {
-        restore,
-        newest_checkpoint_id,
-        announcements: announcements(&job),
-    }))))
-}
-
-async fn start_attempt(
-    leader: Arc<Leadership>,
-    start: v1::StartAttemptCommand,
-    choice: Choice,
-) -> Outgoing {
-    let (job_id, attempt, slots) = (start.job_id.clone(), start.attempt, start.slots.len());
-    let result = leader.propose(Command::StartAttempt(start)).await;
-    let result = answered(result)?.map(drop);
-    if result.is_ok() {
-        // From the start, so that a rate over the first failure can be computed.
-        for name in [metric_names::JOB_RESTARTS, metric_names::CHECKPOINTS_FAILED] {
-            metrics::counter!(name, "job" => job_id.clone()).increment(0);
-        }
-        tracing::info!(
-            job = %job_id, attempt, slots, checkpoint = choice.restore.checkpoint_id,
-            "attempt starts{}", match &choice.restore.from {
-                Some(from) => format!(" from {}", from.base),
-                None => " empty".to_owned(),
-            }
-        );
-    }
-    Ok(Some(Input::AttemptStarted(result)))
-}
-
-async fn record(
-    leader: Arc<Leadership>,
-    job_id: String,
-    state: v1::JobState,
-    command: Command,
-) -> Outgoing {
-    let (error, counts) = match &command {
-        Command::SetJobState(command) => (command.error.clone(), command.restart),
-        Command::EndJob(command) => (command.error.clone(), false),
-        _ => (String::new(), false),
-    };
-    let result = answered(leader.propose(command).await)?.map(drop);
-    if result.is_ok() {
-        let name = crate::meta::view::state_name(state);
-        match state {
-            v1::JobState::Restarting if counts => {
-                metrics::counter!(metric_names::JOB_RESTARTS, "job" => job_id.clone()).increment(1);
-                tracing::warn!(job = %job_id, "job is {name}: {error}");
-            }
-            v1::JobState::Failed => tracing::error!(job = %job_id, "job is {name}: {error}"),
-            _ => tracing::info!(job = %job_id, "job is {name}"),
-        }
-    }
-    Ok(Some(Input::Recorded(state, result)))
-}
-
-async fn deploy(
-    leader: Arc<Leadership>,
-    attempt: Attempt,
-    graph: Arc<v1::JobGraph>,
-    restore: Restore,
-    base: String,
-    kept: Vec<u32>,
-) -> Outgoing {
-    // What runs on writes files in the name of an older attempt.
-    if kept.is_empty() {
-        leader.sweep(&attempt.fence.job_id, &base);
-    }
-    let pool = &leader.task_managers;
-    let deployed = io::deploy(pool, &attempt, &graph, restore.from, &base, kept).await;
-    let result = deployed.map_err(|error| {
-        leader.not_reached(&error.unreached);
-        (error.reason, error.passing)
-    });
-    Ok(Some(Input::Deployed(attempt.fence.attempt, result)))
 }
 
 #[cfg(test)]

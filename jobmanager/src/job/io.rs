@@ -92,23 +92,12 @@ pub struct DeployError {
     pub unreached: Vec<String>,
 }
 
-/// Deploys an attempt; the subtasks of some vertices run on.
+/// Deploys an attempt. `common`: see [`Deployment::new`].
 pub async fn deploy(
     pool: &TaskManagers,
     attempt: &Attempt,
-    graph: &v1::JobGraph,
-    restore: Option<v1::RestoreFrom>,
-    checkpoint_base: &str,
-    kept_vertices: Vec<u32>,
+    common: v1::DeployRequest,
 ) -> Result<(), DeployError> {
-    let common = v1::DeployRequest {
-        fence: Some(attempt.fence.clone()),
-        graph: Some(graph.clone()),
-        restore,
-        checkpoint_base: checkpoint_base.to_owned(),
-        kept_vertices,
-        ..Default::default()
-    };
     let deployment = Deployment::new(common, &attempt.slots);
     let errors = attempt
         .on_all(|id, address| {
@@ -170,6 +159,34 @@ pub async fn fetch_state(
             "task manager {id} did not fetch the next attempt's state: {}", status.message()
         );
     }
+}
+
+/// Takes a step of the handover to the attempt of the fence. `on` has the slots of the one that the step concerns.
+pub async fn hand_over(
+    pool: &TaskManagers,
+    on: &Attempt,
+    step: v1::HandoverStep,
+) -> Result<(), String> {
+    let timeout = match step {
+        v1::HandoverStep::CatchUp => FETCH_TIMEOUT,
+        v1::HandoverStep::Release => TEAR_DOWN_TIMEOUT,
+        v1::HandoverStep::Switch | v1::HandoverStep::Unspecified => CONTROL_CALL_TIMEOUT,
+    };
+    let errors = on
+        .on_all(|_, address| async move {
+            let request = v1::HandOverRequest {
+                fence: Some(on.fence.clone()),
+                step: step.into(),
+            };
+            let mut client = pool.client(address)?;
+            call("HandOver", timeout, client.hand_over(request)).await?;
+            Ok(())
+        })
+        .await;
+    if errors.is_empty() {
+        return Ok(());
+    }
+    Err(describe(&errors))
 }
 
 /// Starts a checkpoint on all task managers.

@@ -6,6 +6,7 @@
 
 pub mod action;
 mod adaptive;
+mod calls;
 mod deployment;
 pub mod driver;
 pub mod execution;
@@ -30,6 +31,7 @@ use placement::Placement;
 use states::State;
 
 use crate::members::{Resources, Wanted};
+use crate::parallelism::Rescale;
 use crate::restart_policy::RestartPolicy;
 
 /// Times that the configuration gives.
@@ -50,6 +52,13 @@ fn slots_of(graph: &v1::JobGraph) -> usize {
         .iter()
         .map(|vertex| vertex.parallelism as usize);
     widths.max().unwrap_or(0)
+}
+
+/// An attempt that runs on until it has handed over to the next one.
+#[derive(Debug, Clone)]
+pub struct Former {
+    pub graph: Arc<v1::JobGraph>,
+    pub slots: Arc<Placement>,
 }
 
 /// What all states share.
@@ -79,6 +88,10 @@ pub struct Context {
     pub kept: Kept,
     /// A user waits for the job to run at another parallelism.
     pub rescaling: bool,
+    /// Why that takes a restart, if it does.
+    restarted_because: String,
+    /// The attempt before the current one, as long as task managers may have something of it.
+    pub former: Option<Former>,
     /// What there is for the job.
     pub resources: Resources,
     /// When to give up.
@@ -117,10 +130,27 @@ impl Context {
         }
     }
 
+    /// What so many slots make of the parallelism, if it follows them.
+    fn adapted_to(&self, slots: usize) -> Option<Rescale> {
+        let most = self.graph.adaptive.as_ref()?.upper_bound;
+        let parallelism = u32::try_from(slots).map_or(most, |slots| slots.min(most));
+        Some(Rescale::whole(parallelism))
+    }
+
+    /// The log has the next attempt.
+    fn attempt_started(&mut self, slots: Vec<v1::SlotPlace>, rescale: Option<Rescale>) {
+        self.attempt += 1;
+        if let Some(rescale) = rescale {
+            rescale.apply(Arc::make_mut(&mut self.graph));
+        }
+        self.slots = Arc::new(Placement::new(slots));
+    }
+
     /// Tells the user who waits for a rescale, if there is one.
     pub fn answer_rescale(&mut self, result: Result<(), String>) {
+        let why = std::mem::take(&mut self.restarted_because);
         if std::mem::take(&mut self.rescaling) {
-            self.ask(Action::Answer(Output::Rescaled(result)));
+            self.ask(Action::Answer(Output::Rescaled(result.map(|()| why))));
         }
     }
 
@@ -186,6 +216,8 @@ impl Job {
             tear_downs: 0,
             kept: Kept::default(),
             rescaling: false,
+            restarted_because: String::new(),
+            former: None,
             resources: Resources::default(),
             waiting: String::new(),
             failed_checkpoints: 0,

@@ -6,7 +6,7 @@ use weir_common::metric_names;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 
-use super::driver::{Gone, answered};
+use super::calls::{Gone, answered};
 use super::io;
 use super::io::Attempt;
 use crate::checkpoint::coordinator::{Event, Request};
@@ -42,6 +42,7 @@ pub async fn carry_out(
             savepoint_base,
             stop_sources,
             unaligned_after_ms,
+            begins_journals,
         } => {
             let trigger = v1::TriggerCheckpointRequest {
                 fence: Some(fence.clone()),
@@ -51,6 +52,7 @@ pub async fn carry_out(
                 savepoint_base,
                 stop_sources,
                 unaligned_after_ms,
+                begins_journals,
             };
             let triggered = io::trigger(&leader.task_managers, &attempt, trigger).await;
             Ok(triggered.err().map(|reason| Event::Declined { id, reason }))

@@ -19,6 +19,8 @@ pub struct JobStatus {
     kept_attempt: Option<u64>,
     /// They have the first so many slots.
     kept_slots: usize,
+    /// The attempt that hands over to the current one.
+    handing_over: Option<u64>,
     /// The current attempt.
     pub attempt: u64,
     /// Its subtasks; a tick old at most.
@@ -50,10 +52,12 @@ impl JobStatus {
         Job::open(record, limits, 0).0.status()
     }
 
-    /// Whether something of an attempt runs on there while the rest of the job starts anew.
+    /// Whether something of an attempt runs on there while the rest of the job starts anew, or until it has handed over.
     pub fn keeps(&self, task_manager_id: &str, attempt: u64) -> bool {
         let mut slots = self.slots.iter().take(self.kept_slots);
-        self.kept_attempt == Some(attempt) && slots.any(|s| s.task_manager_id == task_manager_id)
+        let is_kept = self.kept_attempt == Some(attempt)
+            && slots.any(|s| s.task_manager_id == task_manager_id);
+        is_kept || self.handing_over == Some(attempt)
     }
 
     /// Takes a newer picture over; gives whether anything is different. The subtasks are taken over with ticks only: each of thousands of
@@ -62,6 +66,7 @@ impl JobStatus {
         let same_course = self.accepts == newer.accepts
             && self.attempt == newer.attempt
             && self.kept_attempt == newer.kept_attempt
+            && self.handing_over == newer.handing_over
             && self.kept_slots == newer.kept_slots;
         if same_course && !is_tick {
             newer.subtasks = Arc::clone(&self.subtasks);
@@ -89,6 +94,8 @@ pub(super) fn of(context: &Context, state: Option<&State>) -> JobStatus {
         accepts: state.accepts_attempt().then_some(context.attempt),
         kept_attempt: (!context.kept.is_empty()).then_some(context.kept.attempt),
         kept_slots: context.kept.slots(),
+        handing_over: (context.former.is_some() && state.accepts_attempt())
+            .then(|| context.attempt - 1),
         attempt: context.attempt,
         subtasks: state.execution().map_or_else(
             || context.kept.states(),

@@ -65,14 +65,17 @@ fn shown(action: &Action) -> String {
         Action::ChooseRestore(Verify::Checksums) => "choose and read".to_owned(),
         Action::StartAttempt {
             attempt,
-            parallelism: 0,
+            rescale: None,
             ..
         } => format!("start {attempt}"),
         Action::StartAttempt {
             attempt,
-            parallelism,
+            rescale: Some(to),
             ..
-        } => format!("start {attempt} at {parallelism}"),
+        } => format!("start {attempt} at {}", to.parallelism),
+        Action::AllocateSuccessors(_) => "allocate successors".to_owned(),
+        Action::ReleaseFormerSlots => "release former".to_owned(),
+        Action::HandOver(step) => format!("{step:?}"),
         Action::Record(state, _) => {
             format!("record {}", crate::meta::view::state_name(*state))
         }
@@ -91,6 +94,7 @@ fn shown(action: &Action) -> String {
         }
         Action::Checkpoint(other) => format!("{other:?}"),
         Action::Answer(Output::Savepoint(_, result)) => format!("savepoint {}", result.is_ok()),
+        Action::Answer(Output::Rescaled(Ok(why))) if !why.is_empty() => format!("restarted: {why}"),
         Action::Answer(Output::Rescaled(result)) => format!("rescaled {}", result.is_ok()),
         Action::Answer(Output::Stopped(result)) => format!("stopped {}", result.is_ok()),
         // Who asked before waits on.

@@ -88,6 +88,21 @@ pub fn keep_home(places: Vec<v1::SlotPlace>, former: &[v1::SlotPlace]) -> Vec<v1
     order.into_iter().filter_map(&mut take).collect()
 }
 
+/// For each of a job's slots `after` a change, the one from `before` that it had best be: which has its first key groups. `by_index`: which has
+/// its number, for the sake of operators that keep their parallelism. None is named twice.
+pub fn homes(before: usize, after: usize, by_index: bool) -> Vec<Option<usize>> {
+    let nearest = |slot: usize| {
+        if by_index {
+            slot
+        } else {
+            slot * before / after
+        }
+    };
+    let is_first = |slot: usize| slot == 0 || nearest(slot - 1) != nearest(slot);
+    let home = |slot| Some(nearest(slot)).filter(|home| *home < before && is_first(slot));
+    (0..after).map(home).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -114,6 +129,14 @@ mod tests {
         ] {
             assert_eq!(keep_home(slots(places), &slots(former)), slots(expected));
         }
+    }
+
+    #[test]
+    fn at_another_parallelism_slots_go_with_key_groups() {
+        assert_eq!(homes(2, 4, false), [Some(0), None, Some(1), None]);
+        assert_eq!(homes(4, 2, false), [Some(0), Some(2)]);
+        assert_eq!(homes(2, 3, true), [Some(0), Some(1), None]);
+        assert_eq!(homes(4, 2, true), [Some(0), Some(1)]);
     }
 
     fn free(members: &[(&str, &[u32])]) -> Vec<FreeSlots> {

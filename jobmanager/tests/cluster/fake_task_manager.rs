@@ -293,6 +293,13 @@ impl TaskManagerControl for Node {
         Ok(Response::new(v1::FetchStateResponse {}))
     }
 
+    async fn hand_over(
+        &self,
+        _: Request<v1::HandOverRequest>,
+    ) -> Result<Response<v1::HandOverResponse>, Status> {
+        Err(Status::unimplemented("it has nothing to hand over"))
+    }
+
     async fn trigger_checkpoint(
         &self,
         request: Request<v1::TriggerCheckpointRequest>,

@@ -1,11 +1,11 @@
-//! Opens a region's subtasks and connections side by side, then starts all of them.
+//! Opens a region's subtasks and connections side by side, then starts all of them. Those that take over from others start one by one.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use tokio::time::Instant;
 use tonic::Code;
 use weir_common::backoff::Backoff;
@@ -21,6 +21,7 @@ use crate::attempt::Attempt;
 use crate::chain::Chain;
 use crate::channel::LocalSender;
 use crate::exchange::send::{self, RemoteSender, describe};
+use crate::handover::successor::{Predecessors, Successor};
 use crate::input::{ChannelInput, InputChannel};
 use crate::node::Node;
 use crate::output::{ChannelSender, EdgeOutput, Outputs};
@@ -44,42 +45,20 @@ pub async fn bring_up(
     wakers: BTreeMap<SubtaskId, SlotWaker>,
 ) {
     let started = Instant::now();
-    let Wiring {
-        mut receivers,
-        mut local,
-        expected: _,
-        outgoing,
-    } = wiring;
-    let connecting = connect_all(&node, &attempt, outgoing);
-    let opening = open_all(&attempt, &site, &wakers);
-    let (mut remote, mut opened) = match tokio::join!(connecting, opening) {
-        (Ok(remote), Ok(opened)) if !attempt.cancel.is_cancelled() => (remote, opened),
-        (Ok(_), Ok(opened)) => return give_up(&attempt, opened).await,
-        (Err(failure), Ok(opened)) => {
-            give_up(&attempt, opened).await;
-            return attempt.report_failed(failure.0, failure.1);
-        }
-        (_, Err((subtask, error))) => return attempt.report_failed(subtask, error),
+    let region = Region {
+        node: &node,
+        attempt: &attempt,
+        site: &site,
+        wakers: &wakers,
     };
-    forget_copies(&node, &attempt, &site);
-    for (id, member) in &attempt.members {
-        let Some(opened) = opened.remove(id) else {
-            continue;
-        };
-        let inputs = receivers.remove(id).unwrap_or_default();
-        let subtask = outputs(&site, *id, &mut local, &mut remote)
-            .map(|outputs| assemble(&attempt, &site, *id, opened, inputs, outputs));
-        let handed_over = match (subtask, node.slots.get(member.slot)) {
-            (Ok(subtask), Some(slot)) => slot
-                .send(SlotCommand::Add(Box::new(subtask)))
-                .await
-                .map_err(|error| Error::Internal(error.to_string())),
-            (Err(error), _) => Err(error),
-            (_, None) => Err(Error::Internal(format!("no slot {}", member.slot))),
-        };
-        if let Err(error) = handed_over {
-            return attempt.report_failed(*id, error);
-        }
+    let all_run = match &site.predecessors {
+        Some(predecessors) => region.take_over(wiring, predecessors).await,
+        None => region.restore(wiring).await,
+    };
+    match all_run {
+        Ok(true) => forget_copies(&node, &attempt, &site),
+        Ok(false) => return,
+        Err((subtask, error)) => return attempt.report_failed(subtask, error),
     }
     attempt.started.store(true, Ordering::Release);
     for id in attempt.members.keys() {
@@ -89,6 +68,120 @@ pub async fn bring_up(
         job = %attempt.key.job, attempt = attempt.key.attempt.0, subtasks = attempt.members.len(),
         took_ms = started.elapsed().as_millis() as u64, "subtasks run"
     );
+}
+
+/// What is being brought up.
+struct Region<'a> {
+    node: &'a Arc<Node>,
+    attempt: &'a Arc<Attempt>,
+    site: &'a Arc<Site>,
+    wakers: &'a BTreeMap<SubtaskId, SlotWaker>,
+}
+
+/// The channels of a subtask.
+struct Ends {
+    id: SubtaskId,
+    inputs: Vec<InputChannel>,
+    outputs: Outputs,
+}
+
+impl Region<'_> {
+    /// Whether all run.
+    async fn restore(&self, wiring: Wiring) -> std::result::Result<bool, SubtaskFailure> {
+        let opening = open_all(self.attempt, self.site, self.wakers);
+        let (connected, opened) = tokio::join!(self.connect(wiring), opening);
+        let mut opened = opened?;
+        let connected = match connected {
+            Ok(connected) if !self.attempt.cancel.is_cancelled() => connected,
+            other => {
+                give_up(self.attempt, opened).await;
+                return other.map(|_| false);
+            }
+        };
+        for ends in connected {
+            let id = ends.id;
+            if let Some(opened) = opened.remove(&id) {
+                self.start(ends, opened)
+                    .await
+                    .map_err(|error| (id, error))?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether all run. A subtask that fails says so at once: the others wait until the attempt is ended.
+    async fn take_over(
+        &self,
+        wiring: Wiring,
+        predecessors: &Predecessors,
+    ) -> std::result::Result<bool, SubtaskFailure> {
+        let connected = self.connect(wiring).await?.into_iter();
+        let subtasks = connected
+            .zip(self.wakers.values())
+            .map(|(ends, waker)| async move {
+                let id = ends.id;
+                let successor = Successor {
+                    node: self.node,
+                    attempt: self.attempt,
+                    site: self.site,
+                    predecessors,
+                    id,
+                    waker,
+                };
+                let started = async { self.start(ends, successor.take_over().await?).await }.await;
+                started
+                    .map_err(|error| self.attempt.report_failed(id, error))
+                    .is_ok()
+            });
+        let started = join_all(subtasks).await;
+        Ok(!started.contains(&false) && !self.attempt.cancel.is_cancelled())
+    }
+
+    /// Of all subtasks in their order; of none if the attempt ends before.
+    async fn connect(&self, mut wiring: Wiring) -> std::result::Result<Vec<Ends>, SubtaskFailure> {
+        let streams = wiring.outgoing.into_iter();
+        let streams = try_join_all(streams.map(|it| connect(self.node, self.attempt, it)));
+        let Some(streams) = self.attempt.cancel.run_until_cancelled(streams).await else {
+            return Ok(Vec::new());
+        };
+        let mut remote: RemoteSenders = streams?.into_iter().flatten().collect();
+        let ends = |&id: &SubtaskId| {
+            let outputs = outputs(self.site, id, &mut wiring.local, &mut remote);
+            Ok(Ends {
+                id,
+                inputs: wiring.receivers.remove(&id).unwrap_or_default(),
+                outputs: outputs.map_err(|error| (id, error))?,
+            })
+        };
+        self.wakers.keys().map(ends).collect()
+    }
+
+    /// Hands a subtask to its slot.
+    async fn start(&self, ends: Ends, opened: Opened) -> Result<()> {
+        let (attempt, id) = (self.attempt, ends.id);
+        let member = attempt.members.get(&id);
+        let member = member.ok_or_else(|| Error::Internal(format!("{id} is not deployed here")))?;
+        let input = match opened.source {
+            Some((info, source)) => Input::Source {
+                info,
+                source,
+                idle: false,
+                alignment: member.alignment.clone(),
+            },
+            None => Input::Channels(Box::new(ChannelInput::new(ends.inputs, opened.in_flight))),
+        };
+        let chain = Chain::new(opened.operators.into(), ends.outputs);
+        let (meter, clock) = (Arc::clone(&member.meter), self.site.clock.clone());
+        let (key, events) = (attempt.key.clone(), attempt.events());
+        let mut subtask = Box::new(Subtask::new(key, id, input, chain, meter, events, clock));
+        subtask.keep_journals_in(&self.node.folder);
+        let resumed = opened.position.map_or(Ok(()), |at| subtask.resume_at(at));
+        // Also one that has failed: it is closed with those of its slot.
+        self.node
+            .command(member.slot, SlotCommand::Add(subtask))
+            .await?;
+        resumed
+    }
 }
 
 /// Beside the start of the subtasks, which have what they need of the local copies.
@@ -152,20 +245,6 @@ async fn open_all(
 }
 
 type RemoteSenders = HashMap<ChannelKey, RemoteSender>;
-
-async fn connect_all(
-    node: &Arc<Node>,
-    attempt: &Arc<Attempt>,
-    streams: Vec<OutgoingStream>,
-) -> std::result::Result<RemoteSenders, SubtaskFailure> {
-    let all = streams
-        .into_iter()
-        .map(|stream| connect(node, attempt, stream));
-    tokio::select! {
-        () = attempt.cancel.cancelled() => Ok(RemoteSenders::new()),
-        connected = try_join_all(all) => Ok(connected?.into_iter().flatten().collect()),
-    }
-}
 
 async fn connect(
     node: &Arc<Node>,
@@ -275,32 +354,4 @@ fn outputs(
         edges.push(EdgeOutput::new(partitioner, channels));
     }
     Ok(Outputs::new(edges))
-}
-
-fn assemble(
-    attempt: &Arc<Attempt>,
-    site: &Site,
-    id: SubtaskId,
-    opened: Opened,
-    inputs: Vec<InputChannel>,
-    outputs: Outputs,
-) -> Subtask {
-    let member = attempt.members.get(&id);
-    let input = match opened.source {
-        Some((info, source)) => Input::Source {
-            info,
-            source,
-            idle: false,
-            alignment: member.and_then(|member| member.alignment.clone()),
-        },
-        None => Input::Channels(Box::new(ChannelInput::new(inputs, opened.in_flight))),
-    };
-    let chain = Chain::new(opened.operators.into(), outputs);
-    let meter = match member {
-        Some(member) => Arc::clone(&member.meter),
-        None => Arc::new(crate::meter::Meter::new(&site.job, "", id)),
-    };
-    let events = attempt.events();
-    let clock = site.clock.clone();
-    Subtask::new(attempt.key.clone(), id, input, chain, meter, events, clock)
 }

@@ -23,13 +23,15 @@ use weir_operators::sink::SinkOperator;
 use weir_operators::source::{SPLITS, SourceOperator};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
-use weir_snapshot::rescale::keyed_parts;
+use weir_snapshot::rescale::{keyed_parts, parts};
 use weir_state::{LocalCopies, PartedState, RestoreSource, StateMemory, StateOptions};
 
-use super::restore::{Share, check_schema, share};
+use super::restore::{Share, check_schema, lists, share};
 use super::wiring::vertex;
 use crate::backend::{KeyedBackend, NoState, RocksBackend, SnapshotTargets};
 use crate::chain::ChainedOperator;
+use crate::handover::successor::Predecessors;
+use crate::subtask::Position;
 
 /// Opens what is outside of Weir. Tests have their own.
 pub trait Connectors: Send + Sync {
@@ -92,9 +94,11 @@ pub struct Site {
     pub options: Arc<BTreeMap<String, String>>,
     /// The snapshot to start from.
     pub restore: Option<Restore>,
+    /// Who hands over what has happened since.
+    pub predecessors: Option<Arc<Predecessors>>,
     /// Where snapshots go.
     pub targets: Arc<SnapshotTargets>,
-    /// The region's own folder.
+    /// The region's folder.
     pub folder: PathBuf,
     /// Shared by the process.
     pub memory: Arc<StateMemory>,
@@ -115,6 +119,7 @@ pub struct Site {
 }
 
 /// An opened chain.
+#[derive(Default)]
 pub struct Opened {
     /// The head, if it is a source.
     pub source: Option<(OperatorInfo, Box<SourceOperator>)>,
@@ -122,9 +127,28 @@ pub struct Opened {
     pub operators: VecDeque<ChainedOperator>,
     /// Batches that the restored snapshot holds in flight to the subtask, each with its input.
     pub in_flight: Vec<(usize, Batch)>,
+    /// If it has run before, in a subtask that has handed over.
+    pub position: Option<Position>,
+}
+
+/// An operator of a subtask, with what it starts from.
+struct Link<'a> {
+    spec: &'a v1::Operator,
+    context: OpenContext,
+    share: Share,
+    migration: Option<Migration>,
 }
 
 impl Opened {
+    /// Takes a step in opening it.
+    ///
+    /// # Errors
+    /// The step's; what was opened is closed then.
+    pub fn or_closed(mut self, step: impl FnOnce(&mut Self) -> Result<()>) -> Result<Self> {
+        step(&mut self).inspect_err(|_| self.close())?;
+        Ok(self)
+    }
+
     /// Closes what was opened.
     pub fn close(&mut self) {
         if let Some((_, source)) = &mut self.source {
@@ -165,18 +189,56 @@ impl Site {
     /// # Errors
     /// The first operator's that can't be opened; those before it are closed again.
     pub fn open(&self, subtask: SubtaskId, waker: &SlotWaker) -> Result<Opened> {
-        let mut opened = Opened {
-            source: None,
-            operators: VecDeque::new(),
-            in_flight: Vec::new(),
-        };
-        match self.open_into(subtask, waker, &mut opened) {
-            Ok(()) => Ok(opened),
-            Err(error) => {
-                opened.close();
-                Err(error)
+        Opened::default().or_closed(|opened| {
+            let vertex = vertex(&self.graph, subtask.vertex.0)?;
+            opened.in_flight = self.restored_in_flight(vertex, subtask.index)?;
+            for link in self.links(subtask, waker)? {
+                self.make_link(&link, opened)?;
+                self.open_link(link, opened)?;
             }
+            Ok(())
+        })
+    }
+
+    /// As much of [`Self::open`] as can be done while predecessors run: states are restored, sinks connect. Blocks.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn make(&self, subtask: SubtaskId, waker: &SlotWaker) -> Result<Opened> {
+        let links = self.links(subtask, waker)?;
+        Opened::default()
+            .or_closed(|made| links.iter().try_for_each(|link| self.make_link(link, made)))
+    }
+
+    /// The rest of it, with the lists that predecessors have `handed` over in place of the snapshot's. Blocks.
+    ///
+    /// # Errors
+    /// The first operator's that can't be opened.
+    pub fn take_over(
+        &self,
+        subtask: SubtaskId,
+        waker: &SlotWaker,
+        made: &mut Opened,
+        handed: &[v1::OperatorSnapshot],
+    ) -> Result<()> {
+        for mut link in self.links(subtask, waker)? {
+            let uid = &link.spec.uid;
+            let mut by_subtask = BTreeMap::new();
+            // A reader that hears of no split takes the job for a new one. Of those that stay with others an old word will do.
+            if let (Some(Kind::Source(_)), Some(from)) = (&link.spec.kind, &self.restore) {
+                by_subtask.extend(
+                    parts(&from.manifest, uid)
+                        .into_iter()
+                        .map(|it| (it.subtask, it)),
+                );
+            }
+            let own = handed.iter().filter(|part| part.operator_uid == *uid);
+            by_subtask.extend(own.map(|it| (it.subtask, it)));
+            let all: Vec<_> = by_subtask.into_values().collect();
+            link.context.restored = lists(&all, subtask.index, link.context.info.parallelism);
+            self.open_link(link, made)?;
         }
+        Ok(())
     }
 
     /// Removes the local copies that no subtask of the job needs here. Blocks.
@@ -199,44 +261,36 @@ impl Site {
         copies.retain(files.map(|file| file.path.as_str()));
     }
 
-    fn open_into(&self, subtask: SubtaskId, waker: &SlotWaker, opened: &mut Opened) -> Result<()> {
+    /// From the last to the first: a sink connects while the state in front of it is restored.
+    fn links(&self, subtask: SubtaskId, waker: &SlotWaker) -> Result<Vec<Link<'_>>> {
         let vertex = vertex(&self.graph, subtask.vertex.0)?;
-        opened.in_flight = self.restored_in_flight(vertex, subtask.index)?;
         let mut inputs = self.input_schemas(vertex.id)?;
         let mut links = Vec::new();
-        for operator in &vertex.chain {
-            let output = match operator.output_schema.is_empty() {
+        for spec in &vertex.chain {
+            if matches!(spec.kind, Some(Kind::Source(_))) && !links.is_empty() {
+                return Err(Error::Config(format!(
+                    "source '{}' stands behind another operator",
+                    spec.name
+                )));
+            }
+            let output = match spec.output_schema.is_empty() {
                 true => Arc::new(Schema::empty()),
-                false => decode_schema(&operator.output_schema)?,
+                false => decode_schema(&spec.output_schema)?,
             };
-            let next = vec![Arc::clone(&output)];
-            links.push((operator, std::mem::replace(&mut inputs, next), output));
-        }
-        // From the last to the first: a sink connects while the state in front of it is restored.
-        for (position, (operator, inputs, output)) in links.into_iter().enumerate().rev() {
-            let info = self.info(vertex, operator, subtask.index);
+            let inputs = std::mem::replace(&mut inputs, vec![Arc::clone(&output)]);
+            let info = self.info(vertex, spec, subtask.index);
             let mut share = self.share(&info);
             let migration = self.migration(&info, &mut share)?;
             let context = self.context(&info, inputs, &output, &share, waker);
-            match &operator.kind {
-                Some(Kind::Source(spec)) if position == 0 => {
-                    let source = self.open_source(spec, &context)?;
-                    opened.source = Some((info, source));
-                }
-                Some(Kind::Source(_)) => {
-                    return Err(Error::Config(format!(
-                        "source '{}' stands behind another operator",
-                        operator.name
-                    )));
-                }
-                _ => {
-                    let chained =
-                        self.open_operator(operator, info, context, &share, migration.as_ref())?;
-                    opened.operators.push_front(chained);
-                }
-            }
+            links.push(Link {
+                spec,
+                context,
+                share,
+                migration,
+            });
         }
-        Ok(())
+        links.reverse();
+        Ok(links)
     }
 
     /// The schema of each input of a vertex, by its number.
@@ -299,7 +353,7 @@ impl Site {
             input_schemas,
             output_schema: Arc::clone(output),
             restored: share.states.clone(),
-            is_restored: self.restore.is_some(),
+            takes_over: self.predecessors.is_some(),
             waker: waker.clone(),
             clock: self.clock.clone(),
             memory_bytes: self.operator_bytes,
@@ -335,48 +389,66 @@ impl Site {
         self.connectors.open_lookup(spec, &own)
     }
 
-    fn open_operator(
-        &self,
-        spec: &v1::Operator,
-        info: OperatorInfo,
-        context: OpenContext,
-        share: &Share,
-        migration: Option<&Migration>,
-    ) -> Result<ChainedOperator> {
-        let mut operator: Box<dyn Operator> = match &spec.kind {
+    /// Puts an operator with its state in front of the others. A source has neither.
+    fn make_link(&self, link: &Link<'_>, made: &mut Opened) -> Result<()> {
+        let Link {
+            spec,
+            context,
+            share,
+            ..
+        } = link;
+        let operator: Box<dyn Operator> = match &spec.kind {
+            Some(Kind::Source(_)) => return Ok(()),
             Some(Kind::Sink(sink)) => {
                 let schema = decode_schema(&sink.schema)?;
                 let (managers, runtime) = (self.job_managers.clone(), self.runtime.clone());
-                let own = SinkContext::new(&context, schema, managers, runtime);
+                let own = SinkContext::new(context, schema, managers, runtime);
                 let writer = self.connectors.open_sink(sink, own)?;
                 Box::new(SinkOperator::new(sink.clone(), writer)?)
             }
             Some(Kind::LookupJoin(join)) => {
-                let table = self.open_lookup(join, &context)?;
+                let table = self.open_lookup(join, context)?;
                 Box::new(LookupJoinOperator::new(join.clone(), table)?)
             }
             _ => weir_operators::create(spec)?,
         };
         let old_schema = share.state_schema.as_deref();
-        check_schema(&info.name, old_schema, &operator.state_schema())?;
-        let mut state = self.open_state(spec, &info, share)?;
-        let keyed: &mut dyn KeyedState = state.as_mut();
-        if let Some(migration) = migration {
+        check_schema(&spec.name, old_schema, &operator.state_schema())?;
+        let mut state = self.open_state(spec, &context.info, share)?;
+        if let Some(migration) = &link.migration {
+            let keyed: &mut dyn KeyedState = state.as_mut();
             migration.run(keyed)?;
         }
-        let result = operator.open(context, keyed);
-        // Some operators know the layout only now; a layout that does not fit explains why they could not be opened.
-        let checked = check_schema(&info.name, old_schema, &operator.state_schema()).and(result);
-        if let Err(error) = checked {
-            operator.close();
-            return Err(error);
-        }
-        Ok(ChainedOperator {
-            info,
+        made.operators.push_front(ChainedOperator {
+            info: context.info.clone(),
             operator,
             state,
             writing: false,
-        })
+        });
+        Ok(())
+    }
+
+    fn open_link(&self, link: Link<'_>, made: &mut Opened) -> Result<()> {
+        let Link {
+            spec,
+            context,
+            share,
+            ..
+        } = link;
+        if let Some(Kind::Source(source)) = &spec.kind {
+            let source = self.open_source(source, &context)?;
+            made.source = Some((context.info, source));
+            return Ok(());
+        }
+        let own = made
+            .operators
+            .iter_mut()
+            .find(|it| *it.info.uid == spec.uid);
+        let own = own.ok_or_else(|| Error::Internal(format!("'{}' was not made", spec.name)))?;
+        let result = own.operator.open(context, own.state.as_mut());
+        // Some operators know the layout only now; a layout that does not fit explains why they could not be opened.
+        let old_schema = share.state_schema.as_deref();
+        check_schema(&spec.name, old_schema, &own.operator.state_schema()).and(result)
     }
 
     fn open_state(
@@ -391,8 +463,9 @@ impl Site {
         }
         let options = StateOptions {
             folder: self.folder.join(format!(
-                "{:016x}-{}",
+                "{:016x}-{}-{}",
                 hash_key(info.uid.as_bytes()),
+                self.attempt,
                 info.subtask
             )),
             key_groups,
@@ -406,6 +479,7 @@ impl Site {
             _ => PartedState::open(options)?,
         };
         Ok(Box::new(RocksBackend::new(
+            Arc::clone(&info.uid),
             state,
             Arc::clone(&self.targets),
         )))

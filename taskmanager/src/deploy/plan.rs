@@ -12,9 +12,10 @@ use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use super::open::is_stateful;
-use super::wiring::{Location, Places, vertex};
+use super::wiring::{Places, vertex};
 use crate::alignment::AlignedSource;
 use crate::attempt::{Attempt, Member};
+use crate::handover::successor::Predecessors;
 use crate::meter::Meter;
 use crate::node::Node;
 
@@ -30,6 +31,8 @@ pub struct Plan {
     pub places: Places,
     /// The snapshot to begin with.
     pub restore: Option<v1::RestoreFrom>,
+    /// Who hands over what has happened since.
+    pub predecessors: Option<Arc<Predecessors>>,
 }
 
 impl Plan {
@@ -54,7 +57,8 @@ impl Plan {
         let mut plan = Self {
             slots: BTreeMap::new(),
             wakers: BTreeMap::new(),
-            places: places(request.task_managers, request.slots),
+            places: Places::new(request.task_managers, request.slots),
+            predecessors: request.predecessors.map(|said| Arc::new(said.into())),
             restore: request.restore,
             graph,
         };
@@ -137,17 +141,6 @@ impl Plan {
         let budget = MemoryBudget::of(node.options.config.memory_bytes);
         let slot = budget.working_set_bytes / busy as u64;
         usize::try_from(slot / most).unwrap_or(usize::MAX)
-    }
-}
-
-fn places(task_managers: Vec<v1::TaskManagerLocation>, slots: Vec<u32>) -> Places {
-    let location = |own: v1::TaskManagerLocation| Location {
-        task_manager: own.task_manager_id,
-        address: own.address,
-    };
-    Places {
-        task_managers: task_managers.into_iter().map(location).collect(),
-        slots,
     }
 }
 

@@ -1,6 +1,7 @@
 //! What a region needs to be brought up, from the command that deploys it.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use weir_common::ids::SubtaskId;
@@ -61,6 +62,17 @@ impl Node {
         })
     }
 
+    /// That of the region which hands over, if there is one here: databases that run on stay where they are.
+    fn folder_of(&self, key: &RegionKey) -> PathBuf {
+        let mut regions = self.all_regions().into_iter();
+        match regions.find(|it| it.key.job == key.job && it.key.region == key.region) {
+            Some(before) => before.folder.clone(),
+            None => self
+                .folder
+                .join(format!("{}-{}-{}", key.job, key.attempt, key.region)),
+        }
+    }
+
     fn site(&self, key: &RegionKey, plan: &Plan, checkpoint_base: &str) -> Result<Site> {
         let s3 = self.options.s3.clone();
         let open = |url: &str| Store::open(url, &s3).map_err(|e| Error::Config(e.to_string()));
@@ -95,9 +107,8 @@ impl Node {
             options: Arc::new(plan.graph.options.clone()),
             restore,
             targets: Arc::new(targets),
-            folder: self
-                .folder
-                .join(format!("{}-{}-{}", key.job, key.attempt, key.region)),
+            predecessors: plan.predecessors.clone(),
+            folder: self.folder_of(key),
             memory: Arc::clone(&self.memory),
             copies: self.copies(&key.job),
             operator_bytes: plan.operator_bytes(self),

@@ -52,19 +52,8 @@ pub fn share(
     range: KeyGroupRange,
 ) -> Share {
     let parts = rescale::parts(manifest, uid);
-    let whole = OperatorStates::from_parts(
-        parts
-            .iter()
-            .flat_map(|operator| operator.states.iter().cloned()),
-    );
-    let mine = whole.into_inner().into_iter().map(|mut state| {
-        if state.redistribution() == Redistribution::Split {
-            state.items = dealt(state.items, index, parallelism);
-        }
-        state
-    });
     Share {
-        states: OperatorStates::from_parts(mine),
+        states: lists(&parts, index, parallelism),
         keyed: rescale::keyed_parts(manifest, uid, range)
             .into_iter()
             .cloned()
@@ -76,6 +65,19 @@ pub fn share(
             .find(|description| description.operator_uid == uid)
             .cloned(),
     }
+}
+
+/// What subtask `index` of `parallelism` gets of the lists of an operator's parts.
+pub fn lists(parts: &[&v1::OperatorSnapshot], index: u32, parallelism: u32) -> OperatorStates {
+    let all = parts.iter().flat_map(|part| part.states.iter().cloned());
+    let whole = OperatorStates::from_parts(all);
+    let mine = whole.into_inner().into_iter().map(|mut state| {
+        if state.redistribution() == Redistribution::Split {
+            state.items = dealt(state.items, index, parallelism);
+        }
+        state
+    });
+    OperatorStates::from_parts(mine)
 }
 
 fn dealt(items: Vec<Bytes>, index: u32, parallelism: u32) -> Vec<Bytes> {

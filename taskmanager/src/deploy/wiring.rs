@@ -35,6 +35,18 @@ pub struct Places {
 }
 
 impl Places {
+    /// As a deployment says them.
+    pub fn new(task_managers: Vec<v1::TaskManagerLocation>, slots: Vec<u32>) -> Self {
+        let location = |own: v1::TaskManagerLocation| Location {
+            task_manager: own.task_manager_id,
+            address: own.address,
+        };
+        Self {
+            task_managers: task_managers.into_iter().map(location).collect(),
+            slots,
+        }
+    }
+
     /// Where a subtask runs, if the deployment says so.
     pub fn of(&self, subtask: SubtaskId) -> Option<&Location> {
         let task_manager = self.slots.get(subtask.index as usize)?;

@@ -107,6 +107,7 @@ fn encode_barrier(barrier: &Barrier) -> v1::BarrierData {
     v1::BarrierData {
         checkpoint_id: barrier.checkpoint.0,
         timestamp_ms: barrier.timestamp_ms,
+        role: barrier.role.into(),
         savepoint: savepoint_base.is_some(),
         savepoint_base: savepoint_base.unwrap_or_default(),
         stop_sources: barrier.stop_sources,
@@ -115,6 +116,7 @@ fn encode_barrier(barrier: &Barrier) -> v1::BarrierData {
 }
 
 fn decode_barrier(barrier: v1::BarrierData) -> Barrier {
+    let role = barrier.role();
     let target = if barrier.savepoint {
         SnapshotTarget::Savepoint(barrier.savepoint_base.into())
     } else {
@@ -124,6 +126,7 @@ fn decode_barrier(barrier: v1::BarrierData) -> Barrier {
         checkpoint: CheckpointId(barrier.checkpoint_id),
         timestamp_ms: barrier.timestamp_ms,
         target,
+        role,
         stop_sources: barrier.stop_sources,
         overtakes_from_ms: barrier.overtakes_from_ms,
     }
@@ -171,6 +174,7 @@ mod tests {
                 timestamp_ms: 99,
                 target,
                 stop_sources: true,
+                role: v1::BarrierRole::Journal,
                 overtakes_from_ms: Some(-3),
             };
             let wire = encoder.encode(&Element::Barrier(barrier.clone())).unwrap();

@@ -34,6 +34,15 @@ impl Exchange for OneStream {
         tokio::spawn(async move { verdict.send(stream.run(inbound, credits).await) });
         Ok(Response::new(ReceiverStream::new(outbound)))
     }
+
+    type FollowStream = futures::stream::Empty<std::result::Result<v1::JournalPart, Status>>;
+
+    async fn follow(
+        &self,
+        _: Request<v1::FollowRequest>,
+    ) -> std::result::Result<Response<Self::FollowStream>, Status> {
+        Err(Status::not_found("no job runs here"))
+    }
 }
 
 struct Link {
@@ -129,6 +138,7 @@ fn barrier(overtakes_from_ms: Option<i64>) -> Element {
         timestamp_ms: 0,
         target: SnapshotTarget::Checkpoint,
         stop_sources: false,
+        role: Default::default(),
         overtakes_from_ms,
     })
 }

@@ -114,7 +114,7 @@ impl Cluster {
                 slots: slots.clone(),
                 restore: restore.clone(),
                 checkpoint_base: self.checkpoints.clone(),
-                kept_vertices: Vec::new(),
+                ..Default::default()
             };
             worker.client.clone().deploy(request).await.unwrap();
         }

@@ -5,6 +5,7 @@ mod created;
 mod deploying;
 mod failed;
 mod finished;
+mod handing_over;
 mod reattaching;
 mod restarting;
 mod running;
@@ -31,6 +32,8 @@ pub enum State {
     Deploying(deploying::Deploying),
     /// All subtasks run.
     Running(running::Running),
+    /// They run on while the next attempt takes over.
+    HandingOver(handing_over::HandingOver),
     /// On the way to the savepoint that ends it.
     Stopping(stopping::Stopping),
     /// The attempt failed; the next one follows.
@@ -76,6 +79,7 @@ impl State {
             Self::Scheduling(state) => state.on(context, input),
             Self::Deploying(state) => state.on(context, input),
             Self::Running(state) => state.on(context, input),
+            Self::HandingOver(state) => state.on(context, input),
             Self::Stopping(state) => state.on(context, input),
             Self::Restarting(state) => state.on(context, input),
             Self::Cancelling(state) => state.on(context, input),
@@ -130,6 +134,9 @@ impl State {
             // A repeated request waits for the first one's end.
             Self::Running(state) if state.wanted() == Some(&rescale) => {
                 return Self::Running(state);
+            }
+            Self::HandingOver(state) if state.wanted.as_ref() == Some(&rescale) => {
+                return Self::HandingOver(state);
             }
             Self::Running(state) if is_so && state.wanted().is_none() => {
                 context.ask(Action::Answer(Output::RescaleAnswered(Ok(()))));
@@ -186,6 +193,7 @@ impl State {
             }
             Self::Scheduling(_) | Self::Deploying(_) => "SCHEDULING",
             Self::Running(_) => "RUNNING",
+            Self::HandingOver(_) => "handing over to other subtasks",
             Self::Stopping(_) => "STOPPING",
             Self::Restarting(_) => "RESTARTING",
             Self::Cancelling(_) => "CANCELLING",
@@ -201,6 +209,7 @@ impl State {
             Self::Reattaching(state) => Some(&state.execution),
             Self::Deploying(state) => Some(&state.execution),
             Self::Running(state) => Some(&state.execution),
+            Self::HandingOver(state) => Some(&state.execution),
             Self::Stopping(state) => Some(&state.execution),
             _ => None,
         }

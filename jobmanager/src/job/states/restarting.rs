@@ -48,20 +48,12 @@ impl Restarting {
     /// The next attempt follows at once, and it does not count as a restart.
     pub(super) fn start_over(context: &mut Context, why: &str) -> State {
         tracing::info!(job = %context.job_id, attempt = context.attempt, "attempt is given up before it ran: {why}");
-        let entry = command::set_state(&context.job_id, v1::JobState::Restarting);
-        context.ask(Action::Record(v1::JobState::Restarting, entry));
-        context.waiting.clear();
-        State::Restarting(Self {
-            recorded: false,
-            torn_down: false,
-            until_ms: context.now_ms,
-            until_if_lost_ms: context.now_ms,
-            graph: None,
-        })
+        Self::relocate(context)
     }
 
-    /// The next attempt follows at once, from the checkpoint that was just completed, and it does not count as a restart.
+    /// The next attempt follows at once, from the newest checkpoint, and it does not count as a restart.
     pub(super) fn relocate(context: &mut Context) -> State {
+        context.waiting.clear();
         let entry = command::set_state(&context.job_id, v1::JobState::Restarting);
         context.ask(Action::Record(v1::JobState::Restarting, entry));
         State::Restarting(Self {

@@ -4,7 +4,7 @@ use weir_proto::v1;
 use weir_snapshot::recovery::Verify;
 
 use super::finished::Finished;
-use super::restarting::Restarting;
+use super::handing_over::HandingOver;
 use super::{
     Action, Context, Execution, Failure, Hit, Input, Kept, Output, State, fail_beside,
     give_up_snapshots,
@@ -25,7 +25,7 @@ pub struct Running {
     /// What the checkpoint is for that is wanted or under way.
     next: Option<Change>,
     /// State is being brought to where it will be needed.
-    bringing: Option<Bringing>,
+    is_bringing: bool,
     scale_up: ScaleUp,
     /// A checkpoint to move from has failed; no sooner than this, another one.
     retry_at_ms: i64,
@@ -41,15 +41,6 @@ enum Change {
     Place,
     /// As many slots as there are.
     Slots,
-}
-
-/// The job runs on while its state travels, so it stands still only for the restart itself.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Bringing {
-    /// What there is before the checkpoint to go on from is taken.
-    Most,
-    /// What is new in that checkpoint.
-    Rest,
 }
 
 /// Between two checkpoints to move from, if the first one fails.
@@ -72,7 +63,12 @@ impl Running {
         for request in std::mem::take(&mut context.kept).announcements {
             context.ask(Action::Checkpoint(request));
         }
-        Self::resume(context, execution).after_report(context)
+        let mut running = Self::resume(context, execution);
+        if context.former.take().is_some() {
+            // What sinks have written all through the handover waits for it.
+            running.coordinator.hasten();
+        }
+        running.after_report(context)
     }
 
     /// All subtasks run; the log knows it already.
@@ -91,15 +87,15 @@ impl Running {
             coordinator,
             ending: false,
             next: None,
-            bringing: None,
+            is_bringing: false,
             scale_up: ScaleUp::new(context.now_ms),
             retry_at_ms: 0,
             stuck: String::new(),
         }
     }
 
-    /// The next attempt starts from a checkpoint. Before it is taken, what there is of the state goes where it will be needed, and behind it what
-    /// has changed since: the job stands still for neither.
+    /// The next attempt takes over behind a checkpoint. No other one is taken until it has, so what there is of the state goes where it will be
+    /// needed before.
     pub(super) fn rescale(mut self, context: &mut Context, rescale: Rescale) -> State {
         if !context.has_checkpoint_directory() {
             let why = "the job takes no checkpoints, from which it could go on: \
@@ -109,11 +105,7 @@ impl Running {
         }
         context.rescaling = true;
         self.next = Some(Change::Parallelism(rescale.clone()));
-        self.bring(context, Bringing::Most, rescale)
-    }
-
-    fn bring(mut self, context: &mut Context, what: Bringing, rescale: Rescale) -> State {
-        self.bringing = Some(what);
+        self.is_bringing = true;
         context.ask(Action::Prepare(rescale));
         State::Running(self)
     }
@@ -198,14 +190,9 @@ impl Running {
             Input::Checkpoint(attempt, event) if attempt == context.attempt => {
                 return self.coordinate(context, event);
             }
-            Input::Prepared(attempt) if attempt == context.attempt => {
-                return match self.bringing.take() {
-                    Some(Bringing::Most) => {
-                        self.coordinate(context, Event::Wanted(Purpose::Rescale))
-                    }
-                    Some(Bringing::Rest) => self.leave(context),
-                    None => State::Running(self),
-                };
+            Input::Prepared(attempt) if attempt == context.attempt && self.is_bringing => {
+                self.is_bringing = false;
+                return self.coordinate(context, Event::Wanted(Purpose::Rescale));
             }
             input => self.execution.on(context, input, SILENT_HEARTBEATS),
         };
@@ -222,7 +209,7 @@ impl Running {
         }
         self.ending = true;
         self.coordinator.stop_periodic();
-        if self.bringing.take().is_some() {
+        if std::mem::take(&mut self.is_bringing) {
             self.next = None;
             context.answer_rescale(Err("the job has finished".to_owned()));
         }
@@ -237,13 +224,7 @@ impl Running {
         let requests = self.coordinator.step(context.now_ms, event);
         match carry_out(context, requests) {
             Course::On => State::Running(self),
-            Course::Settled(_) => match &self.next {
-                Some(Change::Parallelism(wanted)) => {
-                    let wanted = wanted.clone();
-                    self.bring(context, Bringing::Rest, wanted)
-                }
-                _ => self.leave(context),
-            },
+            Course::Settled(_) => self.leave(context),
             Course::NotMoved(reason) => {
                 if matches!(self.next.take(), Some(Change::Place | Change::Slots)) {
                     tracing::warn!(job = %context.job_id, "the job does not move yet: {reason}");
@@ -265,8 +246,12 @@ impl Running {
         };
         give_up_snapshots(context, self.coordinator, why);
         match self.next {
-            Some(Change::Parallelism(wanted)) => Restarting::rescale(context, &wanted),
-            Some(Change::Place | Change::Slots) => Restarting::relocate(context),
+            Some(Change::Parallelism(wanted)) => {
+                HandingOver::enter(context, self.execution, Some(wanted))
+            }
+            Some(Change::Place | Change::Slots) => {
+                HandingOver::enter(context, self.execution, None)
+            }
             None => Finished::enter(context, None, true),
         }
     }

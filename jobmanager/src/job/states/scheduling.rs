@@ -1,7 +1,5 @@
 //! SCHEDULING: slots are found, the restore point is chosen, the attempt is entered into the log; only then is anything deployed.
 
-use std::sync::Arc;
-
 use weir_proto::v1;
 
 use super::deploying::Deploying;
@@ -9,9 +7,7 @@ use super::restarting::Restarting;
 use super::{Action, Context, Failure, Hit, Input, Kept, State, fail_beside};
 use crate::checkpoint::storage::Restore;
 use crate::job::adaptive::milliseconds;
-use crate::job::placement::Placement;
 use crate::members::Wanted;
-use crate::parallelism::Rescale;
 use crate::scheduler::place::Shortage;
 
 /// Times that the log may refuse the attempt because a checkpoint completed meanwhile.
@@ -37,6 +33,7 @@ enum Phase {
 impl Scheduling {
     pub(super) fn enter(context: &mut Context) -> State {
         context.deployed = !context.kept.is_empty();
+        context.former = None;
         let wanted = Wanted::exactly(context.slots_wanted().most);
         context.ask(Action::AllocateSlots(wanted));
         State::Scheduling(Self {
@@ -132,7 +129,7 @@ impl Scheduling {
                 }
                 context.ask(Action::StartAttempt {
                     attempt: context.attempt + 1,
-                    parallelism: parallelism_with(context, slots.len()),
+                    rescale: context.adapted_to(slots.len()),
                     slots: slots.clone(),
                     choice,
                 });
@@ -142,12 +139,8 @@ impl Scheduling {
                 return fail_before(context, reason, !passing);
             }
             (Phase::Starting(slots, restore), Input::AttemptStarted(Ok(()))) => {
-                context.attempt += 1;
-                let parallelism = parallelism_with(context, slots.len());
-                if parallelism > 0 {
-                    Rescale::whole(parallelism).apply(Arc::make_mut(&mut context.graph));
-                }
-                context.slots = Arc::new(Placement::new(slots));
+                let rescale = context.adapted_to(slots.len());
+                context.attempt_started(slots, rescale);
                 if has_leftovers {
                     return Restarting::start_over(context, "more has failed meanwhile");
                 }
@@ -188,16 +181,6 @@ fn fail_before(context: &mut Context, reason: String, fatal: bool) -> State {
     let failure = Failure { reason, fatal, hit };
     let kept = std::mem::take(&mut context.kept);
     fail_beside(context, failure, kept)
-}
-
-/// The parallelism of an attempt with so many slots; 0: as the graph says.
-fn parallelism_with(context: &Context, slots: usize) -> u32 {
-    let Some(scheduler) = &context.graph.adaptive else {
-        return 0;
-    };
-    u32::try_from(slots).map_or(scheduler.upper_bound, |slots| {
-        slots.min(scheduler.upper_bound)
-    })
 }
 
 fn uses<'a>(slots: &[v1::SlotPlace], task_managers: impl IntoIterator<Item = &'a String>) -> bool {

@@ -1,5 +1,6 @@
 //! Rescaling, leaving a task manager, following the slots there are.
 
+use weir_proto::v1::HandoverStep::{self, CatchUp, Release, Switch};
 use weir_proto::v1::meta_command::Command;
 
 use super::*;
@@ -9,8 +10,105 @@ fn to(parallelism: u32) -> Input {
     Input::Rescale(Rescale::whole(parallelism))
 }
 
+fn done(step: HandoverStep) -> Input {
+    Input::HandedOver(2, step, Ok(()))
+}
+
+impl Course {
+    /// A job whose checkpoint for a rescale to 1 is committed.
+    fn rescaling() -> Self {
+        let mut course = Self::running(true);
+        course.does(to(1), "prepare 1");
+        course.does(Input::Prepared(1), "checkpoint");
+        course.snapshot(1, "trigger 1");
+        course.does(committed(1), "allocate successors");
+        course
+    }
+
+    /// From these slots to the last barrier.
+    fn switch_to(&mut self, slots: Input, start: &str) {
+        self.does(slots, "choose");
+        self.does(Input::RestoreChosen(Ok(Choice::default())), start);
+        assert_eq!(self.job.status().accepts, Some(1));
+        self.does(Input::AttemptStarted(Ok(())), "deploy");
+        self.does(Input::Deployed(2, Ok(())), "CatchUp");
+        self.does(done(CatchUp), "Switch");
+        self.does(done(Switch), "");
+        assert!(self.job.status().keeps("b", 1));
+    }
+
+    fn all_take_over(&mut self) {
+        self.all_report(v1::SubtaskState::Running);
+        assert_eq!(self.asked(), "Release");
+    }
+}
+
 #[test]
-fn a_rescale_is_a_checkpoint_and_an_attempt_of_another_graph() {
+fn a_handover_that_goes_wrong_becomes_a_restart_and_says_why() {
+    let late = "the rows in flight were not processed within 600000 ms";
+    for (input, why) in [
+        (failure("no journal", true), "no journal"),
+        (
+            Input::HandedOver(2, Switch, Err("no answer".to_owned())),
+            "no answer",
+        ),
+        (Input::Tick, late),
+    ] {
+        let mut course = Course::rescaling();
+        course.switch_to(on(&["a"]), "start 2 at 1");
+        course.at(600_001).does(input, "record RESTARTING");
+        assert!(!course.job.status().keeps("b", 1));
+        course.does(recorded(v1::JobState::Restarting), "tear-down");
+        assert!(
+            course.job.context().former.is_some(),
+            "it is torn down, too"
+        );
+        course.does(Input::TornDown(2), "release, allocate 1");
+        course.does(on(&["a"]), "choose");
+        course.does(Input::RestoreChosen(Ok(Choice::default())), "start 3");
+        course.does(Input::AttemptStarted(Ok(())), "deploy");
+        assert!(course.job.context().former.is_none());
+        course.does(Input::Deployed(3, Ok(())), "");
+        course.all_report(v1::SubtaskState::Running);
+        assert_eq!(course.asked(), format!("record RUNNING, restarted: {why}"));
+    }
+}
+
+#[test]
+fn nothing_is_handed_over_on_top_of_another_checkpoint() {
+    let mut course = Course::rescaling();
+    course.does(on(&["a"]), "choose");
+    let older = Choice {
+        newest_checkpoint_id: 1,
+        ..Choice::default()
+    };
+    course.does(Input::RestoreChosen(Ok(older)), "record RESTARTING");
+    course.does(recorded(v1::JobState::Restarting), "tear-down");
+    course.does(Input::TornDown(1), "release, allocate 1");
+}
+
+#[test]
+fn a_task_manager_that_hands_over_is_needed_until_all_successors_run() {
+    let lost = || Input::Lost(vec!["b".to_owned()]);
+    let failed = "rescaled false, record RESTARTING";
+    let mut course = Course::rescaling();
+    course.does(on(&["a"]), "choose");
+    course.does(Input::RestoreChosen(Ok(Choice::default())), "start 2 at 1");
+    course.does(lost(), "");
+    course.does(Input::AttemptStarted(Ok(())), failed);
+
+    let mut course = Course::rescaling();
+    course.switch_to(on(&["a"]), "start 2 at 1");
+    course.does(lost(), failed);
+
+    let mut course = Course::rescaling();
+    course.switch_to(on(&["a"]), "start 2 at 1");
+    course.all_take_over();
+    course.does(lost(), "");
+}
+
+#[test]
+fn a_rescale_is_a_checkpoint_and_a_handover_to_an_attempt_of_another_graph() {
     let mut course = Course::running(true);
     course.does(to(2), "told true");
     course.does(to(3), "prepare 3");
@@ -23,19 +121,18 @@ fn a_rescale_is_a_checkpoint_and_an_attempt_of_another_graph() {
     course.does(Input::Prepared(1), "checkpoint");
     course.does(Input::Prepared(1), "");
     course.snapshot(1, "trigger 1");
-    // What is new in the checkpoint follows while the job runs on, and no other one is begun.
-    course.does(committed(1), "prepare 3");
+    course.does(committed(1), "allocate successors");
+    course.switch_to(on(&["a", "c", "b"]), "start 2 at 3");
+    course.does(to(3), "");
+    // No checkpoint is begun meanwhile, and one at once behind it.
     course.at(60_000).does(Input::Tick, "");
-    course.does(Input::Prepared(1), "record RESTARTING");
-    assert_eq!(course.job.context().slots_needed(), 2);
-    course.does(recorded(v1::JobState::Restarting), "tear-down");
-    course.does(Input::TornDown(1), "release, allocate 3");
-    course.does(Input::Slots(Ok(slots())), "choose");
-    course.does(Input::RestoreChosen(Ok(Choice::default())), "start 2");
-    course.does(Input::AttemptStarted(Ok(())), "deploy");
-    course.does(Input::Deployed(2, Ok(())), "");
-    course.all_report(v1::SubtaskState::Running);
-    assert_eq!(course.asked(), "record RUNNING, rescaled true");
+    course.all_take_over();
+    course.does(
+        done(Release),
+        "release former, record RUNNING, rescaled true",
+    );
+    assert!(!course.job.status().keeps("b", 1));
+    course.does(Input::Tick, "checkpoint");
 }
 
 #[test]
@@ -52,22 +149,19 @@ fn one_vertex_is_rescaled_alone_and_stays_so() {
     course.does(alone(1), "prepare 1");
     course.does(Input::Prepared(1), "checkpoint");
     course.snapshot(1, "trigger 1");
-    course.does(committed(1), "prepare 1");
-    course.does(Input::Prepared(1), "record RESTARTING");
-    course.does(recorded(v1::JobState::Restarting), "tear-down");
-    course.does(Input::TornDown(1), "release, allocate 2");
+    course.does(committed(1), "allocate successors");
+    course.switch_to(on(&["a", "b"]), "start 2 at 1");
     let widths = |course: &Course| -> Vec<u32> {
         let vertices = course.job.context().graph.vertices.iter();
         vertices.map(|vertex| vertex.parallelism).collect()
     };
     assert_eq!(widths(&course), [2, 1]);
     course.does(alone(1), "");
-    course.does(Input::Slots(Ok(slots())), "choose");
-    course.does(Input::RestoreChosen(Ok(Choice::default())), "start 2");
-    course.does(Input::AttemptStarted(Ok(())), "deploy");
-    course.does(Input::Deployed(2, Ok(())), "");
-    course.all_report(v1::SubtaskState::Running);
-    assert_eq!(course.asked(), "record RUNNING, rescaled true");
+    course.all_take_over();
+    course.does(
+        done(Release),
+        "release former, record RUNNING, rescaled true",
+    );
     course.does(to(3), "prepare 3");
 }
 
@@ -119,7 +213,9 @@ fn a_job_moves_off_a_task_manager_that_drains_and_counts_no_restart() {
     };
     course.does(stop, "no stop");
     course.snapshot(1, "trigger 1");
-    let actions = course.job.step(0, 0.5, committed(1));
+    course.does(committed(1), "allocate successors");
+    // Another job was quicker.
+    let actions = course.job.step(0, 0.5, free(2, 1));
     let [Action::Record(v1::JobState::Restarting, Command::SetJobState(entry))] =
         actions.as_slice()
     else {
@@ -233,11 +329,8 @@ fn an_adaptive_job_takes_slots_that_come() {
     course.does(Input::Tick, "checkpoint");
     course.does(to(3), "told false");
     course.snapshot(2, "trigger 2");
-    course.does(committed(2), "record RESTARTING");
-    course.does(recorded(v1::JobState::Restarting), "tear-down");
-    course.does(Input::TornDown(1), "release, allocate 4");
-    course.does(on(&["a", "b", "c", "d"]), "choose");
-    course.does(Input::RestoreChosen(Ok(Choice::default())), "start 2 at 4");
+    course.does(committed(2), "allocate successors");
+    course.switch_to(on(&["a", "b", "c", "d"]), "start 2 at 4");
 }
 
 #[test]
@@ -262,7 +355,8 @@ fn an_adaptive_job_goes_on_with_the_slots_that_are_left() {
     course.does(resources(1, &["b"]), "");
     course.does(Input::Tick, "checkpoint");
     course.snapshot(1, "trigger 1");
-    course.does(committed(1), "record RESTARTING");
+    course.does(committed(1), "allocate successors");
+    course.switch_to(on(&["a"]), "start 2 at 1");
 }
 
 #[test]

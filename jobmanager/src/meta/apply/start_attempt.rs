@@ -27,7 +27,11 @@ pub(super) fn apply(
     job.attempt = command.attempt;
     job.slots = command.slots.clone();
     if let Some(graph) = job.graph.as_mut().filter(|_| command.parallelism > 0) {
-        Rescale::whole(command.parallelism).apply(graph);
+        let rescale = Rescale {
+            parallelism: command.parallelism,
+            vertices: command.vertices.clone(),
+        };
+        rescale.apply(graph);
     }
     job.state = v1::JobState::Scheduling.into();
     // What is newer than the restored one belongs to a course of events that no longer happened.

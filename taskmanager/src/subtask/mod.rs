@@ -3,24 +3,32 @@
 //! Invariants: nothing here blocks; no input is taken while an output waits for room or an operator can take nothing; a barrier goes on
 //! only after every operator has been cut. A barrier that overtakes is no input: it cuts a subtask that can take no rows, too.
 
+mod event;
+mod succession;
+
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot};
 use weir_common::clock::Clock;
 use weir_common::ids::{AttemptId, CheckpointId, JobId, SubtaskId};
-use weir_dataflow::{Barrier, Deferred, Element, Error, OperatorInfo, Result, SnapshotTarget};
+use weir_dataflow::{
+    Barrier, BarrierRole, Deferred, Element, Error, OperatorInfo, Result, SnapshotTarget,
+};
 use weir_operators::source::{SourceOperator, SourceStatus};
 use weir_proto::v1::SubtaskState;
 
 use crate::alignment::AlignedSource;
-use crate::chain::{Chain, OperatorCut};
+use crate::chain::{Chain, CutState, OperatorCut};
 use crate::ending::Ending;
 use crate::gate::{GateEvent, InFlight};
 use crate::in_flight::Recorded;
 use crate::input::ChannelInput;
 use crate::meter::Meter;
+pub use event::{Cut, EventKind, SubtaskEvent};
+pub use succession::Position;
+use succession::Succession;
 
 /// Elements (or polls of a source) that one step takes before the slot's other subtasks have their turn.
 const ELEMENTS_PER_STEP: usize = 8;
@@ -48,6 +56,16 @@ pub struct AttemptKey {
     pub attempt: AttemptId,
 }
 
+impl AttemptKey {
+    /// The job's attempt before this one.
+    pub fn before(&self) -> Self {
+        Self {
+            job: self.job.clone(),
+            attempt: AttemptId(self.attempt.0.saturating_sub(1)),
+        }
+    }
+}
+
 /// A region of a job's graph, as an attempt has brought it up.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RegionKey {
@@ -56,45 +74,6 @@ pub struct RegionKey {
     pub attempt: AttemptId,
     /// Its number in the graph.
     pub region: u32,
-}
-
-/// What a subtask tells its attempt.
-pub struct SubtaskEvent {
-    /// Which subtask.
-    pub subtask: SubtaskId,
-    /// What happened.
-    pub kind: EventKind,
-}
-
-/// See [`SubtaskEvent`].
-pub enum EventKind {
-    /// Everything is emitted.
-    EndOfData,
-    /// It has ended with an error.
-    Failed(Error),
-    /// The operators are cut: upload and acknowledge.
-    Cut(Cut),
-    /// A checkpoint can't be taken here.
-    Declined {
-        /// Which.
-        checkpoint: CheckpointId,
-        /// For people.
-        reason: String,
-    },
-}
-
-/// The synchronous part of a subtask's snapshot.
-pub struct Cut {
-    /// Of which checkpoint.
-    pub barrier: Barrier,
-    /// One an operator, in the order of the chain.
-    pub operators: Vec<OperatorCut>,
-    /// Time on the slot's thread.
-    pub sync_ms: u64,
-    /// Time from the first to the last barrier; 0 if these are still to come.
-    pub alignment_ms: u64,
-    /// The barrier overtakes: what it has overtaken follows. Closed without it if the checkpoint is given up.
-    pub in_flight: Option<oneshot::Receiver<Recorded>>,
 }
 
 /// Where a subtask's rows come from.
@@ -112,6 +91,8 @@ pub enum Input {
     },
     /// Other subtasks.
     Channels(Box<ChannelInput>),
+    /// Nowhere: its successors get them.
+    HandedOver,
 }
 
 /// A cut whose overtaken rows have not all come.
@@ -128,6 +109,7 @@ pub struct Subtask {
     /// Kept for its memory.
     gate_events: Vec<GateEvent>,
     open_cut: Option<OpenCut>,
+    succession: Succession,
     chain: Chain,
     meter: Arc<Meter>,
     events: mpsc::Sender<SubtaskEvent>,
@@ -164,6 +146,7 @@ impl Subtask {
             input,
             gate_events: Vec::new(),
             open_cut: None,
+            succession: Succession::default(),
             chain,
             meter,
             events,
@@ -200,7 +183,8 @@ impl Subtask {
             .add_waiting(started - self.step_ended, self.was_blocked);
         let progress = self
             .turn()
-            .and_then(|progress| self.write_frozen(progress, started));
+            .and_then(|progress| self.write_frozen(progress, started))
+            .and_then(|progress| self.serve_successors(progress));
         let (rows, bytes) = self.chain.outputs.take_counts();
         self.meter.count_out(rows, bytes);
         self.step_ended = Instant::now();
@@ -235,6 +219,9 @@ impl Subtask {
         if !self.chain.outputs.flush(now_ms)? {
             return Ok(Progress::Blocked);
         }
+        if matches!(self.input, Input::HandedOver) {
+            return Ok(Progress::Idle);
+        }
         self.chain.advance(now_ms)?;
         if now_ms.saturating_sub(self.ticked_ms) >= TICK_MS || now_ms < self.ticked_ms {
             self.tick(now_ms)?;
@@ -250,6 +237,7 @@ impl Subtask {
             let took = match &self.input {
                 Input::Source { .. } => self.poll_source(now_ms)?,
                 Input::Channels(_) => self.poll_channels(now_ms)?,
+                Input::HandedOver => false,
             };
             if !took {
                 break;
@@ -346,7 +334,7 @@ impl Subtask {
         let mut events = std::mem::take(&mut self.gate_events);
         let took = match &mut self.input {
             Input::Channels(input) => input.step(now_ms, &mut events)?,
-            Input::Source { .. } => false,
+            Input::Source { .. } | Input::HandedOver => false,
         };
         self.handle_all(events, now_ms)?;
         Ok(took)
@@ -433,9 +421,17 @@ impl Subtask {
     }
 
     fn end_of_data(&mut self, complete: bool, now_ms: i64) -> Result<()> {
+        // It has told its end when it took over.
+        if self.ended {
+            return Ok(());
+        }
         if complete {
             self.chain.end_of_data(now_ms)?;
         }
+        self.announce_end()
+    }
+
+    fn announce_end(&mut self) -> Result<()> {
         self.chain.outputs.broadcast(&Element::EndOfData)?;
         self.ended = true;
         self.meter.set_state(SubtaskState::EndOfData);
@@ -459,8 +455,14 @@ impl Subtask {
     }
 
     fn cut(&mut self, mut barrier: Barrier, alignment_ms: u64, overtakes: bool) -> Result<()> {
+        if barrier.role == BarrierRole::Handover {
+            return self.hand_over();
+        }
         let started = Instant::now();
-        let operators = self.cut_operators(barrier.checkpoint, &barrier.target)?;
+        let journal = self.succession.cut(&barrier);
+        let operators = self.cut_operators(barrier.checkpoint, &|state| {
+            state.snapshot(barrier.checkpoint, &barrier.target, journal.clone())
+        })?;
         let in_flight = overtakes.then(|| {
             // The subtasks behind do not wait for their own clocks.
             barrier.overtakes_from_ms = Some(i64::MIN);
@@ -512,13 +514,15 @@ impl Subtask {
     /// # Errors
     /// Any error ends the subtask.
     pub fn last_cut(&mut self, checkpoint: CheckpointId) -> Result<Vec<OperatorCut>> {
-        self.cut_operators(checkpoint, &SnapshotTarget::Checkpoint)
+        self.cut_operators(checkpoint, &|state| {
+            state.snapshot(checkpoint, &SnapshotTarget::Checkpoint, Weak::new())
+        })
     }
 
     fn cut_operators(
         &mut self,
         checkpoint: CheckpointId,
-        target: &SnapshotTarget,
+        cut_state: &CutState<'_>,
     ) -> Result<Vec<OperatorCut>> {
         let now_ms = self.clock.now_ms();
         self.last_checkpoint = checkpoint;
@@ -532,7 +536,7 @@ impl Subtask {
                 keyed: None,
             });
         }
-        operators.extend(self.chain.snapshot(checkpoint, target, now_ms)?);
+        operators.extend(self.chain.snapshot(checkpoint, cut_state, now_ms)?);
         Ok(operators)
     }
 
@@ -552,6 +556,7 @@ impl Subtask {
         if let Input::Channels(input) = &mut self.input {
             input.gate().abort(checkpoint);
         }
+        self.succession.checkpoint_aborted(checkpoint);
         self.give_up_cut(checkpoint);
         self.chain.checkpoint_aborted(checkpoint);
     }
@@ -559,6 +564,7 @@ impl Subtask {
     /// The subtask has ended with this error; it is not stepped again.
     pub fn fail(&mut self, error: Error) {
         self.meter.set_state(SubtaskState::Failed);
+        self.succession.give_up(&error);
         // A full queue means that the attempt's task is gone, and with it the attempt.
         let _ = self.events.try_send(SubtaskEvent {
             subtask: self.id,
@@ -571,6 +577,7 @@ impl Subtask {
         if let Input::Source { source, .. } = &mut self.input {
             source.close();
         }
+        self.succession.close();
         self.chain.close(ending.last_snapshot())
     }
 
@@ -591,5 +598,4 @@ pub fn millis(time: Duration) -> u64 {
 }
 
 #[cfg(test)]
-#[path = "subtask_tests.rs"]
 mod tests;

@@ -1,0 +1,263 @@
+//! What a job asks for that takes time: entries of the log, the object store, calls to task managers. Each comes back as an input.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use weir_common::metric_names;
+use weir_proto::v1::meta_command::Command;
+use weir_proto::v1::{self, HandoverStep};
+use weir_snapshot::recovery::Verify;
+
+use super::action::{Action, Choice, Input};
+use super::deployment::predecessors;
+use super::io::Attempt;
+use super::placement::Placement;
+use super::prepare::prepare;
+use super::{Context, io, slots_of, snapshots};
+use crate::checkpoint::storage;
+use crate::checkpoint::takeover::announcements;
+use crate::leadership::Leadership;
+use crate::members::{Members, Wanted};
+use crate::parallelism::Rescale;
+use crate::raft::ProposeError;
+use crate::scheduler::place::Shortage;
+
+/// Why an input does not come.
+pub(super) enum Gone {
+    /// Another leads.
+    Deposed,
+    /// Only the log knows what became of it.
+    Reload,
+}
+
+pub(super) type Outgoing = Result<Option<Input>, Gone>;
+
+type Call = BoxFuture<'static, Outgoing>;
+
+/// `None` for what takes no time. `base`: the job's checkpoint folder.
+pub(super) fn of(
+    leader: Arc<Leadership>,
+    context: &Context,
+    base: String,
+    action: Action,
+) -> Option<Call> {
+    let (job_id, number) = (context.job_id.clone(), context.attempt);
+    let attempt = Attempt {
+        fence: leader.fence(&job_id, number),
+        slots: Arc::clone(&context.slots),
+    };
+    Some(match action {
+        Action::ChooseRestore(verify) => choose_restore(leader, job_id, base, verify).boxed(),
+        Action::StartAttempt {
+            attempt,
+            slots,
+            choice,
+            rescale,
+        } => {
+            let rescale = rescale.unwrap_or(Rescale::whole(0));
+            let start = v1::StartAttemptCommand {
+                job_id,
+                attempt,
+                slots,
+                newest_checkpoint_id: choice.newest_checkpoint_id,
+                restored_checkpoint_id: choice.restore.checkpoint_id,
+                parallelism: rescale.parallelism,
+                vertices: rescale.vertices,
+            };
+            start_attempt(leader, start, choice).boxed()
+        }
+        Action::Record(state, command) => record(leader, job_id, state, command).boxed(),
+        Action::Deploy(restore) => deploy(leader, context, attempt, restore.from, base),
+        Action::HandOver(step) => hand_over(leader, context, attempt, step),
+        Action::TearDown => tear_down(leader, context, attempt),
+        Action::Prepare(rescale) => {
+            let mut graph = v1::JobGraph::clone(&context.graph);
+            rescale.apply(&mut graph);
+            let places = successors(&leader.members.lock(), context, Some(&rescale));
+            Box::pin(async move {
+                prepare(&leader, attempt.fence, graph, places, &base).await;
+                Ok(Some(Input::Prepared(number)))
+            })
+        }
+        Action::Finish => Box::pin(async move {
+            let result = io::finish(&leader.task_managers, &attempt, base.is_empty()).await;
+            Ok(Some(Input::Finished(number, result)))
+        }),
+        Action::Checkpoint(request) => {
+            let graph = Arc::clone(&context.graph);
+            Box::pin(async move {
+                let event = snapshots::carry_out(leader, attempt, graph, base, request).await?;
+                Ok(event.map(|event| Input::Checkpoint(number, event)))
+            })
+        }
+        Action::AllocateSlots(_)
+        | Action::AllocateSuccessors(_)
+        | Action::ReleaseSlots
+        | Action::ReleaseFormerSlots
+        | Action::Answer(_)
+        | Action::Clean
+        | Action::Reload
+        | Action::Done => return None,
+    })
+}
+
+/// The slots that the attempt would get which takes over from the current one.
+pub(super) fn successors(
+    members: &Members,
+    context: &Context,
+    rescale: Option<&Rescale>,
+) -> Result<Vec<v1::SlotPlace>, Shortage> {
+    let wanted = rescale.map_or(context.slots_wanted(), |rescale| {
+        let mut graph = v1::JobGraph::clone(&context.graph);
+        rescale.apply(&mut graph);
+        Wanted::exactly(slots_of(&graph))
+    });
+    let by_index = rescale.is_some_and(|rescale| rescale.spares_some(&context.graph));
+    members.successors(&context.job_id, wanted, &context.slots, by_index)
+}
+
+/// A refusal is an answer; everything else means that this leader knows no more.
+pub(super) fn answered<T>(result: Result<T, ProposeError>) -> Result<Result<T, String>, Gone> {
+    match result {
+        Ok(value) => Ok(Ok(value)),
+        Err(ProposeError::Refused(refusal)) => Ok(Err(refusal.0)),
+        Err(ProposeError::NotLeader) => Err(Gone::Deposed),
+        // Never said of a command about a job.
+        Err(ProposeError::Membership(refusal)) => Ok(Err(refusal.to_string())),
+        Err(ProposeError::Unknown(why)) => {
+            tracing::warn!("an entry of the log has an unknown fate: {why}");
+            Err(Gone::Reload)
+        }
+    }
+}
+
+async fn choose_restore(
+    leader: Arc<Leadership>,
+    job_id: String,
+    base: String,
+    verify: Verify,
+) -> Outgoing {
+    let Some(job) = leader.raft.view().read().job(&job_id) else {
+        return Err(Gone::Reload);
+    };
+    let newest_checkpoint_id = crate::meta::view::newest_checkpoint_id(&job);
+    let chosen = storage::choose_restore(&leader.s3, &job, &base, verify).await;
+    Ok(Some(Input::RestoreChosen(chosen.map(|restore| Choice {
+        restore,
+        newest_checkpoint_id,
+        announcements: announcements(&job),
+    }))))
+}
+
+async fn start_attempt(
+    leader: Arc<Leadership>,
+    start: v1::StartAttemptCommand,
+    choice: Choice,
+) -> Outgoing {
+    let (job_id, attempt, slots) = (start.job_id.clone(), start.attempt, start.slots.len());
+    let result = leader.propose(Command::StartAttempt(start)).await;
+    let result = answered(result)?.map(drop);
+    if result.is_ok() {
+        // From the start, so that a rate over the first failure can be computed.
+        for name in [metric_names::JOB_RESTARTS, metric_names::CHECKPOINTS_FAILED] {
+            metrics::counter!(name, "job" => job_id.clone()).increment(0);
+        }
+        tracing::info!(
+            job = %job_id, attempt, slots, checkpoint = choice.restore.checkpoint_id,
+            "attempt starts{}", match &choice.restore.from {
+                Some(from) => format!(" from {}", from.base),
+                None => " empty".to_owned(),
+            }
+        );
+    }
+    Ok(Some(Input::AttemptStarted(result)))
+}
+
+async fn record(
+    leader: Arc<Leadership>,
+    job_id: String,
+    state: v1::JobState,
+    command: Command,
+) -> Outgoing {
+    let (error, counts) = match &command {
+        Command::SetJobState(command) => (command.error.clone(), command.restart),
+        Command::EndJob(command) => (command.error.clone(), false),
+        _ => (String::new(), false),
+    };
+    let result = answered(leader.propose(command).await)?.map(drop);
+    if result.is_ok() {
+        let name = crate::meta::view::state_name(state);
+        match state {
+            v1::JobState::Restarting if counts => {
+                metrics::counter!(metric_names::JOB_RESTARTS, "job" => job_id.clone()).increment(1);
+                tracing::warn!(job = %job_id, "job is {name}: {error}");
+            }
+            v1::JobState::Failed => tracing::error!(job = %job_id, "job is {name}: {error}"),
+            _ => tracing::info!(job = %job_id, "job is {name}"),
+        }
+    }
+    Ok(Some(Input::Recorded(state, result)))
+}
+
+fn deploy(
+    leader: Arc<Leadership>,
+    context: &Context,
+    attempt: Attempt,
+    restore: Option<v1::RestoreFrom>,
+    checkpoint_base: String,
+) -> Call {
+    // What runs on writes files in the name of an older attempt.
+    if context.kept.is_empty() {
+        leader.sweep(&context.job_id, &checkpoint_base);
+    }
+    let common = v1::DeployRequest {
+        fence: Some(attempt.fence.clone()),
+        graph: Some(v1::JobGraph::clone(&context.graph)),
+        restore,
+        checkpoint_base,
+        kept_vertices: context.kept.vertices(),
+        predecessors: context.former.as_ref().map(predecessors),
+        ..Default::default()
+    };
+    Box::pin(async move {
+        let deployed = io::deploy(&leader.task_managers, &attempt, common).await;
+        let result = deployed.map_err(|error| {
+            leader.not_reached(&error.unreached);
+            (error.reason, error.passing)
+        });
+        Ok(Some(Input::Deployed(attempt.fence.attempt, result)))
+    })
+}
+
+fn hand_over(
+    leader: Arc<Leadership>,
+    context: &Context,
+    mut on: Attempt,
+    step: HandoverStep,
+) -> Call {
+    if let (Some(former), HandoverStep::Switch | HandoverStep::Release) = (&context.former, step) {
+        on.slots = Arc::clone(&former.slots);
+    }
+    Box::pin(async move {
+        let (job, attempt) = (&on.fence.job_id, on.fence.attempt);
+        tracing::info!(%job, attempt, ?step, "handover");
+        let result = io::hand_over(&leader.task_managers, &on, step).await;
+        Ok(Some(Input::HandedOver(attempt, step, result)))
+    })
+}
+
+fn tear_down(leader: Arc<Leadership>, context: &Context, mut attempt: Attempt) -> Call {
+    if let Some(former) = &context.former {
+        let both = context.slots.iter().chain(former.slots.iter());
+        attempt.slots = Arc::new(Placement::new(both.cloned().collect()));
+    }
+    let kept = context.kept.vertices();
+    let last = leader.last_snapshot_of_ended(&context.job_id);
+    Box::pin(async move {
+        let lives = |id: &str| leader.members.lock().knows(id);
+        let unreached = io::tear_down(&leader.task_managers, &attempt, &kept, last, lives).await;
+        leader.not_reached(&unreached);
+        Ok(Some(Input::TornDown(attempt.fence.attempt)))
+    })
+}

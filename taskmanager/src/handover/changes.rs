@@ -1,0 +1,76 @@
+//! Writes to keyed state as a journal has them, and as they travel.
+
+use weir_common::key_group::{KeyGroup, KeyGroupRange};
+use weir_dataflow::state::{StateRange, StateWrite};
+use weir_dataflow::{Result, StateTable, StateWrites};
+use weir_proto::v1::StateChanges;
+use weir_proto::v1::state_changes::{Entry, Range};
+
+use super::failed;
+
+pub fn encode(operator_uid: &str, writes: &StateWrites) -> StateChanges {
+    let range = |range: &StateRange| Range {
+        table: range.table.0.into(),
+        key_group: range.key_group.into(),
+        from: range.from.clone(),
+        to: range.to.clone(),
+    };
+    let entry = |write: &StateWrite| Entry {
+        table: write.table.0.into(),
+        key_group: write.key_group.into(),
+        key: write.key.clone(),
+        value: write.value.clone(),
+    };
+    StateChanges {
+        operator_uid: operator_uid.to_owned(),
+        deleted_ranges: writes.deleted_ranges.iter().map(range).collect(),
+        entries: writes.entries.iter().map(entry).collect(),
+    }
+}
+
+/// Those of some key groups, if there are any.
+pub fn within(mut changes: StateChanges, groups: KeyGroupRange) -> Option<StateChanges> {
+    let groups = u32::from(groups.first)..=u32::from(groups.last);
+    changes
+        .deleted_ranges
+        .retain(|range| groups.contains(&range.key_group));
+    changes
+        .entries
+        .retain(|entry| groups.contains(&entry.key_group));
+    (!changes.deleted_ranges.is_empty() || !changes.entries.is_empty()).then_some(changes)
+}
+
+pub fn decode(changes: StateChanges) -> Result<StateWrites> {
+    let range = |range: Range| {
+        let (table, key_group) = place(range.table, range.key_group)?;
+        Ok(StateRange {
+            table,
+            key_group,
+            from: range.from,
+            to: range.to,
+        })
+    };
+    let entry = |entry: Entry| {
+        let (table, key_group) = place(entry.table, entry.key_group)?;
+        Ok(StateWrite {
+            table,
+            key_group,
+            key: entry.key,
+            value: entry.value,
+        })
+    };
+    let (ranges, entries) = (changes.deleted_ranges, changes.entries);
+    Ok(StateWrites {
+        deleted_ranges: ranges.into_iter().map(range).collect::<Result<_>>()?,
+        entries: entries.into_iter().map(entry).collect::<Result<_>>()?,
+    })
+}
+
+fn place(table: u32, key_group: u32) -> Result<(StateTable, KeyGroup)> {
+    match (table.try_into(), key_group.try_into()) {
+        (Ok(table), Ok(key_group)) => Ok((StateTable(table), key_group)),
+        _ => Err(failed(format!(
+            "there is no table {table} of key group {key_group}"
+        ))),
+    }
+}

@@ -1,0 +1,338 @@
+//! What a subtask has written to keyed state since a checkpoint, for successors to read while it grows.
+//!
+//! It is a file without a name, never synced: it takes no memory, and goes with its last reader. A record is its length and its xxh3 (u64 each,
+//! little-endian) and a [`v1::StateChanges`]. A journal that cannot be written ends the handover, not the subtask.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::stream::{self, BoxStream, StreamExt};
+use prost::Message as _;
+use tokio::sync::watch;
+use weir_common::ids::CheckpointId;
+use weir_common::key_group::{KeyGroupRange, hash_key};
+use weir_dataflow::{Result, StateWrites};
+use weir_proto::v1;
+use weir_proto::v1::journal_part::Part;
+
+use super::{changes, failed};
+
+const HEAD_BYTES: u64 = 16;
+/// Who is so far behind does not catch up, or has never come.
+const BYTES_MAX: u64 = 8 << 30;
+/// A reader has caught up when a round takes no longer: waiting for the subtask's next flush, and reading up to there.
+const SHORT_ROUND: Duration = Duration::from_millis(200);
+/// After so many rounds they are not going to get shorter.
+const ROUNDS_MAX: u32 = 8;
+
+/// How a journal ends: with what belongs to no key, or with why it does not come to that.
+pub type Outcome = std::result::Result<v1::JournalEnd, String>;
+
+/// What readers see.
+#[derive(Clone, Default)]
+struct Written {
+    /// Made for the first record.
+    file: Option<Arc<File>>,
+    bytes: u64,
+    flushes: u64,
+    outcome: Option<Arc<Outcome>>,
+}
+
+/// The writing end; one thread at a time has it.
+pub struct Journal {
+    base: CheckpointId,
+    folder: PathBuf,
+    written: watch::Sender<Written>,
+}
+
+impl Journal {
+    /// Of what follows the checkpoint `base`.
+    pub fn begin(base: CheckpointId, folder: PathBuf) -> Self {
+        Self {
+            base,
+            folder,
+            written: watch::Sender::default(),
+        }
+    }
+
+    /// The checkpoint that it follows.
+    pub fn base(&self) -> CheckpointId {
+        self.base
+    }
+
+    /// Adds a write of an operator.
+    pub fn record(&self, operator_uid: &str, writes: &StateWrites) {
+        if writes.is_empty() || self.written.borrow().outcome.is_some() {
+            return;
+        }
+        if let Err(error) = self.append(&changes::encode(operator_uid, writes).encode_to_vec()) {
+            let folder = self.folder.display();
+            self.end(Err(format!("no journal can be kept in {folder}: {error}")));
+        }
+    }
+
+    fn append(&self, record: &[u8]) -> std::io::Result<()> {
+        let Written { file, bytes, .. } = self.written.borrow().clone();
+        if bytes > BYTES_MAX {
+            return Err(std::io::ErrorKind::FileTooLarge.into());
+        }
+        let file = match file {
+            Some(file) => file,
+            None => Arc::new(tempfile::tempfile_in(&self.folder)?),
+        };
+        let length = record.len() as u64;
+        let head = [length, hash_key(record)].map(u64::to_le_bytes);
+        file.write_all_at(head.as_flattened(), bytes)?;
+        file.write_all_at(record, bytes + HEAD_BYTES)?;
+        self.written.send_modify(|written| {
+            written.file = Some(file);
+            written.bytes += HEAD_BYTES + length;
+        });
+        Ok(())
+    }
+
+    /// It has all that working sets had changed a moment ago.
+    pub fn flushed(&self) {
+        self.written.send_modify(|written| written.flushes += 1);
+    }
+
+    /// Nothing more comes. The first outcome counts.
+    pub fn end(&self, outcome: Outcome) {
+        self.written.send_modify(|written| {
+            if outcome.is_err() && written.outcome.is_none() {
+                written.file = None;
+            }
+            written.outcome.get_or_insert(Arc::new(outcome));
+        });
+    }
+
+    /// Whether it has a reader.
+    pub fn is_followed(&self) -> bool {
+        self.written.receiver_count() > 0
+    }
+
+    /// One more, at the beginning.
+    pub fn reader(&self) -> JournalReader {
+        JournalReader {
+            written: self.written.subscribe(),
+            offset: 0,
+            round: Some(Round::begin(1, &self.written.borrow())),
+        }
+    }
+}
+
+/// See [`SHORT_ROUND`].
+struct Round {
+    number: u32,
+    began: Instant,
+    /// Of the journal at that time.
+    flushes: u64,
+    /// Its length when it had one more.
+    end: Option<u64>,
+}
+
+impl Round {
+    fn begin(number: u32, written: &Written) -> Self {
+        Self {
+            number,
+            began: Instant::now(),
+            flushes: written.flushes,
+            end: None,
+        }
+    }
+}
+
+/// A reading end.
+pub struct JournalReader {
+    written: watch::Receiver<Written>,
+    offset: u64,
+    /// `None`: it has caught up.
+    round: Option<Round>,
+}
+
+impl JournalReader {
+    /// The changes of these key groups in their order, among them once [`Part::CaughtUp`], and then [`Part::End`] or an error.
+    pub fn parts(self, groups: Option<KeyGroupRange>) -> BoxStream<'static, Result<Part>> {
+        let parts = stream::unfold(Some(self), move |reader| async move {
+            let mut reader = reader?;
+            let part = reader.next(groups).await;
+            let goes_on = matches!(part, Ok(Part::Changes(_) | Part::CaughtUp(_)));
+            Some((part, goes_on.then_some(reader)))
+        });
+        parts.boxed()
+    }
+
+    /// Waits as long as the subtask lives: the job manager ends a handover that takes too long.
+    async fn next(&mut self, groups: Option<KeyGroupRange>) -> Result<Part> {
+        loop {
+            let written = self.written.borrow_and_update().clone();
+            if groups.is_none() {
+                self.offset = written.bytes;
+            }
+            if self.catches_up(&written) {
+                return Ok(Part::CaughtUp(true));
+            }
+            let unread = written.file.filter(|_| self.offset < written.bytes);
+            match (unread.zip(groups), written.outcome.as_deref()) {
+                (_, Some(Err(why))) => return Err(failed(why)),
+                (Some((file, groups)), _) => {
+                    if let Some(changes) = self.read(file, written.bytes, groups).await? {
+                        return Ok(Part::Changes(changes));
+                    }
+                }
+                (None, Some(Ok(end))) => return Ok(Part::End(end.clone())),
+                (None, None) => {
+                    let changed = self.written.changed().await;
+                    changed.map_err(|_| failed("the journal was given up"))?;
+                }
+            }
+        }
+    }
+
+    /// True once.
+    fn catches_up(&mut self, written: &Written) -> bool {
+        let Some(round) = self
+            .round
+            .as_mut()
+            .filter(|it| it.flushes < written.flushes)
+        else {
+            return false;
+        };
+        if self.offset < *round.end.get_or_insert(written.bytes) {
+            return false;
+        }
+        let is_last = round.began.elapsed() <= SHORT_ROUND || round.number == ROUNDS_MAX;
+        self.round = (!is_last).then(|| Round::begin(round.number + 1, written));
+        is_last
+    }
+
+    async fn read(
+        &mut self,
+        file: Arc<File>,
+        end: u64,
+        groups: KeyGroupRange,
+    ) -> Result<Option<v1::StateChanges>> {
+        let offset = self.offset;
+        let reading = tokio::task::spawn_blocking(move || {
+            let record = read_record(&file, offset, end)?;
+            let all = v1::StateChanges::decode(record.as_slice())?;
+            std::io::Result::Ok((record.len() as u64, changes::within(all, groups)))
+        });
+        let read = reading.await.unwrap_or_else(|error| Err(error.into()));
+        let (length, changes) =
+            read.map_err(|error| failed(format!("the journal cannot be read: {error}")))?;
+        self.offset += HEAD_BYTES + length;
+        Ok(changes)
+    }
+}
+
+/// The one at `offset` of a file that is written up to `end`.
+fn read_record(file: &File, offset: u64, end: u64) -> std::io::Result<Vec<u8>> {
+    let mut head = [[0; 8]; 2];
+    file.read_exact_at(head.as_flattened_mut(), offset)?;
+    let [length, checksum] = head.map(u64::from_le_bytes);
+    let mut record = vec![0; length.min(end - offset) as usize];
+    file.read_exact_at(&mut record, offset + HEAD_BYTES)?;
+    match hash_key(&record) == checksum {
+        true => Ok(record),
+        false => Err(std::io::Error::other("a record is damaged")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::{FutureExt, TryStreamExt};
+    use weir_dataflow::StateTable;
+    use weir_dataflow::state::StateRange;
+
+    use super::*;
+
+    const GROUPS: Option<KeyGroupRange> = Some(KeyGroupRange { first: 2, last: 3 });
+
+    fn journal() -> Journal {
+        Journal::begin(CheckpointId(1), std::env::temp_dir())
+    }
+
+    /// A change of each kind in each group.
+    fn writes(groups: &[u16]) -> StateWrites {
+        let mut writes = StateWrites::default();
+        for &key_group in groups {
+            let table = StateTable(7);
+            writes.put(table, key_group, b"empty".to_vec(), Vec::new());
+            writes.delete(table, key_group, b"gone".to_vec());
+            let (from, to) = (b"x".to_vec(), None);
+            writes.deleted_ranges.push(StateRange {
+                table,
+                key_group,
+                from,
+                to,
+            });
+        }
+        writes
+    }
+
+    async fn error_of(reader: JournalReader) -> String {
+        let parts: Result<Vec<Part>> = reader.parts(GROUPS).try_collect().await;
+        parts.unwrap_err().to_string()
+    }
+
+    #[tokio::test]
+    async fn a_reader_gets_the_changes_of_its_key_groups_in_order_and_then_the_end() {
+        let journal = journal();
+        journal.record("a", &writes(&[1, 2, 4]));
+        let mut parts = journal.reader().parts(GROUPS);
+        journal.record("a", &writes(&[4]));
+        journal.record("b", &writes(&[3]));
+        journal.end(Ok(v1::JournalEnd::default()));
+        drop(journal);
+        for (uid, group) in [("a", 2), ("b", 3)] {
+            let Some(Ok(Part::Changes(changes))) = parts.next().await else {
+                panic!("no changes of {uid}");
+            };
+            assert_eq!(changes.operator_uid, uid);
+            let (read, written) = (changes::decode(changes).unwrap(), writes(&[group]));
+            assert_eq!(read.entries, written.entries);
+            assert_eq!(read.deleted_ranges, written.deleted_ranges);
+        }
+        assert!(matches!(parts.next().await, Some(Ok(Part::End(_)))));
+        assert!(parts.next().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn a_reader_catches_up_once_and_not_before_working_sets_have_been_flushed() {
+        let journal = journal();
+        assert!(!journal.is_followed());
+        let mut parts = journal.reader().parts(None);
+        assert!(journal.is_followed());
+        assert!(parts.next().now_or_never().is_none());
+        let rounds = (0..2 * ROUNDS_MAX).filter_map(|_| {
+            journal.flushed();
+            parts.next().now_or_never()??.ok()
+        });
+        assert_eq!(rounds.collect::<Vec<_>>(), [Part::CaughtUp(true)]);
+    }
+
+    #[tokio::test]
+    async fn a_journal_that_lacks_something_never_ends_well() {
+        let unwritable = Journal::begin(CheckpointId(1), "/no/such/folder".into());
+        unwritable.record("a", &writes(&[2]));
+        unwritable.end(Ok(v1::JournalEnd::default()));
+        assert!(
+            error_of(unwritable.reader())
+                .await
+                .contains("/no/such/folder")
+        );
+
+        let damaged = journal();
+        damaged.record("a", &writes(&[2]));
+        let file = damaged.written.borrow().file.clone().unwrap();
+        file.write_all_at(b"b", HEAD_BYTES + 2).unwrap();
+        assert!(error_of(damaged.reader()).await.contains("damaged"));
+
+        let of_dropped = journal().reader();
+        assert!(error_of(of_dropped).await.contains("given up"));
+    }
+}
