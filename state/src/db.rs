@@ -66,7 +66,7 @@ impl Db {
     }
 
     /// Of RocksDB's properties. An unknown one is 0.
-    fn sum(&self, properties: &[&str]) -> u64 {
+    pub(crate) fn sum(&self, properties: &[&str]) -> u64 {
         let value = |property: &&str| self.rocks.property_int_value(*property).ok().flatten();
         properties.iter().filter_map(value).sum()
     }

@@ -17,8 +17,11 @@ use crate::{Result, StateError};
 
 const MIB: usize = 1 << 20;
 /// Compactions and flushes of the whole process at once.
-const COMPACTION_THREADS: i32 = 2;
+const COMPACTION_THREADS: i32 = 3;
 const FLUSH_THREADS: i32 = 1;
+/// Those that come by all of a database take minutes. They have a thread of their own: if the small ones had to wait for them, sorted runs would
+/// pile up until RocksDB takes no more writes.
+const FULL_COMPACTION_THREADS: i32 = 1;
 /// So many sorted runs, each of which a read may have to look into, lead to a compaction. The more, the fewer times an entry is merged, and
 /// uploaded, before it is in the oldest run: where 1 % of the keys change between checkpoints, these upload 3.7 % of the state on average, with 6
 /// runs it was 7.5 %. A look-up passes by nearly all runs by their filters.
@@ -27,7 +30,7 @@ const SORTED_RUNS: i32 = 10;
 /// for that, so smaller ones stay with their keys.
 const APART_BYTES: u64 = 512;
 /// Of these files the oldest are rewritten without what is overwritten, so much of all, when a compaction comes by all keys. Between two
-/// of those there may be twice as much waste as data.
+/// of those there may be twice as much waste as data. Only where it pays: see [`crate::blobs`].
 const REWRITTEN: f64 = 0.5;
 /// A piece of an index or a filter.
 const METADATA_BLOCK_BYTES: usize = 8 << 10;
@@ -78,6 +81,7 @@ impl StateMemory {
             message: error.to_string(),
         })?;
         env.set_low_priority_background_threads(COMPACTION_THREADS);
+        env.set_bottom_priority_background_threads(FULL_COMPACTION_THREADS);
         env.set_high_priority_background_threads(FLUSH_THREADS);
         Ok(Self {
             cache,
@@ -165,7 +169,6 @@ impl StateMemory {
         options.set_min_blob_size(APART_BYTES);
         options.set_blob_compression_type(DBCompressionType::Lz4);
         options.set_blob_cache(&self.cache);
-        options.set_enable_blob_gc(true);
         options.set_blob_gc_age_cutoff(REWRITTEN);
         options.set_blob_compaction_readahead_size(MIB as u64);
     }
@@ -201,6 +204,8 @@ impl StateMemory {
         options.set_max_background_jobs(COMPACTION_THREADS + FLUSH_THREADS);
         options.set_level_zero_slowdown_writes_trigger(24);
         options.set_level_zero_stop_writes_trigger(40);
+        // Else the sync of a small flush, which a checkpoint waits for, stands behind all that a compaction has written.
+        options.set_bytes_per_sync(4 << 20);
         options.set_target_file_size_base(32 << 20);
         Self::tune_compaction(options);
         options.set_max_open_files(512);

@@ -19,6 +19,7 @@ use parking_lot::{Condvar, Mutex};
 use rocksdb::checkpoint::Checkpoint;
 use weir_dataflow::state::StateWrites;
 
+use crate::blobs::BlobCollection;
 use crate::db::Db;
 use crate::memory::StateMemory;
 use crate::snapshot::Local;
@@ -207,7 +208,11 @@ impl Shared {
         // Readers may wait for it.
         drop(self.queue.lock());
         self.changed.notify_all();
+        let mut blobs = BlobCollection::default();
         while let Some(command) = self.next() {
+            if let Err(error) = blobs.adjust(db) {
+                tracing::warn!("{error}");
+            }
             match command {
                 Command::Write { writes, bytes } => match db.write(writes) {
                     Ok(()) => self.applied(bytes),
