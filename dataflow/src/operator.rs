@@ -224,6 +224,14 @@ pub struct OpenContext {
     pub s3: weir_common::config::S3Config,
 }
 
+impl OpenContext {
+    /// How much of a restored state may be read into memory before the first row, which waits for that. Of a larger one, what is needed is read then.
+    pub fn preload_bytes(&self) -> usize {
+        const MOST: usize = 16 << 20;
+        (self.memory_bytes / 2).min(MOST)
+    }
+}
+
 /// What an operator works with while an element is processed.
 pub struct Context<'a> {
     /// The keyed state of this operator.

@@ -70,17 +70,9 @@ impl TimeBuffer {
 
     /// Finds what a snapshot holds; of more than `budget` bytes it stays in the state until it is needed.
     pub fn restore(&mut self, budget: usize, state: &mut dyn KeyedState) -> Result<()> {
-        let (buckets, mut bytes, mut last) = (&mut self.buckets, 0, 0);
-        self.codec.restore(self.table, state, |key, group, batch| {
-            bytes += batch.get_array_memory_size();
-            last = last.max(key.1);
-            buckets.entry(key).or_default().add_restored(group, batch);
-            if bytes > budget {
-                bytes = 0;
-                buckets.values_mut().for_each(SideRows::spill);
-            }
-        })?;
-        self.next_generation = last + 1;
+        self.buckets = self.codec.restore(self.table, budget, state)?;
+        let last = self.buckets.keys().map(|key| key.1).max();
+        self.next_generation = last.unwrap_or(0) + 1;
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
-use weir_dataflow::{Error, KeyedState, Result, StateTable, StateWrites};
+use weir_dataflow::{Error, KeyedState, OpenContext, Result, StateTable, StateWrites};
 
 use crate::window::millis;
 use crate::window_join::rows::{RowsCodec, SideRows};
@@ -34,28 +34,18 @@ impl WaitingRows {
     pub fn open(
         schema: &SchemaRef,
         partition: &[usize],
-        max_parallelism: u32,
-        memory_bytes: usize,
+        context: &OpenContext,
         state: &mut dyn KeyedState,
     ) -> Result<Self> {
-        let codec = RowsCodec::new(schema, partition, max_parallelism)?;
-        let mut windows: BTreeMap<WindowKey, SideRows> = BTreeMap::new();
-        let mut bytes = 0;
-        codec.restore(ROWS, state, |key, group, batch| {
-            bytes += batch.get_array_memory_size();
-            windows.entry(key).or_default().add_restored(group, batch);
-            if bytes > memory_bytes / 2 {
-                bytes = 0;
-                windows.values_mut().for_each(SideRows::spill);
-            }
-        })?;
+        let codec = RowsCodec::new(schema, partition, context.info.max_parallelism)?;
+        let windows = codec.restore(ROWS, context.preload_bytes(), state)?;
         Ok(Self {
             schema: Arc::clone(schema),
             codec,
             windows,
             frozen: Vec::new(),
             done: StateWrites::default(),
-            memory_bytes,
+            memory_bytes: context.memory_bytes,
         })
     }
 

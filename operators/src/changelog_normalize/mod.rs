@@ -117,7 +117,7 @@ impl Operator for ChangelogNormalizeOperator {
         };
         let mut loaded = Vec::new();
         open.store
-            .restore(open.memory_bytes / 2, state, &mut loaded)?;
+            .restore(context.preload_bytes(), state, &mut loaded)?;
         open.loaded(&loaded);
         self.open = Some(open);
         Ok(())

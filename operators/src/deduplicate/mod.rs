@@ -114,7 +114,7 @@ impl Operator for DeduplicateOperator {
             stamps: Vec::new(),
             batch: 0,
         };
-        open.restore(spec, state)?;
+        open.restore(spec, context.preload_bytes(), state)?;
         self.open = Some(open);
         Ok(())
     }
@@ -486,10 +486,14 @@ impl Open {
         self.loaded(spec, &loaded)
     }
 
-    fn restore(&mut self, spec: &v1::Deduplicate, state: &mut dyn KeyedState) -> Result<()> {
+    fn restore(
+        &mut self,
+        spec: &v1::Deduplicate,
+        budget: usize,
+        state: &mut dyn KeyedState,
+    ) -> Result<()> {
         let mut loaded = Vec::new();
-        self.store
-            .restore(self.memory_bytes / 2, state, &mut loaded)?;
+        self.store.restore(budget, state, &mut loaded)?;
         self.loaded(spec, &loaded)?;
         if !loaded.is_empty() || state.is_empty() {
             return Ok(());

@@ -134,7 +134,7 @@ impl Operator for GroupAggregateOperator {
         if phase != Phase::Local {
             store = store.with_ttl(self.spec.state_ttl_ms, context.clock.now_ms());
             fingerprint::check(&context, &fingerprint)?;
-            store.restore(context.memory_bytes / 2, state)?;
+            store.restore(context.preload_bytes(), state)?;
         }
         self.open = Some(Open {
             store,

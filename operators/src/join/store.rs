@@ -33,7 +33,7 @@ const FEW: usize = if cfg!(test) { 8 } else { 4096 };
 /// What stays in memory when the rest is dropped is this part of it at most.
 const SMALL_PART: usize = 4;
 /// So much of the budget is read of each input when a state is restored that does not fit.
-const SMALL_STATE_PART: usize = 16;
+const SMALL_STATE_PART: usize = 4;
 /// Entries that one tick looks at for those that have expired.
 const EXPIRED_A_TICK: usize = 1 << 16;
 /// Entries of the state that one tick reads for the same.
@@ -67,7 +67,7 @@ impl Store {
         });
         let mut store = Self::new(sides.collect::<Result<_>>()?, context.info.max_parallelism);
         store.restore_sequences(context)?;
-        store.restore(context.memory_bytes / 2, state)?;
+        store.restore(context.preload_bytes(), state)?;
         Ok(store)
     }
 

@@ -169,13 +169,13 @@ impl Operator for MatchOperator {
         );
         fingerprint::check(&context, &fingerprint)?;
         let mut partitions = Partitions::new(RUNS, max_parallelism);
-        let waiting = partitions.restore(context.memory_bytes / 4, state)?;
+        let waiting = partitions.restore(context.preload_bytes() / 2, state)?;
         let pending = if self.spec.processing_time {
             None
         } else {
             let time = self.spec.time_column as usize;
             let mut pending = TimeBuffer::new(input, time, &partition, max_parallelism, PENDING)?;
-            pending.restore(context.memory_bytes / 4, state)?;
+            pending.restore(context.preload_bytes() / 2, state)?;
             Some(pending)
         };
         self.open = Some(Open {

@@ -170,13 +170,13 @@ impl Operator for OverOperator {
         };
         let fingerprint = frames.fingerprint(&encoder, input);
         fingerprint::check(&context, &fingerprint)?;
-        frames.restore(context.memory_bytes / 4, state)?;
+        frames.restore(context.preload_bytes() / 2, state)?;
         let pending = if self.spec.processing_time {
             None
         } else {
             let time = self.spec.time_column as usize;
             let mut pending = TimeBuffer::new(input, time, &partition, max_parallelism, PENDING)?;
-            pending.restore(context.memory_bytes / 4, state)?;
+            pending.restore(context.preload_bytes() / 2, state)?;
             Some(pending)
         };
         self.open = Some(Open {

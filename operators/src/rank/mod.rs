@@ -131,7 +131,7 @@ impl Operator for RankOperator {
         };
         let mut loaded = Vec::new();
         open.store
-            .restore(context.memory_bytes / 2, state, &mut loaded)?;
+            .restore(context.preload_bytes(), state, &mut loaded)?;
         open.loaded(&loaded)?;
         self.open = Some(open);
         Ok(())

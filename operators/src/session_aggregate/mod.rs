@@ -154,7 +154,7 @@ impl Operator for SessionAggregateOperator {
         let mut sessions = Sessions::new(gap_ms);
         find(&mut sessions, &new_store, gap_ms, state)?;
         let mut store = new_store()?;
-        store.restore(context.memory_bytes / 2, state)?;
+        store.restore(context.preload_bytes(), state)?;
         self.open = Some(Open {
             plan,
             store,

@@ -138,13 +138,7 @@ impl Operator for SortOperator {
             .ok_or_else(|| Error::Config("a sort without input".to_owned()))?;
         self.open = Some(Open {
             order: SortOrder::new(input, &self.spec.order)?,
-            waiting: WaitingRows::open(
-                input,
-                &[],
-                context.info.max_parallelism,
-                context.memory_bytes,
-                state,
-            )?,
+            waiting: WaitingRows::open(input, &[], &context, state)?,
         });
         for item in context.restored.get(EMITTED_LIST) {
             let bytes = item.as_ref().try_into();

@@ -118,8 +118,8 @@ impl Operator for TemporalJoinOperator {
             (right_time, self.spec.newest_only),
             max_parallelism,
         )?;
-        pending.restore(context.memory_bytes / 4, state)?;
-        versions.restore(context.memory_bytes / 4, state)?;
+        pending.restore(context.preload_bytes() / 2, state)?;
+        versions.restore(context.preload_bytes() / 2, state)?;
         let types = |schema: &Schema| {
             let types = schema.fields().iter().map(|f| f.data_type().to_string());
             types.collect::<Vec<_>>().join(", ")

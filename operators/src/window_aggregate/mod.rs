@@ -173,7 +173,7 @@ impl Operator for WindowAggregateOperator {
         );
         if phase != Phase::Local {
             fingerprint::check(&context, &fingerprint)?;
-            slices.restore(context.memory_bytes / 2, state)?;
+            slices.restore(context.preload_bytes(), state)?;
         }
         self.open = Some(Open {
             plan,

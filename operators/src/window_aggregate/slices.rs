@@ -13,7 +13,7 @@ use weir_dataflow::{Batch, KeyedState, Result, RowKind, StateTable, StateWrites}
 use super::slicing::{Slicing, Span};
 use crate::accumulator::{Accumulators, AggregatePlan};
 use crate::aggregate_store::{AggregateStore, GROUPS, tables};
-use crate::codec::{Reader, VERSION, put_signed};
+use crate::codec::{Reader, VERSION, following, put_signed};
 use crate::key_table::KeyTable;
 use crate::progress::Progress;
 
@@ -336,10 +336,19 @@ impl Slices {
     /// Slices in the state with their key groups; an empty store is made for each.
     fn find(&mut self, state: &mut dyn KeyedState) -> Result<BTreeMap<Span, BTreeSet<KeyGroup>>> {
         let mut found: BTreeMap<Span, BTreeSet<KeyGroup>> = BTreeMap::new();
-        state.scan(GROUPS, &mut |group, key, _| {
-            found.entry(slice_of_key(key)?.0).or_default().insert(group);
-            Ok(true)
-        })?;
+        let groups = state.key_groups();
+        for group in groups.first..=groups.last {
+            // One entry of each slice is read.
+            let mut next = Some(Vec::new());
+            while let Some(from) = next.take() {
+                state.scan_group(GROUPS, group, Some(&from), &mut |_, key, _| {
+                    let slice = slice_of_key(key)?.0;
+                    found.entry(slice).or_default().insert(group);
+                    next = following(&prefix_of(slice));
+                    Ok(false)
+                })?;
+            }
+        }
         for slice in found.keys() {
             let store = AggregateStore::new(
                 Arc::clone(&self.plan),

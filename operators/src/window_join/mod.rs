@@ -219,18 +219,10 @@ impl Operator for WindowJoinOperator {
             rows::RowsCodec::new(right, &self.partition_columns(1), max_parallelism)?,
         ];
         for (input, codec) in codecs.iter().enumerate() {
-            let mut bytes = 0;
-            codec.restore(StateTable(input as u8), state, |key, group, batch| {
-                bytes += batch.get_array_memory_size();
-                self.windows.entry(key).or_default()[input].add_restored(group, batch);
-                if bytes > context.memory_bytes / 2 {
-                    bytes = 0;
-                    self.windows
-                        .values_mut()
-                        .flatten()
-                        .for_each(SideRows::spill);
-                }
-            })?;
+            let (table, budget) = (StateTable(input as u8), context.preload_bytes() / 2);
+            for (key, side) in codec.restore(table, budget, state)? {
+                self.windows.entry(key).or_default()[input] = side;
+            }
         }
         self.memory_bytes = context.memory_bytes;
         self.late = late_records(&context.info);

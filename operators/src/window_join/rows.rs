@@ -1,7 +1,7 @@
 //! The rows of one side of one window, in memory and in the keyed state. Under memory pressure they are in the state only, and are read when
 //! the window fires.
 //!
-//! State layout, a table an input: key = window_end, window_start (order-preserving i64), sequence (u64), all big-endian;
+//! State layout, a table an input: key = window_end, window_start (order-preserving i64), sequence (u64, rising), all big-endian;
 //! value = Arrow IPC stream of rows of that key group.
 
 use std::collections::BTreeMap;
@@ -20,6 +20,11 @@ use super::WindowKey;
 
 /// Rows that are written together, if batches are not larger: about a millisecond's work.
 const SAVED_ROWS: usize = if cfg!(test) { 4 } else { 4096 };
+
+/// Of a window and key group that stay in the state a restore looks at so many entries; then it leaps to where their numbers must have ended.
+const LOOKED_AT: usize = 4;
+/// Leaps end at multiples of this.
+const LEAP: u64 = if cfg!(test) { 8 } else { 1 << 24 };
 
 /// Rows of a side, oldest first.
 #[derive(Default)]
@@ -73,18 +78,11 @@ impl SideRows {
         Ok(())
     }
 
-    /// Rows that were found in the state.
-    pub fn add_restored(&mut self, group: KeyGroup, batch: RecordBatch) {
-        let next = self.sequences.entry(group).or_default();
-        *next += 1;
-        if !self.spilled.is_empty() {
-            self.spilled.insert(group, *next);
-            return;
-        }
+    /// Rows that were read from the state.
+    fn add_restored(&mut self, batch: RecordBatch) {
         self.bytes += batch.get_array_memory_size();
-        self.batches.insert(self.saved, batch);
-        self.saved += 1;
-        self.frozen = self.saved;
+        self.batches.push(batch);
+        (self.saved, self.frozen) = (self.batches.len(), self.batches.len());
     }
 
     /// Bytes in memory.
@@ -240,22 +238,69 @@ impl RowsCodec {
         StreamReader::try_new(value, None)?.map(decode).collect()
     }
 
-    /// Calls `found` for each saved part.
+    /// The windows that the state has. Their rows are read if all fit into `budget` bytes.
     pub fn restore(
         &self,
         table: StateTable,
+        budget: usize,
         state: &mut dyn KeyedState,
-        mut found: impl FnMut(WindowKey, KeyGroup, RecordBatch),
-    ) -> Result<()> {
+    ) -> Result<BTreeMap<WindowKey, SideRows>> {
+        let mut windows: BTreeMap<WindowKey, SideRows> = BTreeMap::new();
+        let mut bytes = 0;
         state.scan(table, &mut |group, key, value| {
-            let window = window_of(key)
-                .ok_or_else(|| Error::Restore("a window join has a broken key".to_owned()))?;
+            let (window, sequence) = parse_key(key)?;
+            let side = windows.entry(window).or_default();
+            side.sequences.insert(group, sequence.saturating_add(1));
             for batch in self.decode(value)? {
-                found(window, group, batch);
+                bytes += batch.get_array_memory_size();
+                side.add_restored(batch);
             }
-            Ok(true)
-        })
+            Ok(bytes <= budget)
+        })?;
+        if bytes > budget {
+            let groups = state.key_groups();
+            for group in groups.first..=groups.last {
+                for (window, next) in next_sequences(table, group, state)? {
+                    windows
+                        .entry(window)
+                        .or_default()
+                        .sequences
+                        .insert(group, next);
+                }
+            }
+            windows.values_mut().for_each(SideRows::spill);
+        }
+        Ok(windows)
     }
+}
+
+/// For each window of a key group a number above those of its entries, of which few are read.
+fn next_sequences(
+    table: StateTable,
+    group: KeyGroup,
+    state: &mut dyn KeyedState,
+) -> Result<BTreeMap<WindowKey, u64>> {
+    let mut found = BTreeMap::new();
+    let mut leap_to = Some(Vec::new());
+    while let Some(from) = leap_to.take() {
+        let mut in_a_row = 0;
+        state.scan_group(table, group, Some(&from), &mut |_, key, _| {
+            let (window, sequence) = parse_key(key)?;
+            in_a_row = if found.contains_key(&window) {
+                in_a_row + 1
+            } else {
+                1
+            };
+            let mut next = sequence.saturating_add(1);
+            if in_a_row == LOOKED_AT {
+                next = next.checked_next_multiple_of(LEAP).ok_or_else(broken_key)?;
+                leap_to = Some(state_key(window, next));
+            }
+            found.insert(window, next);
+            Ok(leap_to.is_none())
+        })?;
+    }
+    Ok(found)
 }
 
 fn encode(batch: &RecordBatch) -> Result<Vec<u8>> {
@@ -273,10 +318,14 @@ fn state_key((end, start): WindowKey, sequence: u64) -> Vec<u8> {
     [ordered(end), ordered(start), sequence.to_be_bytes()].concat()
 }
 
-fn window_of(key: &[u8]) -> Option<WindowKey> {
-    let number = |range: std::ops::Range<usize>| {
-        let bytes: [u8; 8] = key.get(range)?.try_into().ok()?;
-        Some((u64::from_be_bytes(bytes) ^ (1 << 63)) as i64)
+fn parse_key(key: &[u8]) -> Result<(WindowKey, u64)> {
+    let ([end, start, sequence], []) = key.as_chunks::<8>() else {
+        return Err(broken_key());
     };
-    Some((number(0..8)?, number(8..16)?))
+    let time = |bytes: &[u8; 8]| (u64::from_be_bytes(*bytes) ^ (1 << 63)) as i64;
+    Ok(((time(end), time(start)), u64::from_be_bytes(*sequence)))
+}
+
+fn broken_key() -> Error {
+    Error::Restore("rows that wait for their window have a broken key".to_owned())
 }

@@ -150,7 +150,8 @@ fn without_memory_the_rows_wait_in_the_state() {
                 context
             };
             let mut harness = Harness::open_with(operator(kind), open()).unwrap();
-            for round in 0..4 {
+            // So many that a restore leaps over entries, more than once.
+            for round in 0..14 {
                 let left: String = (0..10)
                     .map(|k| format!("{k} a{round} {}\n", k % 3))
                     .collect();

@@ -93,13 +93,7 @@ impl Operator for WindowRankOperator {
                 last_of_equal: spec.last_of_equal,
                 input: Arc::clone(input),
             },
-            waiting: WaitingRows::open(
-                input,
-                &partition,
-                context.info.max_parallelism,
-                context.memory_bytes,
-                state,
-            )?,
+            waiting: WaitingRows::open(input, &partition, &context, state)?,
             output: context.output_schema.clone(),
             progress: Progress::restore(&context)?,
         });
