@@ -19,7 +19,7 @@ pub type Deferred<T> = Box<dyn FnOnce() -> Result<T> + Send>;
 
 /// A step of the dataflow, alone on its thread: all methods are called by one slot's thread, in the order of the stream.
 ///
-/// Order of calls: `open`; then any of `process`, `advance`, `watermark`, `tick`, `snapshot`, `write_frozen`, `checkpoint_completed`; `end_of_data` at most
+/// Order of calls: `open`; then any of `process`, `advance`, `watermark`, `tick`, `emit_more`, `snapshot`, `write_frozen`, `checkpoint_completed`; `end_of_data` at most
 /// once, after which only `snapshot`, `write_frozen` and `checkpoint_completed` come; `close`. An error ends the attempt.
 pub trait Operator: Send {
     /// Before the first element. Restored state is in `context`.
@@ -51,6 +51,18 @@ pub trait Operator: Send {
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
         let _ = context;
         Ok(watermark_ms)
+    }
+
+    /// [`Self::watermark`] or [`Self::tick`] has completed more than memory holds, and has left it to [`Self::emit_more`]. No rows and no time come
+    /// until that is done; then the same watermark comes again, and only that is forwarded.
+    fn has_more(&self) -> bool {
+        false
+    }
+
+    /// Emits a part of it. Called when there is room behind the operator; between the first part and the last no snapshot is taken.
+    fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
+        let _ = context;
+        Ok(())
     }
 
     /// Processing time has come to `context.now_ms`. Called about every 100 ms and before a snapshot.

@@ -273,13 +273,29 @@ impl Harness {
 
     /// A watermark on all inputs; gives the one that the operator forwards.
     pub fn watermark(&mut self, watermark_ms: i64) -> Result<i64> {
-        self.run(|operator, context| operator.watermark(watermark_ms, context))
+        self.run_to_end(|operator, context| operator.watermark(watermark_ms, context))
+    }
+
+    /// Takes a step until nothing is left of it for [`Operator::emit_more`].
+    fn run_to_end<T>(
+        &mut self,
+        step: impl Fn(&mut dyn Operator, &mut Context<'_>) -> Result<T>,
+    ) -> Result<T> {
+        loop {
+            let result = self.run(&step)?;
+            if !self.operator.has_more() {
+                return Ok(result);
+            }
+            while self.operator.has_more() {
+                self.run(|operator, context| operator.emit_more(context))?;
+            }
+        }
     }
 
     /// Processing time comes to `now_ms`.
     pub fn tick(&mut self, now_ms: i64) -> Result<()> {
         self.now_ms = now_ms;
-        self.run(|operator, context| operator.tick(context))
+        self.run_to_end(|operator, context| operator.tick(context))
     }
 
     /// The inputs are idle.

@@ -24,7 +24,6 @@ type BucketKey = (i64, i64);
 
 /// Rows of one input with a column of time.
 pub struct TimeBuffer {
-    schema: SchemaRef,
     time_column: usize,
     table: StateTable,
     codec: RowsCodec,
@@ -57,7 +56,6 @@ impl TimeBuffer {
         }
         Ok(Self {
             codec: RowsCodec::new(schema, partition_columns, max_parallelism)?,
-            schema: schema.clone(),
             time_column,
             table,
             buckets: BTreeMap::new(),
@@ -135,8 +133,7 @@ impl TimeBuffer {
             let Some(mut bucket) = self.buckets.remove(&key) else {
                 continue;
             };
-            let stored = self.codec.load(self.table, key, &bucket, state)?;
-            let rows = bucket.concat(&self.schema, stored)?;
+            let rows = self.codec.load(self.table, key, &bucket, state)?;
             let times = millis(rows.column(self.time_column))?;
             let is_due: BooleanArray = times
                 .values()

@@ -74,18 +74,49 @@ impl WaitingRows {
 
     /// All rows of a window, which is forgotten.
     pub fn take(&mut self, key: WindowKey, state: &mut dyn KeyedState) -> Result<RecordBatch> {
-        let Some(mut waiting) = self.windows.remove(&key) else {
-            return Ok(RecordBatch::new_empty(Arc::clone(&self.schema)));
-        };
-        let stored = self.codec.load(ROWS, key, &waiting, state)?;
-        let rows = waiting.concat(&self.schema, stored)?;
+        let waiting = self.windows.remove(&key).unwrap_or_default();
+        let rows = self.read(key, &waiting, state)?;
+        self.forget(key, waiting, state)?;
+        Ok(rows)
+    }
+
+    /// Forgets a window if it is not all in memory, and gives its key groups: to be [read](Self::read) before anything else is done here.
+    pub fn take_spilled(
+        &mut self,
+        key: WindowKey,
+        state: &mut dyn KeyedState,
+    ) -> Result<Option<Vec<SideRows>>> {
+        if !self.windows.get(&key).is_some_and(SideRows::is_spilled) {
+            return Ok(None);
+        }
+        let waiting = self.windows.remove(&key).unwrap_or_default();
+        let parts = self.codec.by_group(&waiting)?;
+        self.forget(key, waiting, state)?;
+        Ok(Some(parts.into_values().collect()))
+    }
+
+    /// Rows of a window as one batch.
+    pub fn read(
+        &self,
+        key: WindowKey,
+        rows: &SideRows,
+        state: &mut dyn KeyedState,
+    ) -> Result<RecordBatch> {
+        self.codec.load(ROWS, key, rows, state)
+    }
+
+    fn forget(
+        &mut self,
+        key: WindowKey,
+        mut waiting: SideRows,
+        state: &mut dyn KeyedState,
+    ) -> Result<()> {
         let mut writes = StateWrites::default();
         while waiting.is_frozen() {
             self.codec.save(ROWS, key, &mut waiting, &mut writes)?;
         }
         waiting.forget(ROWS, key, &mut self.done);
-        state.write_behind(writes)?;
-        Ok(rows)
+        state.write_behind(writes)
     }
 
     /// The cut: what is here now belongs to the snapshot.

@@ -150,7 +150,7 @@ impl Chain {
     /// Every operator can be cut, whether or not it can take a batch.
     pub fn can_be_cut(&mut self) -> Result<bool> {
         for operator in &mut self.operators {
-            if !operator.operator.can_be_cut()? {
+            if operator.operator.has_more() || !operator.operator.can_be_cut()? {
                 return Ok(false);
             }
         }
@@ -172,14 +172,35 @@ impl Chain {
         }
     }
 
-    /// Event time through all operators; gives what the last one forwards.
-    pub fn watermark(&mut self, watermark: i64, now_ms: i64) -> Result<i64> {
-        let mut current = watermark;
+    /// Event time through all operators; gives what the last one forwards. `None`: it has come as far as one that [has more](Self::has_more).
+    pub fn watermark(&mut self, watermark: i64, now_ms: i64) -> Result<Option<i64>> {
+        let mut current = Some(watermark);
         self.each(now_ms, |operator, context| {
-            current = operator.watermark(current, context)?;
+            if let Some(watermark) = current {
+                let forwarded = operator.watermark(watermark, context)?;
+                current = (!operator.has_more()).then_some(forwarded);
+            }
             Ok(())
         })?;
         Ok(current)
+    }
+
+    /// See [`Operator::has_more`].
+    pub fn has_more(&self) -> bool {
+        self.operators.iter().any(|it| it.operator.has_more())
+    }
+
+    /// A part of it, of the last such operator: that takes no rows of those in front until it is done.
+    pub fn emit_more(&mut self, now_ms: i64) -> Result<()> {
+        let last = self.operators.iter().rposition(|it| it.operator.has_more());
+        match last.and_then(|at| self.operators[at..].split_first_mut()) {
+            Some((operator, behind)) => {
+                operator.run(behind, &mut self.outputs, now_ms, |operator, context| {
+                    operator.emit_more(context)
+                })
+            }
+            None => Ok(()),
+        }
     }
 
     /// What was completed beside the stream.

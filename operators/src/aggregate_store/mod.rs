@@ -381,13 +381,14 @@ impl AggregateStore {
         tables(&self.plan)
     }
 
-    /// Reads what is in the state only.
-    pub fn load_rest(&mut self, state: &mut dyn KeyedState) -> Result<()> {
+    /// Reads what is in the state only. `false`: not all of it, since the store has grown beyond `limit` bytes; it has to be spilled then.
+    pub fn load_rest(&mut self, limit: usize, state: &mut dyn KeyedState) -> Result<bool> {
         if self.complete {
-            return Ok(());
+            return Ok(true);
         }
         let prefix = self.prefix.clone();
         self.complete_below = self.keys.len() as u32;
+        let (mut fits, mut entries) = (true, 0usize);
         for table in self.tables() {
             for group in self.stored.clone() {
                 state.scan_group(table, group, Some(&prefix), &mut |_, key, value| {
@@ -395,12 +396,34 @@ impl AggregateStore {
                         return Ok(false);
                     };
                     self.load_entry(table, entry, value)?;
-                    Ok(true)
+                    fits = !entries.is_multiple_of(1024) || self.memory() <= limit;
+                    entries += 1;
+                    Ok(fits)
                 })?;
+                if !fits {
+                    return Ok(false);
+                }
             }
         }
         self.complete = true;
-        Ok(())
+        Ok(true)
+    }
+
+    /// Key groups in which something was written.
+    pub fn stored_groups(&self) -> &BTreeSet<KeyGroup> {
+        &self.stored
+    }
+
+    /// Another store, with what the state has of this one in a key group.
+    pub fn read_group(&self, group: KeyGroup, state: &mut dyn KeyedState) -> Result<Self> {
+        let mut part = Self::new(
+            Arc::clone(&self.plan),
+            self.max_parallelism,
+            self.prefix.clone(),
+        )?;
+        part.set_incomplete(self.stored.get(&group).copied());
+        part.load_rest(usize::MAX, state)?;
+        Ok(part)
     }
 
     /// Adds the deletion of all of this store's entries to `writes`. Only for a store with a prefix.

@@ -62,7 +62,7 @@ fn times(millis: i64, rows: usize, data_type: &DataType) -> Result<ArrayRef> {
 }
 
 impl Open {
-    /// Emits the windows that `watermark` completes.
+    /// Emits the windows that `watermark` completes, up to one that is larger than memory.
     pub(super) fn fire(
         &mut self,
         spec: &v1::WindowAggregate,
@@ -70,16 +70,50 @@ impl Open {
         context: &mut Context<'_>,
     ) -> Result<()> {
         while let Some(window) = self.slices.next_complete(watermark, context.state)? {
-            let merged = self.slices.merge(window, context.state)?;
-            let due = self.slices.due(window, &merged);
-            for slots in due.chunks(BATCH_ROWS) {
-                context
-                    .out
-                    .emit(self.results(spec, window, &merged, slots)?)?;
-            }
+            let Some(merged) = self
+                .slices
+                .merge(window, self.memory_bytes, context.state)?
+            else {
+                self.large = Some((window, self.slices.stored_groups(window)));
+                return Ok(());
+            };
+            self.emit(spec, window, &merged, context)?;
             self.slices.fired(window);
         }
         self.slices.advance(watermark);
+        Ok(())
+    }
+
+    /// Emits the next key group of such a window.
+    pub(super) fn fire_part(
+        &mut self,
+        spec: &v1::WindowAggregate,
+        context: &mut Context<'_>,
+    ) -> Result<()> {
+        let Some((window, mut groups)) = self.large.take() else {
+            return Ok(());
+        };
+        let Some(group) = groups.pop_first() else {
+            self.slices.fired(window);
+            return Ok(());
+        };
+        self.large = Some((window, groups));
+        let merged = self.slices.merge_group(window, group, context.state)?;
+        self.emit(spec, window, &merged, context)
+    }
+
+    fn emit(
+        &self,
+        spec: &v1::WindowAggregate,
+        window: Span,
+        merged: &Merged,
+        context: &mut Context<'_>,
+    ) -> Result<()> {
+        for slots in self.slices.due(window, merged).chunks(BATCH_ROWS) {
+            context
+                .out
+                .emit(self.results(spec, window, merged, slots)?)?;
+        }
         Ok(())
     }
 

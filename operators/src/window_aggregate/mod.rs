@@ -7,7 +7,7 @@ mod slices;
 mod slicing;
 
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
@@ -17,7 +17,7 @@ use arrow::datatypes::{
 };
 use bytes::Bytes;
 use weir_common::ids::CheckpointId;
-use weir_common::key_group::hash_key;
+use weir_common::key_group::{KeyGroup, hash_key};
 use weir_dataflow::agg::SLICE_END;
 use weir_dataflow::key::{EncodedKeys, KeyEncoder};
 use weir_dataflow::{
@@ -56,6 +56,8 @@ enum TimeFrom {
 struct Open {
     plan: Arc<AggregatePlan>,
     slices: Slices,
+    /// A complete window that is larger than memory, and its key groups that are still to be emitted.
+    large: Option<(Span, BTreeSet<KeyGroup>)>,
     time_from: TimeFrom,
     clock: WindowClock,
     encoder: KeyEncoder,
@@ -178,6 +180,7 @@ impl Operator for WindowAggregateOperator {
         self.open = Some(Open {
             plan,
             slices,
+            large: None,
             time_from: self.time_from(input)?,
             clock: WindowClock::new(&self.spec.time_zone)?,
             encoder,
@@ -222,6 +225,15 @@ impl Operator for WindowAggregateOperator {
             _ => open.fire(spec, local_ms, context)?,
         }
         Ok(watermark_ms)
+    }
+
+    fn has_more(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.large.is_some())
+    }
+
+    fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
+        let (spec, open) = self.opened()?;
+        open.fire_part(spec, context)
     }
 
     fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {

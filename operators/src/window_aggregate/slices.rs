@@ -4,6 +4,7 @@
 //! Table 3 holds for each key group how far event time had come: a window that fired before a snapshot does not fire after its restore.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use weir_common::key_group::{KeyGroup, KeyGroupRange};
@@ -42,6 +43,29 @@ pub struct Merged {
     pub keys: KeyTable,
     /// Accumulators by slot.
     pub accumulators: Accumulators,
+}
+
+impl Merged {
+    fn new(plan: &AggregatePlan, capacity: usize) -> Result<Self> {
+        Ok(Self {
+            keys: KeyTable::with_capacity(capacity),
+            accumulators: Accumulators::new(plan)?,
+        })
+    }
+
+    fn of(store: AggregateStore) -> Self {
+        let (keys, accumulators) = store.into_parts();
+        Self { keys, accumulators }
+    }
+
+    fn add(&mut self, store: &AggregateStore) -> Result<()> {
+        let from = store.keys();
+        let slot_of = |slot| self.keys.slot_of(from.key(slot), from.hash(slot));
+        let slots: Vec<u32> = (0..from.len() as u32).map(slot_of).collect();
+        self.accumulators.grow(self.keys.len());
+        self.accumulators
+            .merge_from(store.plan(), store.accumulators(), &slots)
+    }
 }
 
 fn prefix_of(slice: Span) -> Vec<u8> {
@@ -158,6 +182,8 @@ impl Slices {
         // Where a window is one slice, another may end together with it.
         if !self.is_one_slice() {
             self.progress.advance(window.end.saturating_sub(1));
+        } else if let Some(spilled) = self.slices.remove(&window) {
+            spilled.delete(&mut self.done);
         }
     }
 
@@ -166,46 +192,75 @@ impl Slices {
         self.progress.advance(watermark);
     }
 
-    /// The merge of a window's slices. Where a window is one slice, that is taken out.
-    pub fn merge(&mut self, window: Span, state: &mut dyn KeyedState) -> Result<Merged> {
+    /// The merge of a window's slices. Where a window is one slice, that is taken out. `None`: they do not fit into `budget` bytes, and are in the
+    /// state only, for [`Self::merge_group`].
+    pub fn merge(
+        &mut self,
+        window: Span,
+        budget: usize,
+        state: &mut dyn KeyedState,
+    ) -> Result<Option<Merged>> {
+        let parts = self.slices_of(window);
+        let mut room = budget;
+        for (_, store) in self.slices.range_mut(parts.clone()) {
+            if !store.load_rest(room, state)? {
+                return self.spill(state).map(|()| None);
+            }
+            room = room.saturating_sub(store.memory());
+        }
         if self.is_one_slice()
             && let Some(mut store) = self.slices.remove(&window)
         {
             store.write_all_frozen(state)?;
-            store.load_rest(state)?;
             store.delete(&mut self.done);
-            let (keys, accumulators) = store.into_parts();
-            return Ok(Merged { keys, accumulators });
+            return Ok(Some(Merged::of(store)));
+        }
+        let mut stores = self.slices.range(parts).map(|(_, store)| store);
+        let largest = stores.clone().map(|store| store.keys().len()).max();
+        let mut merged = Merged::new(&self.plan, largest.unwrap_or_default())?;
+        stores.try_for_each(|store| merged.add(store))?;
+        Ok(Some(merged))
+    }
+
+    /// The key groups in which the state has something of a window.
+    pub fn stored_groups(&self, window: Span) -> BTreeSet<KeyGroup> {
+        let slices = self.slices.range(self.slices_of(window));
+        slices
+            .flat_map(|(_, store)| store.stored_groups())
+            .copied()
+            .collect()
+    }
+
+    /// The merge of what it has in one of them.
+    pub fn merge_group(
+        &self,
+        window: Span,
+        group: KeyGroup,
+        state: &mut dyn KeyedState,
+    ) -> Result<Merged> {
+        let mut merged = Merged::new(&self.plan, 0)?;
+        for (_, store) in self.slices.range(self.slices_of(window)) {
+            let part = store.read_group(group, state)?;
+            match self.is_one_slice() {
+                true => merged = Merged::of(part),
+                false => merged.add(&part)?,
+            }
+        }
+        Ok(merged)
+    }
+
+    fn slices_of(&self, window: Span) -> RangeInclusive<Span> {
+        if self.is_one_slice() {
+            return window..=window;
         }
         let first = Span {
             end: window.start.saturating_add(1),
             start: i64::MIN,
         };
-        let parts = || {
-            first..=Span {
-                end: window.end,
-                start: i64::MAX,
-            }
-        };
-        let largest = self
-            .slices
-            .range(parts())
-            .map(|(_, store)| store.keys().len())
-            .max();
-        let mut keys = KeyTable::with_capacity(largest.unwrap_or_default());
-        let mut accumulators = Accumulators::new(&self.plan)?;
-        let mut slots = Vec::new();
-        for (_, store) in self.slices.range_mut(parts()) {
-            store.load_rest(state)?;
-            let from = store.keys();
-            slots.clear();
-            slots.extend(
-                (0..from.len() as u32).map(|slot| keys.slot_of(from.key(slot), from.hash(slot))),
-            );
-            accumulators.grow(keys.len());
-            accumulators.merge_from(&self.plan, store.accumulators(), &slots)?;
+        first..=Span {
+            end: window.end,
+            start: i64::MAX,
         }
-        Ok(Merged { keys, accumulators })
     }
 
     fn is_one_slice(&self) -> bool {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_common::ids::CheckpointId;
+use weir_common::key_group::KeyGroup;
 use weir_dataflow::{
     Batch, Context, Error, KeyedState, OpenContext, Operator, Result, SnapshotPart, StateTable,
     StateWrites,
@@ -32,6 +33,8 @@ pub struct WindowJoinOperator {
     spec: v1::WindowJoin,
     clock: WindowClock,
     windows: BTreeMap<WindowKey, [SideRows; 2]>,
+    /// Key groups of a complete window that was not all in memory.
+    parts: BTreeMap<(WindowKey, KeyGroup), [SideRows; 2]>,
     /// Windows with rows that the snapshot has and the state not yet.
     frozen: Vec<WindowKey>,
     memory_bytes: usize,
@@ -49,6 +52,16 @@ struct Opened {
     progress: Progress,
 }
 
+impl Opened {
+    fn join(&self, key: WindowKey, sides: &[SideRows; 2], context: &mut Context<'_>) -> Result<()> {
+        let mut rows = |input: usize| {
+            self.codecs[input].load(StateTable(input as u8), key, &sides[input], context.state)
+        };
+        let (left, right) = (rows(0)?, rows(1)?);
+        self.joiner.join(&left, &right, context.out)
+    }
+}
+
 impl WindowJoinOperator {
     /// # Errors
     /// If the kind of join is not known.
@@ -63,6 +76,7 @@ impl WindowJoinOperator {
             clock: WindowClock::new(&spec.time_zone)?,
             spec,
             windows: BTreeMap::new(),
+            parts: BTreeMap::new(),
             frozen: Vec::new(),
             memory_bytes: usize::MAX,
             done: StateWrites::default(),
@@ -136,13 +150,15 @@ impl WindowJoinOperator {
         let Some(opened) = &self.opened else {
             return Err(not_opened());
         };
-        let mut rows = |input: usize| {
-            let (table, side) = (StateTable(input as u8), &sides[input]);
-            let stored = opened.codecs[input].load(table, key, side, context.state)?;
-            side.concat(&opened.inputs[input], stored)
-        };
-        let (left, right) = (rows(0)?, rows(1)?);
-        opened.joiner.join(&left, &right, context.out)?;
+        if sides.iter().any(SideRows::is_spilled) {
+            for (input, (side, codec)) in sides.iter().zip(&opened.codecs).enumerate() {
+                for (group, part) in codec.by_group(side)? {
+                    self.parts.entry((key, group)).or_default()[input] = part;
+                }
+            }
+        } else {
+            opened.join(key, &sides, context)?;
+        }
         let mut writes = StateWrites::default();
         for (input, (side, codec)) in sides.iter_mut().zip(&opened.codecs).enumerate() {
             while side.is_frozen() {
@@ -263,12 +279,24 @@ impl Operator for WindowJoinOperator {
         let opened = self.opened.as_mut().ok_or_else(not_opened)?;
         let local_ms = opened.progress.advance(self.clock.watermark(watermark_ms));
         while let Some((&key, _)) = self.windows.first_key_value() {
-            if !is_complete(key.0, local_ms) {
+            if !is_complete(key.0, local_ms) || self.has_more() {
                 break;
             }
             self.fire(key, context)?;
         }
         Ok(watermark_ms)
+    }
+
+    fn has_more(&self) -> bool {
+        !self.parts.is_empty()
+    }
+
+    fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
+        let opened = self.opened.as_ref().ok_or_else(not_opened)?;
+        match self.parts.pop_first() {
+            Some(((key, _), sides)) => opened.join(key, &sides, context),
+            None => Ok(()),
+        }
     }
 
     fn snapshot(&mut self, _: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use arrow::array::{RecordBatch, UInt32Array};
+use arrow::compute::{concat_batches, take_record_batch};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use arrow::ipc::reader::StreamReader;
@@ -63,10 +64,7 @@ impl SideRows {
             return Ok(());
         }
         let from = self.frozen.max(self.saved);
-        let kept = keep(&arrow::compute::concat_batches(
-            schema,
-            &self.batches[from..],
-        )?)?;
+        let kept = keep(&concat_batches(schema, &self.batches[from..])?)?;
         (self.unpruned, self.pruned_at) = (0, kept.num_rows());
         self.batches.truncate(from);
         self.batches.push(kept);
@@ -98,10 +96,9 @@ impl SideRows {
         (self.saved, self.frozen, self.bytes) = (0, 0, 0);
     }
 
-    /// All rows as one batch.
-    pub fn concat(&self, schema: &SchemaRef, stored: Vec<RecordBatch>) -> Result<RecordBatch> {
-        let all = stored.iter().chain(&self.batches);
-        Ok(arrow::compute::concat_batches(schema, all)?)
+    /// Some rows are in the state only.
+    pub fn is_spilled(&self) -> bool {
+        !self.spilled.is_empty()
     }
 
     /// The rows that are here now belong to the snapshot; `true` if any of them is not in the state.
@@ -180,7 +177,17 @@ impl RowsCodec {
         if unsaved.is_empty() {
             return Ok(());
         }
-        let rows = arrow::compute::concat_batches(&self.schema, unsaved)?;
+        for (group, part) in self.split(unsaved)? {
+            let sequence = side.sequences.entry(group).or_default();
+            writes.put(table, group, state_key(key, *sequence), encode(&part)?);
+            *sequence += 1;
+        }
+        side.saved = end;
+        Ok(())
+    }
+
+    fn split(&self, batches: &[RecordBatch]) -> Result<Vec<(KeyGroup, RecordBatch)>> {
+        let rows = concat_batches(&self.schema, batches)?;
         let mut hashes = Vec::new();
         self.encoder.hashes(&rows, &mut hashes)?;
         let mut groups: BTreeMap<KeyGroup, Vec<u32>> = BTreeMap::new();
@@ -190,24 +197,34 @@ impl RowsCodec {
                 .or_default()
                 .push(row as u32);
         }
-        for (group, indices) in groups {
-            let part = arrow::compute::take_record_batch(&rows, &UInt32Array::from(indices))?;
-            let sequence = side.sequences.entry(group).or_default();
-            writes.put(table, group, state_key(key, *sequence), encode(&part)?);
-            *sequence += 1;
-        }
-        side.saved = end;
-        Ok(())
+        let part = |(group, own)| Ok((group, take_record_batch(&rows, &UInt32Array::from(own))?));
+        groups.into_iter().map(part).collect()
     }
 
-    /// The rows that are in the state only.
+    /// The rows of each key group, for [`Self::load`] alone: together they may be more than memory holds.
+    pub fn by_group(&self, side: &SideRows) -> Result<BTreeMap<KeyGroup, SideRows>> {
+        let mut parts: BTreeMap<KeyGroup, SideRows> = BTreeMap::new();
+        for (group, end) in &side.spilled {
+            parts
+                .entry(*group)
+                .or_default()
+                .spilled
+                .insert(*group, *end);
+        }
+        for (group, rows) in self.split(&side.batches)? {
+            parts.entry(group).or_default().add(rows);
+        }
+        Ok(parts)
+    }
+
+    /// All rows as one batch, also those that are in the state only.
     pub fn load(
         &self,
         table: StateTable,
         key: WindowKey,
         side: &SideRows,
         state: &mut dyn KeyedState,
-    ) -> Result<Vec<RecordBatch>> {
+    ) -> Result<RecordBatch> {
         let mut found = Vec::new();
         let first = state_key(key, 0);
         for (group, end) in &side.spilled {
@@ -221,7 +238,10 @@ impl RowsCodec {
                 Ok(true)
             })?;
         }
-        Ok(found)
+        Ok(concat_batches(
+            &self.schema,
+            found.iter().chain(&side.batches),
+        )?)
     }
 
     fn decode(&self, value: &[u8]) -> Result<Vec<RecordBatch>> {

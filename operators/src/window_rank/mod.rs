@@ -20,8 +20,9 @@ use crate::key_table::KeyTable;
 use crate::progress::{Progress, late_records};
 use crate::rank::order::SortOrder;
 use crate::row_store::rows_of;
-use crate::waiting_rows::{WaitingRows, split_by_window};
+use crate::waiting_rows::{WaitingRows, WindowKey, split_by_window};
 use crate::window::{WindowClock, is_complete};
+use crate::window_join::rows::SideRows;
 
 /// Rows of a window that came since the last time that is worth looking for rows to drop.
 const PRUNED_ROWS: usize = if cfg!(test) { 8 } else { 16 << 10 };
@@ -38,6 +39,8 @@ struct Open {
     ranking: Ranking,
     output: SchemaRef,
     waiting: WaitingRows,
+    /// Key groups of a complete window that was not all in memory.
+    parts: Vec<(WindowKey, SideRows)>,
     /// By the clock.
     progress: Progress,
 }
@@ -94,6 +97,7 @@ impl Operator for WindowRankOperator {
                 input: Arc::clone(input),
             },
             waiting: WaitingRows::open(input, &partition, &context, state)?,
+            parts: Vec::new(),
             output: context.output_schema.clone(),
             progress: Progress::restore(&context)?,
         });
@@ -134,16 +138,29 @@ impl Operator for WindowRankOperator {
         while let Some(key) = open.waiting.first()
             && is_complete(key.0, local_ms)
         {
-            let rows = open.waiting.take(key, context.state)?;
-            let (picked, numbers) = open.ranking.pick(&rows)?;
-            let mut columns = take_record_batch(&rows, &picked)?.columns().to_vec();
-            if spec.output_rank {
-                columns.push(Arc::new(numbers));
+            if let Some(parts) = open.waiting.take_spilled(key, context.state)? {
+                open.parts = parts.into_iter().map(|part| (key, part)).collect();
+                break;
             }
-            let rows = rows_of(&open.output, columns, picked.len())?;
-            context.out.emit(Batch::inserts(rows))?;
+            let rows = open.waiting.take(key, context.state)?;
+            context.out.emit(open.first_of(&rows, spec.output_rank)?)?;
         }
         Ok(watermark_ms)
+    }
+
+    fn has_more(&self) -> bool {
+        self.open
+            .as_ref()
+            .is_some_and(|open| !open.parts.is_empty())
+    }
+
+    fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
+        let (spec, open) = self.opened()?;
+        let Some((key, part)) = open.parts.pop() else {
+            return Ok(());
+        };
+        let rows = open.waiting.read(key, &part, context.state)?;
+        context.out.emit(open.first_of(&rows, spec.output_rank)?)
     }
 
     fn snapshot(&mut self, _: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {
@@ -166,6 +183,22 @@ impl Operator for WindowRankOperator {
         self.open.as_ref().map_or_else(String::new, |open| {
             format!("window rank v1 ({})", open.waiting.shape())
         })
+    }
+}
+
+impl Open {
+    /// What is emitted of whole partitions of a window.
+    fn first_of(&self, rows: &RecordBatch, with_rank: bool) -> Result<Batch> {
+        let (picked, numbers) = self.ranking.pick(rows)?;
+        let mut columns = take_record_batch(rows, &picked)?.columns().to_vec();
+        if with_rank {
+            columns.push(Arc::new(numbers));
+        }
+        Ok(Batch::inserts(rows_of(
+            &self.output,
+            columns,
+            picked.len(),
+        )?))
     }
 }
 

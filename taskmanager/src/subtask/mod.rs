@@ -4,6 +4,7 @@
 //! only after every operator has been cut. A barrier that overtakes is no input: it cuts a subtask that can take no rows, too.
 
 mod event;
+mod source;
 mod succession;
 
 use std::ops::RangeInclusive;
@@ -16,7 +17,7 @@ use weir_common::ids::{AttemptId, CheckpointId, JobId, SubtaskId};
 use weir_dataflow::{
     Barrier, BarrierRole, Deferred, Element, Error, OperatorInfo, Result, SnapshotTarget,
 };
-use weir_operators::source::{SourceOperator, SourceStatus};
+use weir_operators::source::SourceOperator;
 use weir_proto::v1::SubtaskState;
 
 use crate::alignment::AlignedSource;
@@ -106,8 +107,10 @@ pub struct Subtask {
     region: RegionKey,
     id: SubtaskId,
     input: Input,
-    /// Kept for its memory.
+    /// Have left the gate, and wait for what operators have more to emit.
     gate_events: Vec<GateEvent>,
+    /// So does this one, in front of them.
+    held_watermark: Option<i64>,
     open_cut: Option<OpenCut>,
     succession: Succession,
     chain: Chain,
@@ -145,6 +148,7 @@ impl Subtask {
             id,
             input,
             gate_events: Vec::new(),
+            held_watermark: None,
             open_cut: None,
             succession: Succession::default(),
             chain,
@@ -235,6 +239,7 @@ impl Subtask {
                 });
             }
             let took = match &self.input {
+                _ if self.is_emitting() => self.emit_more(now_ms).map(|()| true)?,
                 Input::Source { .. } => self.poll_source(now_ms)?,
                 Input::Channels(_) => self.poll_channels(now_ms)?,
                 Input::HandedOver => false,
@@ -249,7 +254,7 @@ impl Subtask {
 
     fn tick(&mut self, now_ms: i64) -> Result<()> {
         self.ticked_ms = now_ms;
-        if !self.ended {
+        if !self.ended && !self.is_emitting() {
             self.chain.tick(now_ms)?;
         }
         self.meter.set_watermark(self.watermark, now_ms);
@@ -258,106 +263,56 @@ impl Subtask {
         Ok(())
     }
 
-    /// Reads one batch; true if there may be more at once. No barrier comes between the parts of a batch: the source's position is behind all of it.
-    fn poll_source(&mut self, now_ms: i64) -> Result<bool> {
-        self.is_ahead = self.has_to_wait();
-        if self.is_ahead {
-            return Ok(false);
-        }
-        loop {
-            let again = self.poll_source_once(now_ms)?;
-            match &self.input {
-                Input::Source { source, .. } if source.has_rest() => {}
-                _ => return Ok(again),
-            }
-        }
-    }
-
-    /// Watermark alignment: whether the source is too far ahead of others in its group. One that is idle or stopped reads on: there may be rows again, or the end.
-    fn has_to_wait(&self) -> bool {
-        let Input::Source {
-            source,
-            idle,
-            alignment: Some(alignment),
-            ..
-        } = &self.input
-        else {
-            return false;
-        };
-        let counts = !(self.ended || *idle || source.is_stopped());
-        alignment.is_ahead(counts.then(|| source.watermark().unwrap_or(i64::MIN)))
-    }
-
-    fn poll_source_once(&mut self, now_ms: i64) -> Result<bool> {
-        let Input::Source { source, idle, .. } = &mut self.input else {
-            return Ok(false);
-        };
-        if self.ended {
-            return Ok(false);
-        }
-        // Nobody is idle while nothing can be read: a split whose rows wait behind backpressure is not to be passed by the watermark (as in
-        // Flink since FLINK-35886).
-        let reading_ms = now_ms - self.blocked_ms;
-        let status = source.poll(&mut self.chain.head(now_ms), reading_ms)?;
-        let read = source.take_read();
-        self.meter.count_in(read.rows, read.bytes);
-        let watermark = source.take_watermark(reading_ms);
-        // Behind its last split a source may have ended. Others must not pass it before what waits for its last watermark has come.
-        let may_begin = status == SourceStatus::Pending;
-        let is_idle = (*idle || may_begin) && source.is_idle(reading_ms);
-        let was_idle = std::mem::replace(idle, is_idle);
-        let complete = !source.is_stopped();
-        if let Some(watermark) = watermark {
-            self.forward_watermark(watermark, now_ms)?;
-        }
-        if is_idle && !was_idle {
-            self.announce_idle(now_ms)?;
-        }
-        if was_idle && !is_idle {
-            self.announce_active()?;
-        }
-        match status {
-            SourceStatus::Emitted => Ok(true),
-            SourceStatus::Pending => Ok(false),
-            SourceStatus::EndOfData => {
-                if complete {
-                    self.forward_watermark(i64::MAX, now_ms)?;
-                }
-                self.end_of_data(complete, now_ms)?;
-                Ok(true)
-            }
-        }
-    }
-
     /// Whether there was something.
     fn poll_channels(&mut self, now_ms: i64) -> Result<bool> {
-        let mut events = std::mem::take(&mut self.gate_events);
         let took = match &mut self.input {
-            Input::Channels(input) => input.step(now_ms, &mut events)?,
+            Input::Channels(input) => input.step(now_ms, &mut self.gate_events)?,
             Input::Source { .. } | Input::HandedOver => false,
         };
-        self.handle_all(events, now_ms)?;
+        self.handle_events(now_ms)?;
         Ok(took)
     }
 
     /// Handles barriers that are due to overtake, also while no rows can be taken.
     fn overtake(&mut self, now_ms: i64) -> Result<()> {
+        let is_emitting = self.is_emitting();
         let Input::Channels(input) = &mut self.input else {
             return Ok(());
         };
-        if !input.is_overtaken(now_ms) || !self.chain.can_be_cut()? {
+        if is_emitting || !input.is_overtaken(now_ms) || !self.chain.can_be_cut()? {
             return Ok(());
         }
-        let mut events = std::mem::take(&mut self.gate_events);
-        input.overtake(now_ms, &mut events);
-        self.handle_all(events, now_ms)
+        input.overtake(now_ms, &mut self.gate_events);
+        self.handle_events(now_ms)
     }
 
-    fn handle_all(&mut self, mut events: Vec<GateEvent>, now_ms: i64) -> Result<()> {
-        for event in events.drain(..) {
+    fn handle_events(&mut self, now_ms: i64) -> Result<()> {
+        while !self.gate_events.is_empty() && !self.is_emitting() {
+            let event = self.gate_events.remove(0);
             self.handle(event, now_ms)?;
         }
-        self.gate_events = events;
+        Ok(())
+    }
+
+    /// A window that is larger than memory goes out in parts, each when there is room. All input waits for the last.
+    fn is_emitting(&self) -> bool {
+        self.held_watermark.is_some() || self.chain.has_more()
+    }
+
+    fn emit_more(&mut self, now_ms: i64) -> Result<()> {
+        if self.chain.has_more() {
+            self.chain.emit_more(now_ms)?;
+        } else if let Some(watermark) = self.held_watermark.take() {
+            self.forward_watermark(watermark, now_ms)?;
+        }
+        self.handle_events(now_ms)
+    }
+
+    /// For a source, where nothing can wait.
+    fn emit_all(&mut self, now_ms: i64) -> Result<()> {
+        while self.is_emitting() {
+            self.emit_more(now_ms)?;
+        }
         Ok(())
     }
 
@@ -397,7 +352,10 @@ impl Subtask {
     }
 
     fn forward_watermark(&mut self, watermark: i64, now_ms: i64) -> Result<()> {
-        let forwarded = self.chain.watermark(watermark, now_ms)?;
+        let Some(forwarded) = self.chain.watermark(watermark, now_ms)? else {
+            self.held_watermark = Some(watermark);
+            return Ok(());
+        };
         if forwarded > self.watermark {
             self.watermark = forwarded;
             self.chain
@@ -446,6 +404,7 @@ impl Subtask {
         if barrier.checkpoint <= self.last_checkpoint {
             return Ok(());
         }
+        self.emit_all(self.clock.now_ms())?;
         let stop = barrier.stop_sources;
         self.cut(barrier, 0, false)?;
         if let (Input::Source { source, .. }, true) = (&mut self.input, stop) {

@@ -1,0 +1,81 @@
+//! The turn of a subtask that reads a connector: rows, and the watermarks and idleness that follow from them.
+
+use weir_dataflow::Result;
+use weir_operators::source::SourceStatus;
+
+use super::{Input, Subtask};
+
+impl Subtask {
+    /// Reads one batch; true if there may be more at once. No barrier comes between the parts of a batch: the source's position is behind all of it.
+    pub(super) fn poll_source(&mut self, now_ms: i64) -> Result<bool> {
+        self.is_ahead = self.has_to_wait();
+        if self.is_ahead {
+            return Ok(false);
+        }
+        loop {
+            let again = self.poll_source_once(now_ms)?;
+            match &self.input {
+                Input::Source { source, .. } if source.has_rest() => {}
+                _ => return Ok(again),
+            }
+        }
+    }
+
+    /// Watermark alignment: whether the source is too far ahead of others in its group. One that is idle or stopped reads on: there may be rows again, or the end.
+    fn has_to_wait(&self) -> bool {
+        let Input::Source {
+            source,
+            idle,
+            alignment: Some(alignment),
+            ..
+        } = &self.input
+        else {
+            return false;
+        };
+        let counts = !(self.ended || *idle || source.is_stopped());
+        alignment.is_ahead(counts.then(|| source.watermark().unwrap_or(i64::MIN)))
+    }
+
+    fn poll_source_once(&mut self, now_ms: i64) -> Result<bool> {
+        let Input::Source { source, idle, .. } = &mut self.input else {
+            return Ok(false);
+        };
+        if self.ended {
+            return Ok(false);
+        }
+        // Nobody is idle while nothing can be read: a split whose rows wait behind backpressure is not to be passed by the watermark (as in
+        // Flink since FLINK-35886).
+        let reading_ms = now_ms - self.blocked_ms;
+        let status = source.poll(&mut self.chain.head(now_ms), reading_ms)?;
+        let read = source.take_read();
+        self.meter.count_in(read.rows, read.bytes);
+        let watermark = source.take_watermark(reading_ms);
+        // Behind its last split a source may have ended. Others must not pass it before what waits for its last watermark has come.
+        let may_begin = status == SourceStatus::Pending;
+        let is_idle = (*idle || may_begin) && source.is_idle(reading_ms);
+        let was_idle = std::mem::replace(idle, is_idle);
+        let complete = !source.is_stopped();
+        if let Some(watermark) = watermark {
+            self.forward_watermark(watermark, now_ms)?;
+            self.emit_all(now_ms)?;
+        }
+        if is_idle && !was_idle {
+            self.announce_idle(now_ms)?;
+        }
+        if was_idle && !is_idle {
+            self.announce_active()?;
+        }
+        match status {
+            SourceStatus::Emitted => Ok(true),
+            SourceStatus::Pending => Ok(false),
+            SourceStatus::EndOfData => {
+                if complete {
+                    self.forward_watermark(i64::MAX, now_ms)?;
+                    self.emit_all(now_ms)?;
+                }
+                self.end_of_data(complete, now_ms)?;
+                Ok(true)
+            }
+        }
+    }
+}
