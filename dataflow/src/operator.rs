@@ -222,8 +222,9 @@ pub struct OpenContext {
     pub output_schema: SchemaRef,
     /// Restored lists: UNION ones whole, of SPLIT ones this subtask's share. Empty at a fresh start.
     pub restored: OperatorStates,
-    /// The lists are those of predecessors that ran until a moment ago, and no complete snapshot has them.
-    pub takes_over: bool,
+    /// If `restored` is of predecessors that ran until a moment ago, and no complete snapshot has it: what of it falls to this subtask alone, as
+    /// their [`Leftovers`](crate::Leftovers) would.
+    pub inherited: Option<OperatorStates>,
     /// Wakes this operator's slot.
     pub waker: SlotWaker,
     /// Wall clock.
@@ -238,9 +239,10 @@ pub struct OpenContext {
 
 impl OpenContext {
     /// How much of a restored state may be read into memory before the first row, which waits for that. Of a larger one, what is needed is read then.
+    /// A handover is to take a tenth of a second, a recovery one.
     pub fn preload_bytes(&self) -> usize {
-        const MOST: usize = 16 << 20;
-        (self.memory_bytes / 2).min(MOST)
+        let most_mib = if self.inherited.is_some() { 16 } else { 64 };
+        (self.memory_bytes / 2).min(most_mib << 20)
     }
 }
 

@@ -54,10 +54,11 @@ pub trait Committer: Send + Sync {
     /// all subtasks, at the same time. An error is retried by a restart of the job, with the same committables.
     fn commit(&self, committables: &[Bytes]) -> Result<()>;
 
-    /// In place of a restore, before the first row: the subtask takes over from others that have prepared these. Gives those that are to be
-    /// committed with its first checkpoint; other subtasks may have them, too.
-    fn take_over(&self, prepared: &[Bytes]) -> Result<Vec<Bytes>> {
-        Ok(prepared.to_vec())
+    /// In place of a restore, before the first row: the subtask takes over from others that have prepared `all`. Gives what of its `own` share is to be
+    /// committed with its first checkpoint.
+    fn take_over(&self, all: &[Bytes], own: &[Bytes]) -> Result<Vec<Bytes>> {
+        let _ = all;
+        Ok(own.to_vec())
     }
 
     /// After everything that is to be committed was (the restored committables of all subtasks, if another attempt begins): aborts what is

@@ -182,7 +182,7 @@ pub fn open_context(
         input_schemas: inputs,
         output_schema: output,
         restored: OperatorStates::default(),
-        takes_over: false,
+        inherited: None,
         waker: SlotWaker::none(),
         clock: Clock::manual(0),
         memory_bytes: 64 << 20,

@@ -250,11 +250,14 @@ impl Leadership {
                 .filter(|r| r.job_id == *job_id && r.attempt == attempt)
                 .flat_map(|r| r.subtasks.clone())
                 .collect();
-            job.offer(Input::Heard {
-                task_manager_id: task_manager_id.to_owned(),
-                address: address.to_owned(),
-                subtasks,
-            });
+            job.offer(
+                attempt,
+                Input::Heard {
+                    task_manager_id: task_manager_id.to_owned(),
+                    address: address.to_owned(),
+                    subtasks,
+                },
+            );
         }
     }
 

@@ -104,8 +104,8 @@ impl Operator for SinkOperator {
             return Ok(());
         };
         let restored = context.restored.get(COMMITTABLES);
-        if context.takes_over {
-            self.inherited = committer.take_over(restored)?;
+        if let Some(own) = &context.inherited {
+            self.inherited = committer.take_over(restored, own.get(COMMITTABLES))?;
             return Ok(());
         }
         if !restored.is_empty() {
@@ -307,11 +307,12 @@ mod tests {
     fn what_predecessors_have_prepared_waits_for_the_first_checkpoint() {
         let store = Arc::new(Store::default());
         let mut context = open_context(Vec::new(), schema(&[]), 0, 1);
-        context.takes_over = true;
-        let theirs = vec![Bytes::from("theirs")];
+        let all = vec![Bytes::from("theirs"), Bytes::from("of others")];
+        let own = context.inherited.insert(OperatorStates::default());
+        own.put(COMMITTABLES, Redistribution::Union, all[..1].to_vec());
         context
             .restored
-            .put(COMMITTABLES, Redistribution::Union, theirs);
+            .put(COMMITTABLES, Redistribution::Union, all);
         let mut sink = Harness::open_with(operator(&store, Vec::new()), context).unwrap();
         // A new leader announces the checkpoint before the handover once more.
         sink.complete().unwrap();

@@ -75,7 +75,7 @@ impl Committer for Numbers {
         Ok(())
     }
 
-    fn take_over(&self, saved: &[Bytes]) -> Result<Vec<Bytes>> {
+    fn take_over(&self, saved: &[Bytes], _: &[Bytes]) -> Result<Vec<Bytes>> {
         self.commit(saved).map(|()| Vec::new())
     }
 }

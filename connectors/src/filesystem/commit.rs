@@ -207,7 +207,7 @@ impl Committer for FileCommitter {
     }
 
     /// The files alone: how far event time has come is counted among the subtasks of one parallelism.
-    fn take_over(&self, prepared: &[Bytes]) -> Result<Vec<Bytes>> {
+    fn take_over(&self, _: &[Bytes], prepared: &[Bytes]) -> Result<Vec<Bytes>> {
         let mut files = Vec::new();
         for committable in prepared {
             if let Prepared::File(_) = Prepared::decode(committable)? {

@@ -121,7 +121,8 @@ impl JobManagerControl for ControlService {
         request: Request<v1::ReportSubtaskRequest>,
     ) -> Result<Response<v1::ReportSubtaskResponse>, Status> {
         let request = request.into_inner();
-        let (_, job) = self.admit(REPORT, request.fence.as_ref(), &request.task_manager_id)?;
+        let (attempt, job) =
+            self.admit(REPORT, request.fence.as_ref(), &request.task_manager_id)?;
         if request.subtasks.is_empty() {
             return Err(Status::invalid_argument(NO_SUBTASK));
         }
@@ -135,7 +136,7 @@ impl JobManagerControl for ControlService {
                 error: report.error,
                 fatal: report.fatal,
             };
-            deliver(&job, input).await?;
+            job.send(Message::Said(attempt, input)).await?;
         }
         Ok(Response::new(v1::ReportSubtaskResponse {}))
     }

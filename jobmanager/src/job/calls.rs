@@ -217,7 +217,10 @@ fn deploy(
         restore,
         checkpoint_base,
         kept_vertices: context.kept.vertices(),
-        predecessors: context.former.as_ref().map(predecessors),
+        predecessors: context
+            .former
+            .as_ref()
+            .map(|former| predecessors(former, &context.graph, &context.slots)),
         ..Default::default()
     };
     Box::pin(async move {
@@ -241,7 +244,7 @@ fn hand_over(
     }
     Box::pin(async move {
         let (job, attempt) = (&on.fence.job_id, on.fence.attempt);
-        tracing::info!(%job, attempt, ?step, "handover");
+        tracing::info!(%job, "handover to attempt {attempt}: {step:?}");
         let result = io::hand_over(&leader.task_managers, &on, step).await;
         Ok(Some(Input::HandedOver(attempt, step, result)))
     })

@@ -114,14 +114,35 @@ fn locations(slots: &[v1::SlotPlace]) -> (Vec<v1::TaskManagerLocation>, Vec<u32>
     (task_managers, indices)
 }
 
-/// What an attempt is told of the one that hands over to it.
-pub fn predecessors(former: &Former) -> v1::Predecessors {
+/// What the attempt with this graph and these slots is told of the one that hands over to it.
+pub fn predecessors(
+    former: &Former,
+    graph: &v1::JobGraph,
+    slots: &[v1::SlotPlace],
+) -> v1::Predecessors {
+    let mut dealt_anew = BTreeMap::new();
+    for (old, new) in former.graph.vertices.iter().zip(&graph.vertices) {
+        let edges = former.graph.edges.iter();
+        let mut inputs = edges.filter(|edge| edge.target_vertex == old.id).peekable();
+        let own = ..old.parallelism as usize;
+        let gets_other_rows = match inputs.peek() {
+            // A reader that is opened finds its splits by a rule, which need not give what it had: shards split and merge.
+            None => former.slots.get(own) != slots.get(own),
+            // Behind such an edge a subtask's watermark, and its end, are those of one producer.
+            Some(_) => inputs.any(|edge| {
+                edge.partitioning() == v1::Partitioning::Forward
+                    && dealt_anew.contains_key(&edge.source_vertex)
+            }),
+        };
+        if gets_other_rows || old.parallelism != new.parallelism {
+            dealt_anew.insert(old.id, old.parallelism);
+        }
+    }
     let (task_managers, slots) = locations(&former.slots);
-    let vertices = former.graph.vertices.iter();
     v1::Predecessors {
         task_managers,
         slots,
-        parallelism: vertices.map(|it| (it.id, it.parallelism)).collect(),
+        dealt_anew,
     }
 }
 
@@ -130,6 +151,7 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
+    use crate::job::placement::Placement;
 
     fn deployment(widths: &[u32], slots: &[(&str, u32)]) -> Deployment {
         let vertex = |(id, parallelism)| v1::Vertex {
@@ -173,6 +195,44 @@ mod tests {
         assert_eq!(own("b"), [(1, 0, 4), (1, 2, 5), (2, 0, 4)]);
         assert_eq!(own("a"), [(1, 1, 0)]);
         assert_eq!(own("c"), []);
+    }
+
+    #[test]
+    fn work_is_dealt_out_anew_from_sources_that_move_up_to_the_next_exchange() {
+        let graph = |widths: [u32; 3]| {
+            let edge = |source_vertex, partitioning: v1::Partitioning| v1::Edge {
+                source_vertex,
+                target_vertex: source_vertex + 1,
+                partitioning: partitioning.into(),
+                ..Default::default()
+            };
+            v1::JobGraph {
+                edges: vec![
+                    edge(1, v1::Partitioning::Forward),
+                    edge(2, v1::Partitioning::Hash),
+                ],
+                ..deployment(&widths, &[]).common.graph.unwrap()
+            }
+        };
+        let places = |slots: [u32; 3]| {
+            slots.map(|slot| v1::SlotPlace {
+                slot,
+                ..Default::default()
+            })
+        };
+        let former = Former {
+            graph: graph([2, 2, 3]).into(),
+            slots: Placement::new(places([0, 1, 2]).into()).into(),
+        };
+        for (widths, slots, expected) in [
+            ([2, 2, 3], [0, 1, 9], vec![]),
+            ([2, 2, 3], [0, 9, 2], vec![(1, 2), (2, 2)]),
+            ([3, 2, 3], [0, 1, 2], vec![(1, 2), (2, 2)]),
+            ([2, 2, 1], [0, 1, 2], vec![(3, 3)]),
+        ] {
+            let said = predecessors(&former, &graph(widths), &places(slots));
+            assert_eq!(Vec::from_iter(said.dealt_anew), expected);
+        }
     }
 
     #[test]

@@ -41,6 +41,8 @@ pub type Reply<T> = oneshot::Sender<Result<T, String>>;
 pub enum Message {
     /// An input as it is.
     Input(Input),
+    /// What a task manager says of an attempt.
+    Said(u64, Input),
     /// A savepoint into this folder; the reply has the folder.
     Savepoint(String, Reply<String>),
     /// Stop behind a savepoint: its folder, the request's id.
@@ -69,9 +71,9 @@ impl JobHandle {
         }
     }
 
-    /// Sends an input that will come again; dropped if the mailbox is full.
-    pub fn offer(&self, input: Input) {
-        let _ = self.sender.try_send(Message::Input(input));
+    /// Sends what will be said of an attempt again; dropped if the mailbox is full.
+    pub fn offer(&self, attempt: u64, input: Input) {
+        let _ = self.sender.try_send(Message::Said(attempt, input));
     }
 
     /// Tells that task managers are gone, also those of earlier calls that found the mailbox full. Never waits.
@@ -229,6 +231,8 @@ impl Driver {
         loop {
             let input = tokio::select! {
                 message = self.mailbox.recv() => match message {
+                    // It has waited here while the next attempt began, and would be taken for that one's.
+                    Some(Message::Said(attempt, _)) if job.context().hands_over(attempt) => continue,
                     Some(message) => self.take(message),
                     None => return Course::Done,
                 },
@@ -259,7 +263,7 @@ impl Driver {
 
     fn take(&mut self, message: Message) -> Input {
         match message {
-            Message::Input(input) => input,
+            Message::Input(input) | Message::Said(_, input) => input,
             Message::Savepoint(base, reply) => {
                 self.next_ticket += 1;
                 let ticket = Ticket(self.next_ticket);

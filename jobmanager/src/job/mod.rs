@@ -137,6 +137,11 @@ impl Context {
         Some(Rescale::whole(parallelism))
     }
 
+    /// Whether this attempt hands over to the current one.
+    fn hands_over(&self, attempt: u64) -> bool {
+        self.former.is_some() && attempt < self.attempt
+    }
+
     /// The log has the next attempt.
     fn attempt_started(&mut self, slots: Vec<v1::SlotPlace>, rescale: Option<Rescale>) {
         self.attempt += 1;

@@ -14,8 +14,8 @@ use weir_common::key_group::hash_key;
 use weir_connectors::{JobManagers, LookupContext, SinkContext, SourceContext};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{
-    Batch, Error, KeyedState, LookupTable, OpenContext, Operator, OperatorInfo, Result, SinkWriter,
-    SlotWaker, SourceReader,
+    Batch, Error, KeyedState, LookupTable, OpenContext, Operator, OperatorInfo, OperatorStates,
+    Result, SinkWriter, SlotWaker, SourceReader,
 };
 use weir_layout::Migration;
 use weir_operators::lookup_join::LookupJoinOperator;
@@ -23,7 +23,7 @@ use weir_operators::sink::SinkOperator;
 use weir_operators::source::{SPLITS, SourceOperator};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
-use weir_snapshot::rescale::{keyed_parts, parts};
+use weir_snapshot::rescale::keyed_parts;
 use weir_state::{LocalCopies, PartedState, RestoreSource, StateMemory, StateOptions};
 
 use super::restore::{Share, check_schema, lists, share};
@@ -222,20 +222,15 @@ impl Site {
         handed: &[v1::OperatorSnapshot],
     ) -> Result<()> {
         for mut link in self.links(subtask, waker)? {
-            let uid = &link.spec.uid;
-            let mut by_subtask = BTreeMap::new();
-            // A reader that hears of no split takes the job for a new one. Of those that stay with others an old word will do.
-            if let (Some(Kind::Source(_)), Some(from)) = (&link.spec.kind, &self.restore) {
-                by_subtask.extend(
-                    parts(&from.manifest, uid)
-                        .into_iter()
-                        .map(|it| (it.subtask, it)),
-                );
-            }
-            let own = handed.iter().filter(|part| part.operator_uid == *uid);
-            by_subtask.extend(own.map(|it| (it.subtask, it)));
-            let all: Vec<_> = by_subtask.into_values().collect();
-            link.context.restored = lists(&all, subtask.index, link.context.info.parallelism);
+            let parts = handed.iter().filter(|it| it.operator_uid == link.spec.uid);
+            let parts: Vec<_> = parts.collect();
+            let parallelism = link.context.info.parallelism;
+            link.context.restored = lists(&parts, subtask.index, parallelism);
+            let own = parts
+                .iter()
+                .filter(|it| it.subtask % parallelism == subtask.index);
+            let own = own.flat_map(|part| part.states.iter().cloned());
+            link.context.inherited = Some(OperatorStates::from_parts(own));
             self.open_link(link, made)?;
         }
         Ok(())
@@ -353,7 +348,7 @@ impl Site {
             input_schemas,
             output_schema: Arc::clone(output),
             restored: share.states.clone(),
-            takes_over: self.predecessors.is_some(),
+            inherited: None,
             waker: waker.clone(),
             clock: self.clock.clone(),
             memory_bytes: self.operator_bytes,

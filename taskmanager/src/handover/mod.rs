@@ -1,7 +1,7 @@
 //! A running attempt hands over to the next one, which has another parallelism or other slots. No row is processed twice.
 //!
 //! 1. Behind a checkpoint every subtask keeps a [`journal`] of what it writes to keyed state.
-//! 2. The next attempt is deployed beside the one that runs. A subtask with the slot and the key groups of its [`predecessor`] is that one's heir. Any
+//! 2. The next attempt is deployed beside the one that runs. A subtask with the slot and the work of its [`predecessor`] is that one's heir. Any
 //!    other [`successor`] restores the checkpoint, and follows the journals until it has caught up.
 //! 3. One last aligned barrier goes through the old channels. At it an heir takes the operators as they are: nothing of them stops. For the others the
 //!    journal gets the last changes and what belongs to no key; then they open their operators.

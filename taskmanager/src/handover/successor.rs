@@ -29,8 +29,8 @@ type Parts = BoxStream<'static, Result<Part>>;
 /// The subtasks of the attempt that hands over.
 pub struct Predecessors {
     places: Places,
-    /// By the id of the vertex.
-    parallelism: BTreeMap<u32, u32>,
+    /// See [`v1::Predecessors::dealt_anew`].
+    dealt_anew: BTreeMap<u32, u32>,
     /// By address: all successors here share one to each task manager.
     connections: Mutex<HashMap<String, Channel>>,
 }
@@ -39,7 +39,7 @@ impl From<v1::Predecessors> for Predecessors {
     fn from(said: v1::Predecessors) -> Self {
         Self {
             places: Places::new(said.task_managers, said.slots),
-            parallelism: said.parallelism,
+            dealt_anew: said.dealt_anew,
             connections: Mutex::default(),
         }
     }
@@ -63,12 +63,10 @@ impl Successor<'_> {
     /// If a predecessor fails, or the attempt ends before. Nothing is left open then.
     pub async fn take_over(&self) -> Result<Opened> {
         let after = vertex(&self.site.graph, self.id.vertex.0)?.parallelism;
-        let before = self.predecessors.parallelism.get(&self.id.vertex.0);
-        let before =
-            *before.ok_or_else(|| failed(format!("subtask {} has no predecessor", self.id)))?;
+        let before = self.predecessors.dealt_anew.get(&self.id.vertex.0).copied();
         let slot = self.attempt.members.get(&self.id).map(|member| member.slot);
         let here = self.node.predecessor(&self.key(), self.id);
-        if before == after && here.map(|(_, slot)| slot) == slot {
+        if before.is_none() && here.map(|(_, slot)| slot) == slot {
             return self.inherit().await;
         }
         let groups = self.site.graph.max_parallelism;
@@ -156,6 +154,7 @@ impl Successor<'_> {
                 }
             }
         }
+        handed.sort_by_key(|part| part.subtask);
         Ok(handed)
     }
 
@@ -213,17 +212,14 @@ fn apply(made: &mut Opened, changes: v1::StateChanges) -> Result<()> {
 /// The index of a predecessor, and the key groups that come from it.
 type Followed = (u32, Option<KeyGroupRange>);
 
-/// Whom subtask `index` follows. At another parallelism all: splits, and what sinks have prepared, are not dealt out by key group.
-fn followed(index: u32, before: u32, after: u32, key_groups: u32) -> Vec<Followed> {
+/// Whom subtask `index` follows. Where the work of so many `before` is dealt out anew, all: splits, and what sinks have prepared, have no key group.
+fn followed(index: u32, before: Option<u32>, after: u32, key_groups: u32) -> Vec<Followed> {
     let own = KeyGroupRange::of_subtask(index, key_groups, after);
-    let from = |old| {
-        (
-            old,
-            KeyGroupRange::of_subtask(old, key_groups, before).intersect(own),
-        )
+    let Some(before) = before else {
+        return vec![(index, Some(own))];
     };
-    let all = (0..before).filter(|old| before != after || *old == index);
-    all.map(from).collect()
+    let from = |old| KeyGroupRange::of_subtask(old, key_groups, before).intersect(own);
+    (0..before).map(|old| (old, from(old))).collect()
 }
 
 #[cfg(test)]
@@ -233,9 +229,9 @@ mod tests {
     #[test]
     fn each_key_group_comes_from_the_one_that_had_it() {
         let groups = |first, last| Some(KeyGroupRange { first, last });
-        assert_eq!(followed(1, 3, 3, 12), [(1, groups(4, 7))]);
-        assert_eq!(followed(1, 2, 4, 12), [(0, groups(3, 5)), (1, None)]);
+        assert_eq!(followed(1, None, 3, 12), [(1, groups(4, 7))]);
+        assert_eq!(followed(1, Some(2), 4, 12), [(0, groups(3, 5)), (1, None)]);
         let of_three = [(0, None), (1, groups(6, 7)), (2, groups(8, 11))];
-        assert_eq!(followed(1, 3, 2, 12), of_three);
+        assert_eq!(followed(1, Some(3), 2, 12), of_three);
     }
 }

@@ -133,7 +133,7 @@ impl Subtask {
             journal.flushed();
         }
         let is_due = own.flushed.is_none_or(|at| at.elapsed() >= FLUSH_INTERVAL);
-        if !(is_due && journal.is_followed() && self.chain.can_be_cut()?) {
+        if !is_due || !journal.is_followed() || self.chain.has_more() {
             return Ok(progress);
         }
         (own.flushed, own.is_flushing) = (Some(Instant::now()), true);
