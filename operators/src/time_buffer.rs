@@ -30,6 +30,8 @@ pub struct TimeBuffer {
     buckets: BTreeMap<BucketKey, SideRows>,
     bucket_ms: i64,
     next_generation: i64,
+    /// Where the last of the steps towards a watermark has ended, if that is not reached.
+    stepped_ms: Option<i64>,
     /// Buckets with rows that the snapshot has and the state not yet.
     frozen: Vec<BucketKey>,
     /// Rows that were taken, to be deleted from the state: not before the snapshot that has them is written.
@@ -61,6 +63,7 @@ impl TimeBuffer {
             buckets: BTreeMap::new(),
             bucket_ms: BUCKET_MS,
             next_generation: 1,
+            stepped_ms: None,
             frozen: Vec::new(),
             done: StateWrites::default(),
         })
@@ -113,6 +116,15 @@ impl TimeBuffer {
         let generations = self.buckets.range((start, i64::MIN)..=(start, i64::MAX));
         let key = generations.last().map_or((start, 0), |(key, _)| *key);
         self.buckets.entry(key).or_default()
+    }
+
+    /// How far time may go at once on its way to a watermark: over one bucket that is not in memory. All of them may not fit.
+    pub fn step_towards(&mut self, watermark_ms: i64) -> i64 {
+        let due = self.buckets.range(..=(watermark_ms, i64::MAX));
+        let spilled = due.filter(|(_, bucket)| bucket.is_spilled());
+        let mut stops = spilled.skip(1).map(|(key, _)| key.0.saturating_sub(1));
+        self.stepped_ms = stops.find(|stop| Some(*stop) > self.stepped_ms);
+        self.stepped_ms.unwrap_or(watermark_ms)
     }
 
     /// Takes the rows up to a time out, those of one time in the order in which they came.
@@ -207,5 +219,30 @@ impl TimeBuffer {
     /// Bytes in memory.
     pub fn memory(&self) -> usize {
         self.buckets.values().map(SideRows::memory).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::TimestampMillisecondArray;
+    use weir_common::key_group::KeyGroupRange;
+    use weir_dataflow::testing::MemoryState;
+
+    use super::*;
+
+    #[test]
+    fn a_watermark_that_leaps_over_spilled_buckets_is_reached_in_steps() {
+        let times = [0, 300, 600, 5000];
+        let column = std::sync::Arc::new(TimestampMillisecondArray::from(times.to_vec()));
+        let rows = RecordBatch::try_from_iter([("t", column as _)]).unwrap();
+        let mut state = MemoryState::new(KeyGroupRange::of_subtask(0, 1, 1));
+        let mut buffer = TimeBuffer::new(&rows.schema(), 0, &[], 1, StateTable(0)).unwrap();
+        buffer.add(&rows, &times).unwrap();
+        assert_eq!(buffer.step_towards(1000), 1000);
+        buffer.spill(&mut state).unwrap();
+        for step_ms in [249, 499, 1000] {
+            assert_eq!(buffer.step_towards(1000), step_ms);
+            assert_eq!(buffer.take_until(step_ms, &mut state).unwrap().len(), 1);
+        }
     }
 }

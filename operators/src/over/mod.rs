@@ -58,6 +58,8 @@ struct Open {
     is_frozen: bool,
     fingerprint: String,
     memory_bytes: usize,
+    /// It has taken one of several [steps](TimeBuffer::step_towards) towards the watermark.
+    is_behind: bool,
     late: metrics::Counter,
     keys: EncodedKeys,
     hashes: Vec<u64>,
@@ -190,6 +192,7 @@ impl Operator for OverOperator {
             is_frozen: false,
             fingerprint,
             memory_bytes: context.memory_bytes,
+            is_behind: false,
             late: late_records(&context.info),
             keys: EncodedKeys::default(),
             hashes: Vec::new(),
@@ -228,16 +231,28 @@ impl Operator for OverOperator {
         let open = self.opened()?;
         if let Some(pending) = &mut open.pending {
             open.progress.advance(watermark_ms);
-            let taken = pending.take_until(watermark_ms, context.state)?;
+            let step_ms = pending.step_towards(watermark_ms);
+            open.is_behind = step_ms < watermark_ms;
+            let taken = pending.take_until(step_ms, context.state)?;
             if !taken.is_empty() {
                 let rows = concat_batches(&open.input, &taken)?;
                 let (rows, times) = in_order(rows, time)?;
                 open.emit(&rows, &times, context)?;
             }
-            open.expire(watermark_ms, context.state)?;
+            open.expire(step_ms, context.state)?;
             open.keep_in_budget(context.state)?;
         }
         Ok(watermark_ms)
+    }
+
+    fn has_more(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.is_behind)
+    }
+
+    /// The next step is taken when the watermark comes again.
+    fn emit_more(&mut self, _: &mut Context<'_>) -> Result<()> {
+        self.opened()?.is_behind = false;
+        Ok(())
     }
 
     fn snapshot(&mut self, _: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {

@@ -29,6 +29,9 @@ use crate::window::WindowClock;
 use crate::window_aggregate::{emit, millis};
 use sessions::{Ended, Placed, Session, Sessions};
 
+/// Sessions that are emitted before it is looked whether there is room for more.
+const FIRED_AT_ONCE: usize = if cfg!(test) { 2 } else { 4 * BATCH_ROWS };
+
 /// Bytes of a session's name in front of a key.
 const NAME: usize = 8;
 
@@ -58,6 +61,8 @@ struct Open {
     timed: SchemaRef,
     fingerprint: String,
     memory_bytes: usize,
+    /// More sessions may have ended by this time than were emitted.
+    firing_until_ms: Option<i64>,
     /// Of ended sessions, for the next snapshot.
     deletions: StateWrites,
     late: metrics::Counter,
@@ -108,9 +113,11 @@ impl SessionAggregateOperator {
     fn fire(&mut self, until_ms: i64, context: &mut Context<'_>) -> Result<()> {
         let properties = self.spec.window_properties.clone();
         let open = self.opened()?;
-        let ended = open.sessions.take_ended(until_ms);
+        let ended = open.sessions.take_ended(until_ms, FIRED_AT_ONCE);
+        open.firing_until_ms = (ended.len() == FIRED_AT_ONCE).then_some(until_ms);
         for part in ended.chunks(BATCH_ROWS) {
             open.emit(part, &properties, context)?;
+            open.keep_in_budget(context.state)?;
         }
         Ok(())
     }
@@ -166,6 +173,7 @@ impl Operator for SessionAggregateOperator {
             timed,
             fingerprint,
             memory_bytes: context.memory_bytes,
+            firing_until_ms: None,
             deletions: StateWrites::default(),
             late: late_records(&context.info),
             keys: EncodedKeys::default(),
@@ -211,6 +219,19 @@ impl Operator for SessionAggregateOperator {
             self.fire(context.now_ms.saturating_sub(1), context)?;
         }
         Ok(())
+    }
+
+    fn has_more(&self) -> bool {
+        self.open
+            .as_ref()
+            .is_some_and(|open| open.firing_until_ms.is_some())
+    }
+
+    fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
+        match self.opened()?.firing_until_ms {
+            Some(until_ms) => self.fire(until_ms, context),
+            None => Ok(()),
+        }
     }
 
     fn snapshot(&mut self, _: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {

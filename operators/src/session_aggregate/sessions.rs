@@ -105,9 +105,10 @@ impl Sessions {
     }
 
     /// Takes out the sessions that a watermark ends, the earliest first.
-    pub fn take_ended(&mut self, watermark_ms: i64) -> Vec<Ended> {
+    pub fn take_ended(&mut self, watermark_ms: i64, most: usize) -> Vec<Ended> {
         let mut ended = Vec::new();
         while let Some(Reverse((end, ..))) = self.ends.peek()
+            && ended.len() < most
             && end.saturating_sub(1) <= watermark_ms
             && let Some(Reverse((_, key, id))) = self.ends.pop()
         {
@@ -162,13 +163,16 @@ mod tests {
         assert_eq!(id(sessions.place(b"a", 130, 0)), (140, vec![]));
         assert_eq!(id(sessions.place(b"a", 125, 0)), (140, vec![]));
         assert_eq!(id(sessions.place(b"a", 118, 0)), (100, vec![140]));
-        assert!(sessions.take_ended(148).is_empty());
+        assert!(sessions.take_ended(148, usize::MAX).is_empty());
         let whole = Session {
             start: 100,
             end: 150,
             id: 100,
         };
-        assert_eq!(sessions.take_ended(149), [(b"a"[..].into(), whole)]);
+        assert_eq!(
+            sessions.take_ended(149, usize::MAX),
+            [(b"a"[..].into(), whole)]
+        );
     }
 
     #[test]

@@ -60,6 +60,8 @@ struct Open {
     next_row: i64,
     watermark_ms: i64,
     memory_bytes: usize,
+    /// It has taken one of several [steps](TimeBuffer::step_towards) towards the watermark.
+    is_behind: bool,
     fingerprint: String,
 }
 
@@ -148,6 +150,7 @@ impl Operator for TemporalJoinOperator {
             next_row: next_row(&context)?,
             watermark_ms: i64::MIN,
             memory_bytes: context.memory_bytes,
+            is_behind: false,
         });
         Ok(())
     }
@@ -167,7 +170,13 @@ impl Operator for TemporalJoinOperator {
 
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
         let open = self.opened()?;
-        open.watermark_ms = open.watermark_ms.max(watermark_ms);
+        // Changes of a row have to go out in the order in which they came, whatever their times.
+        let step_ms = match open.retracts {
+            true => watermark_ms,
+            false => open.pending.step_towards(watermark_ms),
+        };
+        open.is_behind = step_ms < watermark_ms;
+        open.watermark_ms = open.watermark_ms.max(step_ms);
         let taken = open.pending.take_until(open.watermark_ms, context.state)?;
         if open.retracts && !taken.is_empty() {
             let rows = concat_batches(&open.waiting, &taken)?;
@@ -180,6 +189,16 @@ impl Operator for TemporalJoinOperator {
         open.versions.found_all(open.watermark_ms);
         open.keep_in_budget(context.state)?;
         Ok(watermark_ms)
+    }
+
+    fn has_more(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| open.is_behind)
+    }
+
+    /// The next step is taken when the watermark comes again.
+    fn emit_more(&mut self, _: &mut Context<'_>) -> Result<()> {
+        self.opened()?.is_behind = false;
+        Ok(())
     }
 
     fn snapshot(&mut self, _: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {

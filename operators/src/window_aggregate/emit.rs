@@ -1,5 +1,7 @@
 //! What a window aggregation emits: results of complete windows, or partial results of slices.
 
+use std::collections::BTreeSet;
+
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, Schema, TimeUnit};
 use weir_common::limits::BATCH_ROWS;
@@ -62,13 +64,14 @@ fn times(millis: i64, rows: usize, data_type: &DataType) -> Result<ArrayRef> {
 }
 
 impl Open {
-    /// Emits the windows that `watermark` completes, up to one that is larger than memory.
+    /// Emits the windows that `watermark` completes, up to one that is larger than memory, or until their rows are.
     pub(super) fn fire(
         &mut self,
         spec: &v1::WindowAggregate,
         watermark: i64,
         context: &mut Context<'_>,
     ) -> Result<()> {
+        let mut bytes = 0;
         while let Some(window) = self.slices.next_complete(watermark, context.state)? {
             let Some(merged) = self
                 .slices
@@ -77,8 +80,12 @@ impl Open {
                 self.large = Some((window, self.slices.stored_groups(window)));
                 return Ok(());
             };
-            self.emit(spec, window, &merged, context)?;
+            bytes += self.emit(spec, window, &merged, context)?;
             self.slices.fired(window);
+            if bytes > self.memory_bytes {
+                self.large = Some((window, BTreeSet::new()));
+                return Ok(());
+            }
         }
         self.slices.advance(watermark);
         Ok(())
@@ -99,22 +106,24 @@ impl Open {
         };
         self.large = Some((window, groups));
         let merged = self.slices.merge_group(window, group, context.state)?;
-        self.emit(spec, window, &merged, context)
+        self.emit(spec, window, &merged, context).map(drop)
     }
 
+    /// Gives the bytes that were emitted.
     fn emit(
         &self,
         spec: &v1::WindowAggregate,
         window: Span,
         merged: &Merged,
         context: &mut Context<'_>,
-    ) -> Result<()> {
+    ) -> Result<usize> {
+        let mut bytes = 0;
         for slots in self.slices.due(window, merged).chunks(BATCH_ROWS) {
-            context
-                .out
-                .emit(self.results(spec, window, merged, slots)?)?;
+            let results = self.results(spec, window, merged, slots)?;
+            bytes += results.memory_bytes();
+            context.out.emit(results)?;
         }
-        Ok(())
+        Ok(bytes)
     }
 
     fn results(

@@ -56,7 +56,7 @@ enum TimeFrom {
 struct Open {
     plan: Arc<AggregatePlan>,
     slices: Slices,
-    /// A complete window that is larger than memory, and its key groups that are still to be emitted.
+    /// The window at which firing has stopped for want of memory, and its key groups that are still to be emitted.
     large: Option<(Span, BTreeSet<KeyGroup>)>,
     time_from: TimeFrom,
     clock: WindowClock,
