@@ -172,7 +172,7 @@ impl Operator for OverOperator {
         };
         let fingerprint = frames.fingerprint(&encoder, input);
         fingerprint::check(&context, &fingerprint)?;
-        frames.restore(context.preload_bytes() / 2, state)?;
+        frames.restore(&context, state)?;
         let pending = if self.spec.processing_time {
             None
         } else {
@@ -268,6 +268,9 @@ impl Operator for OverOperator {
         let mut part = SnapshotPart::default();
         fingerprint::put(&mut part.states, Bytes::from(open.fingerprint.clone()));
         open.progress.put(&mut part.states);
+        if let Frames::Bounded(bounded) = &open.frames {
+            bounded.past.put(&mut part.states);
+        }
         Ok(part)
     }
 
@@ -316,10 +319,11 @@ impl Frames {
         )
     }
 
-    fn restore(&mut self, budget: usize, state: &mut dyn KeyedState) -> Result<()> {
+    fn restore(&mut self, context: &OpenContext, state: &mut dyn KeyedState) -> Result<()> {
+        let budget = context.preload_bytes() / 2;
         match self {
             Self::Running(running) => running.store.restore(budget, state),
-            Self::Bounded(bounded) => bounded.past.restore(budget, state),
+            Self::Bounded(bounded) => bounded.past.restore(&context.restored, budget, state),
         }
     }
 

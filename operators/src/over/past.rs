@@ -5,14 +5,19 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use weir_common::key_group::{KeyGroup, hash_key};
 use weir_dataflow::key::EncodedKeys;
 use weir_dataflow::state::StateRange;
-use weir_dataflow::{Error, KeyedState, Result, StateTable, StateWrites};
+use weir_dataflow::{Error, KeyedState, OperatorStates, Result, StateTable, StateWrites};
+use weir_proto::v1::operator_state::Redistribution;
 
 use crate::codec::{Reader, VERSION, following, put_bytes};
 use crate::expiry::{EntryKey, Expiry};
 use crate::key_table::KeyTable;
+
+/// Name of the list with each subtask's next number of a row (u64, big-endian).
+const NEXT_NUMBER: &str = "next-number";
 
 /// Rows that one call writes: about a millisecond's work.
 const WRITTEN_ROWS: usize = if cfg!(test) { 4 } else { 1024 };
@@ -82,14 +87,31 @@ impl PastRows {
         self.now_ms = now_ms;
     }
 
+    /// What belongs to no key.
+    pub fn put(&self, states: &mut OperatorStates) {
+        let next = Bytes::copy_from_slice(&self.next_number.to_be_bytes());
+        states.put(NEXT_NUMBER, Redistribution::Union, vec![next]);
+    }
+
     /// Reads the state, if it fits into `budget` bytes.
-    pub fn restore(&mut self, budget: usize, state: &mut dyn KeyedState) -> Result<()> {
+    pub fn restore(
+        &mut self,
+        lists: &OperatorStates,
+        budget: usize,
+        state: &mut dyn KeyedState,
+    ) -> Result<()> {
+        let numbers = lists.get(NEXT_NUMBER);
+        for number in numbers {
+            self.next_number = self
+                .next_number
+                .max(u64::from_be_bytes(Reader(number).array()?));
+        }
         if let Some(expiry) = &mut self.expiry {
             let partition = |key: &[u8]| Ok(Entry::read(key)?.key.to_vec());
             expiry.adopt(self.table, partition, self.now_ms, state)?;
         }
         let mut fits = true;
-        // Numbers must rise over all that is there, also over what is left in the state.
+        // Numbers must rise over all that is there, also over what is left in the state. Not every snapshot says how far they are.
         state.scan(self.table, &mut |_, key, value| {
             let entry = Entry::read(key)?;
             self.next_number = self.next_number.max(entry.number + 1);
@@ -98,7 +120,7 @@ impl PastRows {
                 let slot = self.slot_of(entry.key);
                 self.load(slot, &entry, value)?;
             }
-            Ok(true)
+            Ok(fits || numbers.is_empty())
         })?;
         (self.frozen_below, self.saved_below) = (self.next_number, self.next_number);
         if !fits {
