@@ -14,6 +14,9 @@ use super::values::{
 };
 use crate::codec::{Reader, put_signed};
 
+/// What a B-tree of one value takes more than that: a node has room for eleven.
+const FIRST_NODE_BYTES: usize = 10 * (size_of::<Item>() + size_of::<i64>());
+
 /// One value; those of a column are all of one variant.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Item {
@@ -34,6 +37,8 @@ pub struct Multiset {
     /// Frozen values that have changed since, with the counts that they had.
     thawed: Vec<(u32, Item, i64)>,
     items: usize,
+    /// How many values have come, and the bytes of their texts: what is here is taken to be like them.
+    seen: (usize, usize),
 }
 
 /// The IEEE total order as an order of integers; its own inverse on the bits.
@@ -52,6 +57,7 @@ impl Multiset {
             frozen: BTreeSet::new(),
             thawed: Vec::new(),
             items: 0,
+            seen: (0, 0),
         }
     }
 
@@ -90,6 +96,7 @@ impl Multiset {
     }
 
     fn add_item(&mut self, slot: usize, item: Item, times: i64) {
+        self.see(&item);
         let entry = (slot as u32, item);
         let count = self.groups[slot].get(&entry.1).copied();
         self.thaw(&entry, count.unwrap_or_default());
@@ -193,6 +200,7 @@ impl Multiset {
     /// An entry of keyed state. What is in memory is newer, and stays.
     pub fn load(&mut self, slot: u32, item: &[u8], count: i64) -> Result<()> {
         let item = Item::from_bytes(Layout::of(&self.data_type), item)?;
+        self.see(&item);
         if let Entry::Vacant(new) = self.groups[slot as usize].entry(item) {
             new.insert(count);
             self.items += 1;
@@ -203,7 +211,17 @@ impl Multiset {
     /// Bytes in memory, roughly.
     pub fn memory(&self) -> usize {
         let changed = self.changed.len() + self.frozen.len() + self.thawed.len();
-        self.groups.capacity() * 24 + (self.items + changed) * 64
+        let text_bytes = self.seen.1.checked_div(self.seen.0).unwrap_or(0);
+        let trees = self.groups.len().min(self.items);
+        self.groups.capacity() * 24
+            + trees * FIRST_NODE_BYTES
+            + (self.items + changed) * (64 + text_bytes)
+    }
+
+    fn see(&mut self, item: &Item) {
+        if let Item::Bytes(text) = item {
+            self.seen = (self.seen.0 + 1, self.seen.1 + text.len());
+        }
     }
 }
 
@@ -227,5 +245,20 @@ impl Item {
             Layout::Wide => Self::Wide(i128::from_le_bytes(reader.array()?)),
             Layout::Bytes => Self::Bytes(bytes.into()),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn texts_count_as_memory() {
+        let mut values = Multiset::new(true, DataType::Utf8);
+        values.grow(1);
+        for byte in 0..100 {
+            values.load(0, &[byte; 1000], 1).unwrap();
+        }
+        assert!(values.memory() > 100 * 1000, "{}", values.memory());
     }
 }
