@@ -191,7 +191,7 @@ impl Settings {
         let rescales_unaligned = graph
             .edges
             .iter()
-            .all(|edge| edge.partitioning() != v1::Partitioning::Forward);
+            .all(|edge| edge.append_only || edge.partitioning() != v1::Partitioning::Forward);
         // An adaptive job may have to go on from any of them at another parallelism.
         let unaligned = config.unaligned && (rescales_unaligned || graph.adaptive.is_none());
         Self {

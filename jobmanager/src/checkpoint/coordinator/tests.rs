@@ -306,7 +306,10 @@ fn an_adaptive_job_takes_no_checkpoint_that_it_could_not_go_on_from() {
     graph.edges[0].set_partitioning(v1::Partitioning::Forward);
     assert!(overtakes(&graph));
     graph.adaptive = Some(v1::AdaptiveScheduler::default());
-    assert!(!overtakes(&graph));
+    for append_only in [true, false] {
+        graph.edges[0].append_only = append_only;
+        assert_eq!(overtakes(&graph), append_only);
+    }
     graph.edges[0].set_partitioning(v1::Partitioning::Hash);
     assert!(overtakes(&graph));
 }
