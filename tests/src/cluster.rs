@@ -288,6 +288,14 @@ impl Cluster {
         run(self.command(name).args(arguments), COMMAND_TIMEOUT)
     }
 
+    /// `weir rescale`; an error also if that takes a restart.
+    pub fn rescale(&self, job: &str, arguments: &[&str]) -> anyhow::Result<()> {
+        let output = self.try_call("rescale", &[&[job], arguments].concat())?;
+        let said = String::from_utf8_lossy(&output.stderr);
+        anyhow::ensure!(output.status.success() && said.is_empty(), "{said}");
+        Ok(())
+    }
+
     /// Submits a script of one job; its id.
     pub fn submit(&self, script: &str, arguments: &[&str]) -> anyhow::Result<String> {
         let name = format!("script-{}.sql", rand::random::<u64>());

@@ -64,6 +64,8 @@ fn example(name: &str) -> String {
         .to_owned()
 }
 
+/// Where the manifest's table has its events from.
+const FROM_FILE: &str = "'connector'='filesystem','path'='PATH'";
 /// Rows of the table that query 13 looks up in.
 const SIDE_ROWS: u32 = 10_000;
 
@@ -83,13 +85,19 @@ fn side_of(events: &Path) -> PathBuf {
 
 /// Table and views over the events at `path`, and the side table.
 pub fn prelude(path: &Path) -> String {
+    prelude_with(
+        path,
+        &FROM_FILE.replace("PATH", &path.display().to_string()),
+    )
+}
+
+/// The same, but the events are read by these options.
+pub fn prelude_with(path: &Path, connector: &str) -> String {
     let side = format!(
         "CREATE TABLE side (k BIGINT, val STRING) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv')",
         side_of(path).display()
     );
-    let ddl = manifest()
-        .ddl
-        .replace("'PATH'", &format!("'{}'", path.display()));
+    let ddl = manifest().ddl.replace(FROM_FILE, connector);
     std::iter::once(&ddl)
         .chain(&manifest().views)
         .chain([&side])

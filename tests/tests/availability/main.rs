@@ -2,8 +2,10 @@
 
 mod adaptive;
 mod drain;
+mod handover;
 mod job_managers;
 mod kill;
+mod large_windows;
 mod regions;
 mod rescale;
 mod zombie;

@@ -51,7 +51,7 @@ fn a_running_job_is_rescaled_up_and_down() {
             .unwrap();
         let started = Instant::now();
         cluster
-            .call("rescale", &[&job, "--parallelism", parallelism])
+            .rescale(&job, &["--parallelism", parallelism])
             .unwrap();
         println!("to {parallelism}: {:?}", started.elapsed());
         let subtasks = most_subtasks_of_a_vertex(&cluster, &job);
@@ -120,9 +120,7 @@ fn one_operator_is_rescaled_alone_and_keeps_its_parallelism() {
         cluster
             .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
             .unwrap();
-        cluster
-            .call("rescale", &[&[job.as_str()], arguments].concat())
-            .unwrap();
+        cluster.rescale(&job, arguments).unwrap();
     };
     expect(&cluster, 2, 2);
     let unknown = ["--operator", "Sink: nobody", "--parallelism", "3"];

@@ -3,4 +3,5 @@
 mod cases;
 mod nexmark_cluster;
 mod nexmark_embedded;
+mod nexmark_rescaled;
 mod nexmark_restored;
