@@ -66,7 +66,7 @@ pub enum Command {
     Savepoint(SavepointCommand),
     /// Stop a job behind a savepoint.
     Stop(StopCommand),
-    /// Run a job at another parallelism from its next checkpoint on, which is taken at once.
+    /// Change the parallelism of a job while it runs.
     Rescale(RescaleCommand),
     /// Look into a savepoint or checkpoint.
     State(StateCommand),
