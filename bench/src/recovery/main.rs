@@ -223,7 +223,8 @@ fn filled(job: &Job, cluster: &mut dyn Cluster, probes: &Probes) -> anyhow::Resu
     loop {
         let next = next_checkpoint(cluster, checkpoint, RECOVERY_TIMEOUT)?;
         let settled = next.state_bytes.abs_diff(checkpoint.state_bytes) < next.state_bytes / 100;
-        if settled && next.state_bytes > job.state_bytes() / 2 {
+        if settled && probes.all_filled() && next.state_bytes > job.state_bytes() / 2 {
+            probes.all_saved();
             return Ok(next);
         }
         checkpoint = next;

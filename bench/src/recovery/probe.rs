@@ -35,6 +35,8 @@ struct Seen {
     newest_us: i64,
     /// The generator's row is in.
     filled: bool,
+    /// A checkpoint has it. Before that a restart takes it back by right.
+    saved: bool,
     /// When new output came.
     arrivals_us: Vec<i64>,
 }
@@ -46,7 +48,7 @@ impl Seen {
         }
         let filled = row.filled.is_some_and(|length| length == TEXT);
         anyhow::ensure!(
-            filled || !self.filled,
+            filled || !self.saved,
             "key {} has lost its text: the state is not what it was",
             row.k
         );
@@ -114,6 +116,13 @@ impl Probes {
     /// All keys have the generator's row.
     pub(crate) fn all_filled(&self) -> bool {
         self.seen.lock().values().all(|seen| seen.filled)
+    }
+
+    /// A checkpoint has all these rows: from now on it is an error if one is missing.
+    pub(crate) fn all_saved(&self) {
+        for seen in self.seen.lock().values_mut() {
+            seen.saved = true;
+        }
     }
 
     /// What was seen so far does not count for the next outage, but for the last arrival of each key.
@@ -280,6 +289,7 @@ mod tests {
         seen.take(&row(15, 0), 4).unwrap();
         assert_eq!(seen.arrivals_us, [1, 2]);
         assert!(seen.filled);
+        seen.saved = true;
         let error = seen.take(&row(30, 0), 5).unwrap_err();
         assert!(error.to_string().contains("key 7"), "{error}");
     }
