@@ -167,10 +167,11 @@ fn phases(
     eprintln!("{run:?}: {} keys get a row", job.keys);
     let limit = Duration::from_secs(options.fill_minutes * 60);
     let fill = watch.until(limit, |now| now.rows >= job.keys)?;
+    // Some rows have come before the phase began.
+    let rows = watch.cluster.progress()?.rows;
     anyhow::ensure!(
-        fill.rows >= job.keys,
-        "after {limit:?} only {} of {} keys have their row",
-        fill.rows,
+        rows >= job.keys,
+        "after {limit:?} only {rows} of {} keys have their row",
         job.keys
     );
     eprintln!("{run:?}: rows for random keys");
