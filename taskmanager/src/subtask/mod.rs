@@ -33,6 +33,8 @@ use succession::Succession;
 
 /// Elements (or polls of a source) that one step takes before the slot's other subtasks have their turn.
 const ELEMENTS_PER_STEP: usize = 8;
+/// Nor does it take another one after so long. A batch whose state is on disk can take a second, and checkpoints begin between steps.
+const STEP_MS: i64 = 50;
 /// Behind a barrier, writing what it froze takes as long as the stream's own work in a step, within these bounds: neither of
 /// the two starves, and nobody waits long for either.
 const WRITING: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_millis(8);
@@ -248,6 +250,9 @@ impl Subtask {
                 break;
             }
             progress = Progress::Busy;
+            if self.clock.now_ms().saturating_sub(now_ms) >= STEP_MS {
+                break;
+            }
         }
         Ok(progress)
     }
