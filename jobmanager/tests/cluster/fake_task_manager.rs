@@ -295,9 +295,15 @@ impl TaskManagerControl for Node {
 
     async fn hand_over(
         &self,
-        _: Request<v1::HandOverRequest>,
+        request: Request<v1::HandOverRequest>,
     ) -> Result<Response<v1::HandOverResponse>, Status> {
-        Err(Status::unimplemented("it has nothing to hand over"))
+        let request = request.into_inner();
+        if request.step() == v1::HandoverStep::Release {
+            let fence = request.fence.unwrap();
+            let former = (fence.job_id, fence.attempt - 1);
+            self.seen.lock().running.remove(&former);
+        }
+        Ok(Response::new(v1::HandOverResponse {}))
     }
 
     async fn trigger_checkpoint(
