@@ -98,7 +98,7 @@ impl SinkOperator {
 }
 
 impl Operator for SinkOperator {
-    /// Commits what the restored snapshot holds, then aborts what earlier attempts left open. Blocks: runs before the first row.
+    /// Commits what the restored snapshot holds, then aborts what earlier attempts left open; neither if it takes over. Blocks: runs before the first row.
     fn open(&mut self, context: OpenContext, _: &mut dyn KeyedState) -> Result<()> {
         let Some(committer) = self.writer.committer() else {
             return Ok(());

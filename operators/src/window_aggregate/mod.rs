@@ -233,7 +233,12 @@ impl Operator for WindowAggregateOperator {
 
     fn emit_more(&mut self, context: &mut Context<'_>) -> Result<()> {
         let (spec, open) = self.opened()?;
-        open.fire_part(spec, context)
+        open.fire_part(spec, context)?;
+        match self.has_more() {
+            true => Ok(()),
+            // No watermark comes again for the clock's other windows.
+            false => self.tick(context),
+        }
     }
 
     fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {

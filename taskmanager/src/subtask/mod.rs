@@ -262,10 +262,14 @@ impl Subtask {
         if !self.ended && !self.is_emitting() {
             self.chain.tick(now_ms)?;
         }
+        self.measure(now_ms);
+        Ok(())
+    }
+
+    fn measure(&self, now_ms: i64) {
         self.meter.set_watermark(self.watermark, now_ms);
         self.meter.set_state_bytes(self.chain.state_bytes());
         self.meter.set_memory_bytes(self.chain.memory_bytes());
-        Ok(())
     }
 
     /// Whether there was something.
@@ -490,7 +494,7 @@ impl Subtask {
     ) -> Result<Vec<OperatorCut>> {
         let now_ms = self.clock.now_ms();
         self.last_checkpoint = checkpoint;
-        self.tick(now_ms)?;
+        self.measure(now_ms);
         let mut operators = Vec::new();
         if let Input::Source { info, source, .. } = &mut self.input {
             operators.push(OperatorCut {
