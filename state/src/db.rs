@@ -183,6 +183,7 @@ impl Db {
 
 impl Drop for Db {
     fn drop(&mut self) {
-        self.rocks.cancel_all_background_work(true);
+        // Closing waits for what runs. This would also wait for what stands in line behind the compactions of other databases.
+        self.rocks.cancel_all_background_work(false);
     }
 }
