@@ -62,7 +62,7 @@ fn sinks_without_transactions_get_no_row_twice_by_rescales_and_drains() {
     let (cluster, checkpoints) = cluster(1, 3);
     let script = stream.script(&checkpoints, "500 ms");
     let script = script.replace("'exactly-once'", "'at-least-once'");
-    let feed = stream.feed(Duration::from_secs(12));
+    let feed = stream.feed(Duration::from_secs(25));
     let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
     for (attempt, parallelism) in (1..).zip(["4", "2", "5", "3"]) {
         wait_until_attempt_runs(&cluster, &job, attempt);

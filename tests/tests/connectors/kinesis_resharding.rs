@@ -1,4 +1,4 @@
-//! A stream of Kinesis is split and merged at random while it is written and read, calls are throttled and answers lost, and task managers are
+//! A stream of Kinesis is split and merged at random while it is written and read, calls are throttled and answers lost, the job is rescaled, and task managers are
 //! killed with -9: every record counts once, in the order of its key. By calls and by subscriptions over HTTP/2.
 //!
 //! WEIR_RESHARDING_SEEDS: "1 2 3"; WEIR_RESHARDING_RECORDS: a shard of the four at the beginning.
@@ -180,6 +180,17 @@ fn run(seed: u64, reader: Reader) -> anyhow::Result<()> {
         while reshardings < number * RESHARDINGS / numbers {
             reshard(&kinesis, &mut random)?;
             reshardings += 1;
+        }
+        if number == numbers / 5 {
+            cluster.rescale(&job, &["--parallelism", "4"])?;
+            let is_removed = kinesis
+                .counts()
+                .calls
+                .contains_key("DeregisterStreamConsumer");
+            anyhow::ensure!(
+                !is_removed,
+                "a reader that handed over took the consumer along"
+            );
         }
         if kills < number * (KILLS + 1) / (numbers + 1) {
             cluster.wait_for_checkpoint_after_now(&job, Duration::from_secs(60))?;

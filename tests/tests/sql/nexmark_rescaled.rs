@@ -41,11 +41,12 @@ fn every_kind_of_state_is_handed_over() {
     );
     let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
     cluster.wait_for_state(&job, "RUNNING", TIMEOUT).unwrap();
-    let parts = lines.chunks(lines.len().div_ceil(PARALLELISMS.len() + 1));
+    let parts = lines.chunks(lines.len().div_ceil(PARALLELISMS.len() + 2));
     for (number, part) in parts.enumerate() {
         std::thread::scope(|scope| {
             let rescale = scope.spawn(|| {
-                if let Some(parallelism) = PARALLELISMS.get(number) {
+                if let Some(parallelism) = number.checked_sub(1).and_then(|at| PARALLELISMS.get(at))
+                {
                     cluster
                         .rescale(&job, &["--parallelism", parallelism])
                         .unwrap();
