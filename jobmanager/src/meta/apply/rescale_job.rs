@@ -1,4 +1,4 @@
-//! RescaleJob: the graph changes between two attempts, at a checkpoint that the next one starts from.
+//! RescaleJob: the graph changes between two attempts, of which the first cannot hand over to the second.
 
 use weir_proto::v1;
 
