@@ -140,7 +140,8 @@ fn measure(options: &Options, engine: Engine) -> anyhow::Result<Outcome> {
             checkpoint,
         )?;
     }
-    probes.stop()?;
+    let counted = probes.check_counts();
+    probes.stop().and(counted)?;
     drop(cluster);
     for topic in job.topics() {
         broker::delete(topic)?;

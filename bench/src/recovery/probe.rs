@@ -19,13 +19,14 @@ use rdkafka::topic_partition_list::Offset;
 use serde::Deserialize;
 use weir_bench::broker::client;
 
-use crate::cluster::now_us;
+use crate::cluster::{now_us, wait_until};
 use crate::job::{Job, TEXT};
 use crate::report::Kill;
 
 /// So many keys, spread over all: on each task manager lie some.
 const KEYS: u64 = 60;
 const INTERVAL: Duration = Duration::from_millis(20);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(120);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What was seen of one key.
@@ -33,6 +34,9 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(10);
 struct Seen {
     /// The newest time of sending.
     newest_us: i64,
+    /// Records that were sent, and the highest count that came back.
+    sent: u64,
+    counted: u64,
     /// The generator's row is in.
     filled: bool,
     /// A checkpoint has it. Before that a restart takes it back by right.
@@ -43,6 +47,7 @@ struct Seen {
 
 impl Seen {
     fn take(&mut self, row: &Row, arrived_us: i64) -> anyhow::Result<()> {
+        self.counted = self.counted.max(row.n);
         if row.t <= self.newest_us {
             return Ok(());
         }
@@ -68,6 +73,7 @@ struct Change {
 #[derive(Debug, Deserialize)]
 struct Row {
     k: i64,
+    n: u64,
     t: i64,
     filled: Option<u64>,
 }
@@ -77,6 +83,7 @@ type Shared = Arc<Mutex<BTreeMap<i64, Seen>>>;
 /// The two threads.
 pub(crate) struct Probes {
     stop: Arc<AtomicBool>,
+    stop_sending: Arc<AtomicBool>,
     threads: Vec<JoinHandle<anyhow::Result<()>>>,
     seen: Shared,
 }
@@ -94,13 +101,22 @@ impl Probes {
         let consumer = consumer(job.results(), partitions)?;
         let producer: ThreadedProducer<DefaultProducerContext> =
             client().set("linger.ms", "0").create()?;
-        let (topic, stopped) = (job.probes().to_owned(), Arc::clone(&stop));
-        let sender =
-            std::thread::spawn(move || send(&producer, (&topic, partitions), &keys, &stopped));
+        let stop_sending = Arc::new(AtomicBool::new(false));
+        let (topic, own, stopped) = (
+            job.probes().to_owned(),
+            Arc::clone(&seen),
+            Arc::clone(&stop_sending),
+        );
+        let sender = std::thread::spawn(move || {
+            let rounds = send(&producer, (&topic, partitions), &keys, &stopped)?;
+            own.lock().values_mut().for_each(|seen| seen.sent = rounds);
+            Ok(())
+        });
         let (own, stopped) = (Arc::clone(&seen), Arc::clone(&stop));
         let reader = std::thread::spawn(move || receive(&consumer, &own, &stopped));
         Ok(Self {
             stop,
+            stop_sending,
             threads: vec![sender, reader],
             seen,
         })
@@ -163,8 +179,18 @@ impl Probes {
         Ok(longest as f64 / 1e6)
     }
 
+    /// Sends no more, and waits until each key's count is what was sent for it and the generator's row.
+    pub(crate) fn check_counts(&self) -> anyhow::Result<()> {
+        self.stop_sending.store(true, Ordering::Relaxed);
+        wait_until("each record to be counted once", COUNT_TIMEOUT, || {
+            let is_exact = |seen: &Seen| seen.counted == seen.sent + 1;
+            Ok(self.seen.lock().values().all(is_exact).then_some(()))
+        })
+    }
+
     /// Ends the threads; their error if they had one.
     pub(crate) fn stop(mut self) -> anyhow::Result<()> {
+        self.stop_sending.store(true, Ordering::Relaxed);
         self.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
             let ended = thread.join();
@@ -176,6 +202,7 @@ impl Probes {
 
 impl Drop for Probes {
     fn drop(&mut self) {
+        self.stop_sending.store(true, Ordering::Relaxed);
         self.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
             // On the way out because of another error.
@@ -214,13 +241,16 @@ fn consumer(topic: &str, partitions: i32) -> anyhow::Result<BaseConsumer> {
     Ok(consumer)
 }
 
+/// Gives how many records each key has got.
 fn send(
     producer: &ThreadedProducer<DefaultProducerContext>,
     (topic, partitions): (&str, i32),
     keys: &[i64],
     stop: &AtomicBool,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<u64> {
+    let mut rounds = 0;
     while !stop.load(Ordering::Relaxed) {
+        rounds += 1;
         for (key, partition) in keys.iter().zip((0..partitions).cycle()) {
             let record = format!(r#"{{"k":{key},"v":"","t":{}}}"#, now_us());
             producer
@@ -234,7 +264,7 @@ fn send(
         std::thread::sleep(INTERVAL);
     }
     producer.flush(FLUSH_TIMEOUT)?;
-    Ok(())
+    Ok(rounds)
 }
 
 fn receive(
@@ -279,6 +309,7 @@ mod tests {
     fn what_is_repeated_is_not_new_and_a_lost_text_is_an_error() {
         let row = |t: i64, filled: u64| Row {
             k: 7,
+            n: 1,
             t,
             filled: Some(filled),
         };
