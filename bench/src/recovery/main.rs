@@ -181,7 +181,10 @@ fn kill(
         std::thread::sleep(BEFORE_KILL);
         probes.forget_arrivals();
         let killed_us = cluster.kill((number % TASK_MANAGERS) as usize)?;
-        checkpoint = next_checkpoint(cluster, checkpoint, RECOVERY_TIMEOUT)?;
+        // The first may have been completed before the kill.
+        for _ in 0..2 {
+            checkpoint = next_checkpoint(cluster, checkpoint, RECOVERY_TIMEOUT)?;
+        }
         let kill = probes.outage(killed_us)?;
         eprintln!(
             "{engine:?}: output again after {:.2} s, all of it after {:.2} s",
