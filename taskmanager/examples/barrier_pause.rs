@@ -188,7 +188,7 @@ fn main() -> Result<()> {
     }
     println!("{keys} keys after {:.1?}", filling.elapsed());
     let mut pauses = Vec::new();
-    let (mut sent, mut size) = (0, 0);
+    let (mut sent, mut held) = (0, 0);
     for id in 1..=barriers {
         if id > 1 {
             for _ in 0..changed.div_ceil(BATCH as u64) {
@@ -196,7 +196,7 @@ fn main() -> Result<()> {
             }
         }
         let (figures, uploaded) = bench.checkpoint(id, &uploader)?;
-        size = uploaded
+        let size = uploaded
             .files
             .iter()
             .map(|file| file.size_bytes)
@@ -213,6 +213,7 @@ fn main() -> Result<()> {
         pauses.push(figures.pause);
         if id > 1 {
             sent += uploaded.uploaded_bytes;
+            held += size;
         }
     }
     pauses.sort_unstable();
@@ -221,7 +222,7 @@ fn main() -> Result<()> {
         "pause p50 {:.2?}, p99 {:.2?}; a checkpoint behind the first sent {:.1} % of the state",
         at(50),
         at(99),
-        100.0 * sent as f64 / (size * (barriers - 1).max(1)) as f64
+        100.0 * sent as f64 / held.max(1) as f64
     );
     Ok(())
 }
