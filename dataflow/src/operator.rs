@@ -65,7 +65,7 @@ pub trait Operator: Send {
         Ok(())
     }
 
-    /// Processing time has come to `context.now_ms`. Called about every 100 ms and before a snapshot.
+    /// Processing time has come to `context.now_ms`. Called about every 100 ms.
     fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {
         let _ = context;
         Ok(())
@@ -87,6 +87,7 @@ pub trait Operator: Send {
     /// The cut. Changed keyed state is written to `context.state`, or frozen as it is and written by [`Self::write_frozen`] while the stream
     /// goes on: the barrier waits for this call, so it must not take longer for more state. What belongs to no key is returned.
     /// An operator that buffers for throughput only (local aggregation) emits its buffer here, before the barrier goes on.
+    /// Before a handover those with keyed state are also called without a barrier, many times a second, to have their changes written.
     fn snapshot(
         &mut self,
         checkpoint: CheckpointId,
