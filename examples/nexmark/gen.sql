@@ -1,4 +1,4 @@
--- The generator alone: all events are made and none passes the filter.
+-- The generator alone: all events are generated and none passes the filter.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

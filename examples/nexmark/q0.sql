@@ -1,4 +1,4 @@
--- Nexmark query 0, "pass through": what moving records costs.
+-- Nexmark query 0, "pass through": measures the cost of moving records.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

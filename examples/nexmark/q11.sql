@@ -1,4 +1,4 @@
--- Nexmark query 11, "user sessions": how many bids a person made in each time of activity.
+-- Nexmark query 11, "user sessions": how many bids a person made in each session.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

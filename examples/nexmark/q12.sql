@@ -1,4 +1,4 @@
--- Nexmark query 12, "processing time windows": how many bids a person made in each ten seconds of the wall clock.
+-- Nexmark query 12, "processing time windows": bids per person in ten-second processing-time windows.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

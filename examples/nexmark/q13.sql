@@ -1,4 +1,4 @@
--- Nexmark query 13, "bounded side input join": bids with the value that a table outside has for their auction when they come. The table is made by
+-- Nexmark query 13, "bounded side input join": enriches bids from a lookup table. Generate the table with:
 --   seq 0 9999 | awk '{ print $1 ",v" $1 * 7919 % 10007 }' > /tmp/side_input.csv
 CREATE TABLE events (
   event_type INT,

@@ -1,4 +1,4 @@
--- Nexmark query 16, "channel statistics": those of query 15 for each channel.
+-- Nexmark query 16, "channel statistics": the statistics of query 15 per channel.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

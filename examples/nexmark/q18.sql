@@ -1,4 +1,4 @@
--- Nexmark query 18, "find last bid": what each person bid last on each auction.
+-- Nexmark query 18, "find last bid": the last bid of each person on each auction.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

@@ -1,4 +1,4 @@
--- Nexmark query 20, "expand bid with auction": bids with the auctions of category 10 that they are for.
+-- Nexmark query 20, "expand bid with auction": bids joined with their auctions in category 10.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

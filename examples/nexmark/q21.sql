@@ -1,4 +1,4 @@
--- Nexmark query 21, "add channel id": by name, or out of the URL.
+-- Nexmark query 21, "add channel id": derived from the channel name or extracted from the URL.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

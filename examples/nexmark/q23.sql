@@ -1,4 +1,4 @@
--- Nexmark query 23, bids with what is known of the bidder, and of the auctions that the bidder opened.
+-- Nexmark query 23: bids joined with the bidder and with the auctions that the bidder opened.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

@@ -1,4 +1,5 @@
--- Nexmark query 6, "average selling price by seller": of the last ten auctions that a seller has closed, and this one. Flink refuses it on a stream.
+-- Nexmark query 6, "average selling price by seller": over a seller's current and ten previous closed auctions.
+-- Flink rejects this query in streaming mode.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

@@ -1,4 +1,4 @@
--- Nexmark query 7, "highest bid": the highest bids of each ten seconds.
+-- Nexmark query 7, "highest bid": the highest bids in each ten-second window.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

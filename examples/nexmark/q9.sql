@@ -1,4 +1,4 @@
--- Nexmark query 9, "winning bids": the highest bid of each auction while it was open, the earliest of equal ones.
+-- Nexmark query 9, "winning bids": the highest bid of each auction while it was open; the earliest bid wins a tie.
 CREATE TABLE events (
   event_type INT,
   person ROW<id BIGINT, name STRING, emailAddress STRING, creditCard STRING, city STRING, state STRING,

@@ -1,0 +1,5 @@
+//! Runs the pipelines under `examples/` against real services and checks their exact results.
+
+mod alerts_to_lambda;
+mod example;
+mod kafka_to_dynamodb;
