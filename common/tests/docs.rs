@@ -9,9 +9,9 @@ use serde_json::Value;
 use weir_common::config::{Config, TlsConfig};
 
 const METRIC_NAMES: &str = include_str!("../src/metric_names.rs");
-const METRICS_PAGE: &str = include_str!("../../docs/metrics.md");
+const METRICS_PAGE: &str = include_str!("../../docs/reference/metrics.md");
 const ALERT_RULES: &str = include_str!("../../deploy/prometheus/weir.rules.yaml");
-const CONFIGURATION_PAGE: &str = include_str!("../../docs/configuration.md");
+const CONFIGURATION_PAGE: &str = include_str!("../../docs/reference/configuration.md");
 
 /// Maximal runs of the characters that metric names have, if they begin with the prefix.
 fn metric_names(text: &str) -> BTreeSet<&str> {
@@ -20,7 +20,7 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
         .collect()
 }
 
-/// First and second cell of the rows whose first cell is a `name`, under the heading.
+/// Key and default of each `Key | Type | Default | Description` row under the heading.
 fn rows<'a>(page: &'a str, heading: &str) -> BTreeMap<&'a str, &'a str> {
     let section = page.split(heading).nth(1).unwrap();
     let section = section.split("\n## ").next().unwrap();
@@ -28,7 +28,7 @@ fn rows<'a>(page: &'a str, heading: &str) -> BTreeMap<&'a str, &'a str> {
         .lines()
         .filter_map(|line| {
             let mut cells = line.strip_prefix("| `")?.split(" | ");
-            Some((cells.next()?.strip_suffix('`')?, cells.next()?))
+            Some((cells.next()?.strip_suffix('`')?, cells.nth(1)?))
         })
         .collect()
 }
