@@ -56,7 +56,8 @@ pub(crate) fn open(
     let options = read(options)?;
     let managers = &context.job_managers;
     let address = options.address.as_ref().or(managers.addresses.first());
-    let address = address.ok_or_else(|| external("it has no job manager".to_owned()))?;
+    let address =
+        address.ok_or_else(|| external("no job manager address is available".to_owned()))?;
     // A channel starts a task.
     let _inside = context.runtime.enter();
     let channel = weir_proto::transport::connect(address, managers.tls.as_ref())
@@ -86,7 +87,7 @@ pub(crate) fn open(
 
 fn external(message: String) -> Error {
     Error::External {
-        system: "the client of the query",
+        system: "query client",
         message,
     }
 }
@@ -178,20 +179,25 @@ impl SinkWriter for Collect {
         Ok(Box::new(move || {
             runtime.block_on(async {
                 let (done, flushed) = oneshot::channel();
-                let gone = |_| external("it has gone away".to_owned());
+                let gone = |_| external("disconnected".to_owned());
                 for frame in waiting {
                     commands
                         .send(Command::Frame(frame))
                         .await
-                        .map_err(|_| external("it has gone away".to_owned()))?;
+                        .map_err(|_| external("disconnected".to_owned()))?;
                 }
                 commands
                     .send(Command::Flush(done))
                     .await
-                    .map_err(|_| external("it has gone away".to_owned()))?;
+                    .map_err(|_| external("disconnected".to_owned()))?;
                 let answer = tokio::time::timeout(CLIENT_TIMEOUT, flushed).await;
                 answer
-                    .map_err(|_| external(format!("it took no rows for {CLIENT_TIMEOUT:?}")))?
+                    .map_err(|_| {
+                        external(format!(
+                            "timed out after {CLIENT_TIMEOUT:?} waiting for the client to read \
+                             rows"
+                        ))
+                    })?
                     .map_err(gone)?
             })?;
             Ok(Vec::new())
@@ -256,7 +262,7 @@ impl Sender {
             return self
                 .flush()
                 .await
-                .and(Err("it has ended the stream".to_owned()));
+                .and(Err("the result stream was closed".to_owned()));
         }
         Ok(())
     }
@@ -270,7 +276,9 @@ impl Sender {
             Ok(Ok(Ok(()))) => Ok(()),
             Ok(Ok(Err(status))) => Err(status.message().to_owned()),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err(format!("it took no rows for {CLIENT_TIMEOUT:?}")),
+            Err(_) => Err(format!(
+                "timed out after {CLIENT_TIMEOUT:?} waiting for the client to read rows"
+            )),
         }
     }
 }

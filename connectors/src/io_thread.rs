@@ -20,7 +20,7 @@ fn join(handle: &mut Option<JoinHandle<()>>) {
     if let Some(handle) = handle.take()
         && handle.join().is_err()
     {
-        tracing::error!("an I/O thread of a connector has panicked");
+        tracing::error!("connector I/O thread panicked");
     }
 }
 
@@ -224,11 +224,9 @@ impl<C: Send + 'static> Worker<C> {
         if sent {
             return Ok(());
         }
-        Err(self
-            .failure
-            .lock()
-            .take()
-            .unwrap_or_else(|| Error::Internal("a writer's I/O thread has ended".to_owned())))
+        Err(self.failure.lock().take().unwrap_or_else(|| {
+            Error::Internal("the sink writer's I/O thread stopped unexpectedly".to_owned())
+        }))
     }
 
     pub(crate) fn close(&mut self) {
@@ -253,8 +251,10 @@ pub(crate) fn answer<T>(system: &'static str, answer: &Receiver<Result<T>>) -> R
         Err(Error::External {
             system,
             message: match error {
-                RecvTimeoutError::Timeout => "what was written is not durable after 10 minutes",
-                RecvTimeoutError::Disconnected => "the writer has failed before the barrier",
+                RecvTimeoutError::Timeout => "flush timed out after 10 minutes",
+                RecvTimeoutError::Disconnected => {
+                    "the sink writer failed before the checkpoint barrier"
+                }
             }
             .to_owned(),
         })

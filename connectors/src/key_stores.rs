@@ -43,9 +43,10 @@ pub struct PemTexts {
 }
 
 const HOW_TRUST: &str =
-    "convert it: keytool -list -rfc -keystore FILE > ca.pem, and name ca.pem instead";
-const HOW_KEY: &str = "convert it: keytool -importkeystore -srckeystore FILE -destkeystore own.p12 -deststoretype PKCS12, \
-                       openssl pkcs12 -in own.p12 -nodes -out own.pem, and name own.pem instead";
+    "convert it with keytool -list -rfc -keystore FILE > ca.pem, and use ca.pem instead";
+const HOW_KEY: &str = "convert it with keytool -importkeystore -srckeystore FILE -destkeystore \
+    own.p12 -deststoretype PKCS12, then openssl pkcs12 -in own.p12 -nodes -out own.pem, and use \
+    own.pem instead";
 
 impl KeyStores {
     /// Reads the options `{prefix}ssl.truststore.*` and `{prefix}ssl.keystore.*`.
@@ -63,7 +64,7 @@ impl KeyStores {
             }
             reader.refuse(
                 &key(&format!("{store}.password")),
-                &format!("stores are PEM, which has no password; {how}"),
+                &format!("only PEM stores are supported, and they have no password; {how}"),
             )?;
         }
         reader.refuse(
@@ -87,7 +88,8 @@ impl KeyStores {
             (None, None, None) => None,
             _ => {
                 return Err(Error::Config(format!(
-                    "connector '{}': give either '{}', a file with both, or '{}' and '{}'",
+                    "connector '{}': set either '{}' (a file with the certificate and the key), \
+                     or '{}' and '{}'",
                     reader.connector(),
                     key("keystore.location"),
                     key("keystore.certificate.chain"),
@@ -118,7 +120,7 @@ impl KeyStores {
             (None, None) => None,
             _ => {
                 return Err(Error::Config(format!(
-                    "connector '{}': give both '{certificates}' and '{key}', or none of them",
+                    "connector '{}': set both '{certificates}' and '{key}', or neither",
                     reader.connector()
                 )));
             }
@@ -174,7 +176,8 @@ impl Pem {
         };
         let bytes = std::fs::read(path).map_err(|error| {
             Error::Config(format!(
-                "option '{option}': {}: {error}; each task manager reads it",
+                "option '{option}': cannot read {}: {error}; the file must be readable on every \
+                 task manager",
                 path.display()
             ))
         })?;

@@ -24,7 +24,7 @@ pub(crate) fn refuse_partitions(connector: &str, schema: &Schema) -> Result<()> 
     match fields.find(|field| partition_place(field).is_some()) {
         None => Ok(()),
         Some(field) => Err(Error::Config(format!(
-            "connector '{connector}' does not take PARTITIONED BY ({}); 'filesystem' does",
+            "connector '{connector}' does not support PARTITIONED BY ({}); 'filesystem' does",
             field.name()
         ))),
     }
@@ -140,7 +140,8 @@ pub(crate) fn check_metadata(
         let Some((_, logical)) = known.iter().find(|(name, _)| name == key) else {
             let names = crate::options::quoted(known.iter().map(|(name, _)| name.as_str()));
             return Err(Error::Config(format!(
-                "connector '{connector}' has no metadata '{key}' for column '{}'; it has {}",
+                "connector '{connector}' has no metadata '{key}' for column '{}'; available keys: \
+                 {}",
                 field.name(),
                 if names.is_empty() { "none" } else { &names }
             )));
@@ -148,7 +149,8 @@ pub(crate) fn check_metadata(
         let given = LogicalField::from_field(field).map(|field| field.logical_type.to_arrow());
         if given != Some(logical.to_arrow()) {
             return Err(Error::Config(format!(
-                "metadata '{key}' of connector '{connector}' is {logical}: declare column '{}' so, and cast where it is used",
+                "metadata '{key}' of connector '{connector}' is {logical}: declare column '{}' \
+                 with that type, and CAST it in the query",
                 field.name()
             )));
         }

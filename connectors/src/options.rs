@@ -194,7 +194,10 @@ impl<'a> OptionReader<'a> {
         };
         let hint = match nearest(unknown, asked.iter().map(String::as_str)) {
             Some(near) => format!("did you mean '{near}'?"),
-            None => format!("it knows {}", quoted(asked.iter().map(String::as_str))),
+            None => format!(
+                "supported options: {}",
+                quoted(asked.iter().map(String::as_str))
+            ),
         };
         Err(Error::Config(format!(
             "connector '{}' has no option '{unknown}'; {hint}",

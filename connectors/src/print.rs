@@ -72,7 +72,7 @@ impl SinkWriter for Printer {
             let mut out = std::io::stdout().lock();
             out.write_all(&self.lines).and_then(|()| out.flush())
         };
-        written.map_err(|error| Error::io("cannot print", error))
+        written.map_err(|error| Error::io("failed to write the print sink's output", error))
     }
 
     fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {

@@ -48,16 +48,22 @@ const SINKS: &[&str] = &[
     "upsert-kafka",
 ];
 
-const ICEBERG: &str = "no released Iceberg library for Rust goes with the version of Arrow that Weir has; keep the rows in Parquet files: \
-    'connector' = 'filesystem' with 'format' = 'parquet', exactly once";
-const FILES: &str = "keep the rows in Parquet files: 'connector' = 'filesystem' with 'format' = 'parquet', exactly once";
-const CHANGES: &str = "let Debezium write the changes into Kafka, and read them there: 'connector' = 'kafka' with 'format' = 'debezium-json'";
-const FED: &str = "write to 'kafka' or 'firehose', from where it can be fed";
+const ICEBERG: &str = "no released Rust Iceberg library is compatible with Weir's Arrow version; \
+    write Parquet files exactly once with 'connector' = 'filesystem' and 'format' = 'parquet' \
+    instead";
+const FILES: &str = "write Parquet files exactly once with 'connector' = 'filesystem' and \
+    'format' = 'parquet' instead";
+const CHANGES: &str = "capture the changes into Kafka with Debezium, and read them with \
+    'connector' = 'kafka' and 'format' = 'debezium-json'";
+const FED: &str = "write to 'kafka' or 'firehose' and load the data from there";
 /// Names that users bring from Flink and that have nothing behind them here, with what to use instead.
 const UNBUILT: &[(&str, &str)] = &[
     ("delta", FILES),
     ("elasticsearch-7", FED),
-    ("http-sink", "'lambda' calls a function with the rows"),
+    (
+        "http-sink",
+        "use the 'lambda' connector to send rows to a function",
+    ),
     ("hudi", FILES),
     ("iceberg", ICEBERG),
     ("mongodb", FED),
@@ -150,7 +156,7 @@ pub fn describe_source(
         "kinesis" | "kinesis-legacy" => kinesis::describe_source(reader, schema),
         "nexmark" => nexmark::describe(reader, schema),
         "savepoint" => savepoint::describe(reader, schema),
-        _ => Err(unknown(connector, "read from", SOURCES, SINKS)),
+        _ => Err(unknown(connector, "used as a source", SOURCES, SINKS)),
     }
 }
 
@@ -181,7 +187,7 @@ pub fn describe_sink(
         "kinesis" | "kinesis-legacy" => kinesis::describe_sink(reader, schema),
         "lambda" => lambda::describe(reader, schema),
         "print" => print::describe(reader),
-        _ => Err(unknown(connector, "written to", SINKS, SOURCES)),
+        _ => Err(unknown(connector, "used as a sink", SINKS, SOURCES)),
     }
 }
 
@@ -200,7 +206,7 @@ pub fn open_source(spec: &v1::Source, context: SourceContext) -> Result<Box<dyn 
         "kinesis" | "kinesis-legacy" => kinesis::open_source(spec, &context),
         "nexmark" => nexmark::open(reader, context),
         "savepoint" => savepoint::open(reader, context),
-        _ => Err(unknown(&spec.connector, "read from", SOURCES, SINKS)),
+        _ => Err(unknown(&spec.connector, "used as a source", SOURCES, SINKS)),
     }
 }
 
@@ -239,7 +245,12 @@ pub fn describe_lookup(
         "filesystem" => filesystem::describe_lookup(reader, schema, keys),
         "http" | "rest-lookup" => http::describe_lookup(reader, schema, keys),
         "jdbc" => jdbc::describe_lookup(reader, schema),
-        _ => Err(unknown(connector, "looked up in", LOOKUPS, SOURCES)),
+        _ => Err(unknown(
+            connector,
+            "used in a lookup join",
+            LOOKUPS,
+            SOURCES,
+        )),
     }
 }
 
@@ -256,7 +267,7 @@ pub fn open_lookup(spec: &v1::LookupJoin, context: &LookupContext) -> Result<Arc
         "filesystem" => filesystem::open_lookup(reader, source, context)?,
         "http" | "rest-lookup" => http::open_lookup(reader, context)?,
         "jdbc" => jdbc::open_lookup(reader, source, context)?,
-        other => return Err(unknown(other, "looked up in", LOOKUPS, SOURCES)),
+        other => return Err(unknown(other, "used in a lookup join", LOOKUPS, SOURCES)),
     };
     lookup::with_options(table, &options, spec, context)
 }
@@ -274,7 +285,7 @@ fn open_unlimited(spec: &v1::Sink, context: SinkContext) -> Result<Box<dyn SinkW
         "kinesis" | "kinesis-legacy" => kinesis::open_sink(spec, &context),
         "lambda" => lambda::open(spec, &context),
         "print" => print::open(reader, &context),
-        _ => Err(unknown(&spec.connector, "written to", SINKS, SOURCES)),
+        _ => Err(unknown(&spec.connector, "used as a sink", SINKS, SOURCES)),
     }
 }
 
@@ -292,14 +303,14 @@ fn unknown(connector: &str, verb: &str, known: &[&str], other_way: &[&str]) -> E
     let listed = quoted(known.iter().copied());
     if other_way.contains(&connector) || LOOKUPS.contains(&connector) {
         return Error::Config(format!(
-            "connector '{connector}' cannot be {verb}; the ones that can: {listed}"
+            "connector '{connector}' cannot be {verb}; supported connectors: {listed}"
         ));
     }
     let hint = nearest(connector, known.iter().copied())
         .map(|near| format!("; did you mean '{near}'?"))
         .unwrap_or_default();
     Error::Config(format!(
-        "there is no connector '{connector}' that can be {verb}{hint}; the ones that can: {listed}"
+        "unknown connector '{connector}'{hint} (connectors that can be {verb}: {listed})"
     ))
 }
 

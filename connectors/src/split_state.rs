@@ -19,12 +19,13 @@ pub(crate) fn encode<T: Serialize>(state: &T) -> Result<Bytes> {
 pub(crate) fn decode<T: DeserializeOwned>(connector: &str, bytes: &[u8]) -> Result<T> {
     let broken = |what: String| {
         Error::Restore(format!(
-            "a split state of connector '{connector}' {what}; was the table's connector changed since the snapshot?"
+            "the split state of connector '{connector}' {what}; was the table's connector changed \
+             since the snapshot?"
         ))
     };
     match bytes.split_first() {
         Some((&VERSION, json)) => serde_json::from_slice(json)
-            .map_err(|error| broken(format!("is not readable: {error}"))),
+            .map_err(|error| broken(format!("cannot be decoded: {error}"))),
         Some((version, _)) => Err(broken(format!("has the unknown version {version}"))),
         None => Err(broken("is empty".to_owned())),
     }

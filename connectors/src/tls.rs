@@ -31,7 +31,7 @@ pub fn client(texts: &PemTexts, checks_host: bool) -> Result<Arc<ClientConfig>> 
         None => builder.with_no_client_auth(),
         Some((certificates, key)) => {
             let key = PrivateKeyDer::from_pem_slice(key.as_bytes());
-            let key = key.map_err(|error| format!("the client's key: {error}"))?;
+            let key = key.map_err(|error| format!("invalid client private key: {error}"))?;
             let authenticated = builder.with_client_auth_cert(certificates_of(certificates)?, key);
             authenticated.map_err(|error| error.to_string())?
         }
@@ -42,7 +42,7 @@ pub fn client(texts: &PemTexts, checks_host: bool) -> Result<Arc<ClientConfig>> 
 fn certificates_of(pem: &str) -> Result<Vec<CertificateDer<'static>>> {
     let certificates = CertificateDer::pem_slice_iter(pem.as_bytes());
     let certificates = certificates.collect::<std::result::Result<Vec<_>, _>>();
-    certificates.map_err(|error| format!("a certificate: {error}"))
+    certificates.map_err(|error| format!("invalid certificate: {error}"))
 }
 
 fn verifier(texts: &PemTexts, provider: &Arc<CryptoProvider>) -> Result<Arc<WebPkiServerVerifier>> {
@@ -55,7 +55,7 @@ fn verifier(texts: &PemTexts, provider: &Arc<CryptoProvider>) -> Result<Arc<WebP
         WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(provider));
     verifier
         .build()
-        .map_err(|error| format!("no authority is trusted: {error}"))
+        .map_err(|error| format!("failed to load trusted CA certificates: {error}"))
 }
 
 /// The usual one, but a wrong name may be let pass, as 'ssl.endpoint.identification.algorithm' = '' says.

@@ -41,7 +41,7 @@ pub fn watermark_alignment(reader: &OptionReader<'_>) -> Result<Option<v1::Water
             update_interval_ms: millis(update_interval.unwrap_or(Duration::from_secs(1))),
         })),
         _ => Err(Error::Config(format!(
-            "connector '{}': the alignment of watermarks needs both '{GROUP}' and '{MAX_DRIFT}'",
+            "connector '{}': watermark alignment needs both '{GROUP}' and '{MAX_DRIFT}'",
             reader.connector()
         ))),
     }

@@ -398,7 +398,7 @@ pub fn partial_fields(calls: &[v1::AggregateCall], input: &Schema) -> Result<Vec
 fn field(schema: &Schema, column: usize) -> Result<&Field> {
     schema.fields().get(column).map(Arc::as_ref).ok_or_else(|| {
         Error::Config(format!(
-            "an aggregate reads column {column} of {} columns",
+            "aggregate argument index {column} is out of range for {} columns",
             schema.fields().len()
         ))
     })

@@ -22,10 +22,10 @@ pub enum Error {
         message: String,
     },
     /// The keyed state can't be read or written.
-    #[error("state: {0}")]
+    #[error("state backend: {0}")]
     State(String),
     /// A snapshot can't be restored into this operator: a restart won't help.
-    #[error("restore: {0}")]
+    #[error("failed to restore state: {0}")]
     Restore(String),
     /// Local files.
     #[error("{context}: {source}")]

@@ -62,9 +62,8 @@ impl EncodedKeys {
             self.bytes.extend_from_slice(part);
         }
         let end = u32::try_from(self.bytes.len());
-        self.offsets.push(
-            end.map_err(|_| Error::Data("the keys of one batch hold more than 4 GiB".to_owned()))?,
-        );
+        self.offsets
+            .push(end.map_err(|_| Error::Data("the keys of one batch exceed 4 GiB".to_owned()))?);
         Ok(())
     }
 
@@ -133,7 +132,7 @@ impl KeyEncoder {
             .map(|column| {
                 let field = schema.fields().get(*column).ok_or_else(|| {
                     Error::Config(format!(
-                        "key column {column} of {} columns",
+                        "key column index {column} is out of range for {} columns",
                         schema.fields().len()
                     ))
                 })?;
@@ -246,7 +245,7 @@ impl KeyEncoder {
 }
 
 fn broken() -> Error {
-    Error::State("an encoded key is broken".into())
+    Error::State("corrupt encoded key".into())
 }
 
 fn is_key_type(data_type: &DataType) -> bool {

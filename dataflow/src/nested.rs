@@ -66,7 +66,7 @@ pub fn decode<'a>(
 }
 
 fn broken() -> Error {
-    Error::State("an encoded ARRAY, MAP or ROW is broken".into())
+    Error::State("corrupt encoded ARRAY, MAP or ROW value".into())
 }
 
 fn put_length(mut length: usize, out: &mut Vec<u8>) {

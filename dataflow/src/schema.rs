@@ -22,7 +22,7 @@ pub fn encode_schema(schema: &Schema) -> Vec<u8> {
 pub fn decode_schema(bytes: &[u8]) -> Result<SchemaRef> {
     try_schema_from_flatbuffer_bytes(bytes)
         .map(Arc::new)
-        .map_err(|error| Error::Config(format!("the job graph has a broken schema: {error}")))
+        .map_err(|error| Error::Config(format!("the job graph has an invalid schema: {error}")))
 }
 
 #[cfg(test)]

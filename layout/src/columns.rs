@@ -135,7 +135,7 @@ impl Growing {
                 for value in &values {
                     bytes.extend_from_slice(value.as_deref().unwrap_or_default());
                     offsets.push(i32::try_from(bytes.len()).map_err(|_| {
-                        Error::Data("a batch of the state has more than 2 GiB of text".to_owned())
+                        Error::Data("the strings in one batch of state exceed 2 GiB".to_owned())
                     })?);
                 }
                 let buffers = vec![Buffer::from_vec(offsets), Buffer::from_vec(bytes)];

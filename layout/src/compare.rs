@@ -15,7 +15,7 @@ use crate::stored_row::RowRewrite;
 /// Why a snapshot can't be restored: names the operator and the column.
 pub type Refusal = String;
 
-const WAY_OUT: &str = "start without this snapshot, or with the query that wrote it";
+const WAY_OUT: &str = "start without this snapshot, or use the query that created it";
 
 /// Works out how state described by `old` becomes state described by `new`.
 ///
@@ -37,13 +37,14 @@ pub fn check_operator(
     };
     if old.kind != new.kind {
         return refuse(format!(
-            "the snapshot has the state of a {} of this identity, the job has a {}; {WAY_OUT}",
+            "incompatible state: the operator type is {} in the snapshot and {} in the job; \
+             {WAY_OUT}",
             old.kind, new.kind
         ));
     }
     if old.detail != new.detail {
         return refuse(format!(
-            "its state in the snapshot is of [{}], the job needs [{}]; {WAY_OUT}",
+            "incompatible state: the snapshot has [{}], the job needs [{}]; {WAY_OUT}",
             old.detail, new.detail
         ));
     }
@@ -105,7 +106,7 @@ fn tables(old: &[v1::StateTable], new: &[v1::StateTable]) -> Result<Migration, R
     let known = |name: &str| old.iter().any(|table| table.name == name);
     if let Some(added) = new.iter().find(|table| !known(&table.name)) {
         return Err(format!(
-            "'{}' is new, and the snapshot does not have what it needs of earlier rows; {WAY_OUT}",
+            "'{}' is new and cannot be computed from the state in the snapshot; {WAY_OUT}",
             added.name
         ));
     }
@@ -137,7 +138,7 @@ fn rewrite(old: &Table, new: &Table) -> Result<TableRewrite, Refusal> {
             .all(|(a, b)| a.encoding == b.encoding && a.columns == b.columns);
     if !same_shape {
         return Err(format!(
-            "the keys of '{}' are others than in the snapshot ({}, now {}); {WAY_OUT}",
+            "the key of '{}' changed since the snapshot ({}, now {}); {WAY_OUT}",
             old.name,
             keys(old),
             keys(new)
@@ -147,7 +148,8 @@ fn rewrite(old: &Table, new: &Table) -> Result<TableRewrite, Refusal> {
         let (from, to) = (old.schema.field(*from), new.schema.field(*to));
         if from.data_type() != to.data_type() {
             return Err(format!(
-                "its key column '{}' was {} and is {}: rows would belong to other key groups; {WAY_OUT}",
+                "key column '{}' changed from {} to {}, which would move rows to different key \
+                 groups; {WAY_OUT}",
                 to.name(),
                 sql_type(from),
                 sql_type(to)
@@ -217,7 +219,7 @@ fn source_of(piece: &Piece, old: &Table, new: &Table) -> Result<usize, Refusal> 
             _ => new.schema.field(piece.first).name().as_str(),
         };
         return Err(format!(
-            "'{name}' is new, and the snapshot does not have what it needs of earlier rows; {WAY_OUT}"
+            "'{name}' is new and cannot be computed from the state in the snapshot; {WAY_OUT}"
         ));
     };
     if is_whole_row(from) {
@@ -234,7 +236,7 @@ fn source_of(piece: &Piece, old: &Table, new: &Table) -> Result<usize, Refusal> 
                 let name =
                     |field: Option<Field>| field.map_or("nothing".to_owned(), |f| f.name().clone());
                 return Err(format!(
-                    "the sets of '{}' are others than in the snapshot ({}, now {}); {WAY_OUT}",
+                    "the value sets of '{}' changed since the snapshot ({}, now {}); {WAY_OUT}",
                     new.name,
                     name(from),
                     name(to)
@@ -278,7 +280,8 @@ fn row_columns(old: &Schema, new: &Schema) -> Result<Vec<StreamColumn>, Refusal>
         .map(|to| match old.index_of(to.name()) {
             Err(_) if to.is_nullable() => Ok(StreamColumn::Null),
             Err(_) => Err(format!(
-                "column '{}' of its rows is new and {}, but old rows have no value for it; declare it nullable",
+                "new column '{}' is {}, but the rows in the snapshot have no value for it; \
+                 declare it nullable",
                 to.name(),
                 sql_type(to)
             )),
@@ -296,7 +299,7 @@ fn row_columns(old: &Schema, new: &Schema) -> Result<Vec<StreamColumn>, Refusal>
 
 fn changed(from: &Field, to: &Field) -> Refusal {
     format!(
-        "column '{}' of its state was {} and is {}, which can't be carried over; {WAY_OUT}",
+        "state column '{}' changed from {} to {}, which cannot be migrated; {WAY_OUT}",
         to.name(),
         sql_type(from),
         sql_type(to)

@@ -230,7 +230,7 @@ pub(crate) fn input_field(schema: &Schema, column: usize) -> Result<&Field> {
     match schema.fields().get(column) {
         Some(field) => Ok(field),
         None => Err(Error::Config(format!(
-            "column {column} of {} columns",
+            "column index {column} is out of range for {} columns",
             schema.fields().len()
         ))),
     }

@@ -210,7 +210,8 @@ fn refuse_orphans(
     };
     if !stateful.iter().any(|operator| taken(&operator)) {
         return Err(format!(
-            "it is of another job ('{}', {}): no operator of this job has state in it, neither '{}' (uid {}) nor any other",
+            "the snapshot belongs to a different job ('{}', {}): none of its state, such as that \
+             of '{}' (uid {}), maps to an operator of this job",
             manifest.job_name, manifest.job_id, orphan.operator_name, orphan.operator_uid
         ));
     }
@@ -218,8 +219,9 @@ fn refuse_orphans(
         return Ok(());
     }
     Err(format!(
-        "the snapshot has state of operator '{}' (uid {}), which the job does not have; \
-         '--allow-non-restored-state' drops it, as does 'execution.state-recovery.ignore-unclaimed-state'{}",
+        "the snapshot has state of operator '{}' (uid {}), which the job does not have; to drop \
+         this state, pass '--allow-non-restored-state' or set \
+         'execution.state-recovery.ignore-unclaimed-state'{}",
         orphan.operator_name,
         orphan.operator_uid,
         nearest(manifest, takers, wanted, orphan).unwrap_or_default()
@@ -243,7 +245,7 @@ fn nearest(
         return None;
     };
     let difference = check_operator(old, new).err()?;
-    Some(format!(". Nearest to it is {difference}"))
+    Some(format!(". The closest match is {difference}"))
 }
 
 /// Rows in flight have the columns of the query that took the snapshot, and nothing says how they become those of another one.
@@ -258,8 +260,9 @@ fn refuse_edited_in_flight(
     match edited {
         None => Ok(()),
         Some(operator) => Err(format!(
-            "it is an unaligned checkpoint with rows in flight to operator '{}' (uid {}), whose columns have changed: start with the \
-             query that took it, and stop that one with a savepoint, which has none",
+            "the snapshot is an unaligned checkpoint with in-flight data for operator '{}' (uid \
+             {}), whose columns have changed; restore it with the original query, stop that job \
+             with a savepoint, and start from the savepoint",
             operator.operator_name, operator.operator_uid
         )),
     }
@@ -339,7 +342,7 @@ mod tests {
         let refusal = fit(&job, snapshot, false).unwrap_err();
         assert!(refusal.contains("'numbers' (uid gone)"), "{refusal}");
         assert!(
-            refusal.contains("Nearest to it is operator 'operator 1' (uid uid-1): its state in the snapshot is of [kafka]"),
+            refusal.contains("The closest match is operator 'operator 1' (uid uid-1): incompatible state: the snapshot has [kafka]"),
             "{refusal}"
         );
     }
@@ -360,7 +363,7 @@ mod tests {
         let snapshot = manifest(&[("a", "Sum(orders)"), ("b", "x")]);
         for allowed in [false, true] {
             let refusal = fit(&two_vertices(), snapshot.clone(), allowed).unwrap_err();
-            assert!(refusal.contains("another job ('orders'"), "{refusal}");
+            assert!(refusal.contains("different job ('orders'"), "{refusal}");
             assert!(refusal.contains("'Sum(orders)'"), "{refusal}");
         }
     }
@@ -387,7 +390,7 @@ mod tests {
         snapshot.operators[0].in_flight = Some(v1::InFlight::default());
         let refusal = fit(&job, snapshot.clone(), true).unwrap_err();
         assert!(
-            refusal.contains("in flight to operator 'operator 1'"),
+            refusal.contains("in-flight data for operator 'operator 1'"),
             "{refusal}"
         );
 

@@ -27,9 +27,7 @@ pub(crate) struct Table {
 }
 
 fn broken(what: impl std::fmt::Display) -> Error {
-    Error::Restore(format!(
-        "the snapshot's description of its state is broken: {what}"
-    ))
+    Error::Restore(format!("the snapshot's state schema is corrupt: {what}"))
 }
 
 impl Table {
@@ -37,22 +35,26 @@ impl Table {
     /// If the description is not consistent, or of a later version.
     pub fn new(table: &v1::StateTable) -> Result<Self> {
         let schema = decode_schema(&table.schema).map_err(broken)?;
-        let number = u8::try_from(table.number)
-            .map_err(|_| broken(format!("table {} of 256", table.number)))?;
+        let number = u8::try_from(table.number).map_err(|_| {
+            broken(format!(
+                "table number {} is out of range (0 to 255)",
+                table.number
+            ))
+        })?;
         let mut next = 0;
         let key = pieces(&table.key, &mut next, &table.name)?;
         let value = pieces(&table.value, &mut next, &table.name)?;
         let columns = schema.fields().len();
         if next != columns {
             return Err(broken(format!(
-                "table '{}' has {columns} columns and fills {next}",
+                "table '{}' has {columns} columns, but its encodings cover {next}",
                 table.name
             )));
         }
         let key_columns: Vec<usize> = table.key_columns.iter().map(|c| *c as usize).collect();
         if key_columns.iter().any(|column| *column >= columns) {
             return Err(broken(format!(
-                "table '{}' has no such key column",
+                "table '{}' has a key column that is out of range",
                 table.name
             )));
         }
@@ -75,8 +77,8 @@ fn pieces(fields: &[v1::StateField], next: &mut usize, table: &str) -> Result<Ve
         let fits = match encoding {
             StateEncoding::Unspecified => {
                 return Err(Error::Restore(format!(
-                    "table '{table}' of the snapshot has an encoding that this version of Weir does not know ({}); \
-                     read it with the version that wrote it, or a later one",
+                    "table '{table}' of the snapshot has an encoding that this version of Weir \
+                     does not support ({}); use the version that wrote it, or a later one",
                     field.encoding
                 )));
             }
@@ -137,7 +139,7 @@ pub(crate) fn cut<'a>(pieces: &[Piece], bytes: &'a [u8]) -> Result<Option<Vec<&'
 }
 
 pub(crate) fn broken_entry() -> Error {
-    Error::State("an entry of the state is not as its description says".to_owned())
+    Error::State("corrupt state entry: it does not match the state schema".to_owned())
 }
 
 fn length(piece: &Piece, bytes: &[u8]) -> Result<usize> {

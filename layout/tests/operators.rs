@@ -370,7 +370,7 @@ fn a_column_that_does_not_fit_is_refused_by_name() {
     keyed.inputs[0] = schema(&fields);
     let refusal = keyed.refusal(&old);
     assert!(
-        refusal.contains("key column 'k' was BIGINT and is INT"),
+        refusal.contains("key column 'k' changed from BIGINT to INT"),
         "{refusal}"
     );
 }

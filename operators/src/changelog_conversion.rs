@@ -31,7 +31,7 @@ impl ChangelogConversionOperator {
     pub fn new(spec: &v1::ChangelogConversion) -> Result<Self> {
         let codes = spec.codes.iter().map(|code| {
             let kind = u8::try_from(code.row_kind).ok().and_then(RowKind::from_u8);
-            let unknown = || Error::Config(format!("there is no kind {} of rows", code.row_kind));
+            let unknown = || Error::Config(format!("unknown row kind {}", code.row_kind));
             Ok((code.code.clone(), kind.ok_or_else(unknown)?))
         });
         let codes = codes.collect::<Result<Vec<_>>>()?;
@@ -68,7 +68,7 @@ fn coded(batch: &Batch, codes: &[Option<String>; 4]) -> (Vec<u32>, StringArray) 
 fn decoded(column: &ArrayRef, kinds: &BTreeMap<String, RowKind>) -> Result<Vec<RowKind>> {
     if column.data_type() != &DataType::Utf8 {
         return Err(Error::Config(
-            "the codes of FROM_CHANGELOG are no texts".to_owned(),
+            "the op column of FROM_CHANGELOG must be a string".to_owned(),
         ));
     }
     let known = || kinds.keys().cloned().collect::<Vec<_>>().join(", ");
@@ -77,14 +77,15 @@ fn decoded(column: &ArrayRef, kinds: &BTreeMap<String, RowKind>) -> Result<Vec<R
         .map(|code| {
             let code = code.ok_or_else(|| {
                 Error::Data(
-                    "FROM_CHANGELOG: Received NULL op code; leave such rows out in front of it, or give them one"
+                    "FROM_CHANGELOG: Received NULL op code; filter such rows out of the input, or \
+                     give them an op code"
                         .to_owned(),
                 )
             })?;
             kinds.get(code).copied().ok_or_else(|| {
                 Error::Data(format!(
-                    "FROM_CHANGELOG: Received invalid op code '{code}'. Defined op codes are: [{}]; add it to op_mapping, or leave such rows \
-                     out in front of it",
+                    "FROM_CHANGELOG: Received invalid op code '{code}'. Defined op codes are: \
+                     [{}]; add it to op_mapping, or filter such rows out of the input",
                     known()
                 ))
             })
@@ -115,7 +116,7 @@ impl Operator for ChangelogConversionOperator {
             Conversion::From { column, kinds } => {
                 let codes = batch.data().columns().get(*column);
                 let codes = codes.ok_or_else(|| {
-                    Error::Config("the column of FROM_CHANGELOG's codes does not exist".to_owned())
+                    Error::Config("the op column of FROM_CHANGELOG does not exist".to_owned())
                 })?;
                 let kinds = decoded(codes, kinds)?;
                 let mut columns = batch.data().columns().to_vec();

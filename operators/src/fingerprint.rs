@@ -28,7 +28,8 @@ pub fn check(context: &OpenContext, expected: &str) -> Result<()> {
     for found in context.restored.get(LAYOUT_LIST) {
         if found != expected.as_bytes() {
             return Err(Error::Restore(format!(
-                "operator '{}' keeps another state than the snapshot has. In the snapshot: {}. Now: {expected}",
+                "the state of operator '{}' is incompatible with the snapshot. In the snapshot: \
+                 {}. In the job: {expected}",
                 context.info.name,
                 String::from_utf8_lossy(found),
             )));

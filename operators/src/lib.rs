@@ -104,7 +104,7 @@ pub fn create(operator: &v1::Operator) -> Result<Box<dyn Operator>> {
             format!("operator '{}' needs a connector", operator.name),
         )),
         _ => Err(Error::Config(format!(
-            "operator '{}' is of a kind that this version does not know",
+            "operator '{}' has a type that this version of Weir does not support; upgrade Weir",
             operator.name
         ))),
     }

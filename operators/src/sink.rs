@@ -114,7 +114,7 @@ impl Operator for SinkOperator {
                 subtask = context.info.subtask,
                 attempt = context.info.attempt.0,
                 count = restored.len(),
-                "committing what the restored snapshot had prepared"
+                "committing pending sink output from the restored snapshot"
             );
             committer.commit(restored)?;
         }

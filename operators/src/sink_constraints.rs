@@ -149,7 +149,8 @@ impl Constraints {
 
     fn length_error(&self, name: &str, logical_type: &LogicalType, size: usize) -> Error {
         Error::Data(format!(
-            "column '{name}' of table '{}' is {logical_type}, but a value of the length {size} was written to it ('table.exec.sink.type-length-enforcer' is ERROR)",
+            "column '{name}' of table '{}' is {logical_type}, but a value of length {size} was \
+             written to it ('table.exec.sink.type-length-enforcer' is ERROR)",
             self.table
         ))
     }
@@ -307,7 +308,7 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert!(
-            error.contains("column 'c' of table 't' is CHAR(3), but a value of the length 2"),
+            error.contains("column 'c' of table 't' is CHAR(3), but a value of length 2"),
             "{error}"
         );
         let rules = constraints(LengthEnforcer::Ignore, false);

@@ -52,7 +52,7 @@ impl TimeBuffer {
     ) -> Result<Self> {
         if time_column >= schema.fields().len() {
             return Err(Error::Config(format!(
-                "time column {time_column} of {} columns",
+                "time column index {time_column} is out of range for {} columns",
                 schema.fields().len()
             )));
         }

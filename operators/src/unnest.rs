@@ -62,7 +62,9 @@ impl UnnestOperator {
                 }
                 Ok((elements, Vec::new()))
             }
-            other => Err(Error::Config(format!("UNNEST of a column of type {other}"))),
+            other => Err(Error::Config(format!(
+                "UNNEST does not support a column of type {other}"
+            ))),
         }
     }
 }

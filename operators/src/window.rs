@@ -32,7 +32,7 @@ impl WindowClock {
         }
         let zone = Zone::parse(time_zone);
         zone.map(Self)
-            .ok_or_else(|| Error::Config(format!("there is no time zone '{time_zone}'")))
+            .ok_or_else(|| Error::Config(format!("unknown time zone '{time_zone}'")))
     }
 
     /// Local times of instants.

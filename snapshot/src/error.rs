@@ -24,7 +24,8 @@ pub enum SnapshotError {
     },
     /// There is no manifest where a user says that a snapshot is.
     #[error(
-        "there is no snapshot at {url}: name the folder with its _metadata, of a savepoint (savepoint-...) or of a checkpoint (JOB_ID/chk-N)"
+        "no snapshot found at {url}: specify the directory that contains _metadata, either a \
+         savepoint (savepoint-...) or a checkpoint (JOB_ID/chk-N)"
     )]
     NoSnapshot {
         /// The folder.
@@ -39,7 +40,7 @@ pub enum SnapshotError {
         url: String,
     },
     /// The store did not answer in time.
-    #[error("cannot {action} {url}: no answer within {seconds} s")]
+    #[error("cannot {action} {url}: timed out after {seconds} s")]
     Timeout {
         /// "write", "read" ...
         action: &'static str,
@@ -59,7 +60,7 @@ pub enum SnapshotError {
         message: String,
     },
     /// The object is not what the manifest says.
-    #[error("{url} is damaged: {reason}")]
+    #[error("{url} is corrupt: {reason}")]
     Damaged {
         /// The object.
         url: String,

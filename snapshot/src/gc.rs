@@ -178,7 +178,8 @@ async fn abort_uploads(store: &Store, is_over: impl Fn(&str) -> bool) {
     };
     if let Err(error) = aborted.await {
         // A bucket may forbid to list them.
-        tracing::warn!(%error, "unfinished uploads are left in the bucket: they are invisible, but stored");
+        tracing::warn!(%error, "failed to abort incomplete multipart uploads; they still use \
+            storage in the bucket");
     }
 }
 

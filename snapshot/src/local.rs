@@ -183,7 +183,12 @@ fn create_in<T>(folder: &Path, mut create: impl FnMut() -> io::Result<T>) -> io:
 fn parent(path: &Path) -> io::Result<&Path> {
     path.parent()
         .filter(|parent| !parent.as_os_str().is_empty())
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "a path without a folder"))
+        .ok_or_else(|| {
+            io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "the path has no parent directory",
+            )
+        })
 }
 
 fn sync_folder(folder: &Path) -> io::Result<()> {

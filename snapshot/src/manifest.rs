@@ -49,7 +49,7 @@ pub enum ManifestError {
         found: u32,
     },
     /// Some byte of it has changed.
-    #[error("the manifest's checksum does not match: it is damaged")]
+    #[error("the manifest is corrupt: checksum mismatch")]
     Checksum,
     /// The checksum is right but the message can't be decoded.
     #[error("the manifest can't be decoded: {0}")]

@@ -206,8 +206,8 @@ mod tests {
         for (why, words) in damaged.iter().zip([
             "chk-12/_metadata: the manifest is truncated",
             "shared/1-11-x-1.sst does not exist",
-            "shared/1-10-x-1.sst is damaged: it has 6 bytes instead of 7",
-            "shared/1-9-x-1.sst is damaged: its checksum",
+            "shared/1-10-x-1.sst is corrupt: it has 6 bytes instead of 7",
+            "shared/1-9-x-1.sst is corrupt: its checksum",
         ]) {
             assert!(why.contains(words), "{why}");
         }

@@ -149,7 +149,10 @@ impl Store {
     fn open_s3(url: &str, rest: &str, s3: &S3Config) -> Result<Self> {
         let (name, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         if name.is_empty() {
-            return Err(bad_url(url, "it names no bucket; use s3://BUCKET/FOLDER"));
+            return Err(bad_url(
+                url,
+                "the bucket name is missing; use s3://BUCKET/PATH",
+            ));
         }
         let root = Key::parse(prefix).map_err(|e| bad_url(url, e.to_string()))?;
         let bucket = s3::bucket(name, s3).map_err(|e| bad_url(url, e.to_string()))?;
@@ -255,7 +258,7 @@ impl Store {
                 return Err(SnapshotError::Store {
                     action: "write",
                     url: self.url_of(path),
-                    message: "conflicts with other writers do not end".to_owned(),
+                    message: "too many conflicts with concurrent writers".to_owned(),
                 });
             }
             tokio::time::sleep(Backoff::CALLS.delay_jittered(attempt)).await;

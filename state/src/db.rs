@@ -76,7 +76,7 @@ impl Db {
         let Some(family) = self.rocks.cf_handle(DEFAULT_FAMILY) else {
             return Err(StateError::Stuck {
                 folder: self.folder.clone(),
-                reason: "it has no default column family",
+                reason: "the RocksDB default column family is missing",
             });
         };
         self.rocks

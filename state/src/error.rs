@@ -56,10 +56,10 @@ pub enum StateError {
         last: u16,
     },
     /// Whoever it was for has ended, or has given the checkpoint up.
-    #[error("nobody waits for it any more")]
+    #[error("the operation was cancelled because the task stopped or the checkpoint was aborted")]
     GivenUp,
     /// The writer made no progress for too long, or ended.
-    #[error("the keyed state in {}: {reason}", folder.display())]
+    #[error("keyed state in {}: {reason}", folder.display())]
     Stuck {
         /// Where the state lies.
         folder: PathBuf,

@@ -90,7 +90,10 @@ impl LocalCopies {
             let synced = async { File::open(&partial.0).await?.sync_data().await }.await;
             let renamed = synced.and_then(|()| std::fs::rename(&partial.0, &copy));
             let metadata = renamed.and_then(|()| copy.metadata()).map_err(|error| {
-                StateError::local(format!("cannot keep {}", copy.display()), &error)
+                StateError::local(
+                    format!("failed to keep a local copy of {}", copy.display()),
+                    &error,
+                )
             })?;
             self.know(copy, &metadata, found);
             Ok(file.size_bytes)
@@ -116,7 +119,7 @@ impl LocalCopies {
             linked => linked,
         };
         if let Err(error) = linked {
-            tracing::debug!("no local copy of {} is kept: {error}", file.path);
+            tracing::debug!("failed to keep a local copy of {}: {error}", file.path);
         }
         // Only of this very file, not of another that has the name, is it known.
         if let (Ok(own), Ok(kept)) = (from.metadata(), copy.metadata())
@@ -137,7 +140,7 @@ impl LocalCopies {
             return false;
         };
         if let Err(error) = found.expect(file, || copy.display().to_string()) {
-            tracing::warn!("a local copy is not used: {error}");
+            tracing::warn!("ignoring an invalid local copy of a state file: {error}");
             self.forget(&file.path);
             return false;
         }

@@ -67,7 +67,7 @@ pub(crate) fn multi_get(
     for found in readers.read(parts, move |part| part.read(&shared)) {
         let found = found.ok_or_else(|| StateError::Stuck {
             folder: db.folder().to_owned(),
-            reason: "a look-up takes too long or has panicked",
+            reason: "a state lookup timed out or panicked",
         })?;
         values.extend(found?);
     }

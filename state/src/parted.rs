@@ -81,7 +81,7 @@ impl PartedState {
                 thread.join().unwrap_or_else(|_| {
                     Err(StateError::Stuck {
                         folder: folder.clone(),
-                        reason: "its restore panicked",
+                        reason: "the restore thread panicked",
                     })
                 })
             });

@@ -34,8 +34,9 @@ impl Readers {
         let threads = (0..THREADS).map(thread).collect::<std::io::Result<_>>();
         Ok(Self {
             jobs: Some(jobs),
-            threads: threads
-                .map_err(|error| StateError::local("cannot start the state's readers", &error))?,
+            threads: threads.map_err(|error| {
+                StateError::local("failed to start the state reader threads", &error)
+            })?,
         })
     }
 

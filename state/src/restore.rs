@@ -62,7 +62,7 @@ impl RocksState {
         let db = Db::open(&folder, &options.memory)?;
         tracing::debug!(
             took_ms = opening.elapsed().as_millis() as u64,
-            "the state is open"
+            "opened keyed state"
         );
         if first.groups != first.range {
             cut_to(&db, first.groups)?;
@@ -109,7 +109,7 @@ fn needed(parts: &[v1::KeyedState], wanted: KeyGroupRange) -> Result<Vec<Part<'_
         .map(|part| part.key_groups.as_ref().and_then(range_from_proto))
         .collect();
     let Some(ranges) = ranges else {
-        return Err(bad("a part of the state has no valid range of key groups"));
+        return Err(bad("a keyed state snapshot has no valid key group range"));
     };
     let mut needed: Vec<_> = overlapping(&ranges, wanted)
         .into_iter()
@@ -168,7 +168,7 @@ fn download(files: &[v1::FileRef], folder: &Path, from: &Origin<'_>) -> Result<(
         local_ms = copied.as_millis() as u64,
         downloaded_bytes = downloaded,
         download_ms = (started.elapsed() - copied).as_millis() as u64,
-        "files of the state are there"
+        "fetched state files"
     );
     let path = folder.join("CURRENT");
     std::fs::write(&path, format!("{manifest}\n"))
@@ -226,7 +226,10 @@ fn current(files: &[v1::FileRef]) -> Result<&str> {
                 .all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
     };
     if let Some(file) = files.iter().find(|file| !plain(&file.local_name)) {
-        return Err(bad(format!("'{}' is no file name", file.local_name)));
+        return Err(bad(format!(
+            "'{}' is not a valid file name",
+            file.local_name
+        )));
     }
     let mut manifests = files
         .iter()
@@ -234,7 +237,9 @@ fn current(files: &[v1::FileRef]) -> Result<&str> {
         .filter(|name| name.starts_with("MANIFEST-"));
     match (manifests.next(), manifests.next()) {
         (Some(manifest), None) => Ok(manifest),
-        _ => Err(bad("a part of the state has not exactly one MANIFEST")),
+        _ => Err(bad(
+            "a keyed state snapshot must have exactly one RocksDB MANIFEST file",
+        )),
     }
 }
 

@@ -83,8 +83,10 @@ impl PendingSnapshot {
     fn local(&self) -> Result<Local> {
         let reason = match self.local.recv_timeout(STUCK_AFTER) {
             Ok(local) => return local,
-            Err(RecvTimeoutError::Timeout) => "the local snapshot takes too long",
-            Err(RecvTimeoutError::Disconnected) => "it was closed before its snapshot",
+            Err(RecvTimeoutError::Timeout) => "the local RocksDB snapshot timed out",
+            Err(RecvTimeoutError::Disconnected) => {
+                "the state backend was closed before the snapshot was taken"
+            }
         };
         let folder = self.folder.0.clone();
         Err(StateError::Stuck { folder, reason })

@@ -296,7 +296,7 @@ impl Drop for RocksState {
     fn drop(&mut self) {
         self.writer = None;
         if let Err(error) = clear(&self.options) {
-            tracing::warn!("{error}; it is removed at the next start");
+            tracing::warn!("{error}; it will be removed at the next start");
         }
     }
 }

@@ -144,7 +144,7 @@ impl Uploader {
             if info.size_bytes != file.size_bytes {
                 return Err(StateError::Local {
                     context: format!("cannot upload {}", file.path.display()),
-                    message: "its size has changed".to_owned(),
+                    message: "the file size changed during the upload".to_owned(),
                 });
             }
             Ok(v1::FileRef {

@@ -106,7 +106,9 @@ impl Writer {
         let thread = std::thread::Builder::new()
             .name("weir-state".to_owned())
             .spawn(move || work.run(|| open().map(Into::into)))
-            .map_err(|error| StateError::local("cannot start the state's writer", &error))?;
+            .map_err(|error| {
+                StateError::local("failed to start the state writer thread", &error)
+            })?;
         Ok(Self {
             shared,
             enqueued: 0,
@@ -119,11 +121,14 @@ impl Writer {
     pub(crate) fn write(&mut self, writes: StateWrites) -> Result<()> {
         let bytes = size_of(&writes);
         let mut queue = self.shared.queue.lock();
-        self.shared
-            .wait(&mut queue, "the writer does not keep up", |queue| {
+        self.shared.wait(
+            &mut queue,
+            "timed out waiting for space in the RocksDB write queue",
+            |queue| {
                 let fits = queue.bytes + bytes <= QUEUE_BYTES && self.shared.memory.fits(bytes);
                 queue.bytes == 0 || fits
-            })?;
+            },
+        )?;
         queue.bytes += bytes;
         self.shared.memory.queue(bytes);
         queue.commands.push_back(Command::Write { writes, bytes });
@@ -160,13 +165,13 @@ impl Writer {
             let mut queue = self.shared.queue.lock();
             let visible = self.visible;
             self.shared
-                .wait(&mut queue, "a write takes too long", |queue| {
+                .wait(&mut queue, "a RocksDB write timed out", |queue| {
                     queue.applied >= visible && self.shared.db.get().is_some()
                 })?;
         }
         match self.shared.db.get() {
             Some(db) => Ok(db),
-            None => Err(self.shared.stuck("it is not open")),
+            None => Err(self.shared.stuck("the database is not open")),
         }
     }
 

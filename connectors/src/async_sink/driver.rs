@@ -136,7 +136,7 @@ pub(super) async fn run<D: Destination>(
     let connected = match tokio::time::timeout(CONNECT_TIMEOUT, connect).await {
         Ok(connected) => connected.map_err(Fault::new),
         Err(_) => Err(Fault::External(format!(
-            "no answer within {CONNECT_TIMEOUT:?}"
+            "connection timed out after {CONNECT_TIMEOUT:?}"
         ))),
     };
     let (fault, mut flushes) = match connected {
@@ -195,7 +195,8 @@ impl<D: Destination> Driver<D> {
                     }
                 },
                 Some(answer) = self.requests.join_next() => {
-                    let answer = answer.map_err(|error| Fault::External(format!("a request has panicked: {error}")))?;
+                    let answer = answer.map_err(|error| Fault::External(format!("request task \
+                        panicked: {error}")))?;
                     self.answered(answer).await?;
                 }
                 () = alarm, if wake.is_some() => {}
@@ -325,10 +326,10 @@ impl<D: Destination> Driver<D> {
             _ => TRANSIENT_LIMIT,
         };
         if self.start.options.fail_on_error {
-            let why = " ('sink.fail-on-error' is true: nothing is sent again)";
+            let why = " (not retried because 'sink.fail-on-error' is true)";
             failure.message.push_str(why);
         } else if failing_for > limit {
-            let why = format!(" (for {} s)", failing_for.as_secs());
+            let why = format!(" (retried for {} s)", failing_for.as_secs());
             failure.message.push_str(&why);
         } else {
             return Ok(());
@@ -356,7 +357,8 @@ impl<D: Destination> Driver<D> {
         };
         if self.start.options.on_refusal == OnRefusal::Fail {
             return Err(Fault::Data(format!(
-                "{}: {} does not take a record: {}; 'sink.refused-records' = 'skip' or 'dead-letter' leaves such records out",
+                "{}: {} rejected a record: {}; to continue without rejected records, set \
+                 'sink.refused-records' to 'skip' or 'dead-letter'",
                 self.start.system,
                 self.destination.name(),
                 first.reason
@@ -367,7 +369,7 @@ impl<D: Destination> Driver<D> {
             system = self.start.system,
             records = refused.len(),
             reason = first.reason,
-            "records were refused and are left out"
+            "skipped records that the destination rejected"
         );
         match &mut self.start.dead_letters {
             Some(dead_letters) => dead_letters.write(&refused).await.map_err(Fault::new),

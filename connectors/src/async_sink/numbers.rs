@@ -66,7 +66,7 @@ impl Committer for Numbers {
     fn commit(&self, saved: &[Bytes]) -> Result<()> {
         for saved in saved {
             let (parallelism, subtask, next) = parse(saved).ok_or_else(|| {
-                Error::Restore("the snapshot has no number of records that can be read".to_owned())
+                Error::Restore("the sink's record counter in the snapshot is corrupt".to_owned())
             })?;
             if parallelism != self.0.parallelism || subtask == self.0.subtask {
                 self.0.next.fetch_max(next, Ordering::Relaxed);

@@ -57,8 +57,8 @@ impl AsyncSinkOptions {
         let max_buffered = count("sink.requests.max-buffered", 10_000, i64::MAX as usize)?;
         if max_buffered < entries {
             return Err(Error::Config(format!(
-                "connector '{}': 'sink.requests.max-buffered' is {max_buffered}, less than the {entries} records of one request \
-                 ('sink.batch.max-size')",
+                "connector '{}': 'sink.requests.max-buffered' ({max_buffered}) must be at least \
+                 'sink.batch.max-size' ({entries})",
                 reader.connector()
             )));
         }

@@ -35,7 +35,7 @@ impl OnRefusal {
             }
             (Some("dead-letter"), Some(folder)) => Ok(Self::DeadLetter(folder.to_owned())),
             (_, Some(_)) => Err(Error::Config(format!(
-                "connector '{}': '{FOLDER}' goes with '{POLICY}' = 'dead-letter' only",
+                "connector '{}': '{FOLDER}' requires '{POLICY}' = 'dead-letter'",
                 reader.connector()
             ))),
             (Some("skip"), None) => Ok(Self::Skip),
@@ -92,7 +92,7 @@ impl DeadLetters {
         let why = match tokio::time::timeout(WRITE_TIMEOUT, put).await {
             Ok(Ok(_)) => return Ok(()),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {WRITE_TIMEOUT:?}"),
+            Err(_) => format!("timed out after {WRITE_TIMEOUT:?}"),
         };
         Err(Error::External {
             system: "dead letters",

@@ -207,8 +207,8 @@ fn a_record_that_is_never_taken_fails_the_job_or_goes_to_a_file_alone() {
     assert!(error.is_fatal());
     assert_eq!(
         error.to_string(),
-        "test: stream 's' does not take a record: ValidationException: on purpose; \
-         'sink.refused-records' = 'skip' or 'dead-letter' leaves such records out"
+        "test: stream 's' rejected a record: ValidationException: on purpose; \
+         to continue without rejected records, set 'sink.refused-records' to 'skip' or 'dead-letter'"
     );
 
     let folder = tempfile::tempdir().unwrap();

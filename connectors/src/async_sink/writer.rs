@@ -113,7 +113,7 @@ impl<E: Encode + 'static> AsyncSink<E> {
         }
         self.check()?;
         Err(Error::Internal(format!(
-            "{}: the writer has ended",
+            "{}: the sink writer stopped unexpectedly",
             self.system
         )))
     }

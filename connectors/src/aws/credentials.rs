@@ -114,8 +114,9 @@ impl Credentials {
             "WEB_IDENTITY_TOKEN" => Self::WebIdentity { role, token_file },
             "SYS_PROP" | "CUSTOM" => {
                 return Err(Error::Config(format!(
-                    "'{provider_key}' = '{provider}' is not supported: there is no Java here; \
-                     use 'ENV_VAR', 'PROFILE', 'ASSUME_ROLE', 'WEB_IDENTITY_TOKEN' or 'AUTO'"
+                    "'{provider_key}' = '{provider}' is not supported because Java classes cannot \
+                     be loaded; use 'ENV_VAR', 'PROFILE', 'ASSUME_ROLE', 'WEB_IDENTITY_TOKEN' or \
+                     'AUTO'"
                 )));
             }
             _ => Self::Auto,

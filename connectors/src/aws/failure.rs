@@ -135,7 +135,7 @@ impl Failure {
         Self {
             class: Class::Transient,
             code: String::new(),
-            message: format!("no answer within {timeout:?}"),
+            message: format!("request timed out after {timeout:?}"),
         }
     }
 
@@ -168,11 +168,11 @@ impl Failure {
     fn mend(&self) -> &'static str {
         let code = self.code.as_str();
         if BAD_CREDENTIALS.contains(&code) || self.message.contains("CredentialsNotLoaded") {
-            "; give valid credentials by 'aws.credentials.provider' and where it reads them from"
+            "; check 'aws.credentials.provider' and the credentials that it loads"
         } else if FORBIDDEN.contains(&code) {
-            "; allow it by a policy of the user or role whose credentials are used"
+            "; grant the permission in the IAM policy of the user or role"
         } else if EXPIRED.contains(&code) {
-            "; renew the credentials that 'aws.credentials.provider' reads"
+            "; renew the expired credentials that 'aws.credentials.provider' loads"
         } else if code.contains("NotFound") {
             "; create it first, or correct its name or 'aws.region'"
         } else {

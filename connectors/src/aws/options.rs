@@ -38,15 +38,15 @@ impl AwsOptions {
             return Err(reader.invalid(
                 "aws.endpoint",
                 endpoint,
-                "an address such as 'https://kinesis.eu-west-1.amazonaws.com'",
+                "a URL such as 'https://kinesis.eu-west-1.amazonaws.com'",
             ));
         }
         // An emulator that is reached without TLS shows no certificate.
         let is_plain = endpoint.is_some_and(|endpoint| endpoint.starts_with("http://"));
         if reader.boolean("aws.trust.all.certificates")? == Some(true) && !is_plain {
             return Err(Error::Config(
-                "'aws.trust.all.certificates' = 'true' is not supported: name the certificate that is to be trusted by the environment \
-                 variable SSL_CERT_FILE of the task managers"
+                "'aws.trust.all.certificates' = 'true' is not supported: set the environment \
+                 variable SSL_CERT_FILE on the task managers to the CA certificate to trust"
                     .to_owned(),
             ));
         }
@@ -72,9 +72,12 @@ impl AwsOptions {
             .proxy_config(ProxyConfig::from_env())
             .tls_provider(provider)
             .build_https()
-            .map_err(|error| Error::Config(format!("cannot make an HTTPS client: {error}")))?;
-        let client = Client::from_partition(&pool, partition)
-            .map_err(|error| Error::Internal(format!("cannot make an HTTPS client: {error}")))?;
+            .map_err(|error| {
+                Error::Config(format!("failed to create the HTTPS client: {error}"))
+            })?;
+        let client = Client::from_partition(&pool, partition).map_err(|error| {
+            Error::Internal(format!("failed to create the HTTPS client: {error}"))
+        })?;
         let timeouts = TimeoutConfig::builder()
             .connect_timeout(CONNECT_TIMEOUT)
             .read_timeout(READ_TIMEOUT)
@@ -89,7 +92,7 @@ impl AwsOptions {
         let config = loader.load().await;
         if config.region().is_none() {
             return Err(Error::Config(
-                "no AWS region is known; set the option 'aws.region'".to_owned(),
+                "no AWS region is configured; set the option 'aws.region'".to_owned(),
             ));
         }
         let credentials = self.credentials.provider(&config).await;

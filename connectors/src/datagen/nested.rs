@@ -230,7 +230,7 @@ mod tests {
             ("fields.f.element.length", "100000"),
         ];
         let error = read(array, &lengths).unwrap_err().to_string();
-        assert!(error.contains("more than 256 MiB"), "{error}");
+        assert!(error.contains("exceed 256 MiB"), "{error}");
     }
 
     #[test]

@@ -135,7 +135,8 @@ impl DatagenOptions {
         reader.finish()?;
         if row_bytes(&columns) > MOST_ROW_BYTES {
             return Err(Error::Config(format!(
-                "datagen: a row would have more than {} MiB; give its texts or collections a smaller 'length'",
+                "datagen: a row would exceed {} MiB; reduce the 'length' option of its string or \
+                 collection columns",
                 MOST_ROW_BYTES >> 20
             )));
         }
@@ -166,17 +167,14 @@ fn null_rate(reader: &OptionReader<'_>, path: &str, field: &Field) -> Result<f64
     let rate = reader.double(&key)?.unwrap_or(0.0);
     match (0.0..=1.0).contains(&rate) {
         true if rate == 0.0 || field.is_nullable() => Ok(rate),
-        true => Err(reader.invalid(&key, &rate.to_string(), "0: it is NOT NULL")),
+        true => Err(reader.invalid(&key, &rate.to_string(), "0, because the column is NOT NULL")),
         false => Err(reader.invalid(&key, &rate.to_string(), "a number from 0 to 1")),
     }
 }
 
 fn logical_type(path: &str, field: &Field) -> Result<LogicalType> {
-    LogicalType::from_field(field).ok_or_else(|| {
-        Error::Config(format!(
-            "datagen: '{path}' has a type that datagen can't make"
-        ))
-    })
+    LogicalType::from_field(field)
+        .ok_or_else(|| Error::Config(format!("datagen: '{path}' has an unsupported type")))
 }
 
 /// The rule, and the number of rows that a sequence allows.

@@ -40,7 +40,7 @@ impl ItemDecoder {
         let decoded = self.decoder.decode(&records);
         let decoded = decoded.map_err(|error| {
             Error::Data(format!(
-                "dynamodb: an item of table '{table}' does not fit the columns: {}",
+                "dynamodb: an item of table '{table}' does not match the declared columns: {}",
                 error.reason
             ))
         })?;

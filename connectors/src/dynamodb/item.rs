@@ -44,7 +44,8 @@ impl Items {
             let logical = LogicalType::from_field(field);
             if !logical.as_ref().is_some_and(is_supported) {
                 return Err(Error::Config(format!(
-                    "connector 'dynamodb': column '{}' has a type that is not supported{}; CAST it",
+                    "connector 'dynamodb': column '{}' has an unsupported type{}; CAST it to a \
+                     supported type",
                     field.name(),
                     logical.map_or_else(String::new, |logical| format!(" ({logical})"))
                 )));

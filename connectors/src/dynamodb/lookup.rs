@@ -103,7 +103,8 @@ impl Asked {
             .map(|column| self.schema.field(*column).name());
         if !known.any(|name| *name == partition_key) {
             return Err(Error::Config(format!(
-                "dynamodb: table '{}' can be asked only by its partition key '{partition_key}': join ON it with =",
+                "dynamodb: a lookup join with table '{}' requires an equality condition on its \
+                 partition key '{partition_key}'",
                 self.table
             )));
         }
@@ -167,7 +168,11 @@ impl Asked {
             if backoff.failures() >= MAX_ATTEMPTS {
                 return Err(Error::External {
                     system: SYSTEM,
-                    message: format!("table '{}' leaves keys unread: it is throttled", self.table),
+                    message: format!(
+                        "reads of table '{}' are throttled: keys are still unprocessed after all \
+                         retries",
+                        self.table
+                    ),
                 });
             }
             let request = KeysAndAttributes::builder().set_keys(Some(std::mem::take(&mut keys)));

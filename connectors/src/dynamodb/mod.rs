@@ -75,7 +75,8 @@ fn key_columns(schema: &Schema, primary_key: &[u32]) -> Result<Vec<usize>> {
     };
     if key.len() > 2 {
         return Err(Error::Config(format!(
-            "connector 'dynamodb': the key has {} columns; an item's key is a partition key, or that and a sort key",
+            "connector 'dynamodb': the key has {} columns; a DynamoDB key is a partition key and \
+             an optional sort key",
             key.len()
         )));
     }
@@ -121,8 +122,8 @@ pub(crate) fn open_sink(spec: &v1::Sink, context: &SinkContext) -> Result<Box<dy
 /// What is read otherwise than by key.
 pub(crate) fn refuse_scan() -> Error {
     Error::Config(
-        "connector 'dynamodb' does not read whole tables: join it by its key with FOR SYSTEM_TIME AS OF, or export it to S3 and read \
-         that ('filesystem')"
+        "connector 'dynamodb' does not support table scans: use a lookup join (FOR SYSTEM_TIME AS \
+         OF), or export the table to S3 and read it with the 'filesystem' connector"
             .to_owned(),
     )
 }

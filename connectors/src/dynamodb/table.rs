@@ -66,7 +66,7 @@ impl Table {
             request.table_name(&table.name).send()
         };
         let answer = ask_if_allowed(call).await.map_err(|failure| {
-            let context = format!("cannot use {}", Destination::name(&table));
+            let context = format!("cannot access {}", Destination::name(&table));
             failure.into_error(SYSTEM, &context)
         })?;
         if let Some(description) = answer.and_then(|answer| answer.table) {
@@ -88,7 +88,8 @@ impl Table {
         let mismatch = |what: String| {
             let columns = names.join(", ");
             Err(Error::Config(format!(
-                "dynamodb: {} has the key {}, {what}; declare PRIMARY KEY ({columns}) NOT ENFORCED over columns of its types",
+                "dynamodb: {} has the key {}, {what}; declare PRIMARY KEY ({columns}) NOT \
+                 ENFORCED with matching column types",
                 Destination::name(self),
                 quoted(names.iter().copied()),
             )))
@@ -108,13 +109,13 @@ impl Table {
             let wanted = types.get(column.name.as_str()).copied();
             if wanted != column.attribute_type.as_ref() {
                 return mismatch(format!(
-                    "and '{}' is of type {} there, but the column becomes {}",
+                    "and '{}' has type {} in DynamoDB, but the column maps to {}",
                     column.name,
                     wanted.map_or("?", ScalarAttributeType::as_str),
-                    column
-                        .attribute_type
-                        .as_ref()
-                        .map_or("none that can be in a key", ScalarAttributeType::as_str)
+                    column.attribute_type.as_ref().map_or(
+                        "a type that is not allowed in a key",
+                        ScalarAttributeType::as_str
+                    )
                 ));
             }
         }
@@ -153,7 +154,7 @@ impl Destination for Table {
         let failure = Failure {
             class: Class::Throttled,
             code: "UnprocessedItems".to_owned(),
-            message: "the table takes no more at present".to_owned(),
+            message: "the table is throttling writes".to_owned(),
         };
         let mut failed = Vec::new();
         for request in unprocessed {

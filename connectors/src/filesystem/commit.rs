@@ -62,7 +62,8 @@ impl FileCommitter {
                 // Published before the restart, and taken away since by whoever reads the folder. Flink goes on, too.
                 false if !self.is_of_this_attempt(committable) => {
                     let file = store.url_of(&committable.visible);
-                    tracing::warn!(%file, "a part file of the restored snapshot is gone: it was published before, or it is lost");
+                    tracing::warn!(%file, "part file of the restored snapshot not found; it was \
+                        either committed and then moved, or lost");
                     Ok(())
                 }
                 false => Err(lost(&store.url_of(&committable.visible))),
@@ -121,7 +122,8 @@ impl FileCommitter {
             Ok::<_, SnapshotError>(())
         });
         if let Err(error) = swept {
-            tracing::warn!(%error, "unfinished uploads are left in the bucket: they are invisible, but stored");
+            tracing::warn!(%error, "failed to abort incomplete multipart uploads; they still use \
+                storage in the bucket");
         }
         Ok(())
     }
@@ -131,7 +133,7 @@ fn lost(url: &str) -> Error {
     Error::External {
         system: "filesystem",
         message: format!(
-            "the part file {url} is not there, and what was to become of it is gone before its commit"
+            "failed to commit part file {url}: its pending file or upload no longer exists"
         ),
     }
 }
@@ -142,7 +144,7 @@ fn publish_local(folder: &Path, committable: &Committable) -> Result<bool> {
         folder.join(&committable.pending),
         folder.join(&committable.visible),
     );
-    let failed = |error| Error::io(format!("cannot publish {}", to.display()), error);
+    let failed = |error| Error::io(format!("failed to commit {}", to.display()), error);
     match std::fs::rename(&from, &to) {
         Ok(()) => sync_parent(&to).map_err(failed).map(|()| true),
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(failed(error)),

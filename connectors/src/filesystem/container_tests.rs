@@ -152,8 +152,5 @@ fn columns_that_the_format_cannot_hold_are_refused_when_it_is_planned() {
     let error = describe_sink("kafka", &kafka, &table(), &[])
         .unwrap_err()
         .to_string();
-    assert!(
-        error.contains("goes with connector 'filesystem' only"),
-        "{error}"
-    );
+    assert!(error.contains("requires connector 'filesystem'"), "{error}");
 }

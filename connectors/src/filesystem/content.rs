@@ -76,7 +76,7 @@ impl Content {
             (Self::Lines { file, bytes }, Portion::Lines(lines)) => {
                 *bytes += lines.len() as u64;
                 file.write_all(lines)
-                    .map_err(|error| Error::io("cannot write the lines", error))
+                    .map_err(|error| Error::io("failed to write to the part file", error))
             }
             (Self::Rows(writer), Portion::Rows(rows)) => writer.write(rows),
             _ => Err(Error::Internal(

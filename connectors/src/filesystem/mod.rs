@@ -82,7 +82,9 @@ pub(crate) fn describe_sink(options: OptionReader<'_>, schema: &Schema) -> Resul
     // Whoever reads such a table leaves out the first line of each file: here it would be a row.
     if read.format.has_header() {
         return Err(Error::Config(
-            "'csv.ignore-first-line' is for reading: files are written without a line of names. Write to a table without this option".to_owned(),
+            "'csv.ignore-first-line' applies only to reading, because the sink writes no header \
+             line; write to a table without this option"
+                .to_owned(),
         ));
     }
     let schema: SchemaRef = Arc::new(schema.clone());
@@ -98,7 +100,8 @@ pub(crate) fn describe_sink(options: OptionReader<'_>, schema: &Schema) -> Resul
     let partitioner = Partitioner::new(&schema, read.default_partition.clone());
     if partitioner.schema().fields().is_empty() {
         return Err(Error::Config(
-            "all columns are in PARTITIONED BY: nothing is left for the files".to_owned(),
+            "all columns are in PARTITIONED BY; at least one column must not be a partition column"
+                .to_owned(),
         ));
     }
     content::Portions::new(&read.format, partitioner.schema())?;
@@ -134,12 +137,13 @@ pub(crate) fn describe_lookup(
     match (described.bounded, described.emits_updates) {
         (true, false) => Ok(()),
         (true, true) => Err(Error::Config(
-            "connector 'filesystem': looking up in files of changes is not supported yet"
+            "connector 'filesystem': a lookup join with a changelog format is not supported yet"
                 .to_owned(),
         )),
         (false, _) => Err(Error::Config(
-            "connector 'filesystem': a table with 'source.monitor-interval' has no end, and cannot be looked up in; \
-             with 'lookup.cache' = 'FULL' and 'lookup.full-cache.periodic-reload.interval' it is read again"
+            "connector 'filesystem': a table with 'source.monitor-interval' is unbounded and \
+             cannot be used in a lookup join; to reload it periodically, set 'lookup.cache' = \
+             'FULL' and 'lookup.full-cache.periodic-reload.interval' instead"
                 .to_owned(),
         )),
     }

@@ -92,14 +92,18 @@ fn read(options: OptionReader<'_>) -> Result<Read> {
     }
     let lookup = LookupOptions::read(&options)?;
     if let CacheKind::Partial(_) = lookup.cache {
-        return Err(options.invalid("lookup.cache", "PARTIAL", "FULL: files are read as a whole"));
+        return Err(options.invalid(
+            "lookup.cache",
+            "PARTIAL",
+            "FULL, because files are always loaded completely",
+        ));
     }
     let format = Format::required(&options, "")?;
     if format.schema_registry().is_some() {
         return Err(options.invalid(
             "format",
             format.name(),
-            "a format of files; this one is for records of a message queue",
+            "a file format; this format is only for message queues such as Kafka",
         ));
     }
     let read = Read {
@@ -142,7 +146,7 @@ fn success_file(options: &OptionReader<'_>) -> Result<Option<SuccessFile>> {
             return Err(options.invalid(
                 "sink.partition-commit.policy.kind",
                 kinds,
-                "success-file; there is no metastore to tell, and no class of a user's can be loaded",
+                "success-file; the metastore and custom policies are not supported",
             ));
         }
     };
@@ -156,20 +160,23 @@ fn success_file(options: &OptionReader<'_>) -> Result<Option<SuccessFile>> {
 fn refuse_unbuilt(options: &OptionReader<'_>) -> Result<()> {
     options.refuse(
         "compaction.parallelism",
-        "files are written in their final size, and nobody merges them; 'sink.parallelism' says how many subtasks write",
+        "there is no separate compaction step; use 'sink.parallelism' to set the number of writers",
     )?;
     for key in [
         "partition.time-extractor.class",
         "sink.partition-commit.policy.class",
         "sink.partition-commit.policy.class.parameters",
     ] {
-        options.refuse(key, "no class of a user's can be loaded")?;
+        options.refuse(key, "custom Java classes cannot be loaded")?;
     }
     options.parallelism("sink.parallelism")?;
-    options.refuse("source.path.regex-pattern", "name the folder in 'path'")?;
+    options.refuse(
+        "source.path.regex-pattern",
+        "set 'path' to the directory to read",
+    )?;
     options.refuse(
         "source.report-statistics",
-        "there are no statistics to report",
+        "the source does not report statistics",
     )
 }
 

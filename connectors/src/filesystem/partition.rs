@@ -29,7 +29,8 @@ pub(super) fn check(schema: &Schema) -> Result<()> {
         };
         if partition_place(field).is_some() && !nameable {
             return Err(Error::Config(format!(
-                "PARTITIONED BY ({}): a column of its type cannot be in the name of a folder",
+                "PARTITIONED BY ({}): the type of this column is not supported for partition \
+                 directories",
                 field.name()
             )));
         }
@@ -144,7 +145,7 @@ pub(super) fn column(
     let value = folders.find(|(name, _)| unescape(name) == *field.name());
     let Some((_, value)) = value else {
         return Err(broken(format!(
-            "it is in no folder '{}=...' of the table's PARTITIONED BY",
+            "the path has no partition directory '{}=...', which PARTITIONED BY requires",
             field.name()
         )));
     };
@@ -155,7 +156,7 @@ pub(super) fn column(
     let values = StringArray::from(vec![value.as_str(); rows]);
     cast_with_options(&values, field.data_type(), &STRICT).map_err(|_| {
         broken(format!(
-            "'{value}' is no value of column '{}'",
+            "partition value '{value}' is not valid for column '{}'",
             field.name()
         ))
     })
@@ -246,7 +247,12 @@ mod tests {
             DEFAULT_NAME,
             1,
         );
-        assert!(wrong.unwrap_err().to_string().contains("'a/b' is no value"));
+        assert!(
+            wrong
+                .unwrap_err()
+                .to_string()
+                .contains("'a/b' is not valid")
+        );
         let null = "file:///lake/shop=__DEFAULT_PARTITION__/part-1";
         let null = column(
             null,

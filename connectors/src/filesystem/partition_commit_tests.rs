@@ -194,7 +194,7 @@ fn partitions_that_have_no_time_are_refused() {
         (
             partitioned,
             &[(pattern, "$day $hour:00:00")],
-            "is no column",
+            "must be a PARTITIONED BY column",
         ),
         (
             partitioned,
@@ -204,7 +204,7 @@ fn partitions_that_have_no_time_are_refused() {
         (
             partitioned,
             &[("sink.partition-commit.watermark-time-zone", "Mars")],
-            "expected a zone",
+            "expected a time zone",
         ),
     ] {
         let error = described(schema, more).unwrap_err().to_string();

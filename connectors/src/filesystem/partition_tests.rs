@@ -193,7 +193,7 @@ fn partitions_that_cannot_be_are_refused() {
             .to_string()
     };
     let only = table().project(&[0, 2]).unwrap();
-    assert!(described(&only, &[]).contains("nothing is left for the files"));
+    assert!(described(&only, &[]).contains("all columns are in PARTITIONED BY"));
     for (key, value, expected) in [
         (
             "sink.partition-commit.trigger",
@@ -203,12 +203,12 @@ fn partitions_that_cannot_be_are_refused() {
         (
             "sink.partition-commit.policy.kind",
             "metastore,success-file",
-            "no metastore",
+            "the metastore and custom policies are not supported",
         ),
         (
             "partition.time-extractor.kind",
             "custom",
-            "no class of a user's",
+            "custom Java classes cannot be loaded",
         ),
     ] {
         let error = described(&table(), &[(key, value)]);
@@ -223,7 +223,7 @@ fn partitions_that_cannot_be_are_refused() {
         .unwrap_err()
         .to_string();
     assert!(
-        error.contains("does not take PARTITIONED BY (day)"),
+        error.contains("does not support PARTITIONED BY (day)"),
         "{error}"
     );
 }

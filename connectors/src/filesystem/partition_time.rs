@@ -35,7 +35,7 @@ impl PartitionTime {
     pub(super) fn read(options: &OptionReader<'_>) -> Result<Option<Self>> {
         let kind = "partition.time-extractor.kind";
         if let Some(other) = options.text(kind).filter(|kind| *kind != "default") {
-            let expected = "default; no class of a user's can be loaded";
+            let expected = "default; custom Java classes cannot be loaded";
             return Err(options.invalid(kind, other, expected));
         }
         let formatter = options.text(FORMATTER);
@@ -50,8 +50,9 @@ impl PartitionTime {
             by_clock: trigger != Some("partition-time"),
             pattern: options.text(PATTERN).map(str::to_owned),
             formatter: formatter.map(str::to_owned),
-            zone: Zone::parse(zone)
-                .ok_or_else(|| options.invalid(ZONE, zone, "a zone such as 'Europe/Berlin'"))?,
+            zone: Zone::parse(zone).ok_or_else(|| {
+                options.invalid(ZONE, zone, "a time zone such as 'Europe/Berlin'")
+            })?,
             delay: options.duration(DELAY)?.unwrap_or_default(),
         };
         let waits = !time.by_clock || !time.delay.is_zero();
@@ -77,7 +78,8 @@ impl PartitionTime {
         match &self.pattern {
             Some(pattern) if filled(pattern, &columns).contains('$') => {
                 Err(Error::Config(format!(
-                    "option '{PATTERN}' is '{pattern}': a name behind '$' is no column of PARTITIONED BY"
+                    "option '{PATTERN}' is '{pattern}': every name after '$' must be a \
+                     PARTITIONED BY column"
                 )))
             }
             _ => Ok(()),

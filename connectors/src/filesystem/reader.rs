@@ -97,7 +97,7 @@ impl Files {
         }
         Err(Error::External {
             system: "filesystem",
-            message: format!("there is no file or folder {}", self.store.url()),
+            message: format!("no such file or directory: {}", self.store.url()),
         })
     }
 
@@ -143,7 +143,8 @@ impl Files {
         let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
         if UNREADABLE.contains(&extension) {
             return Err(Error::Config(format!(
-                "connector 'filesystem': {} is compressed in a way that is not supported yet; files that end in {} are read",
+                "connector 'filesystem': the compression format of {} is not supported yet; \
+                 supported extensions: {}",
                 self.url_of(path),
                 quoted(COMPRESSED.iter().copied())
             )));

@@ -36,8 +36,8 @@ const DEFAULTS: Defaults = Defaults {
 /// Why nothing is read from here, and what to do.
 pub(crate) fn refuse_source() -> Error {
     Error::Config(
-        "connector 'firehose' cannot be read from: a delivery stream hands its records to its destination only. Read that ('filesystem' for \
-         a bucket of S3), or the stream that feeds it ('kinesis', 'kafka')"
+        "connector 'firehose' cannot be used as a source; read the delivery stream's destination \
+         ('filesystem' for S3) or its source stream ('kinesis', 'kafka') instead"
             .to_owned(),
     )
 }
@@ -142,13 +142,14 @@ impl DeliveryStream {
             request.delivery_stream_name(&self.name).send()
         };
         let answer = ask_if_allowed(call).await.map_err(|failure| {
-            failure.into_error(SYSTEM, &format!("cannot use {}", self.name()))
+            failure.into_error(SYSTEM, &format!("cannot access {}", self.name()))
         })?;
         let description = answer.and_then(|answer| answer.delivery_stream_description);
         let kind = description.map(|stream| stream.delivery_stream_type);
         match kind {
             Some(kind) if kind != DeliveryStreamType::DirectPut => Err(Error::Config(format!(
-                "firehose: {} takes no records from writers: its type is {}; write to what feeds it",
+                "firehose: {} does not accept direct writes because its type is {}; write to its \
+                 source instead",
                 self.name(),
                 kind.as_str()
             ))),

@@ -141,7 +141,7 @@ impl Column {
             }
             other => {
                 return Err(Error::Config(format!(
-                    "column '{}' has the type {other}, which no format can read",
+                    "column '{}' has the type {other}, which no format supports",
                     field.name()
                 )));
             }
@@ -344,7 +344,7 @@ fn checked(offsets: Vec<i32>) -> Result<OffsetBuffer<i32>> {
         Ok(OffsetBuffer::new(offsets.into()))
     } else {
         Err(Error::Data(
-            "the records of one batch have more than 2 GiB in one column".to_owned(),
+            "one column of a record batch exceeds 2 GiB".to_owned(),
         ))
     }
 }

@@ -182,7 +182,7 @@ fn refusal(operation: &str) -> String {
         "u" | "d" => "the event has no 'before' row; for PostgreSQL, set REPLICA IDENTITY of the table to FULL".to_owned(),
         "c" | "r" => "the event has no 'after' row".to_owned(),
         "" => "the event has no 'op'".to_owned(),
-        _ => "the event's 'op' is none of c, r, u and d".to_owned(),
+        _ => "the event's 'op' is not one of c, r, u or d".to_owned(),
     }
 }
 
@@ -230,8 +230,7 @@ impl DebeziumEncoder {
     pub(crate) fn new(schema: SchemaRef, options: &DebeziumOptions) -> Result<Self> {
         if options.schema_include {
             return Err(Error::Config(
-                "option 'debezium-json.schema-include' cannot be true for a table that is written to"
-                    .to_owned(),
+                "option 'debezium-json.schema-include' cannot be true for a sink".to_owned(),
             ));
         }
         Ok(Self {
@@ -354,7 +353,7 @@ mod tests {
                 r#"{"before":null,"after":{"a":1},"op":"u"}"#,
                 "REPLICA IDENTITY",
             ),
-            (r#"{"after":{"a":1},"op":"x"}"#, "none of c, r, u and d"),
+            (r#"{"after":{"a":1},"op":"x"}"#, "not one of c, r, u or d"),
             (r#"{"after":{"a":1}}"#, "no 'op'"),
             (r#"{"op":"c"}"#, "no 'after' row"),
         ];

@@ -41,12 +41,13 @@ fn only_column(schema: &SchemaRef) -> Result<&Arc<Field>> {
             | Values::Float32(_)
             | Values::Float64(_) => Ok(field),
             _ => Err(Error::Config(format!(
-                "format 'raw' cannot hold column '{}': it holds STRING, BYTES, BOOLEAN and the numbers without DECIMAL",
+                "format 'raw' does not support column '{}': supported types are STRING, BYTES, \
+                 BOOLEAN and numeric types other than DECIMAL",
                 field.name()
             ))),
         },
         fields => Err(Error::Config(format!(
-            "format 'raw' is for tables with one physical column; this one has {}",
+            "format 'raw' requires exactly one physical column; the table has {}",
             fields.len()
         ))),
     }
@@ -106,7 +107,7 @@ impl Decoder for RawDecoder {
                     return Err(DecodeError {
                         record: index,
                         reason: format!(
-                            "{} bytes are not a value of type {}",
+                            "{} bytes are not a valid value of type {}",
                             record.len(),
                             column.type_name()
                         ),

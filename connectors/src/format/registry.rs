@@ -75,7 +75,10 @@ impl Format {
             "json" => Kind::Json(JsonOptions::read(options, &inner)?),
             "csv" => Kind::Csv(CsvOptions::read(options, &inner)?),
             "debezium-avro-confluent" => {
-                options.refuse(&format!("{inner}schema"), "it is derived from the table")?;
+                options.refuse(
+                    &format!("{inner}schema"),
+                    "the schema is derived from the table",
+                )?;
                 Kind::DebeziumAvro(ConfluentOptions::read(options, &inner)?)
             }
             "debezium-json" => Kind::DebeziumJson(DebeziumOptions::read(options, &inner)?),
@@ -208,7 +211,7 @@ impl Format {
 
 fn for_files_only(name: &str) -> Error {
     Error::Config(format!(
-        "format '{name}' is one of files: it goes with connector 'filesystem' only"
+        "format '{name}' is a file format and requires connector 'filesystem'"
     ))
 }
 
@@ -216,13 +219,13 @@ fn unknown(key: &str, name: &str) -> Error {
     let listed = quoted(KNOWN.iter().copied());
     if FLINKS_OTHERS.contains(&name) {
         return Error::Config(format!(
-            "option '{key}': the format '{name}' is not supported yet; the ones that are: {listed}"
+            "option '{key}': the format '{name}' is not supported yet; supported formats: {listed}"
         ));
     }
     let hint = nearest(name, KNOWN.iter().copied())
         .map(|near| format!("; did you mean '{near}'?"))
         .unwrap_or_default();
     Error::Config(format!(
-        "option '{key}': there is no format '{name}'{hint}; there are: {listed}"
+        "option '{key}': unknown format '{name}'{hint} (supported formats: {listed})"
     ))
 }

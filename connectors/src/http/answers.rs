@@ -52,7 +52,7 @@ impl Answers {
         let mut decoder = JsonDecoder::new(Arc::clone(&self.told), &self.json)?;
         let decoded = decoder.decode(&[answer]).map_err(|error| {
             Error::Data(format!(
-                "http: an answer of {} does not fit the columns: {}",
+                "http: the response from {} does not match the declared columns: {}",
                 self.url, error.reason
             ))
         })?;

@@ -86,20 +86,21 @@ impl Asked {
             Some(Meaning::Rows) => Ok(content),
             Some(Meaning::NoRow) => Ok(Vec::new()),
             Some(Meaning::Again) => {
-                Err(self.unwell(&format!("answers {status}{}", said(&content))))
+                Err(self.unwell(&format!("returned {status}{}", said(&content))))
             }
             None => Err(self.refused(status, &content)),
         }
     }
 
     async fn send(&self, request: RequestBuilder) -> Result<(StatusCode, Vec<u8>)> {
-        let broken = |error| self.unwell(&format!("does not answer: {}", reason(error)));
+        let broken = |error| self.unwell(&format!("did not respond: {}", reason(error)));
         let mut response = request.send().await.map_err(broken)?;
         let mut content = Vec::new();
         while let Some(part) = response.chunk().await.map_err(broken)? {
             if content.len() + part.len() > MAX_ANSWER {
                 return Err(Error::Data(format!(
-                    "http: {} gives more than {} MiB for one key; ask for less by 'url'",
+                    "http: the response from {} exceeds {} MiB for one key; change 'url' to \
+                     request less data",
                     self.url,
                     MAX_ANSWER >> 20
                 )));
@@ -114,7 +115,7 @@ impl Asked {
         Error::External {
             system: SYSTEM,
             message: format!(
-                "{} {what}; 'lookup.max-retries' says how often it is asked again",
+                "{} {what}; 'lookup.max-retries' sets the number of retries",
                 self.url
             ),
         }
@@ -125,16 +126,19 @@ impl Asked {
         let option = |name: &str| format!("'{}source.lookup.{name}'", self.options.prefix);
         let mend = match status {
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-                format!("give a login in {}", option("header.Authorization"))
+                format!("set credentials in {}", option("header.Authorization"))
             }
             StatusCode::METHOD_NOT_ALLOWED => "choose another 'lookup-method'".to_owned(),
             _ => format!(
-                "correct 'url', or name the status in {} if it means that there is no row",
+                "correct 'url', or add the status to {} if it means that no row matches",
                 option("ignored-response-codes")
             ),
         };
         let said = said(content);
-        Error::Config(format!("http: {} answers {status}{said}; {mend}", self.url))
+        Error::Config(format!(
+            "http: {} returned {status}{said}; {mend}",
+            self.url
+        ))
     }
 }
 

@@ -25,7 +25,8 @@ const SYSTEM: &str = "http";
 /// What is read otherwise than by key.
 pub(crate) fn refuse_source(connector: &str) -> Error {
     Error::Config(format!(
-        "connector '{connector}' does not read whole tables: join the table by its key with FOR SYSTEM_TIME AS OF"
+        "connector '{connector}' does not support table scans: use a lookup join (FOR SYSTEM_TIME \
+         AS OF)"
     ))
 }
 

@@ -18,9 +18,10 @@ use crate::options::OptionReader;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-const IN_PLACES: &str = "write the columns of the path into 'url', as in '/customers/{id}'; GET sends the others in the query, POST and PUT in the body";
+const IN_PLACES: &str = "use column placeholders in 'url', as in '/customers/{id}'; other join \
+    keys go in the query string for GET, and in the body for POST and PUT";
 const WAITS: &str =
-    "waits grow from 0.1 s to 10 s, and 'lookup.max-retries' says how many there are";
+    "retries use exponential backoff from 0.1 s to 10 s; 'lookup.max-retries' sets their number";
 
 /// Options of Flink's connector that are not built, and what to do instead.
 const NOT_BUILT: [(&str, &str); 10] = [
@@ -32,19 +33,20 @@ const NOT_BUILT: [(&str, &str); 10] = [
     ("source.lookup.retry-strategy.fixed-delay.delay", WAITS),
     (
         "source.lookup.continue-on-error",
-        "name the codes that mean that there is no row in the option '...source.lookup.ignored-response-codes'",
+        "list the status codes that mean that no row matches in the option \
+         '...source.lookup.ignored-response-codes'",
     ),
     (
         "source.lookup.proxy.host",
-        "set the variable HTTP_PROXY or HTTPS_PROXY of the task managers",
+        "set the environment variable HTTP_PROXY or HTTPS_PROXY on the task managers",
     ),
     (
         "security.oidc.token.request",
-        "give a token in the option '...source.lookup.header.Authorization'",
+        "set a token in the option '...source.lookup.header.Authorization'",
     ),
     (
         "security.cert.server.allowSelfSigned",
-        "name the server's certificate in the option '...security.cert.server'",
+        "set the option '...security.cert.server' to the server's certificate",
     ),
 ];
 
@@ -106,7 +108,8 @@ impl HttpOptions {
             lookup: LookupOptions::read(&reader)?,
         };
         if matches!(read.lookup.cache, CacheKind::Full { .. }) {
-            let expected = "'NONE' or 'PARTIAL': the service is asked by key only";
+            let expected =
+                "'NONE' or 'PARTIAL', because the connector supports only lookups by key";
             return Err(reader.invalid("lookup.cache", "FULL", expected));
         }
         reader.finish()?;
@@ -123,7 +126,7 @@ fn url(reader: &OptionReader<'_>) -> Result<String> {
     match is_known {
         true => Ok(text.to_owned()),
         false => {
-            let expected = "an address such as 'https://HOST/customers/{id}'";
+            let expected = "a URL such as 'https://HOST/customers/{id}'";
             Err(reader.invalid("url", &shown(text), expected))
         }
     }
@@ -166,7 +169,7 @@ fn headers(reader: &OptionReader<'_>, prefix: &str, method: &Method) -> Result<H
     let key = format!("{prefix}source.lookup.header.");
     for (name, value) in reader.with_prefix(&key) {
         // Without the value, which may be a secret.
-        let broken = || Error::Config(format!("option '{key}{name}' is no header of HTTP"));
+        let broken = || Error::Config(format!("option '{key}{name}' is not a valid HTTP header"));
         let header = HeaderName::from_bytes(name.as_bytes()).map_err(|_| broken())?;
         let value = match header.as_str() {
             "authorization" if !is_raw => login(value.trim()),

@@ -52,7 +52,8 @@ impl Template {
             );
             if is_in_url && is_collection {
                 return Err(Error::Config(format!(
-                    "connector 'http': column '{}' is a collection, which no URL can hold; 'lookup-method' = 'POST' sends it in the body",
+                    "connector 'http': column '{}' is a collection and cannot be sent in a URL; \
+                     set 'lookup-method' = 'POST' to send it in the body",
                     names[number]
                 )));
             }
@@ -132,7 +133,8 @@ fn parts(url: &str, names: &[String]) -> Result<Vec<Part>> {
         let number = names.iter().position(|known| known == name);
         let number = number.ok_or_else(|| {
             Error::Config(format!(
-                "connector 'http': option 'url' has a place for '{name}', by which the table is not joined: add it to ON with ="
+                "connector 'http': option 'url' has a placeholder for '{name}', which is not a \
+                 join key; add an equality condition on it to the ON clause"
             ))
         })?;
         parts.push(Part::Text(text.to_owned()));

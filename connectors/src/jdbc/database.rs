@@ -104,7 +104,7 @@ pub(super) enum Database {
 }
 
 async fn within<T>(limit: Duration, call: impl Future<Output = Outcome<T>>) -> Outcome<T> {
-    let late = || Failure::broken(format!("no answer within {} s", limit.as_secs()));
+    let late = || Failure::broken(format!("timed out after {} s", limit.as_secs()));
     tokio::time::timeout(limit, call)
         .await
         .unwrap_or_else(|_| Err(late()))

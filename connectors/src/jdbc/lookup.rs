@@ -65,7 +65,7 @@ impl Asked {
         let mut each = |cells: &[Cell<'_>]| {
             let number = cells.first().copied().flatten();
             let number = number.and_then(|number| number.parse().ok());
-            let lost = || Failure::broken("a row came back without its key".to_owned());
+            let lost = || Failure::broken("a lookup result row has no key".to_owned());
             found.push(number.ok_or_else(lost)?);
             rows.append(&cells[1..])?;
             Ok(true)

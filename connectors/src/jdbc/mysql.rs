@@ -91,9 +91,9 @@ impl MySql {
         let mut rows = self.0.exec_iter(sql, parameters(columns, all)).await?;
         while let Some(row) = rows.next().await? {
             let cells = (0..row.len()).map(|at| match row.as_ref(at) {
-                Some(Value::Bytes(text)) => std::str::from_utf8(text)
-                    .map(Some)
-                    .map_err(|error| Failure::data(format!("a text is not UTF-8: {error}"))),
+                Some(Value::Bytes(text)) => std::str::from_utf8(text).map(Some).map_err(|error| {
+                    Failure::data(format!("invalid UTF-8 in a string value: {error}"))
+                }),
                 _ => Ok(None),
             });
             if !each(&cells.collect::<Outcome<Vec<_>>>()?)? {

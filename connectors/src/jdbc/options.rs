@@ -163,7 +163,7 @@ fn partitions(options: &OptionReader<'_>) -> Result<Option<Partitions>> {
             lower.and(upper)?;
             let keys = crate::options::quoted(KEYS.into_iter());
             Err(Error::Config(format!(
-                "connector 'jdbc' takes all of {keys}, or none"
+                "connector 'jdbc': set all of {keys}, or none of them"
             )))
         }
     }
@@ -185,7 +185,8 @@ fn server(options: &OptionReader<'_>) -> Result<Server> {
         "mysql" | "mariadb" => (Dialect::MySql, 3306),
         other => {
             return Err(Error::Config(format!(
-                "connector 'jdbc': databases of 'jdbc:{other}:' are not supported yet; PostgreSQL and MySQL are"
+                "connector 'jdbc': 'jdbc:{other}:' URLs are not supported yet; supported \
+                 databases: PostgreSQL, MySQL"
             )));
         }
     };

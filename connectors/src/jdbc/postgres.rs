@@ -67,7 +67,7 @@ fn drive(
 ) -> JoinHandle<()> {
     tokio::spawn(async {
         if let Err(error) = connection.await {
-            tracing::debug!(%error, "a connection to PostgreSQL has ended");
+            tracing::debug!(%error, "PostgreSQL connection closed");
         }
     })
 }

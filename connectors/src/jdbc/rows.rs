@@ -53,10 +53,11 @@ impl Rows {
             let is_time = matches!(column.values, Values::Date(_) | Values::Timestamp(..));
             match cell.filter(|text| !(is_time && text.starts_with(NO_DATE))) {
                 None if column.is_nullable() => column.append_null(),
-                None => return Err(bad(column, "is NULL, and declared NOT NULL")),
+                None => return Err(bad(column, "is NULL but is declared NOT NULL")),
                 Some(text) => {
                     if scalar::append(column, Scalar::Text(text), RULES).is_err() {
-                        let reason = format!("has a value that is no {}", column.type_name());
+                        let reason =
+                            format!("has a value that is not a valid {}", column.type_name());
                         return Err(bad(column, &reason));
                     }
                 }

@@ -139,7 +139,7 @@ impl Rows {
                 done => return done,
             };
             failures += 1;
-            tracing::warn!(%error, failures, "writing to a database is tried again");
+            tracing::warn!(%error, failures, "database write failed; retrying");
             self.open = None;
             std::thread::sleep(Backoff::CALLS.delay_jittered(failures));
         }

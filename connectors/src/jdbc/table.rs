@@ -89,7 +89,7 @@ impl Table {
             let (name, database_type) = find(field.name()).ok_or_else(|| {
                 let names = known.columns.iter().map(|(name, _)| name.as_str());
                 Error::Config(format!(
-                    "connector 'jdbc': table {} has no column '{}'; it has {}",
+                    "connector 'jdbc': table {} has no column '{}'; available columns: {}",
                     known.name,
                     field.name(),
                     crate::options::quoted(names)
@@ -448,7 +448,7 @@ mod tests {
         let error = Table::find(Dialect::MySql, known, &declared, vec![]).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "connector 'jdbc': table t has no column 'b'; it has 'a'"
+            "connector 'jdbc': table t has no column 'b'; available columns: 'a'"
         );
     }
 }

@@ -137,7 +137,7 @@ impl Cluster {
     }
 
     fn ask(&mut self, request: &MetadataRequest) -> Result<MetadataResponse> {
-        let mut last = external("no broker is named in 'properties.bootstrap.servers'");
+        let mut last = external("'properties.bootstrap.servers' lists no broker");
         for address in self.addresses() {
             self.check_wanted()?;
             let connection = self.connector.connect(&address);
@@ -173,7 +173,7 @@ impl Cluster {
     fn unreachable(&self, error: Error) -> Error {
         match is_connection_error(&error) {
             true => external(format!(
-                "no broker answers at '{}' (properties.bootstrap.servers): {error}",
+                "failed to connect to any broker at '{}' (properties.bootstrap.servers): {error}",
                 self.names
             )),
             false => error,
@@ -202,7 +202,7 @@ impl Cluster {
             }
             Some(ResponseError::TopicAuthorizationFailed) => {
                 return Err(Error::Config(format!(
-                    "kafka: the brokers do not let this client use topic '{name}'"
+                    "kafka: not authorized to access topic '{name}'; check the ACLs"
                 )));
             }
             Some(_) => {
@@ -261,13 +261,13 @@ impl Cluster {
     pub fn connection(&mut self, broker: i32) -> Result<&mut Connection> {
         let Some(address) = self.brokers.get(&broker) else {
             return Err(super::connection::connection_error(format!(
-                "broker {broker} is gone"
+                "broker {broker} is not in the cluster metadata"
             )));
         };
         let away = self.away.get(&broker);
         if away.is_some_and(|end| Instant::now() < *end) {
             return Err(super::connection::connection_error(format!(
-                "broker {broker} did not answer in time just now"
+                "broker {broker} timed out recently; backing off"
             )));
         }
         match self.connections.entry(broker) {
@@ -432,7 +432,7 @@ mod tests {
         let mut is_away = |broker| {
             let error = cluster.connection(broker).err().unwrap();
             assert!(is_connection_error(&error), "{error}");
-            error.to_string().contains("just now")
+            error.to_string().contains("timed out recently")
         };
         assert!(is_away(1) && !is_away(2));
     }

@@ -24,7 +24,7 @@ fn encode(producer: &Producer) -> Bytes {
 }
 
 fn decode(bytes: &[u8]) -> Result<Producer> {
-    let broken = || Error::Restore("the snapshot has a broken Kafka committable".to_owned());
+    let broken = || Error::Restore("the snapshot has a corrupt Kafka committable".to_owned());
     let (head, id) = bytes.split_at_checked(11).ok_or_else(broken)?;
     match head {
         [VERSION, p0, p1, p2, p3, p4, p5, p6, p7, e0, e1] => Ok(Producer {
@@ -106,10 +106,11 @@ fn sink_of(committable: &[u8]) -> Option<String> {
 pub fn committable(admin: &Admin, id: &str) -> Result<Bytes> {
     let info = admin
         .describe(id)?
-        .ok_or_else(|| external(format!("the brokers do not know transaction '{id}'")))?;
+        .ok_or_else(|| external(format!("transaction '{id}' is unknown to the brokers")))?;
     if info.state != "Ongoing" {
         return Err(external(format!(
-            "transaction '{id}' is {} before it was committed: it took longer than 'properties.transaction.timeout.ms'",
+            "transaction '{id}' is in state {} before its commit: it timed out; increase \
+             'properties.transaction.timeout.ms'",
             info.state
         )));
     }
@@ -160,13 +161,14 @@ impl Committer for KafkaCommitter {
                 Outcome::Lost(reason) if self.ignores_losses => {
                     tracing::error!(
                         reason,
-                        "going on without a transaction, as 'sink.lost-transactions' says"
+                        "ignoring a lost transaction because 'sink.lost-transactions' is 'ignore'"
                     );
                 }
                 Outcome::Lost(reason) => {
                     return Err(Error::Config(format!(
-                        "kafka: {reason}. An earlier checkpoint or savepoint brings the records back; \
-                         'sink.lost-transactions' = 'ignore' goes on without them"
+                        "kafka: {reason}. Restore from an earlier checkpoint or savepoint to \
+                         write the records again, or set 'sink.lost-transactions' = 'ignore' to \
+                         accept the data loss"
                     )));
                 }
             }
@@ -185,10 +187,7 @@ impl Committer for KafkaCommitter {
         for sink in lineage {
             for id in self.admin.list_open(&sink)? {
                 if self.ids.is_leftover(of, &sink, &id) {
-                    tracing::info!(
-                        transactional_id = id,
-                        "aborting a transaction that was left open"
-                    );
+                    tracing::info!(transactional_id = id, "aborting a lingering transaction");
                     self.admin.fence(&id)?;
                 }
             }

@@ -130,7 +130,8 @@ impl Connection {
         if ResponseError::try_from_code(answer.error_code).is_some() {
             let known: Vec<&str> = answer.mechanisms.iter().map(|name| &**name).collect();
             return Err(external(format!(
-                "{} does not authenticate by {}, but by {known:?}; see 'properties.sasl.mechanism'",
+                "{} does not support SASL mechanism {}; enabled mechanisms: {known:?}; check \
+                 'properties.sasl.mechanism'",
                 self.address,
                 sasl.mechanism()
             )));
@@ -143,7 +144,7 @@ impl Connection {
             match ResponseError::try_from_code(answer.error_code) {
                 None => Ok(answer.auth_bytes.to_vec()),
                 Some(error) => Err(Error::Config(format!(
-                    "kafka: {} does not let the client in: {}; see 'properties.sasl.*'",
+                    "kafka: SASL authentication failed at {}: {}; check 'properties.sasl.*'",
                     self.address,
                     answer
                         .error_message
@@ -198,7 +199,11 @@ impl Connection {
         read.map_err(|error| self.cut(&error))?;
         let length = usize::try_from(i32::from_be_bytes(length)).unwrap_or(usize::MAX);
         if length > ANSWER_BYTES_MAX {
-            return Err(self.broken(key, &"the answer is no Kafka message"));
+            return Err(self.broken(
+                key,
+                &"the response is not a Kafka message; check the port and \
+                'properties.security.protocol'",
+            ));
         }
         let mut answer = Vec::with_capacity(length);
         let read = (&mut self.stream)
@@ -214,7 +219,10 @@ impl Connection {
             .map_err(|error| self.broken(key, &error))?;
         self.answered = self.answered.wrapping_add(1);
         if header.correlation_id != self.answered || !answer.has_remaining() {
-            return Err(self.broken(key, &"the answer is to another request"));
+            return Err(self.broken(
+                key,
+                &"the response's correlation ID does not match the request",
+            ));
         }
         A::decode(&mut answer, version).map_err(|error| self.broken(key, &error))
     }
@@ -231,7 +239,7 @@ impl Connection {
             // As the system says that the socket's time is over.
             std::io::ErrorKind::WouldBlock | std::io::ErrorKind::TimedOut => {
                 connection_error(format!(
-                    "{}: no answer in time ('properties.request.timeout.ms')",
+                    "{}: request timed out ('properties.request.timeout.ms')",
                     self.address
                 ))
             }

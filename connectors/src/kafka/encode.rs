@@ -228,7 +228,8 @@ impl Addresses {
             .any(|field| metadata::key(field) == Some("topic"));
         if topics.single().is_none() && !names_topic {
             return Err(Error::Config(
-                "connector 'kafka' writes to several topics only if each row says which: declare a column STRING METADATA FROM 'topic'"
+                "connector 'kafka' needs the target topic of each row to write to several topics: \
+                 declare a column STRING METADATA FROM 'topic'"
                     .to_owned(),
             ));
         }
@@ -267,7 +268,7 @@ impl Addresses {
     fn topic(&mut self, topic: Option<&str>) -> Result<Arc<str>> {
         let Some(topic) = topic.or_else(|| self.allowed.single()) else {
             return Err(Error::Data(
-                "connector 'kafka': a row names no topic: its metadata column 'topic' is NULL"
+                "connector 'kafka': a row has no target topic: its metadata column 'topic' is NULL"
                     .to_owned(),
             ));
         };
@@ -276,7 +277,8 @@ impl Addresses {
         }
         if !self.allowed.contains(topic) {
             return Err(Error::Data(format!(
-                "connector 'kafka': a row is for topic '{topic}', which 'topic' or 'topic-pattern' of the table do not allow"
+                "connector 'kafka': a row's target topic '{topic}' does not match the table's \
+                 'topic' or 'topic-pattern'"
             )));
         }
         let known: Arc<str> = topic.into();

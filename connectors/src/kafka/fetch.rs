@@ -142,7 +142,7 @@ pub fn round(
                 if !is_connection_error(&error) {
                     return Err(error);
                 }
-                tracing::debug!(%error, "kafka: a fetch is tried again");
+                tracing::debug!(%error, "kafka: fetch failed; retrying");
                 outcomes.extend(asked.iter().map(|it| cut(it.place)));
             }
         }

@@ -122,7 +122,9 @@ impl Fetcher {
         match self.parts.try_recv() {
             Ok(part) => part.map(Some),
             Err(TryRecvError::Empty) => Ok(None),
-            Err(TryRecvError::Disconnected) => Err(external("the fetcher has ended")),
+            Err(TryRecvError::Disconnected) => {
+                Err(external("the fetcher thread stopped unexpectedly"))
+            }
         }
     }
 
@@ -195,7 +197,7 @@ impl Worker {
         let sent = self
             .parts
             .send(Ok(part))
-            .map_err(|_| external("the reader is gone"));
+            .map_err(|_| external("the source reader was closed"));
         self.waker.wake();
         sent
     }
@@ -276,8 +278,9 @@ impl Worker {
         let found = match options.reset {
             Reset::None if !is_new => {
                 return Err(Error::Config(format!(
-                    "kafka: the saved offset {from} is not in partition {partition} of topic '{topic}' any more; records were deleted before they \
-                     were read. '{RESET}' = 'earliest' goes on without them"
+                    "kafka: offset {from} is out of range for partition {partition} of topic \
+                     '{topic}': records were deleted before they were read. Set '{RESET}' = \
+                     'earliest' to continue without them"
                 )));
             }
             Reset::Latest if !is_new => offsets::latest(cluster, options, (topic, partition)),
@@ -290,7 +293,8 @@ impl Worker {
                     partition,
                     from,
                     to,
-                    "kafka: records were deleted before they were read; reading goes on behind them"
+                    "kafka: offset out of range, records were deleted before they were read; \
+                     resetting the offset"
                 );
                 self.splits[number].next_offset = to.min(self.splits[number].stop_offset);
                 self.tell_position(number)
@@ -308,7 +312,7 @@ impl Worker {
         let failures = before.map_or(1, |retry| retry.failures.saturating_add(1));
         if failures == LASTING {
             let (topic, partition) = (&self.splits[number].topic, self.splits[number].partition);
-            tracing::warn!(%error, topic, partition, "kafka: a partition can't be read; it is tried again");
+            tracing::warn!(%error, topic, partition, "kafka: failed to read a partition; retrying");
         }
         let at = Instant::now() + Backoff::CALLS.delay_jittered(failures);
         self.retries.insert(number, Retry { failures, at });
@@ -362,7 +366,8 @@ impl Worker {
             Err(reason) => {
                 let (topic, partition, from) = (&split.topic, split.partition, split.next_offset);
                 return Err(Error::Data(format!(
-                    "kafka: topic '{topic}', partition {partition}, from offset {from} on: {reason}"
+                    "kafka: topic '{topic}', partition {partition}, at or after offset {from}: \
+                     {reason}"
                 )));
             }
         };
@@ -437,7 +442,7 @@ impl Worker {
         };
         // The offsets of a group are for people to look at; the snapshot has the ones that count.
         if let Err(error) = self.admin.commit_offsets(group, &splits) {
-            tracing::warn!(%error, "kafka: the group's offsets were not committed");
+            tracing::warn!(%error, "kafka: failed to commit consumer group offsets");
         }
     }
 
@@ -500,7 +505,7 @@ impl Worker {
             Ok(found) if found.is_empty() => Ok(()),
             Ok(found) => self.read(found),
             Err(error) => {
-                tracing::warn!(%error, "kafka: new partitions were not looked for");
+                tracing::warn!(%error, "kafka: partition discovery failed");
                 Ok(())
             }
         }
@@ -559,7 +564,7 @@ fn refuse(error: &ResponseError, split: &Split) -> Result<()> {
     let topic = &split.topic;
     match error {
         ResponseError::TopicAuthorizationFailed => Err(Error::Config(format!(
-            "kafka: the brokers do not let this client read topic '{topic}'"
+            "kafka: not authorized to read topic '{topic}'; check the ACLs"
         ))),
         _ => Ok(()),
     }

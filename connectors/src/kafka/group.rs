@@ -28,7 +28,7 @@ impl Admin {
         let request = OffsetFetchRequest::default()
             .with_group_id(GroupId(StrBytes::from_string(group.to_owned())))
             .with_topics(Some(vec![wanted]));
-        self.retry("read the offsets of the group", group, || {
+        self.retry("fetch the offsets of consumer group", group, || {
             let answer: OffsetFetchResponse =
                 self.to_coordinator(Kind::Group, group, ApiKey::OffsetFetch, &request, 5)?;
             let found = answer.topics.iter().flat_map(|topic| &topic.partitions);
@@ -40,10 +40,10 @@ impl Admin {
                 None => Ok(Step::Done((offset >= 0).then_some(offset))),
                 Some(error) if is_passing(&error) => Ok(Step::Retry(error.to_string())),
                 Some(ResponseError::GroupAuthorizationFailed) => Err(Error::Config(format!(
-                    "kafka: the brokers do not let this client use the group '{group}'"
+                    "kafka: not authorized to access consumer group '{group}'; check the ACLs"
                 ))),
                 Some(error) => Err(external(format!(
-                    "cannot read the offsets of the group '{group}': {error}"
+                    "failed to fetch the offsets of consumer group '{group}': {error}"
                 ))),
             }
         })

@@ -78,7 +78,8 @@ pub fn check(schema: &Schema, format: &Format, is_written: bool) -> Result<()> {
         match known {
             None => {
                 return Err(Error::Config(format!(
-                    "column '{}': connector 'kafka' has no metadata '{key}' with the format '{}'; there are {}",
+                    "column '{}': connector 'kafka' has no metadata '{key}' with the format '{}'; \
+                     available keys: {}",
                     field.name(),
                     format.name(),
                     quoted(columns.map(|(name, _)| *name))
@@ -86,13 +87,13 @@ pub fn check(schema: &Schema, format: &Format, is_written: bool) -> Result<()> {
             }
             Some((_, false)) if is_written => {
                 return Err(Error::Config(format!(
-                    "column '{}': the metadata '{key}' cannot be written; declare the column VIRTUAL",
+                    "column '{}': the metadata '{key}' is read-only; declare the column VIRTUAL",
                     field.name()
                 )));
             }
             Some(_) if !fits() => {
                 return Err(Error::Config(format!(
-                    "column '{}': the metadata '{key}' is {}",
+                    "column '{}': its type is incompatible with the metadata '{key}', which is {}",
                     field.name(),
                     logical_type(key)
                 )));

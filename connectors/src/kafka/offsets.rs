@@ -102,7 +102,10 @@ pub fn stop(
             let group = options.group.as_deref().unwrap_or_default();
             let committed = admin.committed(group, topic, partition)?;
             committed.ok_or_else(|| {
-                Error::Config(format!("kafka: the group has no offset of topic '{topic}', partition {partition}, to stop at"))
+                Error::Config(format!(
+                    "kafka: the consumer group has no committed offset to stop \
+                    at for topic '{topic}', partition {partition}"
+                ))
             })
         }
         Stop::Timestamp(ms) => at_time(cluster, place, *ms),
@@ -160,7 +163,7 @@ fn ask(cluster: &mut Cluster, place: Place<'_>, time: i64) -> Result<i64> {
     let mut found = answer.topics.iter().flat_map(|topic| &topic.partitions);
     let found = found
         .next()
-        .ok_or_else(|| connection_error("an empty answer"))?;
+        .ok_or_else(|| connection_error("empty response"))?;
     match ResponseError::try_from_code(found.error_code) {
         None => Ok(found.offset),
         Some(error) if error.is_retriable() => Err(connection_error(error)),

@@ -120,9 +120,12 @@ fn refuse_for_upserts(reader: &OptionReader<'_>) -> Result<()> {
         "scan.startup.timestamp-millis",
         "scan.startup.specific-offsets",
     ] {
-        reader.refuse(key, "updates by key are read from the beginning")?;
+        reader.refuse(
+            key,
+            "an upsert source always reads from the earliest offset",
+        )?;
     }
-    reader.refuse("sink.partitioner", "a key's updates are in one partition")?;
+    reader.refuse("sink.partitioner", "records are always partitioned by key")?;
     // Flink collects updates of one key up to these limits and sends the last one. Here each is sent: the table that they make is the same.
     reader.integer("sink.buffer-flush.max-rows", 0..=i64::MAX)?;
     reader.duration("sink.buffer-flush.interval")?;
@@ -215,7 +218,8 @@ impl SourceOptions {
         let by_partition = matches!(start, Start::Offsets(_)) || matches!(stop, Stop::Offsets(_));
         if by_partition && topics.single().is_none() {
             return Err(Error::Config(
-                "connector 'kafka': 'specific-offsets' are those of one topic, but the table has several"
+                "connector 'kafka': 'specific-offsets' requires a single topic, but the table has \
+                 several"
                     .to_owned(),
             ));
         }
@@ -284,8 +288,9 @@ impl SinkOptions {
             .unwrap_or_default();
         if guarantee == Guarantee::ExactlyOnce && prefix.is_empty() {
             return Err(Error::Config(
-                "connector 'kafka' needs 'sink.transactional-id-prefix' for 'sink.delivery-guarantee' = 'exactly-once'; \
-                 choose one that no other job writes with"
+                "connector 'kafka' needs 'sink.transactional-id-prefix' for \
+                 'sink.delivery-guarantee' = 'exactly-once'; choose a prefix that no other job \
+                 uses"
                     .to_owned(),
             ));
         }
@@ -299,7 +304,8 @@ impl SinkOptions {
             return Err(reader.invalid(
                 "properties.acks",
                 reader.text("properties.acks").unwrap_or_default(),
-                "'all', because of 'sink.delivery-guarantee' = 'exactly-once': what one broker alone has is lost with it",
+                "'all' with 'sink.delivery-guarantee' = 'exactly-once', because unreplicated \
+                 records are lost if a broker fails",
             ));
         }
         Ok(Self {

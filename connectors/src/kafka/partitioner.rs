@@ -26,13 +26,14 @@ impl Partitioning {
             "round-robin" if reader.text("key.fields").is_some() => Err(reader.invalid(
                 KEY,
                 value,
-                "'default' or 'fixed': records with a key ('key.fields') are not dealt out in turn",
+                "'default' or 'fixed', because records with a key ('key.fields') cannot be \
+                 partitioned round-robin",
             )),
             "round-robin" => Ok(Self::RoundRobin),
             _ => Err(reader.invalid(
                 KEY,
                 value,
-                "'default', 'fixed' or 'round-robin'; classes are not supported",
+                "'default', 'fixed' or 'round-robin'; custom partitioner classes are not supported",
             )),
         }
     }

@@ -211,7 +211,7 @@ impl Producer {
         let topics: Vec<Arc<str>> = self.targets.all.iter().map(|it| it.topic.clone()).collect();
         let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
         if let Err(error) = self.cluster.refresh(Some(&names)) {
-            tracing::debug!(%error, "kafka: new partitions were not looked for");
+            tracing::debug!(%error, "kafka: partition discovery failed");
         }
         for target in &mut self.targets.all {
             let known = target.partitions.len();
@@ -246,12 +246,13 @@ impl Producer {
             };
             if Instant::now() >= deadline {
                 return Err(external(format!(
-                    "records were not taken within {:?} ('properties.delivery.timeout.ms'): {reason}",
+                    "record delivery timed out after {:?} ('properties.delivery.timeout.ms'): \
+                     {reason}",
                     self.settings.delivery_timeout
                 )));
             }
             failures += 1;
-            tracing::debug!(reason, "kafka: records are sent again");
+            tracing::debug!(reason, "kafka: produce request failed; retrying");
             self.cluster.pause(failures)?;
             self.look_again(&waiting)?;
         }
@@ -292,7 +293,8 @@ impl Producer {
             self.identity.forget()?;
         }
         Err(external(
-            "the brokers forget each transaction before something is written in it",
+            "failed to add partitions to a transaction: the brokers repeatedly reported its \
+             producer ID as unknown",
         ))
     }
 
@@ -428,10 +430,11 @@ impl Producer {
                 Some(ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge) => {
                     if sent.batch.count < 2 {
                         return Err(Error::Data(format!(
-                            "kafka: a record for topic '{topic}' is larger than the brokers take; see the topic's 'max.message.bytes'"
+                            "kafka: a record for topic '{topic}' is too large for the brokers; \
+                             check the topic's 'max.message.bytes'"
                         )));
                     }
-                    tracing::debug!(%topic, "kafka: a batch was too large and is divided");
+                    tracing::debug!(%topic, "kafka: splitting a batch that was too large");
                     let limit = &mut self.targets.all[sent.target].batch_bytes;
                     *limit = (sent.batch.bytes.len() / 2).min(*limit).max(1);
                     left.extend(divide(&sent, self.settings.compression)?);

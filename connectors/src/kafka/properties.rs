@@ -76,9 +76,9 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "group.instance.id",
-        "partitions are not dealt out by the group",
+        "partitions are not assigned through the consumer group",
     ),
-    ("interceptor.classes", "classes can't be loaded"),
+    ("interceptor.classes", "Java classes cannot be loaded"),
     ("partitioner.class", "use 'sink.partitioner'"),
     ("transactional.id", "use 'sink.transactional-id-prefix'"),
 ];
@@ -209,7 +209,7 @@ fn check_names(reader: &OptionReader<'_>) -> Result<()> {
         let is_harmless =
             value == "false" || (key == "enable.auto.commit" && !begins_at_group(reader));
         if let Some((_, why)) = refused.filter(|_| !is_harmless) {
-            return Err(reader.invalid(&name, value, &format!("nothing: {why}")));
+            return Err(reader.invalid(&name, value, &format!("the option to be unset: {why}")));
         }
         let mut known = USED.iter().chain(WITHOUT_EFFECT);
         if Security::concerns(key) || known.any(|known| *known == key) {
@@ -218,7 +218,7 @@ fn check_names(reader: &OptionReader<'_>) -> Result<()> {
         let all = USED.iter().chain(WITHOUT_EFFECT).copied();
         let hint = match nearest(key, all) {
             Some(near) => format!("did you mean 'properties.{near}'?"),
-            None => "it is no setting of Kafka's Java client".to_owned(),
+            None => "it is not a Kafka client property".to_owned(),
         };
         return Err(Error::Config(format!(
             "connector '{}' has no option '{name}'; {hint}",
@@ -348,7 +348,7 @@ mod tests {
                 "5",
                 "'properties.max.poll.records'?",
             ),
-            ("properties.quorum", "5", "no setting"),
+            ("properties.quorum", "5", "not a Kafka client property"),
             (
                 "properties.transactional.id",
                 "x",

@@ -111,7 +111,7 @@ impl Admin {
 
     /// Ends a transaction with success. One that is committed already is success.
     pub fn commit(&self, producer: &Producer) -> Result<Outcome> {
-        self.retry("commit the transaction", &producer.transactional_id, || {
+        self.retry("commit transaction", &producer.transactional_id, || {
             let request = end_of(producer, true);
             let id = &producer.transactional_id;
             let answer: EndTxnResponse =
@@ -133,7 +133,7 @@ impl Admin {
         match ResponseError::try_from_code(answer.error_code) {
             None => Ok(()),
             Some(error) => Err(external(format!(
-                "transaction '{id}' is not aborted: {error}"
+                "failed to abort transaction '{id}': {error}"
             ))),
         }
     }
@@ -143,7 +143,7 @@ impl Admin {
     /// # Errors
     /// [`Error::Config`] if the brokers do not allow transactions that long.
     pub fn begin(&self, id: &str, timeout: Duration) -> Result<Producer> {
-        self.retry("begin the transaction", id, || {
+        self.retry("begin transaction", id, || {
             let request = InitProducerIdRequest::default()
                 .with_transactional_id(Some(transactional_id(id)))
                 .with_transaction_timeout_ms(i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX))
@@ -159,10 +159,13 @@ impl Admin {
                 })),
                 Some(error) if is_passing(&error) => Ok(Step::Retry(error.to_string())),
                 Some(ResponseError::InvalidTransactionTimeout) => Err(Error::Config(format!(
-                    "kafka: the brokers do not allow transactions of {timeout:?}: set 'properties.transaction.timeout.ms' to their \
-                     'transaction.max.timeout.ms' or less"
+                    "kafka: the transaction timeout of {timeout:?} exceeds the brokers' maximum: \
+                     set 'properties.transaction.timeout.ms' to at most their \
+                     'transaction.max.timeout.ms'"
                 ))),
-                Some(error) => Err(external(format!("cannot begin transaction '{id}': {error}"))),
+                Some(error) => Err(external(format!(
+                    "failed to begin transaction '{id}': {error}"
+                ))),
             }
         })
     }
@@ -181,7 +184,7 @@ impl Admin {
             .with_v3_and_below_producer_id(ProducerId(producer.producer_id))
             .with_v3_and_below_producer_epoch(producer.epoch)
             .with_v3_and_below_topics(topics.collect());
-        self.retry("write in the transaction", id, || {
+        self.retry("add partitions to transaction", id, || {
             let answer: AddPartitionsToTxnResponse = self.to_coordinator(
                 Kind::Transaction,
                 id,
@@ -203,7 +206,7 @@ impl Admin {
                 ) => Ok(Step::Done(Joined::Forgotten)),
                 Some(error) if is_passing(&error) => Ok(Step::Retry(error.to_string())),
                 Some(error) => Err(external(format!(
-                    "cannot write in transaction '{id}': {error}"
+                    "failed to add partitions to transaction '{id}': {error}"
                 ))),
             }
         })
@@ -214,8 +217,9 @@ impl Admin {
         let id = &producer.transactional_id;
         let Some(info) = self.describe(id)? else {
             return Ok(Step::Done(Outcome::Lost(format!(
-                "transaction '{id}' can't be committed: {error}; the brokers have forgotten it after 'transactional.id.expiration.ms', and \
-                 its records are lost unless it was committed before"
+                "failed to commit transaction '{id}': {error}; its transactional ID expired \
+                 ('transactional.id.expiration.ms'), and its records are lost unless it was \
+                 committed earlier"
             ))));
         };
         let is_same = info.producer_id == producer.producer_id && info.epoch == producer.epoch;
@@ -223,8 +227,9 @@ impl Admin {
             "CompleteCommit" if is_same => Step::Done(Outcome::Committed),
             "PrepareCommit" | "Ongoing" if is_same => Step::Retry(error.to_string()),
             state => Step::Done(Outcome::Lost(format!(
-                "transaction '{id}' can't be committed: {error}; it is {state}. Its records are lost: it was open for longer than \
-                 'properties.transaction.timeout.ms', or somebody else has ended it"
+                "failed to commit transaction '{id}': {error}; its state is {state}. Its records \
+                 are lost: it timed out ('properties.transaction.timeout.ms') or was aborted by \
+                 another producer"
             ))),
         })
     }
@@ -236,7 +241,7 @@ impl Admin {
 
     /// State of a transaction; `None`: the brokers don't know it.
     pub fn describe(&self, id: &str) -> Result<Option<TransactionInfo>> {
-        self.retry("describe the transaction", id, || {
+        self.retry("describe transaction", id, || {
             let request = DescribeTransactionsRequest::default()
                 .with_transactional_ids(vec![transactional_id(id)]);
             let answer: DescribeTransactionsResponse = self.to_coordinator(
@@ -247,7 +252,7 @@ impl Admin {
                 0,
             )?;
             let Some(state) = answer.transaction_states.into_iter().next() else {
-                return Ok(Step::Retry("an empty answer".to_owned()));
+                return Ok(Step::Retry("empty response".to_owned()));
             };
             match ResponseError::try_from_code(state.error_code) {
                 None => Ok(Step::Done(Some(TransactionInfo {
@@ -258,7 +263,7 @@ impl Admin {
                 Some(ResponseError::TransactionalIdNotFound) => Ok(Step::Done(None)),
                 Some(error) if error.is_retriable() => Ok(Step::Retry(error.to_string())),
                 Some(error) => Err(external(format!(
-                    "transaction '{id}' can't be described: {error}"
+                    "failed to describe transaction '{id}': {error}"
                 ))),
             }
         })
@@ -266,7 +271,7 @@ impl Admin {
 
     /// Ids of the open transactions whose id starts with `prefix`, of all brokers.
     pub fn list_open(&self, prefix: &str) -> Result<Vec<String>> {
-        self.retry("list the transactions", prefix, || {
+        self.retry("list transactions with prefix", prefix, || {
             let metadata: MetadataResponse = self.to_any(
                 ApiKey::Metadata,
                 &MetadataRequest::default().with_topics(Some(Vec::new())),
@@ -315,7 +320,7 @@ impl Admin {
             failures += 1;
             let delay = Backoff::CALLS.delay_jittered(failures);
             if Instant::now() >= deadline || wait(&self.stop, delay).is_err() {
-                return Err(external(format!("cannot {what} '{id}': {reason}")));
+                return Err(external(format!("failed to {what} '{id}': {reason}")));
             }
         }
     }
@@ -326,7 +331,7 @@ impl Admin {
         request: &Q,
         version: i16,
     ) -> Result<A> {
-        let mut last = external("no broker is named in 'properties.bootstrap.servers'");
+        let mut last = external("'properties.bootstrap.servers' lists no broker");
         let first = self.answering.load(Ordering::Relaxed);
         let places = 0..self.bootstrap.len();
         for place in places.clone().skip(first).chain(places.take(first)) {
@@ -367,7 +372,7 @@ impl Admin {
             self.to_any(ApiKey::FindCoordinator, &find, 2)?;
         if let Some(error) = ResponseError::try_from_code(coordinator.error_code) {
             return Err(connection_error(format!(
-                "no coordinator of '{name}': {error}"
+                "no coordinator found for '{name}': {error}"
             )));
         }
         let address = format!("{}:{}", coordinator.host, coordinator.port);

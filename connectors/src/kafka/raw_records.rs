@@ -133,7 +133,7 @@ fn push_headers(all: &mut MapBuilder<StringBuilder, BinaryBuilder>, headers: &He
     }
     // Keys and values are always of the same number.
     if let Err(error) = all.append(true) {
-        tracing::error!(%error, "kafka: headers");
+        tracing::error!(%error, "kafka: failed to decode record headers");
     }
 }
 

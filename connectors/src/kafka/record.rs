@@ -117,7 +117,7 @@ impl RecordFormat {
                 return Err(reader.invalid(
                     "key.fields-prefix",
                     &self.prefix,
-                    &format!("what all columns of the key begin with, but '{column}' does not"),
+                    &format!("a prefix of every key column, but '{column}' does not start with it"),
                 ));
             }
         }
@@ -129,7 +129,8 @@ impl RecordFormat {
         }
         if self.is_upsert && (self.value.emits_updates() || self.key_emits_updates()) {
             return Err(Error::Config(format!(
-                "connector '{UPSERT}' makes the changelog itself: the format '{}' is one, too",
+                "connector '{UPSERT}' requires an insert-only format, but '{}' is a changelog \
+                 format",
                 self.value.name()
             )));
         }
@@ -209,7 +210,7 @@ fn declared_key(reader: &OptionReader<'_>) -> Result<(Option<Format>, Vec<String
         .collect();
     match (&format, columns.is_empty()) {
         (Some(_), true) => Err(Error::Config(
-            "connector 'kafka': 'key.format' needs 'key.fields', the columns that the key holds"
+            "connector 'kafka': 'key.format' needs 'key.fields', the list of key columns"
                 .to_owned(),
         )),
         (None, false) => Err(Error::Config(
@@ -232,7 +233,8 @@ fn upsert_key(
     let columns: Vec<String> = columns.collect();
     if columns.is_empty() {
         return Err(Error::Config(format!(
-            "connector '{UPSERT}' needs a PRIMARY KEY (...) NOT ENFORCED: its records are updates by it"
+            "connector '{UPSERT}' needs a PRIMARY KEY (...) NOT ENFORCED, which defines the \
+             upsert key"
         )));
     }
     Ok((Some(Format::required(reader, "key.")?), columns))

@@ -123,7 +123,7 @@ impl OpenBatch {
         out.put_i32(-1);
         out.put_i32(self.count);
         compress(&self.records, compression, &mut out)
-            .map_err(|error| external(format!("records can't be compressed: {error}")))?;
+            .map_err(|error| external(format!("failed to compress records: {error}")))?;
         let length = (out.len() - LENGTH_END) as i32;
         put_at(&mut out, LENGTH_END - 4, &length.to_be_bytes());
         let count = std::mem::take(&mut self.count);

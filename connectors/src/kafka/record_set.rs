@@ -101,7 +101,7 @@ impl Batch {
             return Ok(None);
         };
         let end = usize::try_from(i32::from_be_bytes(length))
-            .map_err(|_| "a batch of records has no length".to_owned())?
+            .map_err(|_| "corrupt record batch: invalid length".to_owned())?
             + LENGTH_END;
         if set.len() < end {
             return Ok(None);
@@ -111,16 +111,16 @@ impl Batch {
             Some(&MAGIC) if end >= HEADER_BYTES => {}
             Some(old) if *old < MAGIC => {
                 return Err(format!(
-                    "its records are in format {old}, of Kafka before 0.11, which is not supported"
+                    "message format v{old} (Kafka before 0.11) is not supported"
                 ));
             }
-            _ => return Err("a batch of records has no known format".to_owned()),
+            _ => return Err("corrupt record batch: unknown message format".to_owned()),
         }
         let base_offset = batch.get_i64();
         batch.advance(CHECKSUM_AT - 8);
         let checksum = batch.get_u32();
         if crc32c::crc32c(&batch) != checksum {
-            return Err("a batch of records is damaged: its checksum is another".to_owned());
+            return Err("corrupt record batch: checksum mismatch".to_owned());
         }
         debug_assert_eq!(CHECKSUM_AT + 4, ATTRIBUTES_AT);
         let attributes = batch.get_u16();
@@ -153,12 +153,10 @@ impl Batch {
             3 => Lz4::decompress(&mut records, all),
             4 => Zstd::decompress(&mut records, all),
             other => {
-                return Err(format!(
-                    "records are compressed in an unknown way ({other})"
-                ));
+                return Err(format!("unknown compression codec {other}"));
             }
         };
-        records.map_err(|error| format!("records can't be decompressed: {error}"))
+        records.map_err(|error| format!("failed to decompress records: {error}"))
     }
 
     fn each(&self, mut take: impl FnMut(Record<'_>)) -> Result<(), String> {
@@ -167,7 +165,7 @@ impl Batch {
         for _ in 0..self.count {
             let record = self
                 .record(&mut rest)
-                .ok_or("a record is damaged: it ends too early")?;
+                .ok_or("corrupt record: unexpected end of data")?;
             take(record);
         }
         Ok(())

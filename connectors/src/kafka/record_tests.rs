@@ -301,6 +301,6 @@ fn options_that_contradict_each_other_are_refused() {
         "upsert-kafka",
         &[key, ("value.format", "debezium-json")],
         &[0],
-        "makes the changelog itself",
+        "requires an insert-only format",
     );
 }

@@ -98,8 +98,9 @@ fn check_interval(options: &SinkOptions, context: &SinkContext) -> Result<()> {
     match interval.filter(|interval| *interval >= timeout) {
         None => Ok(()),
         Some(interval) => Err(Error::Config(format!(
-            "connector 'kafka': '{INTERVAL}' is {interval:?}, and transactions end after {timeout:?}: set \
-             'properties.transaction.timeout.ms' to more than the interval and the longest outage together"
+            "connector 'kafka': '{INTERVAL}' is {interval:?}, but transactions time out after \
+             {timeout:?}: set 'properties.transaction.timeout.ms' to more than the checkpoint \
+             interval plus the longest expected outage"
         ))),
     }
 }

@@ -42,11 +42,11 @@ impl Split {
 
     /// From [`Self::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Self> {
-        let broken = || Error::Restore("the snapshot has a broken Kafka split".to_owned());
+        let broken = || Error::Restore("the snapshot has a corrupt Kafka split".to_owned());
         let (head, topic) = bytes.split_at_checked(21).ok_or_else(broken)?;
         if head.first() != Some(&VERSION) {
             return Err(Error::Restore(format!(
-                "a Kafka split of version {:?} is not known to this version",
+                "Kafka split state version {:?} is not supported by this version of Weir",
                 head.first()
             )));
         }

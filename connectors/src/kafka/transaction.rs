@@ -90,7 +90,8 @@ impl Identity {
         let lost = self.current.take().filter(|_| self.is_used);
         match lost {
             Some((writer, id)) if writer.is_transactional => Err(external(format!(
-                "the brokers have forgotten transaction '{id}' before its end"
+                "the producer ID of transaction '{id}' expired before the transaction was \
+                 committed"
             ))),
             _ => Ok(()),
         }
@@ -132,7 +133,8 @@ impl Drop for Identity {
         if let (Some(transactions), Some((writer, id))) = (&self.transactions, current)
             && let Err(error) = transactions.admin.abort(&producer(writer, &id))
         {
-            tracing::debug!(%error, "the open transaction was not aborted; the next attempt does it");
+            tracing::debug!(%error, "failed to abort the open transaction; the next attempt will \
+                abort it");
         }
     }
 }
@@ -169,14 +171,17 @@ fn idempotent(cluster: &mut Cluster) -> Result<Writer> {
             Some(error) if error.is_retriable() => {
                 if Instant::now() >= deadline {
                     return Err(external(format!(
-                        "no broker gives out producer ids: {error}"
+                        "timed out waiting for a producer ID: {error}"
                     )));
                 }
                 failures += 1;
                 cluster.pause(failures)?;
             }
             Some(error) => {
-                tracing::warn!("kafka: records that are sent again may be there twice: {error}");
+                tracing::warn!(
+                    "kafka: idempotent writes are unavailable, so retries may duplicate records: \
+                     {error}"
+                );
                 return Ok(Writer::NONE);
             }
         }

@@ -61,7 +61,8 @@ impl Encode for Messages {
         for (row, record) in self.encoded.iter().enumerate() {
             let body = std::str::from_utf8(record).map_err(|_| {
                 Error::Data(
-                    "lambda: a record is no text in UTF-8; a function takes only text".to_owned(),
+                    "lambda: a record is not valid UTF-8; function payloads must be text"
+                        .to_owned(),
                 )
             })?;
             let id = self.numbers.next_id();

@@ -69,8 +69,9 @@ impl Options {
         let max_attempts = reader.integer("function-error.max-attempts", 1..=1_000_000)?;
         if is_event && max_attempts.is_some() {
             return Err(Error::Config(
-                "connector 'lambda': 'function-error.max-attempts' goes with 'invocation-type' = 'RequestResponse' only: what becomes of an \
-                 event is set at the function"
+                "connector 'lambda': 'function-error.max-attempts' requires 'invocation-type' = \
+                 'RequestResponse'; retries of asynchronous invocations are configured on the \
+                 function"
                     .to_owned(),
             ));
         }
@@ -82,7 +83,8 @@ impl Options {
         let format = Format::required(&reader, "")?;
         if format.name() == "avro" {
             return Err(Error::Config(
-                "connector 'lambda': functions get their records as text; use the format 'json', 'csv' or 'raw'"
+                "connector 'lambda': function payloads must be text; use the format 'json', 'csv' \
+                 or 'raw'"
                     .to_owned(),
             ));
         }

@@ -82,7 +82,8 @@ impl LookupOptions {
                     return Err(options.invalid(
                         "lookup.cache",
                         "PARTIAL",
-                        "one of 'lookup.partial-cache.max-rows', '.expire-after-write' and '.expire-after-access' with it",
+                        "one of 'lookup.partial-cache.max-rows', '.expire-after-write' or \
+                         '.expire-after-access' to be set as well",
                     ));
                 }
                 CacheKind::Partial(partial)

@@ -69,7 +69,7 @@ impl LookupTable for Requests {
             match tokio::time::timeout(policy.timeout, answer).await {
                 Ok(answer) => answer,
                 Err(_) => Err(policy.failed(format!(
-                    "no answer after {} ms ('table.exec.async-lookup.timeout')",
+                    "timed out after {} ms ('table.exec.async-lookup.timeout')",
                     policy.timeout.as_millis()
                 ))),
             }
@@ -77,7 +77,7 @@ impl LookupTable for Requests {
         let task = AbortOnDropHandle::new(task);
         Box::pin(async move {
             task.await
-                .map_err(|error| Error::Internal(format!("a lookup has ended: {error}")))?
+                .map_err(|error| Error::Internal(format!("lookup task failed: {error}")))?
         })
     }
 
@@ -137,10 +137,10 @@ impl Policy {
                 other => return other,
             };
             if retries == self.max_retries {
-                return Err(self.failed(format!("asked {} times: {error}", retries + 1)));
+                return Err(self.failed(format!("failed after {} attempts: {error}", retries + 1)));
             }
             retries += 1;
-            tracing::warn!(table = self.name, %error, "a lookup failed and is made again");
+            tracing::warn!(table = self.name, %error, "lookup failed; retrying");
             // Many subtasks fail at the same time, and are not to come back at the same time.
             let jitter = rand::rng().random_range(0.5..1.0);
             tokio::time::sleep(delay.mul_f64(jitter)).await;
@@ -233,12 +233,12 @@ mod tests {
         assert_eq!(ask(shaky(2, 0), 2, 1, 60_000).unwrap().keys, [0, 1, 2]);
         let error = ask(shaky(2, 0), 1, 1, 60_000).unwrap_err().to_string();
         assert!(
-            error.contains("'dim': asked 2 times: test: is down"),
+            error.contains("'dim': failed after 2 attempts: test: is down"),
             "{error}"
         );
         let error = ask(shaky(u32::MAX, 0), u32::MAX, 1, 50).unwrap_err();
         assert!(
-            error.to_string().contains("no answer after 50 ms"),
+            error.to_string().contains("timed out after 50 ms"),
             "{error}"
         );
     }

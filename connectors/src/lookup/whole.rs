@@ -111,7 +111,9 @@ impl Reading {
         }
         let reading = Arc::clone(self);
         let rows = runtime.spawn_blocking(move || reading.read()).await;
-        let rows = rows.map_err(|error| Error::Internal(format!("a table's reader: {error}")))?;
+        let rows = rows.map_err(|error| {
+            Error::Internal(format!("failed to load the lookup table: {error}"))
+        })?;
         let rows = Arc::new(rows?);
         *newest = Some((Instant::now(), Arc::clone(&rows)));
         Ok(rows)
@@ -158,7 +160,7 @@ fn read_all(reader: &mut dyn SourceReader, parker: &Parker) -> Result<Vec<Record
             SourceEvent::Batch { batch, .. } => {
                 if batch.kinds().is_some() {
                     return Err(Error::Config(
-                        "looking up in a table of changes is not supported yet".to_owned(),
+                        "a lookup join with an updating table is not supported yet".to_owned(),
                     ));
                 }
                 batches.push(batch.data().clone());

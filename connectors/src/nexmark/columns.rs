@@ -109,7 +109,8 @@ impl Plan {
             "bid" => Kind::Bid,
             _ => {
                 return Err(Error::Config(format!(
-                    "connector 'nexmark' has no column '{name}': it has event_type INT and the rows person, auction and bid"
+                    "connector 'nexmark' has no column '{name}'; available columns: event_type \
+                     INT and the ROW columns person, auction and bid"
                 )));
             }
         };
@@ -128,7 +129,9 @@ impl Plan {
             let known = fields_of(kind).contains(&child.name().as_str());
             if !known || !is_expected(child.name(), child.data_type()) {
                 return Err(Error::Config(format!(
-                    "connector 'nexmark': '{name}' has no field '{}' of that type: it has {} (ids, prices and category BIGINT, dateTime and expires TIMESTAMP(3), the others STRING)",
+                    "connector 'nexmark': '{name}' has no field '{}' of that type; available \
+                     fields: {} (ids, prices and category BIGINT, dateTime and expires \
+                     TIMESTAMP(3), the others STRING)",
                     child.name(),
                     fields_of(kind).join(", ")
                 )));

@@ -80,10 +80,7 @@ impl NexmarkOptions {
             options.refuse(key, "the rate is constant; set 'next-event.rate'")?;
         }
         for key in ["keep-alive", "stop-at"] {
-            options.refuse(
-                key,
-                "set 'events.num', or leave it out for a source without end",
-            )?;
+            options.refuse(key, "set 'events.num', or omit it for an unbounded source")?;
         }
         options.finish()?;
         Ok(read)

@@ -96,7 +96,7 @@ fn decode_column(
                     bytes.extend_from_slice(text_at(key, cursor, last)?);
                 }
                 offsets.push(i32::try_from(bytes.len()).map_err(|_| {
-                    Error::Data("the keys of one batch hold more than 2 GiB of text".into())
+                    Error::Data("the string keys of one batch exceed 2 GiB".into())
                 })?);
             }
             builder

@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn a_folder_that_cannot_be_opened_is_refused_before_the_job_runs() {
-        for (directory, words) in [("s3://", "no bucket"), ("http://host/c", "'http'")] {
+        for (directory, words) in [("s3://", "bucket name"), ("http://host/c", "'http'")] {
             let refused = placed(directory).unwrap_err();
             let text = refused.message();
             assert!(

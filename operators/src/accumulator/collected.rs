@@ -10,7 +10,7 @@ use weir_dataflow::{Error, Result};
 use super::column::mismatch;
 
 fn wrong(output: &DataType) -> Error {
-    Error::Config(format!("collected values do not become {output}"))
+    Error::Config(format!("cannot convert collected values to {output}"))
 }
 
 /// The values of a list, or those of a bag without their counts; NULL where there are none.

@@ -366,7 +366,7 @@ impl Collection {
     pub fn load(&mut self, slot: u32, name: &[u8], value: &mut Reader<'_>) -> Result<()> {
         let place = name
             .try_into()
-            .map_err(|_| Error::State("the name of a collected value is broken".to_owned()))?;
+            .map_err(|_| Error::State("corrupt key of a collected value".to_owned()))?;
         let (place, slot) = (i64::from_le_bytes(place), slot as usize);
         let count = value.signed()?;
         if !self.groups[slot].values.contains_key(&place) {

@@ -208,9 +208,11 @@ pub fn from_bytes<'a>(
     for value in values {
         present.push(value.is_some());
         bytes.extend_from_slice(value.unwrap_or_default());
-        offsets.push(i32::try_from(bytes.len()).map_err(|_| {
-            Error::Data("the results of one batch hold more than 2 GiB of text".to_owned())
-        })?);
+        offsets.push(
+            i32::try_from(bytes.len()).map_err(|_| {
+                Error::Data("the string results of one batch exceed 2 GiB".to_owned())
+            })?,
+        );
     }
     let data = ArrayData::builder(data_type.clone())
         .len(present.len())

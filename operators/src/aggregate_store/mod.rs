@@ -240,7 +240,7 @@ impl AggregateStore {
         let hashed = key.get(self.unhashed..);
         hashed
             .map(hash_key)
-            .ok_or_else(|| Error::State("a key of an aggregation's state is broken".to_owned()))
+            .ok_or_else(|| Error::State("corrupt key in aggregation state".to_owned()))
     }
 
     fn group_of(&self, slot: u32) -> KeyGroup {
@@ -353,7 +353,8 @@ impl AggregateStore {
             None if table == DISTINCT && self.plan.retracts => return Ok(()),
             None => {
                 return Err(Error::State(
-                    "an entry of a group that does not exist".to_owned(),
+                    "corrupt aggregation state: an entry belongs to a group that does not exist"
+                        .to_owned(),
                 ));
             }
         };

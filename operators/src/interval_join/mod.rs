@@ -65,7 +65,7 @@ impl IntervalJoinOperator {
     /// # Errors
     /// If the description is not consistent.
     pub fn new(spec: &v1::IntervalJoin) -> Result<Self> {
-        let broken = || Error::Config("the job graph has a broken interval join".to_owned());
+        let broken = || Error::Config("the job graph has an invalid interval join".to_owned());
         let join = spec.join.clone().ok_or_else(broken)?;
         let keys = join.left_keys.len();
         let both = matches!(

@@ -57,7 +57,9 @@ impl JoinOperator {
         let keys = spec.left_keys.len();
         let same = keys == spec.right_keys.len() && keys == spec.null_safe.len();
         if spec.kind() == JoinKind::Unspecified || !same {
-            return Err(Error::Config("the job graph has a broken join".to_owned()));
+            return Err(Error::Config(
+                "the job graph has an invalid join".to_owned(),
+            ));
         }
         Ok(Self { spec, opened: None })
     }

@@ -149,7 +149,7 @@ impl Store {
             let (numbers, rest) = item.as_chunks::<8>();
             if numbers.len() != self.sides.len() || !rest.is_empty() {
                 return Err(Error::Restore(
-                    "a join's sequence numbers are broken".to_owned(),
+                    "corrupt sequence numbers in join state".to_owned(),
                 ));
             }
             for (side, number) in self.sides.iter_mut().zip(numbers) {
@@ -450,7 +450,7 @@ impl Store {
 }
 
 fn broken() -> Error {
-    Error::State("an entry of a join's state is broken".to_owned())
+    Error::State("corrupt entry in join state".to_owned())
 }
 
 fn decode<'a>(spec: SideSpec, key: &'a [u8], value: &'a [u8]) -> Result<Entry<'a>> {

@@ -58,7 +58,7 @@ impl LookupJoinOperator {
         let known = matches!(spec.kind(), JoinKind::Inner | JoinKind::Left);
         if !known || spec.left_keys.is_empty() || spec.capacity == 0 {
             return Err(Error::Config(
-                "the job graph has a broken lookup join".to_owned(),
+                "the job graph has an invalid lookup join".to_owned(),
             ));
         }
         Ok(Self {

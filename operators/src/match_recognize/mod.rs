@@ -85,7 +85,7 @@ impl MatchOperator {
             .any(|v| v.max.is_some_and(|max| max < v.min.max(1)));
         if spec.pattern.is_empty() || is_broken {
             return Err(Error::Config(
-                "the job graph has a broken pattern".to_owned(),
+                "the job graph has an invalid MATCH_RECOGNIZE pattern".to_owned(),
             ));
         }
         Ok(Self {

@@ -179,10 +179,12 @@ impl Pattern {
             match row {
                 Some(row) if row > matched.start => Ok(row),
                 Some(_) => Err(Error::Data(format!(
-                    "MATCH_RECOGNIZE: AFTER MATCH SKIP TO '{name}' leads to the match's first row, which would match for ever"
+                    "MATCH_RECOGNIZE: AFTER MATCH SKIP TO '{name}' skips to the first row of the \
+                     match, which would cause an infinite loop"
                 ))),
                 None => Err(Error::Data(format!(
-                    "MATCH_RECOGNIZE: AFTER MATCH SKIP TO '{name}', but a match has no row of '{name}'"
+                    "MATCH_RECOGNIZE: AFTER MATCH SKIP TO '{name}' failed because the match has \
+                     no row mapped to '{name}'"
                 ))),
             }
         };
@@ -343,7 +345,7 @@ mod tests {
     fn a_skip_to_nowhere_is_an_error() {
         for (text, rows, skip, reason) in [
             ("A B", "A B", Skip::ToFirst(0), "first row"),
-            ("A B? C", "A C", Skip::ToLast(1), "no row of 'B'"),
+            ("A B? C", "A C", Skip::ToLast(1), "no row mapped to 'B'"),
         ] {
             let pattern = pattern(text, skip);
             let mut runs = Runs::default();

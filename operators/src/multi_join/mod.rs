@@ -58,7 +58,7 @@ impl MultiJoinOperator {
         let same = spec.inputs.iter().all(|input| input.keys.len() == keys);
         if spec.inputs.len() < 2 || keys == 0 || !same {
             return Err(Error::Config(
-                "the job graph has a broken join of several inputs".to_owned(),
+                "the job graph has an invalid multi-way join".to_owned(),
             ));
         }
         Ok(Self {

@@ -89,7 +89,9 @@ impl OverOperator {
     /// If the description asks for what is not built.
     pub fn new(spec: &v1::OverAggregate) -> Result<Self> {
         if spec.calls.is_empty() || spec.preceding.is_some_and(|preceding| preceding < 0) {
-            return Err(Error::Config("the job graph has a broken OVER".to_owned()));
+            return Err(Error::Config(
+                "the job graph has an invalid OVER aggregation".to_owned(),
+            ));
         }
         Ok(Self {
             spec: spec.clone(),

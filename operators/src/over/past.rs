@@ -422,7 +422,9 @@ impl<'a> Entry<'a> {
         let time = u64::from_be_bytes(reader.array()?);
         let number = u64::from_be_bytes(reader.array()?);
         if !reader.0.is_empty() {
-            return Err(Error::State("a row of an OVER has a broken key".to_owned()));
+            return Err(Error::State(
+                "corrupt row key in OVER aggregation state".to_owned(),
+            ));
         }
         Ok(Self {
             key,

@@ -80,7 +80,9 @@ impl RankOperator {
     /// If the description asks for what is not built.
     pub fn new(spec: &v1::Rank) -> Result<Self> {
         if spec.start == 0 {
-            return Err(Error::Config("the first rank is 1".to_owned()));
+            return Err(Error::Config(
+                "the rank range must start at 1 or higher".to_owned(),
+            ));
         }
         Ok(Self {
             spec: spec.clone(),

@@ -392,7 +392,7 @@ impl RowStore {
 
 fn number_of(bytes: &[u8]) -> Result<u64> {
     let number = bytes.try_into().map(u64::from_be_bytes);
-    number.map_err(|_| Error::State("a row's number in the state is broken".to_owned()))
+    number.map_err(|_| Error::State("corrupt row number".to_owned()))
 }
 
 #[cfg(test)]

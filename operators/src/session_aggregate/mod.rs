@@ -83,7 +83,7 @@ impl SessionAggregateOperator {
         let window = spec.window.unwrap_or_default();
         if window.size_ms <= 0 || spec.phase() != Phase::Single {
             return Err(Error::Config(
-                "a session needs a gap above 0, and has only the phase SINGLE".to_owned(),
+                "a SESSION window requires a positive gap and single-phase aggregation".to_owned(),
             ));
         }
         Ok(Self {
@@ -187,7 +187,7 @@ impl Operator for SessionAggregateOperator {
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
         if batch.kinds().is_some() && !self.spec.input_retracts {
             return Err(Error::Config(
-                "the input of an aggregation in sessions takes rows back, which its plan does not say"
+                "a session aggregation planned for an insert-only input got an updating one"
                     .to_owned(),
             ));
         }

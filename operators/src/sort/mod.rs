@@ -142,7 +142,7 @@ impl Operator for SortOperator {
         });
         for item in context.restored.get(EMITTED_LIST) {
             let bytes = item.as_ref().try_into();
-            let broken = |_| Error::State("the time of a sort's last rows is broken".to_owned());
+            let broken = |_| Error::State("corrupt timestamp in sort state".to_owned());
             self.emitted_ms = i64::from_be_bytes(bytes.map_err(broken)?);
         }
         self.late = late_records(&context.info);

@@ -82,7 +82,9 @@ impl SortedOverOperator {
     pub fn new(spec: &v1::OverAggregate) -> Result<Self> {
         let broken = spec.preceding.is_some_and(|rows| rows < 0 || !spec.rows);
         if spec.calls.is_empty() || spec.order.is_none() || broken {
-            return Err(Error::Config("the job graph has a broken OVER".to_owned()));
+            return Err(Error::Config(
+                "the job graph has an invalid OVER aggregation".to_owned(),
+            ));
         }
         Ok(Self {
             spec: spec.clone(),

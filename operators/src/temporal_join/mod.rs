@@ -69,7 +69,7 @@ impl TemporalJoinOperator {
     /// # Errors
     /// If the description is not consistent.
     pub fn new(spec: &v1::TemporalJoin) -> Result<Self> {
-        let broken = || Error::Config("the job graph has a broken temporal join".to_owned());
+        let broken = || Error::Config("the job graph has an invalid temporal join".to_owned());
         let join = spec.join.clone().ok_or_else(broken)?;
         let keys = join.left_keys.len();
         let known = matches!(join.kind(), JoinKind::Inner | JoinKind::Left);
@@ -227,7 +227,7 @@ impl Operator for TemporalJoinOperator {
 
 /// Behind all numbers that any subtask has given: a key's next row may come to another one.
 fn next_row(context: &OpenContext) -> Result<i64> {
-    let broken = |_| Error::Restore("a temporal join's row number is broken".to_owned());
+    let broken = |_| Error::Restore("corrupt row number in temporal join state".to_owned());
     let mut next = 0;
     for item in context.restored.get(NEXT_ROW) {
         let number = item.as_ref().try_into().map(i64::from_be_bytes);
@@ -293,7 +293,12 @@ impl Open {
         let kinds = waiting.column(width).as_primitive::<Int8Type>();
         let kinds = rows.values().iter().map(|row| {
             let kind = RowKind::from_u8(kinds.value(*row as usize) as u8);
-            kind.ok_or_else(|| Error::State("a waiting row has no kind".to_owned()))
+            kind.ok_or_else(|| {
+                Error::State(
+                    "corrupt temporal join state: a buffered row has an invalid row kind"
+                        .to_owned(),
+                )
+            })
         });
         context
             .out

@@ -184,7 +184,7 @@ impl Versions {
                 .collect();
             let bytes: Vec<&[u8]> = some.iter().map(|row| self.store.bytes(*row)).collect();
             let columns = self.codec.decode(&keys, &bytes)?;
-            let broken = || Error::State("a version's row is broken".to_owned());
+            let broken = || Error::State("corrupt row version in temporal join state".to_owned());
             let times = millis(columns.get(self.time_column).ok_or_else(broken)?)?;
             let deleted = columns.last().and_then(|column| column.as_boolean_opt());
             let deleted = deleted.ok_or_else(broken)?;

@@ -407,7 +407,7 @@ fn split(rows: usize, slice_of: impl Fn(usize, Option<Span>) -> Span) -> Vec<(Sp
 pub(crate) fn millis(column: &ArrayRef) -> Result<Cow<'_, [i64]>> {
     if column.null_count() > 0 {
         return Err(Error::Data(
-            "the time attribute of a row is NULL; a window needs a time: filter such rows out"
+            "the time attribute of a row is NULL; filter such rows out before the window"
                 .to_owned(),
         ));
     }

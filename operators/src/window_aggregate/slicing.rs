@@ -53,7 +53,8 @@ impl Slicing {
         let two = matches!(kind, v1::WindowKind::Hop | v1::WindowKind::Cumulate);
         if size <= 0 || (two && slide <= 0) {
             return Err(Error::Config(format!(
-                "a window of {size} ms with a step of {slide} ms is none"
+                "invalid window: the size ({size} ms) and the slide or step ({slide} ms) must be \
+                 positive"
             )));
         }
         match kind {

@@ -69,7 +69,7 @@ impl WindowJoinOperator {
         if spec.kind() == v1::JoinKind::Unspecified || spec.left_keys.len() != spec.right_keys.len()
         {
             return Err(Error::Config(
-                "the job graph has a broken window join".to_owned(),
+                "the job graph has an invalid window join".to_owned(),
             ));
         }
         Ok(Self {

@@ -249,7 +249,7 @@ impl RowsCodec {
             let batch = batch?;
             if batch.schema().fields().len() != self.schema.fields().len() {
                 return Err(Error::Restore(
-                    "the rows of a window join have other columns than the query".to_owned(),
+                    "the columns in the window join's state do not match the query".to_owned(),
                 ));
             }
             let columns = batch.columns().to_vec();
@@ -347,5 +347,5 @@ fn parse_key(key: &[u8]) -> Result<(WindowKey, u64)> {
 }
 
 fn broken_key() -> Error {
-    Error::Restore("rows that wait for their window have a broken key".to_owned())
+    Error::Restore("corrupt key of buffered window rows".to_owned())
 }

@@ -60,7 +60,9 @@ impl WindowRankOperator {
     /// If the description is broken.
     pub fn new(spec: &v1::WindowRank) -> Result<Self> {
         if spec.start == 0 {
-            return Err(Error::Config("the first rank is 1".to_owned()));
+            return Err(Error::Config(
+                "the rank range must start at 1 or higher".to_owned(),
+            ));
         }
         Ok(Self {
             spec: spec.clone(),

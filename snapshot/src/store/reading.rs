@@ -47,7 +47,7 @@ where
                 if !has_begun {
                     return Err(error);
                 }
-                tracing::debug!("{error}; it is read on from byte {}", answer.next);
+                tracing::debug!("{error}; resuming the read at byte {}", answer.next);
                 answer = again(answer.next).await?;
                 has_begun = false;
             }

@@ -116,7 +116,7 @@ impl Store {
             match self.call("publish", &staged.path, complete).await {
                 Ok(_) => return Ok(()),
                 Err(error) if self.exists(&staged.path).await? => {
-                    tracing::debug!(%error, "published by another one");
+                    tracing::debug!(%error, "the upload was already completed");
                     return Ok(());
                 }
                 Err(error @ SnapshotError::NotFound { .. }) if attempt == PUBLISH_ATTEMPTS => {
@@ -149,7 +149,7 @@ impl Store {
         let (mut key_marker, mut upload_marker) = (String::new(), String::new());
         loop {
             let page = self.page_of_uploads(bucket, &key_marker, &upload_marker);
-            let page = limited("list the uploads of", &self.url, page).await??;
+            let page = limited("list multipart uploads in", &self.url, page).await??;
             for listed in page.uploads {
                 // A prefix ends anywhere: what begins like this folder may be beside it.
                 let key = Key::parse(&listed.key).ok();
@@ -179,7 +179,7 @@ impl Store {
                 Ok(page) => return Ok(page),
                 Err(failure) if attempt == LIST_ATTEMPTS || !failure.may_pass => {
                     return Err(SnapshotError::Store {
-                        action: "list the uploads of",
+                        action: "list multipart uploads in",
                         url: self.url.to_string(),
                         message: failure.message,
                     });
@@ -192,7 +192,7 @@ impl Store {
 
     pub(super) fn bucket(&self, path: &str) -> Result<&Arc<s3::Bucket>> {
         let bucket = self.bucket.as_ref();
-        bucket.ok_or_else(|| bad_url(&self.url_of(path), "only S3 has uploads"))
+        bucket.ok_or_else(|| bad_url(&self.url_of(path), "multipart uploads require S3"))
     }
 }
 
@@ -227,7 +227,7 @@ async fn list_uploads(
         });
     }
     from_reader(body.as_ref())
-        .map_err(|error| Failure::passing(format!("the answer is not readable: {error}")))
+        .map_err(|error| Failure::passing(format!("invalid response: {error}")))
 }
 
 /// Of one try.

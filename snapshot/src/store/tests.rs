@@ -97,8 +97,8 @@ async fn a_path_cannot_leave_the_folder() {
 fn a_bad_url_is_refused_with_the_reason() {
     for (url, words) in [
         ("gs://bucket/x", "the scheme 'gs' is not supported"),
-        ("s3:///x", "names no bucket"),
-        ("s3://", "names no bucket"),
+        ("s3:///x", "bucket name is missing"),
+        ("s3://", "bucket name is missing"),
         ("", "it is empty"),
     ] {
         let error = Store::open(url, &S3Config::default())

@@ -118,11 +118,11 @@ impl Contents {
         match (found.next(), found.next()) {
             (Some(one), None) => Ok(one),
             (None, _) => Err(Error::Config(format!(
-                "the snapshot has no operator '{wanted}'; it has {}",
+                "the snapshot has no operator '{wanted}'; available operators: {}",
                 listed()
             ))),
             (Some(_), Some(_)) => Err(Error::Config(format!(
-                "'{wanted}' means more than one operator of the snapshot: name it by its id; there are {}",
+                "'{wanted}' is ambiguous: specify the operator by its id; available operators: {}",
                 listed()
             ))),
         }
@@ -140,17 +140,25 @@ impl OperatorContents {
             Some(name) => self.tables.iter().find(|table| table.name == name),
         };
         found.ok_or_else(|| {
-            let names: Vec<_> = self.tables.iter().map(|t| format!("'{}'", t.name)).collect();
+            let names: Vec<_> = self
+                .tables
+                .iter()
+                .map(|t| format!("'{}'", t.name))
+                .collect();
             let name = &self.name;
             Error::Config(match (names.is_empty(), wanted) {
                 (true, _) => format!(
-                    "the snapshot has state of operator '{name}', but no description of it: it was written by a Weir that did not write any"
+                    "the snapshot has state of operator '{name}' but no state schema for it: it \
+                     was written by an older version of Weir"
                 ),
                 (false, Some(wanted)) => format!(
-                    "operator '{name}' has no table '{wanted}'; it has {}",
+                    "operator '{name}' has no table '{wanted}'; available tables: {}",
                     names.join(", ")
                 ),
-                (false, None) => format!("operator '{name}' has {}", names.join(", ")),
+                (false, None) => format!(
+                    "operator '{name}' has several tables; specify one of: {}",
+                    names.join(", ")
+                ),
             })
         })
     }

@@ -123,7 +123,7 @@ impl SnapshotReader {
         let options = StateOptions {
             folder: self.folder.join(format!("part-{part}")),
             key_groups: range.ok_or_else(|| {
-                Error::Restore("a part of the state has no range of key groups".to_owned())
+                Error::Restore("a keyed state snapshot has no key group range".to_owned())
             })?,
             memory: Arc::clone(&self.memory),
             copies: None,

@@ -326,8 +326,8 @@ fn damage_is_found_and_names_the_file() {
         let mut flipped = whole.clone();
         flipped[whole.len() / 2] ^= 1;
         for (bytes, words) in [
-            (Some(&flipped[..]), "is damaged: its checksum is"),
-            (Some(&whole[1..]), "is damaged: it has"),
+            (Some(&flipped[..]), "is corrupt: its checksum is"),
+            (Some(&whole[1..]), "is corrupt: it has"),
             (None, "does not exist"),
         ] {
             match bytes {
@@ -364,12 +364,12 @@ fn a_hostile_manifest_is_refused() {
     };
     for name in ["../../escape", "/etc/passwd", "", ".."] {
         let shown = change(&|bad| bad.files[0].local_name = name.to_owned());
-        assert!(shown.contains("is no file name"), "{shown}");
+        assert!(shown.contains("is not a valid file name"), "{shown}");
     }
     let shown = change(&|bad| bad.files.retain(|file| file.local_name.ends_with(".sst")));
     assert!(shown.contains("MANIFEST"), "{shown}");
     let shown = change(&|bad| bad.key_groups = None);
-    assert!(shown.contains("range of key groups"), "{shown}");
+    assert!(shown.contains("key group range"), "{shown}");
 }
 
 #[test]

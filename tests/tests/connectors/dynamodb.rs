@@ -192,7 +192,7 @@ fn what_cannot_be_written_is_refused_with_the_services_words_and_the_mend() {
         "VALUES (1)",
         "",
     )
-    .refuses(&["'shop' is of type S there, but the column becomes N"]);
+    .refuses(&["'shop' has type S in DynamoDB, but the column maps to N"]);
     insert("shops", key, "VALUES ('a')", "'sink.ignore-null' = 'true',").refuses(&[
         "no option 'sink.ignore-null'",
         "did you mean 'sink.ignore-nulls'?",
@@ -200,8 +200,8 @@ fn what_cannot_be_written_is_refused_with_the_services_words_and_the_mend() {
     let large = "shop STRING, text STRING, PRIMARY KEY (shop) NOT ENFORCED";
     let values = "VALUES ('a', 'x'), ('b', REPEAT('x', 500000)), ('c', 'x')";
     insert("shops", large, values, "").refuses(&[
-        "does not take a record: ValidationException: Item size has exceeded the maximum allowed size",
-        "'sink.refused-records' = 'skip'",
+        "rejected a record: ValidationException: Item size has exceeded the maximum allowed size",
+        "'sink.refused-records' to 'skip'",
     ]);
     insert("shops", large, values, "'sink.refused-records' = 'skip',").fine();
     let mut shops: Vec<Value> = scan(&caller, "shops")

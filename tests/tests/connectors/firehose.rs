@@ -121,14 +121,14 @@ fn what_cannot_be_written_is_refused_with_the_services_words_and_the_mend() {
         "create it first, or correct its name or 'aws.region'",
     ]);
     insert("events", "").refuses(&[
-        "does not take a record: a record has 1100008 bytes; the limit is 1024000",
-        "'sink.refused-records' = 'skip'",
+        "rejected a record: a record has 1100008 bytes; the limit is 1024000",
+        "'sink.refused-records' to 'skip'",
     ]);
     insert("events", "'sink.batch.max-size' = '501',")
         .refuses(&["'sink.batch.max-size'", "from 1 to 500"]);
     insert("events", "'sink.delimiter' = 'x',").refuses(&["no option 'sink.delimiter'"]);
     sql(&format!("{} SELECT * FROM t;", table("events", ""))).refuses(&[
-        "cannot be read from",
+        "cannot be used as a source",
         "'filesystem'",
         "'kinesis'",
     ]);

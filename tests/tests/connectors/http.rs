@@ -76,19 +76,21 @@ fn several_rows_are_found_by_post_and_remembered() {
 fn what_cannot_be_asked_is_refused_with_the_mend() {
     let shop = Shop::start().unwrap();
     sql(&items(&shop, "/items", "")).refuses(&[
-        "/items answers 401 Unauthorized",
+        "/items returned 401 Unauthorized",
         "who are you?",
         "'gid.connector.http.source.lookup.header.Authorization'",
     ]);
     sql(&items(&shop, "/down", ", 'lookup.max-retries' = '1'")).refuses(&[
-        "asked 2 times",
-        "/down answers 503 Service Unavailable",
+        "failed after 2 attempts",
+        "/down returned 503 Service Unavailable",
         "too busy",
         "'lookup.max-retries'",
     ]);
-    sql(&items(&shop, "/items/{item}", "")).refuses(&["'url' has a place for 'item'"]);
+    sql(&items(&shop, "/items/{item}", "")).refuses(&["'url' has a placeholder for 'item'"]);
     let example = example(&shop);
     let tables = &example[..example.find("SELECT").unwrap()];
-    sql(&format!("{tables} SELECT * FROM customers;"))
-        .refuses(&["connector 'http' does not read whole tables", "by its key"]);
+    sql(&format!("{tables} SELECT * FROM customers;")).refuses(&[
+        "connector 'http' does not support table scans",
+        "lookup join",
+    ]);
 }

@@ -117,7 +117,7 @@ fn every_way_in_is_good_for_exactly_once_and_wrong_ones_are_named() {
     );
     let said = read(&kafka.sasl, &wrong);
     said.refuses(&[
-        "does not let the client in",
+        "SASL authentication failed",
         "SCRAM-SHA-512",
         "properties.sasl",
     ]);

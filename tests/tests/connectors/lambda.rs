@@ -133,7 +133,7 @@ fn what_a_function_cannot_take_is_told_apart_and_the_rest_is_written() {
     insert("record", "'key.fields' = 'key',")
         .refuses(&["'key.fields'", "there is no column 'key'"]);
     insert("record", "'function-error.max-attempts' = '2',").refuses(&[
-        "function 'record' in us-east-1 does not take a record: FunctionError:",
+        "function 'record' in us-east-1 rejected a record: FunctionError:",
         "cannot take this",
     ]);
     std::fs::remove_file(&log).ok();

@@ -128,7 +128,7 @@ fn what_does_not_fit_is_refused_by_name_before_anything_runs() {
             &[
                 "'GroupAggregate'",
                 "'MAX(total)'",
-                "was INT and is SMALLINT",
+                "changed from INT to SMALLINT",
             ],
         ),
         (
@@ -137,7 +137,10 @@ fn what_does_not_fit_is_refused_by_name_before_anything_runs() {
                 ("shop STRING, item", "shop BIGINT, item"),
                 ("answer (shop STRING", "answer (shop BIGINT"),
             ],
-            &["GlobalWindowAggregate", "'shop' was STRING and is BIGINT"],
+            &[
+                "GlobalWindowAggregate",
+                "'shop' changed from STRING to BIGINT",
+            ],
         ),
         (
             "group-aggregate",
@@ -177,7 +180,7 @@ fn what_does_not_fit_is_refused_by_name_before_anything_runs() {
         (
             "window-join",
             &[("TABLE orders", "TABLE sales"), (" answer", " matches")],
-            &["another job", "'Source: orders'"],
+            &["different job", "'Source: orders'"],
         ),
     ];
     for (name, edits, parts) in shown {
@@ -216,7 +219,8 @@ fn rows_in_flight_have_the_columns_that_they_have() {
     let checkpoint = manifest_folder(&IN_FLIGHT.stored(&version).join("snapshot"));
     let script = IN_FLIGHT.script(&place.input(), &place.output(), Run::default());
     let dropped = edit(&script, &[(", total INT", ""), (", SUM(price)", "")]);
-    place
-        .run_script(&dropped, Some(&checkpoint), 2)
-        .refuses(&["in flight to operator 'GroupAggregate'", "a savepoint"]);
+    place.run_script(&dropped, Some(&checkpoint), 2).refuses(&[
+        "in-flight data for operator 'GroupAggregate'",
+        "a savepoint",
+    ]);
 }

@@ -178,7 +178,7 @@ fn a_snapshot_without_descriptions_says_so() {
         "--output",
         "x",
     ])
-    .refuses(&["'GroupAggregate'", "no description"]);
+    .refuses(&["'GroupAggregate'", "no state schema"]);
 }
 
 #[test]

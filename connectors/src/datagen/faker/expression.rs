@@ -26,7 +26,7 @@ impl Expression {
                 parts.push(Part::Text(rest[..at].to_owned()));
             }
             let inside = &rest[at + 2..];
-            let end = end_of_call(inside).ok_or("'#{' without its '}'")?;
+            let end = end_of_call(inside).ok_or("'#{' has no closing '}'")?;
             parts.push(Part::Call(call(&inside[..end])?));
             rest = &inside[end + 1..];
         }
@@ -68,7 +68,7 @@ fn call(text: &str) -> Result<Provider, String> {
             .strip_prefix('\'')
             .and_then(|rest| rest.split_once('\''));
         let (argument, behind) = quoted.ok_or_else(|| {
-            format!("'{rest}' in '{text}': arguments stand in quotes, with commas between them")
+            format!("'{rest}' in '{text}': arguments must be quoted and separated by commas")
         })?;
         arguments.push(argument.to_owned());
         let behind = behind.trim();
@@ -148,8 +148,8 @@ mod tests {
         }
         let error = |text| Expression::parse(text).err().unwrap();
         assert!(error("#{Name.fristName}").contains("did you mean 'name.firstname'?"));
-        assert!(error("#{Name.firstName").contains("without its '}'"));
-        assert!(error("#{number.numberBetween 1,2}").contains("in quotes"));
+        assert!(error("#{Name.firstName").contains("has no closing '}'"));
+        assert!(error("#{number.numberBetween 1,2}").contains("must be quoted"));
         assert!(error("#{number.numberBetween '1'}").contains("takes"));
     }
 }

@@ -64,7 +64,8 @@ impl FakeValue {
                 Ok(Self::Row(fields.collect::<Result<_>>()?))
             }
             DataType::Map(..) => Err(Error::Config(format!(
-                "connector '{}': '{path}' is a MAP inside of an ARRAY or a ROW, which is not supported yet",
+                "connector '{}': '{path}' is a MAP inside an ARRAY or a ROW, which is not \
+                 supported yet",
                 reader.connector()
             ))),
             data_type => {
@@ -110,7 +111,7 @@ impl FakeValue {
                 }
                 scalar::append(column, Scalar::Text(&text), RULES).map_err(|_| {
                     let (name, type_name) = (column.name(), column.type_name());
-                    format!("column '{name}' is {type_name}, and its expression gives '{text}'")
+                    format!("column '{name}' is {type_name}, but its expression produced '{text}'")
                 })?;
             }
             _ => return Err(format!("column '{}' has changed its type", column.name())),

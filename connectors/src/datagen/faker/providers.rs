@@ -89,20 +89,23 @@ const PLAIN: &[(&str, Plain)] = &[
 /// Calls with arguments: name, what it takes.
 const WITH_ARGUMENTS: &[(&str, &str)] = &[
     ("bothify", "a pattern such as '??-##'"),
-    ("date.birthday", "nothing, or the least and the highest age"),
+    (
+        "date.birthday",
+        "no arguments, or a minimum and a maximum age",
+    ),
     ("date.future", "a number and a unit, such as '15','SECONDS'"),
     ("date.past", "a number and a unit, such as '15','SECONDS'"),
     ("letterify", "a pattern such as '??'"),
     (
         "number.numberbetween",
-        "a number and a higher one, which is left out",
+        "a lower bound and a greater, exclusive upper bound",
     ),
     (
         "number.randomdouble",
-        "the digits behind the point, the lowest and the highest number",
+        "the number of decimal places, a minimum and a maximum",
     ),
     ("numerify", "a pattern such as '##'"),
-    ("options.option", "at least one text"),
+    ("options.option", "at least one string"),
     ("regexify", "a regular expression"),
     ("time.future", "a number and a unit, such as '15','SECONDS'"),
     ("time.past", "a number and a unit, such as '15','SECONDS'"),
@@ -136,7 +139,7 @@ pub(super) fn find(name: &str, arguments: &[String]) -> Result<Provider, String>
     let names = names.chain(WITH_ARGUMENTS.iter().map(|(known, _)| *known));
     let hint = match nearest(&wanted, names) {
         Some(near) => format!("did you mean '{near}'?"),
-        None => "Options.option gives one of the texts that you name".to_owned(),
+        None => "use Options.option to choose from your own list of values".to_owned(),
     };
     Err(format!("'{name}' is not supported yet; {hint}"))
 }

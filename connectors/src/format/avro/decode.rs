@@ -88,12 +88,13 @@ impl AvroDecoder {
             let room = self.records.capacity();
             let taken = self.records.decode(framed).map_err(|error| {
                 failed(format!(
-                    "it is no Avro record of the table's schema: {error}"
+                    "invalid Avro record for the table's schema: {error}"
                 ))
             })?;
             if taken < framed.len() || self.records.capacity() + 1 != room {
                 return Err(failed(format!(
-                    "it is no Avro record of the table's schema: its {} bytes are too many or too few",
+                    "invalid Avro record for the table's schema: its length of {} bytes does not \
+                     match the schema",
                     record.len()
                 )));
             }

@@ -64,7 +64,7 @@ impl AvroOptions {
         let encoding = format!("{prefix}encoding");
         if options.choice(&encoding, &["binary", "json"])? == Some("json") {
             return Err(Error::Config(format!(
-                "option '{encoding}' = 'json' is not supported yet; 'binary' is"
+                "option '{encoding}' = 'json' is not supported yet; use 'binary'"
             )));
         }
         let codec = format!("{prefix}codec");
@@ -75,7 +75,8 @@ impl AvroOptions {
             Some("null") => None,
             Some(other) => {
                 return Err(Error::Config(format!(
-                    "option '{codec}' = '{other}' is not supported yet; 'snappy', 'deflate', 'zstandard' and 'null' are"
+                    "option '{codec}' = '{other}' is not supported yet; use 'snappy', 'deflate', \
+                     'zstandard' or 'null'"
                 )));
             }
         };

@@ -22,7 +22,7 @@ pub(super) fn of_table(schema: &Schema, mapping: TimestampMapping) -> Result<Str
         .map(|record| record.to_string())
         .map_err(|Refused { path, reason }| {
             Error::Config(format!(
-                "format 'avro' cannot hold column '{path}': {reason}"
+                "format 'avro' does not support column '{path}': {reason}"
             ))
         })
 }
@@ -32,7 +32,8 @@ pub(super) fn of_table(schema: &Schema, mapping: TimestampMapping) -> Result<Str
 /// # Errors
 /// For a column that the schema has not.
 pub(in crate::format) fn projected(record: &str, columns: &Schema) -> Result<String> {
-    let broken = |reason: String| Error::Config(format!("the Avro schema of the table: {reason}"));
+    let broken =
+        |reason: String| Error::Config(format!("invalid Avro schema for the table: {reason}"));
     let mut record: Value =
         serde_json::from_str(record).map_err(|error| broken(error.to_string()))?;
     let all = record["fields"].take();
@@ -43,7 +44,7 @@ pub(in crate::format) fn projected(record: &str, columns: &Schema) -> Result<Str
             .find(|field| field["name"] == column.name().as_str());
         found
             .cloned()
-            .ok_or_else(|| broken(format!("it has no field '{}'", column.name())))
+            .ok_or_else(|| broken(format!("field '{}' is missing", column.name())))
     });
     record["fields"] = Value::Array(fields.collect::<Result<_>>()?);
     Ok(record.to_string())
@@ -208,12 +209,13 @@ impl Derive {
             (TimestampMapping::Correct, 4..=6) => "micros",
             (TimestampMapping::Legacy, _) => {
                 return Err(Refused::of(format!(
-                    "a precision of {precision} is above 3; up to 6 goes with 'avro.timestamp_mapping.legacy' = 'false'"
+                    "precision {precision} exceeds the maximum of 3; set \
+                     'avro.timestamp_mapping.legacy' = 'false' to allow up to 6"
                 )));
             }
             (TimestampMapping::Correct, _) => {
                 return Err(Refused::of(format!(
-                    "a precision of {precision} is above 6, which is Avro's highest"
+                    "precision {precision} exceeds the maximum of 6 for Avro"
                 )));
             }
         };
@@ -225,7 +227,7 @@ fn text_keys(key: &LogicalField) -> std::result::Result<(), Refused> {
     match key.logical_type {
         LogicalType::Char(_) | LogicalType::VarChar(_) => Ok(()),
         _ => Err(Refused::of(format!(
-            "the keys of Avro's maps are texts, not {}",
+            "Avro map keys must be strings, not {}",
             key.logical_type
         ))),
     }

@@ -187,7 +187,7 @@ fn what_avro_cannot_hold_is_refused_with_its_column() {
         .unwrap()
         .to_string();
     assert!(
-        error.contains("column 'm'") && error.contains("texts, not INT"),
+        error.contains("column 'm'") && error.contains("strings, not INT"),
         "{error}"
     );
 }

@@ -39,7 +39,7 @@ impl ConfluentDecoder {
             let decoder =
                 AvroDecoder::of_writer(&writer, &self.reader, &self.schema, Header::Own(id));
             let decoder = decoder.map_err(|error| {
-                format!("what was written with schema {id} cannot be read as the table: {error}")
+                format!("writer schema {id} is incompatible with the table's schema: {error}")
             })?;
             self.decoders.insert(id, decoder);
         }
@@ -80,7 +80,9 @@ impl Decoder for ConfluentDecoder {
             };
             let id = id.ok_or_else(|| DecodeError {
                 record: first,
-                reason: "it does not begin with the number of a schema, as records of a schema registry do".to_owned(),
+                reason: "unknown magic byte or missing schema ID: the record is not in the Schema \
+                    Registry wire format"
+                    .to_owned(),
             })?;
             let length = rest
                 .iter()

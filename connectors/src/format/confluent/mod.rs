@@ -39,7 +39,7 @@ impl ConfluentOptions {
             && !serde_json::from_str(text)
                 .is_ok_and(|json: serde_json::Value| json["type"] == "record")
         {
-            return Err(options.invalid(&schema, text, "an Avro schema of a record"));
+            return Err(options.invalid(&schema, text, "an Avro record schema"));
         }
         Ok(Self {
             registry: Arc::new(Registry::read(options, prefix)?),

@@ -70,12 +70,11 @@ impl Registry {
         let text = options.required(&url_key)?;
         let urls = text.split(',').map(|url| Url::parse(url.trim()));
         let urls = urls.collect::<std::result::Result<Vec<_>, _>>();
-        let urls = urls.map_err(|_| {
-            options.invalid(&url_key, text, "an address such as 'http://registry:8081'")
-        })?;
+        let urls = urls
+            .map_err(|_| options.invalid(&url_key, text, "a URL such as 'http://registry:8081'"))?;
         options.refuse(
             &format!("{prefix}properties"),
-            "the options have names of their own",
+            "use the format's URL, authentication and SSL options instead",
         )?;
         Ok(Self {
             urls,
@@ -113,13 +112,13 @@ impl Registry {
             })?;
             if !answer["schemaType"].is_null() && answer["schemaType"] != "AVRO" {
                 return Err(Error::Config(format!(
-                    "schema registry: schema {id} is none of Avro, but {}",
+                    "schema registry: schema {id} has type {}, but only Avro is supported",
                     answer["schemaType"]
                 )));
             }
             let schema = answer["schema"]
                 .as_str()
-                .ok_or_else(|| broken("it has no 'schema'"))?;
+                .ok_or_else(|| broken("field 'schema' is missing"))?;
             self.schemas.lock().insert(id, schema.into());
         }
         self.last_known.store(i64::from(id), Ordering::Relaxed);
@@ -163,7 +162,7 @@ impl Registry {
                 .body(body.clone())
         })?;
         let id = answer["id"].as_u64().and_then(|id| u32::try_from(id).ok());
-        let id = id.ok_or_else(|| broken("it has no 'id'"))?;
+        let id = id.ok_or_else(|| broken("field 'id' is missing"))?;
         self.written_id.get_or_init(|| id);
         Ok(())
     }
@@ -211,7 +210,9 @@ impl Registry {
                 if Instant::now() >= deadline {
                     return Err(Error::External {
                         system: "schema registry",
-                        message: format!("{about}: '{url}' does not answer: {reason}"),
+                        message: format!(
+                            "{about}: request to '{url}' failed after retries: {reason}"
+                        ),
                     });
                 }
             }
@@ -252,7 +253,7 @@ fn join(url: &Url, parts: &[&str]) -> Url {
 fn broken(what: &str) -> Error {
     Error::External {
         system: "schema registry",
-        message: format!("the answer is not one of a schema registry: {what}"),
+        message: format!("invalid response: {what}"),
     }
 }
 

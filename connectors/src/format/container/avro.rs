@@ -92,7 +92,7 @@ fn header_of(mut file: &File) -> std::result::Result<(Vec<u8>, String), String> 
     file.seek(SeekFrom::End(-16)).map_err(text)?;
     file.read_exact(&mut end).map_err(text)?;
     if end != header.sync() {
-        return Err("it is cut off: it does not end with its sync marker".to_owned());
+        return Err("the file is truncated: it does not end with its sync marker".to_owned());
     }
     let schema = header.writer_schema().map_err(|error| error.to_string())?;
     let length = usize::try_from(header.header_len()).map_err(|error| error.to_string())?;

@@ -50,7 +50,7 @@ impl ParquetFiles {
             Some("LZ4_RAW") => Compression::LZ4_RAW,
             Some(other) => {
                 return Err(Error::Config(format!(
-                    "option '{compression}' = '{other}' is not supported yet; the ones that are: {}",
+                    "option '{compression}' = '{other}' is not supported yet; supported values: {}",
                     crate::options::quoted(built.into_iter())
                 )));
             }
@@ -59,16 +59,14 @@ impl ParquetFiles {
             let key = format!("{prefix}{key}");
             if options.boolean(&key)?.is_some_and(|value| value != only) {
                 return Err(Error::Config(format!(
-                    "option '{key}' = '{}' is not supported yet: timestamps are 64-bit numbers in UTC",
+                    "option '{key}' = '{}' is not supported yet: timestamps are always written as \
+                     INT64 in UTC",
                     !only
                 )));
             }
         }
         let unit = format!("{prefix}timestamp.time.unit");
-        options.refuse(
-            &unit,
-            "timestamps are written in the unit of their precision",
-        )?;
+        options.refuse(&unit, "the time unit follows from the column's precision")?;
         let block = options.memory(&format!("{prefix}block.size"))?;
         let dictionary = options.boolean(&format!("{prefix}enable.dictionary"))?;
         Ok(Self {
@@ -104,7 +102,7 @@ pub(super) fn check(schema: &SchemaRef) -> Result<()> {
         ) = found.as_ref().map(|found| &found.logical_type)
         {
             return Err(Error::Config(format!(
-                "format 'parquet' cannot hold column '{}': there is no type for {} in it",
+                "format 'parquet' does not support column '{}' of type {}",
                 field.name(),
                 found.map_or_else(String::new, |found| found.to_string())
             )));

@@ -57,7 +57,7 @@ impl CsvDecoder {
     /// Appends the row of a record, or none for an empty line or a comment.
     fn read_record(&mut self, record: &[u8]) -> std::result::Result<(), String> {
         let text = std::str::from_utf8(record)
-            .map_err(|error| format!("byte {}: not UTF-8", error.valid_up_to()))?;
+            .map_err(|error| format!("byte {}: invalid UTF-8", error.valid_up_to()))?;
         let text = text.strip_suffix('\r').unwrap_or(text);
         if text.is_empty() || (self.options.allow_comments && text.starts_with('#')) {
             return Ok(());
@@ -127,8 +127,13 @@ fn append(
             column.set_valid();
             appended
         }
-        _ => scalar::append(column, Scalar::Text(text), RULES)
-            .map_err(|_| format!("field '{}': not a {}", column.name(), column.type_name())),
+        _ => scalar::append(column, Scalar::Text(text), RULES).map_err(|_| {
+            format!(
+                "field '{}': not a valid {}",
+                column.name(),
+                column.type_name()
+            )
+        }),
     };
     if appended.is_err() && options.ignore_parse_errors && column.is_nullable() {
         column.truncate(before);

@@ -46,7 +46,7 @@ impl CsvOptions {
         }
         let first_line = key("ignore-first-line");
         if options.connector() != "filesystem" {
-            options.refuse(&first_line, "only files have a first line")?;
+            options.refuse(&first_line, "it applies only to the 'filesystem' connector")?;
         }
         let array_key = key("array-element-delimiter");
         Ok(Self {
@@ -75,7 +75,8 @@ pub(super) fn check_type(field: &Field) -> Result<()> {
         return Ok(());
     }
     Err(Error::Config(format!(
-        "format 'csv' cannot hold column '{}': it holds no MAP, and ARRAY and ROW of scalars only",
+        "format 'csv' does not support column '{}': MAP is not supported, and ARRAY and ROW may \
+         contain only scalar types",
         field.name()
     )))
 }

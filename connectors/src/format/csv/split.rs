@@ -42,7 +42,7 @@ impl Fields {
                 None => {
                     let at = line.len() - rest.len();
                     return Err(format!(
-                        "byte {at}: expected the delimiter behind the quote"
+                        "byte {at}: expected a delimiter after the closing quote"
                     ));
                 }
             }
@@ -97,7 +97,7 @@ impl Fields {
             let special = |character| character == quote || Some(character) == escape;
             let Some(at) = rest.find(special) else {
                 let at = line.len() - text.len();
-                return Err(format!("byte {at}: a quote is not closed"));
+                return Err(format!("byte {at}: unterminated quoted field"));
             };
             self.text.push_str(&rest[..at]);
             rest = &rest[at..];

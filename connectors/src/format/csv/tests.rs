@@ -85,10 +85,10 @@ fn broken_lines_are_refused_with_the_field() {
     let errors = [
         ("1,a", "6 fields expected, found 2"),
         (",a,,,,", "field 'id': not a INT"),
-        ("1,\"a", "byte 3: a quote is not closed"),
+        ("1,\"a", "byte 3: unterminated quoted field"),
         (
             "1,\"a\"b,,,,",
-            "byte 5: expected the delimiter behind the quote",
+            "byte 5: expected a delimiter after the closing quote",
         ),
         ("1,a,,,,,x", "6 fields expected, found 7"),
         ("1,a,,,,,,", "6 fields expected, found 8"),

@@ -70,7 +70,7 @@ impl JsonDecoder {
     /// Appends the rows of a record: one object, an array of objects, or none for an empty record or `null`.
     fn read_record(&mut self, record: &[u8]) -> std::result::Result<(), String> {
         let text = std::str::from_utf8(record)
-            .map_err(|error| format!("byte {}: not UTF-8", error.valid_up_to()))?;
+            .map_err(|error| format!("byte {}: invalid UTF-8", error.valid_up_to()))?;
         let mut parser = Parser::new(text, self.reader.has_decimals);
         let read = match parser.peek() {
             0 => Ok(()),
@@ -387,11 +387,11 @@ fn null(column: &mut Column, position: usize) -> Parsed<()> {
 /// The error for a value of another type. It does not show the value: records may hold secrets, and errors go to logs.
 fn mismatch(column: &Column, position: usize, first: u8) -> Box<Fault> {
     let found = match first {
-        b'"' => "a text that is none",
+        b'"' => "a string that cannot be converted",
         b'{' => "an object",
         b'[' => "an array",
         b't' | b'f' => "a boolean",
-        _ => "a number that is none",
+        _ => "a number that cannot be converted",
     };
     let expected = if column.name().is_empty() {
         "a JSON object".to_owned()

@@ -49,7 +49,7 @@ impl<'a> Parser<'a> {
 
     pub(super) fn broken<T>(&self, reason: &str) -> Parsed<T> {
         let reason = if self.at >= self.text.len() {
-            format!("the JSON text ends too early: {reason}")
+            format!("unexpected end of JSON input: {reason}")
         } else {
             reason.to_owned()
         };
@@ -167,7 +167,7 @@ impl<'a> Parser<'a> {
             }
             None => {
                 self.at = self.text.len();
-                self.broken("a text is not closed")
+                self.broken("unterminated string")
             }
         }
     }
@@ -177,7 +177,7 @@ impl<'a> Parser<'a> {
             let rest = &self.bytes()[self.at..];
             let Some(length) = memchr2(b'"', b'\\', rest) else {
                 self.at = self.text.len();
-                return self.broken("a text is not closed");
+                return self.broken("unterminated string");
             };
             out.push_str(&self.text[self.at..self.at + length]);
             self.at += length + 1;
@@ -196,7 +196,7 @@ impl<'a> Parser<'a> {
                 b'u' => self.unicode()?,
                 _ => {
                     self.at -= 1;
-                    return self.broken("an unknown escape in a text");
+                    return self.broken("invalid escape sequence in a string");
                 }
             });
         }
@@ -226,7 +226,7 @@ impl<'a> Parser<'a> {
         let digits = self.bytes().get(self.at..self.at + 4);
         let digits = digits.filter(|digits| digits.iter().all(u8::is_ascii_hexdigit));
         let Some(digits) = digits.and_then(|digits| std::str::from_utf8(digits).ok()) else {
-            return self.broken("an escape \\u has no four hexadecimal digits");
+            return self.broken("expected four hexadecimal digits after \\u");
         };
         self.at += 4;
         Ok(u32::from_str_radix(digits, 16).unwrap_or(0))
@@ -322,7 +322,7 @@ impl<'a> Parser<'a> {
         if self.peek() == b'"' {
             Ok(())
         } else {
-            self.broken("expected a field's name")
+            self.broken("expected a field name")
         }
     }
 }

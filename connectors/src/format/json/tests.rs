@@ -131,17 +131,17 @@ fn errors_say_where_and_why_without_the_value() {
         (
             LogicalType::Int,
             "\"secret\"",
-            "byte 5, field 'a': expected INT, found a text that is none",
+            "byte 5, field 'a': expected INT, found a string that cannot be converted",
         ),
         (
             LogicalType::Int,
             "3000000000",
-            "byte 5, field 'a': expected INT, found a number that is none",
+            "byte 5, field 'a': expected INT, found a number that cannot be converted",
         ),
         (
             LogicalType::TinyInt,
             "128",
-            "byte 5, field 'a': expected TINYINT, found a number that is none",
+            "byte 5, field 'a': expected TINYINT, found a number that cannot be converted",
         ),
         (
             LogicalType::BigInt,
@@ -151,7 +151,7 @@ fn errors_say_where_and_why_without_the_value() {
         (
             LogicalType::Timestamp(3),
             "\"2026-03-31T18:40:01\"",
-            "byte 5, field 'a': expected TIMESTAMP(3), found a text that is none",
+            "byte 5, field 'a': expected TIMESTAMP(3), found a string that cannot be converted",
         ),
         (
             LogicalType::Int,
@@ -166,7 +166,7 @@ fn errors_say_where_and_why_without_the_value() {
         (
             LogicalType::Int,
             "\"a",
-            "byte 8, field 'a': the JSON text ends too early: a text is not closed",
+            "byte 8, field 'a': unexpected end of JSON input: unterminated string",
         ),
     ];
     for (logical, text, expected) in cases {

@@ -81,7 +81,7 @@ impl Iam {
     ) -> Result<(String, Option<SystemTime>)> {
         let failed = |error: &dyn std::fmt::Display| Error::External {
             system: "kafka",
-            message: format!("no credentials of AWS: {error}; see 'aws.credentials.*'"),
+            message: format!("failed to load AWS credentials: {error}; check 'aws.credentials.*'"),
         };
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -91,7 +91,7 @@ impl Iam {
             let config = self.aws.load().await?;
             let provider = config
                 .credentials_provider()
-                .ok_or_else(|| failed(&"there is no provider"))?;
+                .ok_or_else(|| failed(&"no credentials provider is configured"))?;
             let credentials = provider
                 .provide_credentials()
                 .await
@@ -118,8 +118,9 @@ fn signed(
     now: SystemTime,
     lifetime: Duration,
 ) -> Result<String> {
-    let failed =
-        |error: &dyn std::fmt::Display| Error::Internal(format!("the token for MSK: {error}"));
+    let failed = |error: &dyn std::fmt::Display| {
+        Error::Internal(format!("failed to create the MSK IAM token: {error}"))
+    };
     let address = format!("https://kafka.{region}.amazonaws.com/?Action=kafka-cluster%3AConnect");
     let mut url = Url::parse(&address).map_err(|error| failed(&error))?;
     let mut settings = SigningSettings::default();

@@ -107,7 +107,8 @@ impl Security {
         for (key, value) in reader.with_prefix("properties.") {
             let is_known = OPTIONS.contains(&key) || is_of_stores(key) || is_met(key, value);
             if Self::concerns(key) && !is_known {
-                let names = "the connector's documentation has those that are, under the names of the Java client";
+                let names = "see the Kafka connector documentation for the supported security \
+                    properties, which use the Java client's names";
                 reader.refuse(&format!("properties.{key}"), names)?;
             }
         }
@@ -118,7 +119,13 @@ impl Security {
         let checks_host = match reader.text(check) {
             None | Some("https") => true,
             Some("") => false,
-            Some(other) => return Err(reader.invalid(check, other, "'https', or '' for no check")),
+            Some(other) => {
+                return Err(reader.invalid(
+                    check,
+                    other,
+                    "'https', or '' to disable hostname verification",
+                ));
+            }
         };
         let tls = protocol.ends_with("SSL").then_some(Tls {
             stores,
@@ -195,7 +202,7 @@ fn read_sasl(reader: &OptionReader<'_>) -> Result<Sasl> {
             return Err(reader.invalid(
                 &key,
                 class,
-                "a handler of MSK IAM; others are not supported yet",
+                "an MSK IAM callback handler; others are not supported yet",
             ));
         }
     }

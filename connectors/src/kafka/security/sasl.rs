@@ -24,7 +24,8 @@ pub fn authenticate(sasl: &Sasl, mut exchange: impl FnMut(&[u8]) -> Result<Vec<u
         } => {
             let nonce = BASE64_STANDARD_NO_PAD.encode(rand::random::<[u8; 24]>());
             let scram = Scram::new(*hash, user, password, nonce);
-            let no_scram = || external("the broker's answer to SCRAM is none");
+            let no_scram =
+                || external("SASL authentication failed: invalid SCRAM response from the broker");
             let challenge = text(exchange(scram.first().as_bytes())?);
             let last = scram.last(&challenge).ok_or_else(no_scram)?;
             let answer = text(exchange(last.message.as_bytes())?);
@@ -39,7 +40,7 @@ pub fn authenticate(sasl: &Sasl, mut exchange: impl FnMut(&[u8]) -> Result<Vec<u
             match answer.is_empty() {
                 true => Ok(()),
                 false => Err(external(format!(
-                    "the broker refuses the token: {}",
+                    "SASL authentication failed: the broker rejected the token: {}",
                     text(answer)
                 ))),
             }

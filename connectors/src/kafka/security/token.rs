@@ -46,8 +46,9 @@ impl Tokens {
                 subject: subject.clone(),
             }),
             _ => Err(Error::Config(format!(
-                "option 'properties.sasl.jaas.config' of connector 'kafka': the login module {} with these options is not supported yet; for \
-                 OAUTHBEARER there are IAMLoginModule and unsecured tokens (unsecuredLoginStringClaim_sub)",
+                "option 'properties.sasl.jaas.config' of connector 'kafka': the login module {} \
+                 with these options is not supported yet; OAUTHBEARER supports IAMLoginModule and \
+                 unsecured tokens (unsecuredLoginStringClaim_sub)",
                 module.class
             ))),
         }
@@ -56,7 +57,7 @@ impl Tokens {
     /// One that is valid from now on. May wait for a service.
     pub fn next(&self) -> Result<String> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = now.map_err(|error| Error::Internal(format!("the clock: {error}")))?;
+        let now = now.map_err(|error| Error::Internal(format!("invalid system time: {error}")))?;
         let end = now + LIFETIME;
         match self {
             Self::Iam(signed) => {
