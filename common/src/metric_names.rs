@@ -1,4 +1,4 @@
-//! Names of all metrics; docs/metrics.md lists the same ones. Prometheus' conventions: unit last, `_total` for counters.
+//! Names of all metrics; docs/reference/metrics.md lists the same ones. Prometheus' conventions: unit last, `_total` for counters.
 
 /// Labels of a subtask's metrics: `job`, `vertex`, `subtask`.
 pub const RECORDS_IN: &str = "weir_records_in_total";

@@ -1,184 +1,189 @@
-# Values of the Weir chart. values.schema.json refuses whatever is not listed here.
+# Default values for the Weir chart. values.schema.json rejects unknown values.
 
-# Replaces the chart's name in the names of all objects.
+# Overrides the chart name in resource names.
 nameOverride: ""
-# Replaces RELEASE-CHART in the names of all objects.
+# Overrides RELEASE-CHART in resource names.
 fullnameOverride: ""
 
 image:
-  # Image made from deploy/docker/Dockerfile.
+  # Image built from deploy/docker/Dockerfile.
   repository: weir
-  # Tag; empty: the chart's appVersion.
+  # Image tag. Defaults to the chart's appVersion.
   tag: ""
-  # "sha256:..."; beats the tag.
+  # Image digest ("sha256:..."). Takes precedence over the tag.
   digest: ""
   # Always, IfNotPresent or Never.
   pullPolicy: IfNotPresent
-# Names of secrets for the registry: [{name: registry}].
+# Image pull secrets, such as [{name: registry}].
 imagePullSecrets: []
 
-# Id of the Weir cluster; processes of another one are refused. Empty: NAMESPACE-FULLNAME. Do not change it later: the job managers' data carry it.
+# Weir cluster ID. Defaults to NAMESPACE-FULLNAME. It is stored on the job managers' volumes and
+# cannot be changed later.
 clusterId: ""
-# DNS domain of the Kubernetes cluster, in the addresses under which the pods reach each other.
+# DNS domain of the Kubernetes cluster, used in pod addresses.
 clusterDomain: cluster.local
 
 log:
   # json or text.
   format: json
-  # "info", "debug", "warn,weir_jobmanager=debug".
+  # Log levels, such as "info" or "warn,weir_jobmanager=debug".
   filter: info
 
-# Defaults for all jobs, under Flink's keys; a script's SET beats them. Checkpoints need a directory that all pods can reach:
+# Default job settings; SET in a script overrides them. Checkpoints need a directory that all pods
+# can reach:
 #   execution.checkpointing.dir: s3://bucket/checkpoints
 #   execution.checkpointing.savepoint-dir: s3://bucket/savepoints
 #   execution.checkpointing.interval: 10 s
-# Values are texts: quote numbers.
+# Values are strings, so quote numbers and booleans.
 jobDefaults: {}
 
-# Further keys of Weir's configuration file (docs/configuration.md), merged over what the chart makes:
+# Additional configuration keys (docs/reference/configuration.md), merged over the generated file:
 #   jobmanager: {slot_timeout_ms: 120000}
 config: {}
 
 jobmanager:
-  # 3 (one may fail) or 5 (two may), or 1 without fault tolerance. More later: raise it, then `weir jobmanager add` the new ones; fewer:
-  # `weir jobmanager remove` those with the highest ids, then lower it (docs/high-availability.md).
+  # Number of job managers: 1, 3 (tolerates one failure) or 5 (tolerates two). Changing it later
+  # also requires `weir jobmanager add` or `remove`; see docs/deployment/kubernetes.md.
   replicas: 3
   # gRPC port of job managers.
   port: 6123
-  # How often task managers report, in milliseconds.
+  # Interval between task manager heartbeats, in milliseconds.
   heartbeatIntervalMs: 500
-  # Silence after which a task manager counts as lost, in milliseconds.
+  # Time without a heartbeat after which a task manager is considered lost, in milliseconds.
   heartbeatTimeoutMs: 5000
   storage:
     # Size of the volume for the Raft log and state of each job manager.
     size: 4Gi
-    # Storage class; empty: the cluster's default.
+    # Storage class. Defaults to the cluster's default class.
     storageClassName: ""
     # Annotations of the volume claims.
     annotations: {}
-    # What becomes of the claims when the release is deleted: Retain or Delete.
+    # Retention policy of the volume claims when the release is deleted: Retain or Delete.
     whenDeleted: Retain
   podDisruptionBudget:
-    # Keeps the majority of three running while nodes are drained. There is none for a single job manager: it would block every drain.
+    # Keeps a quorum running during node drains. Not created for a single job manager, where it
+    # would block every drain.
     enabled: true
-  # Requests and limits.
+  # Resource requests and limits.
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 1Gi}
-  # Node labels that are required.
+  # Node selector.
   nodeSelector: {}
-  # Tolerations of nodes' taints.
+  # Tolerations.
   tolerations: []
   # Affinity rules.
   affinity: {}
-  # Spread over failure domains. Empty: one a node where possible. A constraint without labelSelector gets that of these pods.
+  # Topology spread constraints. Defaults to one pod per node where possible. A constraint without
+  # a labelSelector selects these pods.
   topologySpreadConstraints: []
   # Priority class of the pods.
   priorityClassName: ""
-  # Annotations of the pods.
+  # Pod annotations.
   podAnnotations: {}
-  # Labels of the pods.
+  # Pod labels.
   podLabels: {}
-  # Time for a clean end after SIGTERM, in seconds.
+  # Time allowed for a graceful shutdown, in seconds.
   terminationGracePeriodSeconds: 30
-  # Further environment: [{name: RUST_BACKTRACE, value: "1"}].
+  # Additional environment variables, such as [{name: RUST_BACKTRACE, value: "1"}].
   extraEnv: []
-  # Further volumes of the pods.
+  # Additional volumes.
   extraVolumes: []
-  # Where the container mounts them.
+  # Additional volume mounts.
   extraVolumeMounts: []
 
 taskmanager:
   # Number of task managers.
   replicas: 2
-  # Slots (threads that run subtasks) of each; a job of parallelism N needs N slots.
+  # Slots per task manager. A job with parallelism N needs N slots.
   slots: 2
-  # Memory for data of each process, in bytes; at most four fifths of the memory limit less 192 MiB.
+  # Memory budget per task manager, in bytes. Capped at 0.8 * (memory limit - 192 MiB).
   memoryBytes: 671088640
-  # Parallel uploads and downloads of snapshot files.
+  # Number of concurrent uploads and downloads of checkpoint files.
   transferThreads: 4
   # gRPC port of task managers.
   port: 6122
   storage:
-    # Size of the scratch space: for RocksDB up to twice the state (taskmanager.local_copies), and copies of files that are read from S3. What it holds is
-    # rebuilt from the last checkpoint.
+    # Size of the scratch volume: up to twice the state size, plus files downloaded from S3. Lost
+    # state is restored from the latest checkpoint.
     size: 10Gi
-    # Storage class of a volume made with each pod and deleted with it. Empty: the node's disk (emptyDir), limited to the size.
+    # Storage class of an ephemeral volume per pod. If empty, an emptyDir of that size is used.
     storageClassName: ""
   podDisruptionBudget:
-    # Limits how many task managers a drain takes away at once.
+    # Limits how many task managers a node drain evicts at once.
     enabled: true
-    # That many: a number or a percentage.
+    # A number or a percentage.
     maxUnavailable: 1
-  # Requests and limits; one CPU a slot is a good start.
+  # Resource requests and limits. Start with one CPU per slot.
   resources:
     requests: {cpu: "1", memory: 1Gi}
     limits: {memory: 2Gi}
-  # Node labels that are required.
+  # Node selector.
   nodeSelector: {}
-  # Tolerations of nodes' taints.
+  # Tolerations.
   tolerations: []
   # Affinity rules.
   affinity: {}
-  # As for job managers.
+  # Topology spread constraints, with the same defaults as for job managers.
   topologySpreadConstraints: []
   # Priority class of the pods.
   priorityClassName: ""
-  # Annotations of the pods.
+  # Pod annotations.
   podAnnotations: {}
-  # Labels of the pods.
+  # Pod labels.
   podLabels: {}
-  # After SIGTERM, in seconds: time for the jobs to move to other task managers (all but 15 s of it, taskmanager.drain_timeout_ms) and for the end.
-  # Nothing waits longer than the jobs need.
+  # Time allowed for a graceful shutdown, in seconds. taskmanager.drain_timeout_ms is set to 15 s
+  # less. The pod exits as soon as its subtasks have moved.
   terminationGracePeriodSeconds: 90
-  # Further environment.
+  # Additional environment variables.
   extraEnv: []
-  # Further volumes of the pods.
+  # Additional volumes.
   extraVolumes: []
-  # Where the container mounts them.
+  # Additional volume mounts.
   extraVolumeMounts: []
 
-# Service for clients (weir run, weir list ...), in front of all job managers.
+# Service through which clients reach the job managers.
 service:
   # ClusterIP, NodePort or LoadBalancer.
   type: ClusterIP
-  # Its port.
+  # Service port.
   port: 6123
-  # Its annotations.
+  # Service annotations.
   annotations: {}
 
 metrics:
-  # Port of /metrics and /healthz in every pod. Always on: the probes use it.
+  # Port of /metrics and /healthz in every pod. Always enabled, because the probes use it.
   port: 9249
   serviceMonitor:
-    # Makes a ServiceMonitor for the Prometheus operator, whose definitions must be installed.
+    # Creates a ServiceMonitor. Requires the Prometheus Operator's CRDs.
     enabled: false
-    # Time between scrapes.
+    # Scrape interval.
     interval: 15s
-    # Time-out of a scrape; must not be longer than the interval.
+    # Scrape timeout. Must not exceed the interval.
     scrapeTimeout: 10s
-    # Labels by which a Prometheus chooses its monitors.
+    # Labels that Prometheus uses to select the ServiceMonitor.
     labels: {}
 
-# Mutual TLS on every gRPC link. All processes and clients need certificates of the same authority.
+# Mutual TLS for all gRPC connections. All processes and clients need certificates from the same CA.
 tls:
-  # Name of a secret with the certificate; empty: plain text.
+  # Name of the secret that holds the certificates. If empty, TLS is disabled.
   existingSecret: ""
-  # Keys in this secret; the defaults are those of kubernetes.io/tls and of cert-manager.
+  # Keys in the secret. The defaults match kubernetes.io/tls and cert-manager.
   caKey: ca.crt
   certificateKey: tls.crt
   privateKeyKey: tls.key
-  # Name that all certificates carry. Empty: the host that is called, so the certificates must cover
+  # Name to verify in server certificates. If empty, the certificates must cover
   # *.FULLNAME-jobmanager-headless.NAMESPACE.svc.CLUSTERDOMAIN, the same for taskmanager, and the client service.
   serverName: ""
 
 # Access to S3, for checkpoints and the filesystem connector.
 s3:
-  # For servers that are not AWS: http://minio.storage:9000.
+  # Endpoint of an S3-compatible server, such as http://minio.storage:9000.
   endpoint: ""
   # Region.
   region: ""
-  # Name of a secret with the keys; empty: what the pod's identity gives (e.g. a role bound to the service account).
+  # Name of the secret that holds the credentials. If empty, the pod's identity is used, such as an
+  # IAM role bound to the service account.
   existingSecret: ""
   # Key in this secret that holds the access key.
   accessKeyIdKey: access-key-id
@@ -186,14 +191,14 @@ s3:
   secretAccessKeyKey: secret-access-key
 
 serviceAccount:
-  # Makes a service account for the pods.
+  # Creates a service account for the pods.
   create: true
-  # Its name; empty: FULLNAME, or "default" if none is made.
+  # Service account name. Defaults to FULLNAME, or to "default" if create is false.
   name: ""
-  # Its annotations (e.g. eks.amazonaws.com/role-arn).
+  # Service account annotations, such as eks.amazonaws.com/role-arn.
   annotations: {}
 
-# Security context of all pods. The ids are those of the image.
+# Security context of all pods. The IDs match the image's user.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
