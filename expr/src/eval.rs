@@ -25,7 +25,7 @@ pub fn evaluate(expr: &dyn PhysicalExpr, batch: &RecordBatch) -> Result<ArrayRef
 
 fn missing(column: &Column, batch: &RecordBatch) -> ExprError {
     ExprError::Type(format!(
-        "an expression wants column {} ({}) of a batch that has {}",
+        "an expression references column {} ({}), but the input has {} columns",
         column.index(),
         column.name(),
         batch.num_columns()
@@ -178,7 +178,7 @@ pub fn conform(array: ArrayRef, field: &Field) -> Result<ArrayRef> {
     };
     if !field.is_nullable() && array.is_nullable() && array.logical_null_count() > 0 {
         return Err(ExprError::Type(format!(
-            "column '{}' is NOT NULL, but a NULL is about to be written into it",
+            "cannot write NULL to the NOT NULL column '{}'",
             field.name()
         )));
     }
@@ -248,7 +248,7 @@ mod tests {
             .unwrap()
             .apply(&batch)
             .unwrap_err();
-        assert!(error.to_string().contains("'a' is NOT NULL"), "{error}");
+        assert!(error.to_string().contains("NOT NULL column 'a'"), "{error}");
     }
 
     #[test]

@@ -70,7 +70,7 @@ fn rename_column(table: &mut Table, from: &Ident, to: &Ident) -> Result<()> {
 fn check_free(table: &Table, name: &Ident) -> Result<()> {
     match table.columns.iter().any(|column| column.name == name.value) {
         true => Err(
-            SqlError::new(format!("the column '{}' is there already", name.value))
+            SqlError::new(format!("column '{}' already exists", name.value))
                 .at_location(name.span.start),
         ),
         false => Ok(()),
@@ -132,8 +132,8 @@ fn add(table: &mut Table, elements: &CreateTable, places: &[ColumnPlace]) -> Res
         table.columns.insert(at, ddl::column(definition));
     }
     let has = |what: &str| {
-        SqlError::new(format!("the table '{}' has {what} already", table.name))
-            .hint("write ALTER TABLE ... MODIFY")
+        SqlError::new(format!("the table '{}' already has {what}", table.name))
+            .hint("use ALTER TABLE ... MODIFY")
     };
     if elements.watermark.is_some() && table.watermark.is_some() {
         return Err(has("a watermark"));
@@ -157,7 +157,7 @@ fn modify(table: &mut Table, elements: &CreateTable, places: &[ColumnPlace]) -> 
     }
     let lacks = |what: &str| {
         SqlError::new(format!("the table '{}' has no {what}", table.name))
-            .hint("write ALTER TABLE ... ADD")
+            .hint("use ALTER TABLE ... ADD")
     };
     if elements.watermark.is_some() && table.watermark.is_none() {
         return Err(lacks("watermark"));
@@ -209,7 +209,7 @@ fn drop_columns(table: &mut Table, names: &[Ident]) -> Result<()> {
         .retain(|column| names.iter().all(|name| name.value != column.name));
     match table.columns.is_empty() {
         true => Err(SqlError::new(format!(
-            "the table '{}' would have no columns",
+            "cannot drop all columns of table '{}'",
             table.name
         ))),
         false => Ok(()),

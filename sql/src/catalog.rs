@@ -220,9 +220,7 @@ impl Catalog {
             [database] => (Ident::new(&self.space.catalog), *database),
             [catalog, database] => ((*catalog).clone(), *database),
             _ => {
-                return Err(
-                    SqlError::new(format!("'{name}' is not the name of a database")).at(name),
-                );
+                return Err(SqlError::new(format!("invalid database name '{name}'")).at(name));
             }
         };
         let databases = &self.catalog(&catalog)?.databases;
@@ -249,7 +247,7 @@ impl Catalog {
                 (self.database(&ObjectName::from(idents))?, *last)
             }
             _ => {
-                return Err(SqlError::new(format!("'{name}' is not the name of a table")).at(name));
+                return Err(SqlError::new(format!("invalid table name '{name}'")).at(name));
             }
         };
         Ok(Path {
@@ -292,7 +290,7 @@ impl Catalog {
                     known.iter().map(|other| other.name()),
                 ))
             }
-            (None, None) => Err(SqlError::new("a table without a name")),
+            (None, None) => Err(SqlError::new("the table name is empty")),
         }
     }
 

@@ -51,13 +51,13 @@ fn ordered(columns: Vec<ResolvedColumn>, order: &[Ident]) -> Result<Vec<Resolved
     for name in order {
         let Some(at) = left.iter().position(|column| column.name == name.value) else {
             let known = left.iter().map(|column| column.name.as_str());
-            return Err(SqlError::unknown("column of the query", name, known));
+            return Err(SqlError::unknown("query column", name, known));
         };
         ordered.push(left.remove(at));
     }
     match left.first() {
         Some(missing) => Err(SqlError::new(format!(
-            "the query's column '{}' is not in the list of columns",
+            "query column '{}' is missing from the column list",
             missing.name
         ))
         .at_location(order[0].span.start)),

@@ -37,10 +37,7 @@ pub(crate) fn resolve(create: &CreateTable, catalog: &Catalog) -> Result<Table> 
             .iter()
             .any(|column| column.name == definition.name.value)
         {
-            let error = SqlError::new(format!(
-                "the column '{}' is there twice",
-                definition.name.value
-            ));
+            let error = SqlError::new(format!("duplicate column name '{}'", definition.name.value));
             return Err(error.at_location(definition.name.span.start));
         }
         table.columns.push(column(definition));
@@ -57,10 +54,10 @@ pub(crate) fn resolve(create: &CreateTable, catalog: &Catalog) -> Result<Table> 
     table.options.extend(create.options.iter().cloned());
     if !table.options.contains_key("connector") {
         let error = SqlError::new(format!(
-            "the table '{}' has no option 'connector'",
+            "table '{}' is missing the required option 'connector'",
             table.name
         ))
-        .hint("write WITH ('connector' = '...')");
+        .hint("add WITH ('connector' = '...')");
         return Err(error.at(&create.name));
     }
     Ok(table)
@@ -128,7 +125,8 @@ fn check_rowtime(table: &Table, name: &Ident) -> Result<()> {
         return Ok(());
     }
     Err(SqlError::new(format!(
-        "the watermark's column '{}' is of type {}; it is to be TIMESTAMP(p) or TIMESTAMP_LTZ(p) with p from 0 to 3",
+        "watermark column '{}' has type {}, but must be TIMESTAMP(p) or TIMESTAMP_LTZ(p) with p \
+         from 0 to 3",
         name.value, field.logical_type
     ))
     .at_location(name.span.start))
@@ -139,7 +137,7 @@ pub(crate) fn check_twice(names: &[Ident], place: &str) -> Result<()> {
     let mut seen = BTreeSet::new();
     match names.iter().find(|name| !seen.insert(&name.value)) {
         Some(name) => Err(
-            SqlError::new(format!("'{}' is in {place} twice", name.value))
+            SqlError::new(format!("duplicate column '{}' in {place}", name.value))
                 .at_location(name.span.start),
         ),
         None => Ok(()),
@@ -162,7 +160,7 @@ pub(crate) fn primary_key(table: &mut Table, names: &[Ident]) -> Result<()> {
             Some(ColumnKind::Physical(field)) => field.nullable = false,
             _ => {
                 let error = SqlError::new(format!(
-                    "'{}' cannot be in the PRIMARY KEY: only physical columns can",
+                    "PRIMARY KEY column '{}' must be a physical column",
                     name.value
                 ));
                 return Err(error.at_location(name.span.start));
@@ -277,7 +275,9 @@ fn strategy(like: &LikeClause, feature: LikeFeature) -> LikeStrategy {
 }
 
 fn both(create: &CreateTable, what: &str, feature: &str) -> SqlError {
-    SqlError::new(format!("both tables of LIKE have {what}"))
-        .hint(format!("write LIKE t (EXCLUDING {feature})"))
-        .at(&create.name)
+    SqlError::new(format!(
+        "both the new table and the LIKE source table define {what}"
+    ))
+    .hint(format!("use LIKE t (EXCLUDING {feature})"))
+    .at(&create.name)
 }

@@ -63,7 +63,7 @@ pub(crate) fn show(
                 create_table(table, &catalog.path(name)?),
             )),
             Relation::View(_) => Err(SqlError::new(format!("'{name}' is a view"))
-                .hint(format!("write SHOW CREATE VIEW {name}"))
+                .hint(format!("use SHOW CREATE VIEW {name}"))
                 .at(name)),
         },
         Show::CreateView(name) => match catalog.resolve(name)? {
@@ -75,7 +75,7 @@ pub(crate) fn show(
                 ))
             }
             Relation::Table(_) => Err(SqlError::new(format!("'{name}' is a table"))
-                .hint(format!("write SHOW CREATE TABLE {name}"))
+                .hint(format!("use SHOW CREATE TABLE {name}"))
                 .at(name)),
         },
         Show::Columns(name, pattern) => describe(catalog, options, name, pattern.as_ref()),

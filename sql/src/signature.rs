@@ -89,7 +89,8 @@ impl Signature {
             };
             let slot = values.get_mut(index).ok_or_else(|| self.stray(arg))?;
             if slot.replace(value).is_some() {
-                let error = SqlError::new(format!("{} is given '{arg}' twice", self.name));
+                let error =
+                    SqlError::new(format!("{} got a duplicate argument '{arg}'", self.name));
                 return Err(error.at(value));
             }
         }
@@ -97,9 +98,12 @@ impl Signature {
     }
 
     fn stray(&self, arg: &FunctionArg) -> SqlError {
-        SqlError::new(format!("{} does not take '{arg}'", self.name))
-            .hint(self.usage.clone())
-            .at(arg)
+        SqlError::new(format!(
+            "{} does not accept the argument '{arg}'",
+            self.name
+        ))
+        .hint(self.usage.clone())
+        .at(arg)
     }
 
     /// An argument that is a relation, and its PARTITION BY.
@@ -155,7 +159,7 @@ impl Signature {
     /// An argument that is something else than wanted.
     pub fn wrong(&self, parameter: &str, wanted: &str, found: &Expr) -> SqlError {
         SqlError::new(format!(
-            "{parameter} of {} is to be {wanted}, not '{found}'",
+            "argument {parameter} of {} must be {wanted}, not '{found}'",
             self.name
         ))
         .hint(self.usage.clone())

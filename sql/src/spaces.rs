@@ -69,7 +69,7 @@ pub(crate) fn change(catalog: &mut Catalog, change: &SpaceChange) -> Result<Stri
 }
 
 fn exists(kind: &str, name: &Ident, is_fine: bool) -> Result<String> {
-    let message = format!("a {kind} '{}' exists already", name.value);
+    let message = format!("{kind} '{}' already exists", name.value);
     match is_fine {
         true => Ok(message),
         false => Err(SqlError::new(message).at_location(name.span.start)),
@@ -78,7 +78,7 @@ fn exists(kind: &str, name: &Ident, is_fine: bool) -> Result<String> {
 
 fn in_use(kind: &str, name: &Ident) -> SqlError {
     SqlError::new(format!("the {kind} '{}' is in use", name.value))
-        .hint("USE another one first")
+        .hint("switch to another one with USE first")
         .at_location(name.span.start)
 }
 
@@ -101,21 +101,24 @@ fn new_catalog(
             )));
         }
         Some(other) => {
-            let error = SqlError::new(format!("unknown type of catalog '{other}'"));
+            let error = SqlError::new(format!("unknown catalog type '{other}'"));
             return refused(
                 error
                     .did_you_mean(other, [IN_MEMORY])
-                    .hint(format!("write 'type' = '{IN_MEMORY}'")),
+                    .hint(format!("use 'type' = '{IN_MEMORY}'")),
             );
         }
         None => {
-            let error = SqlError::new(format!("the catalog '{}' has no option 'type'", name.value));
-            return refused(error.hint(format!("write WITH ('type' = '{IN_MEMORY}')")));
+            let error = SqlError::new(format!(
+                "catalog '{}' is missing the required option 'type'",
+                name.value
+            ));
+            return refused(error.hint(format!("add WITH ('type' = '{IN_MEMORY}')")));
         }
     }
     let mut keys = made.options.keys();
     if let Some(key) = keys.find(|key| *key != "type" && *key != DEFAULT_DATABASE) {
-        let error = SqlError::new(format!("unknown option '{key}' of a catalog"));
+        let error = SqlError::new(format!("unknown catalog option '{key}'"));
         return refused(error.did_you_mean(key, ["type", DEFAULT_DATABASE]));
     }
     let database = made.options.get(DEFAULT_DATABASE);
@@ -133,7 +136,7 @@ fn new_space(catalog: &Catalog, name: &ObjectName) -> Result<(Space, Ident)> {
             (in_catalog.value.clone(), (*database).clone())
         }
         _ => {
-            return Err(SqlError::new(format!("'{name}' is not the name of a database")).at(name));
+            return Err(SqlError::new(format!("invalid database name '{name}'")).at(name));
         }
     };
     let space = Space {
@@ -176,7 +179,7 @@ fn drop_database(
         .is_none_or(Database::is_empty);
     if !is_empty && !cascade {
         let error = SqlError::new(format!("the database '{space}' is not empty"));
-        return Err(error.hint("write DROP DATABASE ... CASCADE").at(name));
+        return Err(error.hint("use DROP DATABASE ... CASCADE").at(name));
     }
     databases.remove(&space.database);
     Ok(format!("database '{space}' is dropped"))

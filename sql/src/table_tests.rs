@@ -60,11 +60,11 @@ fn tables_are_checked_when_they_are_made() {
     for (text, message) in [
         (
             "CREATE TABLE t (a INT,\n a STRING) WITH ('connector' = 'x')",
-            "line 2, column 2: the column 'a' is there twice",
+            "line 2, column 2: duplicate column name 'a'",
         ),
         (
             "CREATE TABLE t (a INT)",
-            "line 1, column 14: the table 't' has no option 'connector'; write WITH ('connector' = '...')",
+            "line 1, column 14: table 't' is missing the required option 'connector'; add WITH ('connector' = '...')",
         ),
         (
             "CREATE TABLE t WITH ('connector' = 'x')",
@@ -76,11 +76,11 @@ fn tables_are_checked_when_they_are_made() {
         ),
         (
             "CREATE TABLE t (a INT, b AS a, PRIMARY KEY (b) NOT ENFORCED) WITH ('connector' = 'x')",
-            "line 1, column 45: 'b' cannot be in the PRIMARY KEY: only physical columns can",
+            "line 1, column 45: PRIMARY KEY column 'b' must be a physical column",
         ),
         (
             "CREATE TABLE t (a INT, PRIMARY KEY (a, a) NOT ENFORCED) WITH ('connector' = 'x')",
-            "line 1, column 40: 'a' is in the PRIMARY KEY twice",
+            "line 1, column 40: duplicate column 'a' in the PRIMARY KEY",
         ),
         (
             "CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR tz AS ts) WITH ('connector' = 'x')",
@@ -88,11 +88,11 @@ fn tables_are_checked_when_they_are_made() {
         ),
         (
             "CREATE TABLE t (ts TIMESTAMP, WATERMARK FOR ts AS ts) WITH ('connector' = 'x')",
-            "line 1, column 45: the watermark's column 'ts' is of type TIMESTAMP(6); it is to be TIMESTAMP(p) or TIMESTAMP_LTZ(p) with p from 0 to 3",
+            "line 1, column 45: watermark column 'ts' has type TIMESTAMP(6), but must be TIMESTAMP(p) or TIMESTAMP_LTZ(p) with p from 0 to 3",
         ),
         (
             "CREATE TABLE t (ts STRING, WATERMARK FOR ts AS ts) WITH ('connector' = 'x')",
-            "line 1, column 42: the watermark's column 'ts' is of type STRING; it is to be TIMESTAMP(p) or TIMESTAMP_LTZ(p) with p from 0 to 3",
+            "line 1, column 42: watermark column 'ts' has type STRING, but must be TIMESTAMP(p) or TIMESTAMP_LTZ(p) with p from 0 to 3",
         ),
         (
             "CREATE TABLE t (a INT) PARTITIONED BY (b) WITH ('connector' = 'x')",
@@ -136,7 +136,7 @@ fn like_copies_by_its_rules() {
     .unwrap_err();
     assert_eq!(
         clash.to_string(),
-        "line 1, column 14: both tables of LIKE have a PRIMARY KEY; write LIKE t (EXCLUDING CONSTRAINTS)"
+        "line 1, column 14: both the new table and the LIKE source table define a PRIMARY KEY; use LIKE t (EXCLUDING CONSTRAINTS)"
     );
 }
 
@@ -155,7 +155,7 @@ fn a_temporary_table_hides_another_one() {
     );
     let error = run(&mut session, "DROP TABLE t").unwrap_err().to_string();
     assert!(
-        error.contains("'t' is a temporary table; write DROP TEMPORARY TABLE t"),
+        error.contains("'t' is a temporary table; use DROP TEMPORARY TABLE t"),
         "{error}"
     );
     run(&mut session, "DROP TEMPORARY TABLE t").unwrap();
@@ -200,7 +200,7 @@ fn a_table_is_altered() {
         ),
         (
             "ALTER TABLE t ADD a INT",
-            "line 1, column 19: the column 'a' is there already",
+            "line 1, column 19: column 'a' already exists",
         ),
         ("ALTER TABLE t MODIFY x INT", "unknown column 'x'"),
         (
@@ -213,7 +213,7 @@ fn a_table_is_altered() {
         ),
         (
             "ALTER TABLE t ADD WATERMARK FOR ts AS ts",
-            "has a watermark already; write ALTER TABLE ... MODIFY",
+            "already has a watermark; use ALTER TABLE ... MODIFY",
         ),
         ("ALTER TABLE t ADD c AS nope + 1", "nope"),
         (
@@ -265,13 +265,10 @@ fn a_table_is_made_of_a_query() {
     .unwrap();
     assert_eq!(shown(&mut session), ["x", "a", "b"]);
     for (statement, message) in [
-        (
-            format!("CREATE TABLE c {with}"),
-            "a table 'c' exists already",
-        ),
+        (format!("CREATE TABLE c {with}"), "table 'c' already exists"),
         (
             format!("REPLACE TABLE d {with}"),
-            "there is no table 'default_catalog.default_database.d' to replace",
+            "cannot replace table 'default_catalog.default_database.d' because it does not exist",
         ),
         (
             format!("CREATE TABLE d (b, aa) {with}"),

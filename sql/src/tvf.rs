@@ -100,7 +100,7 @@ impl Form {
             name: self.name,
             parameters: self.parameters(),
             usage: format!(
-                "write {}(TABLE t, DESCRIPTOR(timecol), {slide}{}{offset})",
+                "usage: {}(TABLE t, DESCRIPTOR(timecol), {slide}{}{offset})",
                 self.name, self.size
             ),
         }
@@ -121,7 +121,11 @@ impl Form {
         };
         let required = |name: &str| {
             get(name).ok_or_else(|| {
-                SqlError::new(format!("{} lacks {name}", self.name)).hint(signature.usage.clone())
+                SqlError::new(format!(
+                    "{} is missing the required argument {name}",
+                    self.name
+                ))
+                .hint(signature.usage.clone())
             })
         };
         let data = required("DATA")?;
@@ -153,7 +157,7 @@ impl Form {
         // Flink asks the same of CUMULATE, and cuts HOP into slices of the greatest common divisor.
         if self.kind == WindowKind::Cumulate && window.size_ms % window.slide_ms != 0 {
             return Err(SqlError::new(
-                "SIZE of CUMULATE is to be a multiple of its STEP",
+                "SIZE of CUMULATE must be an integral multiple of STEP",
             ));
         }
         Ok(())
@@ -172,7 +176,7 @@ fn positive(signature: &Signature, parameter: &str, value: &Expr) -> Result<i64>
     let millis = millis(signature, parameter, value)?;
     if millis <= 0 {
         let error = SqlError::new(format!(
-            "{parameter} of {} is to be above 0",
+            "{parameter} of {} must be positive",
             signature.name
         ));
         return Err(error.at(value));
@@ -184,7 +188,9 @@ fn positive(signature: &Signature, parameter: &str, value: &Expr) -> Result<i64>
 fn interval_millis(interval: &Interval) -> Result<i64> {
     match literal::interval(interval)? {
         ScalarValue::DurationMillisecond(Some(millis)) => Ok(millis),
-        _ => Err(SqlError::new(format!("{interval} is not a length of time"))
-            .hint("months and years differ in length")),
+        _ => Err(
+            SqlError::new(format!("{interval} is not a day-time interval"))
+                .hint("use DAY, HOUR, MINUTE or SECOND, because months and years vary in length"),
+        ),
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn cast(array: &ArrayRef, to: &LogicalType, casting: &Casting) -> Res
         T::Binary(length) | T::VarBinary(length) => {
             nested::cut_bytes(&bytes(array), *length, matches!(to, T::Binary(_)))
         }
-        _ => exec_err!("there is no cast from STRING to {to}"),
+        _ => exec_err!(" cannot cast STRING to {to}"),
     }
 }
 

@@ -162,7 +162,7 @@ impl Casting {
             T::Array(_) | T::Map(..) | T::Multiset(_) | T::Row(_) => {
                 nested::cast(array, from, to, self)
             }
-            _ => exec_err!("there is no cast from {from} to {to}"),
+            _ => exec_err!("cannot cast {from} to {to}"),
         }
     }
 
@@ -192,7 +192,9 @@ impl Casting {
     fn unreadable<V>(&self, text: &str, to: &LogicalType) -> Result<Option<V>> {
         match self.on_error {
             OnError::Null => Ok(None),
-            OnError::Fail => exec_err!("cannot cast '{text}' to {to}; TRY_CAST gives NULL instead"),
+            OnError::Fail => exec_err!(
+                "cannot cast '{text}' to {to}; use TRY_CAST to get NULL for invalid values"
+            ),
         }
     }
 

@@ -37,7 +37,7 @@ pub(super) fn cast(
             rebuild_map(map, keys, Arc::clone(map.values()), to)
         }
         (T::Row(a), T::Row(b)) if a.len() == b.len() => row(array, a, b, casting),
-        _ => exec_err!("there is no cast from {from} to {to}"),
+        _ => exec_err!("cannot cast {from} to {to}"),
     }
 }
 
@@ -48,10 +48,10 @@ fn rebuild_map(
     to: &LogicalType,
 ) -> Result<ArrayRef> {
     let DataType::Map(entries, ordered) = to.to_arrow() else {
-        return internal_err!("{to} is no map");
+        return internal_err!("{to} is not a MAP type");
     };
     let DataType::Struct(fields) = entries.data_type() else {
-        return internal_err!("a map's entries are no row");
+        return internal_err!("MAP entries must be of a ROW type");
     };
     let pairs = StructArray::try_new(fields.clone(), vec![keys, values], None)?;
     let (offsets, nulls) = (map.offsets().clone(), map.nulls().cloned());

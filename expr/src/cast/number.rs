@@ -64,7 +64,7 @@ pub(super) fn cast(array: &ArrayRef, from: &LogicalType, to: &LogicalType) -> Re
         T::Double => Arc::new(widen::<Float64Type>(&source, |v| v)),
         T::Decimal(precision, scale) => to_decimal(&source, *precision, *scale)?,
         T::Boolean => to_boolean(array, from)?,
-        _ => return exec_err!("there is no cast from {from} to {to}"),
+        _ => return exec_err!("cannot cast {from} to {to}"),
     })
 }
 

@@ -47,7 +47,7 @@ pub(crate) fn points(array: &dyn Array) -> Result<PointReader<'_>> {
         DataType::Timestamp(TimeUnit::Nanosecond, _) => {
             reader::<TimestampNanosecondType>(array, |v| Point::from_units(v, 1_000_000_000))
         }
-        other => return exec_err!("{other} is no date or time"),
+        other => return exec_err!("{other} is not a date or time type"),
     })
 }
 
@@ -84,7 +84,7 @@ pub(crate) fn from_points(
                 point(row)?.truncated(*p).to_units(1_000_000_000)
             }),
         },
-        _ => return exec_err!("{to} is no date or time"),
+        _ => return exec_err!("{to} is not a date or time type"),
     })
 }
 

@@ -50,7 +50,7 @@ pub(super) fn cast(
         T::VarChar(u32::MAX) => texts,
         T::VarChar(length) => sized(&texts, *length as usize, false),
         T::Char(length) => sized(&texts, *length as usize, true),
-        _ => return exec_err!("{to} is no string type"),
+        _ => return exec_err!("{to} is not a string type"),
     })
 }
 
@@ -156,7 +156,7 @@ fn temporal_writer<'a>(array: &'a dyn Array, from: &LogicalType, zone: Zone) -> 
                 point.write(out, precision);
             }
         }),
-        other => return exec_err!("{other} is no date or time"),
+        other => return exec_err!("{other} is not a date or time type"),
     })
 }
 
@@ -240,7 +240,7 @@ fn map_writer<'a>(array: &'a dyn Array, from: &LogicalType, zone: Zone) -> Resul
     let (key, value) = match from {
         T::Map(key, value) => (key.as_ref(), value.as_ref()),
         T::Multiset(key) => (key.as_ref(), &count),
-        other => return exec_err!("{other} is no collection"),
+        other => return exec_err!("{other} is not a collection type"),
     };
     let map = array.as_map();
     let keys = element(map.keys().as_ref(), key, zone)?;

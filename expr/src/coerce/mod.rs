@@ -32,7 +32,7 @@ pub fn type_of(expr: &Expr, schema: &DFSchema) -> Result<LogicalField> {
     let (_, field) = expr.to_field(schema)?;
     LogicalField::from_field(&field).ok_or_else(|| {
         ExprError::Type(format!(
-            "'{}' has the type {}, which SQL does not have",
+            "'{}' has the unsupported type {}",
             expr.human_display(),
             field.data_type()
         ))
@@ -118,7 +118,7 @@ impl Coercer {
                 self.cast_to(right, &common, schema)?,
             )),
             None => Err(ExprError::Type(format!(
-                "there is no {left_type} {op} {right_type}"
+                "cannot apply '{op}' to arguments of type {left_type} and {right_type}"
             ))),
         }
     }
@@ -178,9 +178,7 @@ impl Coercer {
         target: &LogicalType,
     ) -> Result<Expr> {
         if !is_castable(from, target) {
-            return Err(ExprError::Type(format!(
-                "there is no cast from {from} to {target}"
-            )));
+            return Err(ExprError::Type(format!("cannot cast {from} to {target}")));
         }
         let text = |text: String| Expr::Literal(ScalarValue::Utf8(Some(text)), None);
         let mut args = vec![expr, text(from.to_string()), text(target.to_string())];
@@ -216,7 +214,7 @@ impl Coercer {
 fn function_call(name: &str, args: Vec<Expr>) -> Result<Expr> {
     match functions::lookup(name) {
         Some(func) => Ok(Expr::ScalarFunction(ScalarFunction { func, args })),
-        None => Err(ExprError::Type(format!("there is no function {name}"))),
+        None => Err(ExprError::Type(format!("unknown function '{name}'"))),
     }
 }
 
@@ -265,7 +263,7 @@ fn literal(expr: Expr) -> Result<Expr> {
             let day_time = interval.days != 0 || interval.nanoseconds != 0;
             if interval.months != 0 && day_time {
                 return Err(ExprError::Type(
-                    "an INTERVAL has either months or days and times, not both".to_owned(),
+                    "an INTERVAL cannot mix year-month and day-time units".to_owned(),
                 ));
             }
             if interval.months != 0 {

@@ -54,7 +54,7 @@ impl Coercer {
     ) -> Result<Expr> {
         let Some(target) = LogicalType::from_field(field) else {
             return Err(ExprError::Type(format!(
-                "cannot cast to {}, which SQL does not have",
+                "cannot cast to the unsupported type {}",
                 field.data_type()
             )));
         };
@@ -224,7 +224,7 @@ impl Coercer {
     fn like(&self, function: &str, like: Like, schema: &DFSchema) -> Result<Expr> {
         if like.case_insensitive {
             return Err(ExprError::Type(
-                "ILIKE is not supported; LOWER() both sides".to_owned(),
+                "ILIKE is not supported; use LOWER(a) LIKE LOWER(b)".to_owned(),
             ));
         }
         let mut args = vec![*like.expr, *like.pattern];

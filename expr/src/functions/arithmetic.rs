@@ -70,7 +70,10 @@ fn result(op: Arithmetic, arguments: &[Argument]) -> Result<LogicalType> {
     };
     match found {
         Some(found) => Ok(found),
-        None => plan_err!("there is no {left} {} {right}", op.symbol()),
+        None => plan_err!(
+            "cannot apply '{}' to arguments of type {left} and {right}",
+            op.symbol()
+        ),
     }
 }
 
@@ -103,7 +106,10 @@ fn compute(op: Arithmetic, call: &Call) -> Result<ArrayRef> {
             let rest = decimals(op, call, 38, 0)?;
             Ok(cast(&rest, narrower)?)
         }
-        other => exec_err!("there is no {left} {} {right} as {other}", op.symbol()),
+        other => exec_err!(
+            "cannot compute {left} {} {right} with result type {other}",
+            op.symbol()
+        ),
     }
 }
 

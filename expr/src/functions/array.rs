@@ -121,7 +121,7 @@ impl Pool {
         }
         let refs: Vec<&dyn Array> = arrays.iter().map(AsRef::as_ref).collect();
         let values = match refs.as_slice() {
-            [] => return internal_err!("an array function without arguments"),
+            [] => return internal_err!("an array function requires at least one argument"),
             [_] => Arc::clone(&arrays[0]),
             many => concat(many)?,
         };
@@ -275,7 +275,7 @@ fn slice(call: &Call) -> Result<ArrayRef> {
         return Ok(new_null_array(&call.returns, call.rows));
     };
     let DataType::List(item) = &call.returns else {
-        return internal_err!("ARRAY_SLICE gives an array");
+        return internal_err!("the result type of ARRAY_SLICE must be an ARRAY");
     };
     let (mut places, mut offsets, mut valid) = (Vec::new(), vec![0i32], Vec::new());
     for row in 0..call.rows {
@@ -425,7 +425,7 @@ fn join(call: &Call) -> Result<ArrayRef> {
     };
     let (separator, null_text) = (call.text(1)?, call.optional_text(2)?);
     let item = LogicalType::from_field(&Field::new("", list.value_type(), true))
-        .ok_or_else(|| internal_datafusion_err!("{} is no SQL type", list.value_type()))?;
+        .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", list.value_type()))?;
     let strings = cast_array(list.values(), &item, &STRING, OnError::Fail)?;
     let strings = strings.as_string::<i32>();
     texts(call.rows, |row, out| {

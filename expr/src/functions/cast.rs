@@ -30,14 +30,14 @@ pub(super) fn functions() -> Vec<Function> {
 fn target(arguments: &[Argument]) -> Result<LogicalType> {
     match arguments[2].text().and_then(type_text::parse) {
         Some(target) => Ok(target),
-        None => plan_err!("__cast wants a type's text as its third argument"),
+        None => plan_err!("__cast requires a type name as its third argument"),
     }
 }
 
 fn cast(call: &Call, on_error: OnError) -> Result<ArrayRef> {
     let parse = |index: usize| {
         let text = call.literal(index)?;
-        type_text::parse(text).ok_or_else(|| internal_datafusion_err!("'{text}' is no type"))
+        type_text::parse(text).ok_or_else(|| internal_datafusion_err!("unknown type '{text}'"))
     };
     let (from, to) = (parse(1)?, parse(2)?);
     let zone = match call.len() {
@@ -52,6 +52,6 @@ fn cast(call: &Call, on_error: OnError) -> Result<ArrayRef> {
 pub(super) fn zone(name: &str) -> Result<Zone> {
     match Zone::parse(name) {
         Some(zone) => Ok(zone),
-        None => plan_err!("'{name}' is no time zone"),
+        None => plan_err!("unknown time zone '{name}'"),
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn functions() -> Vec<Function> {
 fn list_of(array: &ArrayRef) -> Result<&ListArray> {
     array
         .as_list_opt::<i32>()
-        .ok_or_else(|| internal_datafusion_err!("{} is no array", array.data_type()))
+        .ok_or_else(|| internal_datafusion_err!("{} is not an ARRAY", array.data_type()))
 }
 
 /// `__json_arrayagg(texts)`: the elements are JSON already; NULL is `[]`.
@@ -80,7 +80,7 @@ fn json_object(call: &Call) -> Result<ArrayRef> {
                 continue;
             }
             if names.is_null(place) {
-                return exec_err!("a key of JSON_OBJECTAGG is NULL");
+                return exec_err!("a key of JSON_OBJECTAGG must not be NULL");
             }
             let name = names.value(place);
             if !keys.insert(name) {
@@ -117,7 +117,7 @@ fn percentile(call: &Call) -> Result<ArrayRef> {
     let (bags, wanted) = (call.array(0)?, call.array(1)?);
     let bags = bags
         .as_map_opt()
-        .ok_or_else(|| internal_datafusion_err!("a PERCENTILE is of a multiset"))?;
+        .ok_or_else(|| internal_datafusion_err!("the input of PERCENTILE must be a MULTISET"))?;
     let values = Weighted::new(bags)?;
     let lists = wanted.as_list_opt::<i32>();
     let flat = match lists {

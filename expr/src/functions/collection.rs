@@ -80,7 +80,7 @@ fn array_type(arguments: &[Argument]) -> Result<LogicalType> {
 /// Interleaves the arguments' rows into one list a row.
 fn array(call: &Call) -> Result<ArrayRef> {
     let DataType::List(item) = &call.returns else {
-        return internal_err!("ARRAY gives an array");
+        return internal_err!("the result type of ARRAY must be an ARRAY");
     };
     let columns = (0..call.len())
         .map(|index| call.array(index))
@@ -107,7 +107,7 @@ fn interleaved(columns: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
 fn map_type(arguments: &[Argument]) -> Result<LogicalType> {
     if arguments.len() % 2 == 1 {
         return plan_err!(
-            "MAP takes keys and values in turn, not {} arguments",
+            "MAP requires an even number of arguments (key, value, ...), but got {}",
             arguments.len()
         );
     }
@@ -141,13 +141,13 @@ fn map_array(
     nulls: Option<NullBuffer>,
 ) -> Result<ArrayRef> {
     let DataType::Map(entries, ordered) = data_type else {
-        return internal_err!("{data_type} is no map");
+        return internal_err!("{data_type} is not a MAP type");
     };
     let DataType::Struct(fields) = entries.data_type() else {
-        return internal_err!("a map's entries are no row");
+        return internal_err!("MAP entries must be of a ROW type");
     };
     if keys.null_count() > 0 {
-        return exec_err!("a MAP can't have a NULL as a key");
+        return exec_err!("a MAP key must not be NULL");
     }
     let pairs = StructArray::try_new(fields.clone(), vec![keys, values], None)?;
     Ok(Arc::new(MapArray::try_new(
@@ -169,7 +169,7 @@ fn row_type(arguments: &[Argument]) -> Result<LogicalType> {
 
 fn row(call: &Call) -> Result<ArrayRef> {
     let DataType::Struct(fields) = &call.returns else {
-        return internal_err!("ROW gives a row");
+        return internal_err!("the result type of ROW must be a ROW");
     };
     let columns = (0..call.len())
         .map(|index| call.array(index))
@@ -228,9 +228,7 @@ fn item_type(arguments: &[Argument]) -> Result<LogicalType> {
     match &arguments[0].logical_type {
         T::Array(element) => match arguments[1].integer() {
             Some(index) if index < 1 => {
-                plan_err!(
-                    "the elements of an ARRAY are counted from 1, so there is none at {index}"
-                )
+                plan_err!("invalid array index {index}: ARRAY indexes start at 1")
             }
             _ => Ok(element.logical_type.clone()),
         },
@@ -240,10 +238,12 @@ fn item_type(arguments: &[Argument]) -> Result<LogicalType> {
             Some(index) if index >= 1 && (index as usize) <= fields.len() => {
                 Ok(fields[index as usize - 1].1.logical_type.clone())
             }
-            _ => plan_err!("a ROW has no such field"),
+            _ => plan_err!(
+                "a ROW index must be an integer literal between 1 and the number of fields"
+            ),
         },
         T::Null => Ok(T::Null),
-        other => plan_err!("{other} has no elements"),
+        other => plan_err!("cannot apply [] to a value of type {other}"),
     }
 }
 
@@ -332,7 +332,8 @@ fn element(call: &Call) -> Result<ArrayRef> {
         };
         if length > 1 {
             return exec_err!(
-                "there may be one value only, not {length}: of ELEMENT, or of a subquery as a value"
+                "a scalar subquery or the argument of ELEMENT returned {length} values; at most \
+                 one is allowed"
             );
         }
         places.push((length == 1).then(|| list.value_offsets()[row] as u32));
@@ -344,7 +345,7 @@ fn map_parts(argument: &Argument) -> Result<(LogicalField, LogicalField)> {
     match &argument.logical_type {
         T::Map(key, value) => Ok((key.as_ref().clone(), value.as_ref().clone())),
         T::Multiset(key) => Ok((key.as_ref().clone(), LogicalField::nullable(T::Int))),
-        other => plan_err!("{other} is no MAP"),
+        other => plan_err!("{other} is not a MAP"),
     }
 }
 
@@ -366,7 +367,7 @@ fn entries_type(arguments: &[Argument]) -> Result<LogicalType> {
 
 fn list_of(call: &Call, map: &MapArray, values: ArrayRef) -> Result<ArrayRef> {
     let DataType::List(item) = &call.returns else {
-        return internal_err!("{} is no array", call.returns);
+        return internal_err!("{} is not an ARRAY", call.returns);
     };
     let values = if values.data_type() == item.data_type() {
         values
@@ -391,11 +392,11 @@ fn entries(call: &Call) -> Result<ArrayRef> {
     let array = call.array(0)?;
     let map = array.as_map();
     let DataType::List(item) = &call.returns else {
-        return internal_err!("MAP_ENTRIES gives an array");
+        return internal_err!("the result type of MAP_ENTRIES must be an ARRAY");
     };
     let fields: Fields = match item.data_type() {
         DataType::Struct(fields) => fields.clone(),
-        other => return internal_err!("{other} is no row"),
+        other => return internal_err!("{other} is not a ROW"),
     };
     let rows = StructArray::try_new(fields, map.entries().columns().to_vec(), None)?;
     list_of(call, map, Arc::new(rows))

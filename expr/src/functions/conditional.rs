@@ -46,7 +46,7 @@ pub(super) fn functions() -> Vec<Function> {
 }
 
 fn rewritten(_: &Call) -> Result<ArrayRef> {
-    internal_err!("NULLIF, IF and TYPEOF are something else after coercion")
+    internal_err!("internal error: NULLIF, IF or TYPEOF was not rewritten during type coercion")
 }
 
 /// Only where the arguments behind the first cost nothing; coercion makes all others a CASE.

@@ -92,7 +92,7 @@ impl<'a> Patterns<'a> {
                 .as_ref()
                 .is_none_or(|pattern| !pattern.is_writable(zoned))
         {
-            return exec_err!("'{source}' is not a pattern for dates and times that is supported");
+            return exec_err!("invalid or unsupported date/time format pattern '{source}'");
         }
         Ok(patterns)
     }

@@ -228,7 +228,7 @@ fn arguments<'a>(
     for (index, field) in fields.iter().enumerate() {
         let Some(logical_type) = LogicalType::from_field(field) else {
             return plan_err!(
-                "{name} can't take an argument of the type {}",
+                "{name} does not support arguments of type {}",
                 field.data_type()
             );
         };

@@ -63,7 +63,7 @@ fn returning(arguments: &[Argument]) -> Result<LogicalType> {
     };
     match argument.text().and_then(type_text::parse) {
         Some(target) => Ok(target),
-        None => plan_err!("RETURNING wants a type"),
+        None => plan_err!("RETURNING requires a type"),
     }
 }
 
@@ -127,14 +127,18 @@ fn value(call: &Call) -> Result<ArrayRef> {
                 };
                 return Some(match fits(&target, part) {
                     true => scalar,
-                    false => Outcome::Failure("a value of JSON_VALUE is not of the type RETURNING"),
+                    false => Outcome::Failure(
+                        "the result of JSON_VALUE does not match the RETURNING type",
+                    ),
                 });
             }
             let empty = found == Found::Empty || path.is_lax();
             Some(match if empty { on_empty } else { on_error } {
                 "DEFAULT" => Outcome::Default(if empty { 5 } else { 6 }),
-                "ERROR" if empty => Outcome::Failure("JSON_VALUE has found nothing"),
-                "ERROR" => Outcome::Failure("JSON_VALUE has found no scalar"),
+                "ERROR" if empty => Outcome::Failure(
+                    "JSON_VALUE found no value at the path, and ERROR ON EMPTY is set",
+                ),
+                "ERROR" => Outcome::Failure("JSON_VALUE did not find a scalar value at the path"),
                 _ => Outcome::Null,
             })
         })
@@ -211,8 +215,12 @@ fn query(call: &Call) -> Result<ArrayRef> {
             Some(match if empty { on_empty } else { on_error } {
                 "EMPTY ARRAY" => Outcome::Value("[]".to_owned()),
                 "EMPTY OBJECT" => Outcome::Value("{}".to_owned()),
-                "ERROR" if empty => Outcome::Failure("JSON_QUERY has found nothing"),
-                "ERROR" => Outcome::Failure("JSON_QUERY has found no object and no array"),
+                "ERROR" if empty => Outcome::Failure(
+                    "JSON_QUERY found no value at the path, and ERROR ON EMPTY is set",
+                ),
+                "ERROR" => {
+                    Outcome::Failure("JSON_QUERY did not find an object or array at the path")
+                }
                 _ => Outcome::Null,
             })
         })
@@ -284,7 +292,7 @@ fn exists(call: &Call) -> Result<ArrayRef> {
         })
     })?;
     if failed {
-        return exec_err!("JSON_EXISTS has an error, and its clause says ERROR ON ERROR");
+        return exec_err!("JSON_EXISTS failed to evaluate the path, and ERROR ON ERROR is set");
     }
     Ok(found)
 }

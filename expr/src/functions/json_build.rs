@@ -49,7 +49,10 @@ fn array_json(arguments: &[Argument]) -> Result<LogicalType> {
 fn object_json(arguments: &[Argument]) -> Result<LogicalType> {
     for key in arguments.iter().skip(1).step_by(2) {
         if !is_text(&key.logical_type) {
-            return plan_err!("a key of JSON_OBJECT is a text, not {}", key.logical_type);
+            return plan_err!(
+                "a key of JSON_OBJECT must be a string, not {}",
+                key.logical_type
+            );
         }
         if key
             .literal
@@ -82,7 +85,7 @@ fn string(call: &Call) -> Result<ArrayRef> {
 
 fn writer(array: &ArrayRef) -> Result<Writer> {
     let logical_type = LogicalType::from_field(&Field::new("", array.data_type().clone(), true))
-        .ok_or_else(|| internal_datafusion_err!("{} is no SQL type", array.data_type()))?;
+        .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", array.data_type()))?;
     json_write::writer(array.as_ref(), &logical_type)
 }
 
@@ -132,7 +135,9 @@ impl Values {
                 match json::first_value(given) {
                     Some(value) => text.push_str(value),
                     None if given.trim().is_empty() => text.push_str("null"),
-                    None => return exec_err!("JSON() got '{given}', which is no JSON"),
+                    None => {
+                        return exec_err!("the argument of JSON() is not valid JSON: '{given}'");
+                    }
                 }
             }
         }
@@ -150,7 +155,7 @@ fn object(call: &Call) -> Result<ArrayRef> {
         let mut members = Vec::with_capacity(pairs);
         for (index, key) in keys.iter().enumerate() {
             let Some(key) = key.get(row) else {
-                return exec_err!("a key of JSON_OBJECT is NULL");
+                return exec_err!("a key of JSON_OBJECT must not be NULL");
             };
             if let Some(value) = values.json(index, row)? {
                 members.push(format!("{}:{value}", json::quote(key)));

@@ -21,9 +21,7 @@ pub(super) fn check(logical_type: &LogicalType) -> Result<()> {
         T::Array(element) => check(&element.logical_type),
         T::Map(key, value) => {
             if !is_text(&key.logical_type) {
-                return plan_err!(
-                    "JSON has texts as keys, but the keys of a {logical_type} are none"
-                );
+                return plan_err!("cannot convert {logical_type} to JSON: keys must be strings");
             }
             check(&value.logical_type)
         }
@@ -31,7 +29,7 @@ pub(super) fn check(logical_type: &LogicalType) -> Result<()> {
             .iter()
             .try_for_each(|(_, field)| check(&field.logical_type)),
         T::Date | T::Time(_) | T::IntervalDayTime | T::IntervalYearMonth | T::Multiset(_) => {
-            plan_err!("{logical_type} has no JSON form; CAST it to STRING")
+            plan_err!("cannot convert {logical_type} to JSON; CAST it to STRING")
         }
         _ => Ok(()),
     }
@@ -59,7 +57,7 @@ fn plain(column: &ArrayRef, logical_type: &LogicalType) -> Result<Writer> {
         T::Array(element) => list(column, element),
         T::Map(key, value) => map(column, key, value),
         T::Row(fields) => row(column, fields),
-        T::Multiset(_) => exec_err!("a MULTISET has no JSON form"),
+        T::Multiset(_) => exec_err!("cannot convert a MULTISET to JSON"),
         T::Binary(_) | T::VarBinary(_) => {
             let bytes = column.as_binary::<i32>().clone();
             Ok(Box::new(move |row, out| {

@@ -62,7 +62,12 @@ fn tokens(pattern: &str, escape: Option<char>) -> Result<Vec<Token>> {
                 Some(next) if next == '%' || next == '_' || Some(next) == escape => {
                     Token::Char(next)
                 }
-                _ => return exec_err!("the LIKE pattern '{pattern}' has a stray escape character"),
+                _ => {
+                    return exec_err!(
+                        "invalid escape sequence in LIKE pattern '{pattern}'; the escape \
+                         character must be followed by %, _ or itself"
+                    );
+                }
             }
         } else {
             match c {
@@ -205,7 +210,7 @@ fn similar(call: &Call) -> Result<ArrayRef> {
         compiled.as_ref().map(|(_, regex)| regex.is_match(text))
     });
     match failure {
-        Some(source) => exec_err!("'{source}' is not a pattern that SIMILAR TO can read"),
+        Some(source) => exec_err!("invalid SIMILAR TO pattern '{source}'"),
         None => result,
     }
 }

@@ -359,7 +359,7 @@ fn round_decimal(
     digit: impl Fn(usize) -> Option<i32>,
 ) -> Result<ArrayRef> {
     let DataType::Decimal128(precision, to) = call.returns else {
-        return exec_err!("a rounded DECIMAL is a DECIMAL");
+        return exec_err!("the result type of rounding a DECIMAL must be a DECIMAL");
     };
     let x = call.primitive::<Decimal128Type>(0)?;
     let rounded = numbers::<Decimal128Type>(call.rows, |row| {
@@ -388,9 +388,12 @@ fn without_fraction(arguments: &[Argument]) -> Result<LogicalType> {
         (number, 1) if is_numeric(number) => Ok(number.clone()),
         (point, 2 | 3) if is_temporal(point) => Ok(point.clone()),
         (_, 1) => {
-            plan_err!("FLOOR and CEIL take a number, or a date or time and TO a unit, not {given}")
+            plan_err!(
+                "FLOOR and CEIL require a number, or a date or time followed by TO and a unit, \
+                 not {given}"
+            )
         }
-        _ => plan_err!("FLOOR and CEIL TO a unit take a DATE, TIME or TIMESTAMP, not {given}"),
+        _ => plan_err!("FLOOR and CEIL with TO require a DATE, TIME or TIMESTAMP, not {given}"),
     }
 }
 

@@ -170,10 +170,10 @@ impl Param {
             Self::Map => "a MAP",
             Self::Collection => "an ARRAY or a MAP",
             Self::Any => "anything",
-            Self::Common => "a type in common with the other arguments",
-            Self::Element => "a type that fits the array's elements",
+            Self::Common => "a type compatible with the other arguments",
+            Self::Element => "a type compatible with the array's elements",
             Self::Place => "an index or a key of the collection",
-            Self::Alternating => "a type in common with the other keys or values",
+            Self::Alternating => "a type compatible with the other keys or values",
         }
     }
 }
@@ -224,7 +224,11 @@ pub(super) fn resolve_params(
     let mut params = Vec::with_capacity(arguments.len());
     for (index, argument) in arguments.iter().enumerate() {
         let Some(param) = function.param(index) else {
-            return plan_err!("{} takes no argument {}", function.name, index + 1);
+            return plan_err!(
+                "{} does not accept an argument at position {}",
+                function.name,
+                index + 1
+            );
         };
         match param.accept(index, &argument.logical_type, &context) {
             Some(accepted) => params.push(accepted),

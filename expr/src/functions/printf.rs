@@ -31,7 +31,7 @@ fn result(arguments: &[Argument]) -> Result<LogicalType> {
         if let nested @ (T::Array(_) | T::Map(..) | T::Multiset(_) | T::Row(_)) =
             &argument.logical_type
         {
-            return plan_err!("PRINTF does not write {nested}; CAST it to STRING");
+            return plan_err!("PRINTF cannot format {nested}; CAST it to STRING");
         }
     }
     Ok(STRING)

@@ -127,7 +127,8 @@ impl<'a> Patterns<'a> {
         let compiled = compile(pattern);
         if compiled.is_none() && needs_backtracking(pattern) {
             return exec_err!(
-                "the regular expression '{pattern}' has what is not supported: look-around or back references"
+                "the regular expression '{pattern}' uses look-around or backreferences, which are \
+                 not supported"
             );
         }
         Ok(Self::One(compiled))
@@ -216,7 +217,7 @@ fn extract_all(call: &Call) -> Result<ArrayRef> {
     let patterns = Patterns::new(call.text(1)?)?;
     let group = call.optional::<Int32Type>(2)?;
     let DataType::List(item) = &call.returns else {
-        return internal_err!("REGEXP_EXTRACT_ALL gives an array");
+        return internal_err!("the result type of REGEXP_EXTRACT_ALL must be an ARRAY");
     };
     let mut builder = ListBuilder::new(StringBuilder::new()).with_field(Arc::clone(item));
     for row in 0..call.rows {

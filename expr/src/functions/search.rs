@@ -92,7 +92,7 @@ fn instr(call: &Call) -> Result<ArrayRef> {
         };
         if which <= 0 {
             return Some(exec_err!(
-                "INSTR wants a positive number of an occurrence, not {which}"
+                "the occurrence argument of INSTR must be positive, not {which}"
             ));
         }
         Some(Ok(match start {
@@ -202,7 +202,7 @@ fn part_between(bytes: &[u8], separator: u8, index: usize) -> Option<(usize, usi
 fn split(call: &Call) -> Result<ArrayRef> {
     let (text, separator) = (call.text(0)?, call.text(1)?);
     let DataType::List(item) = &call.returns else {
-        return internal_err!("SPLIT gives an array");
+        return internal_err!("the result type of SPLIT must be an ARRAY");
     };
     let mut builder = ListBuilder::new(StringBuilder::new()).with_field(Arc::clone(item));
     for row in 0..call.rows {
@@ -244,7 +244,7 @@ fn str_to_map(call: &Call) -> Result<ArrayRef> {
         };
         let (Some(pair), Some(key)) = (super::regex::compile(pair), super::regex::compile(key))
         else {
-            return exec_err!("STR_TO_MAP can't read its delimiters as regular expressions");
+            return exec_err!("the delimiters of STR_TO_MAP must be valid regular expressions");
         };
         let mut entries: Vec<(&str, Option<&str>)> = Vec::new();
         let mut parts: Vec<&str> = pair.split(text).collect();

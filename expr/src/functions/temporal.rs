@@ -57,7 +57,7 @@ fn unit_of(argument: &Argument) -> Result<Unit> {
     let name = argument.text().unwrap_or("");
     match Unit::parse(name) {
         Some(unit) => Ok(unit),
-        None => plan_err!("'{name}' is no unit of time"),
+        None => plan_err!("unknown time unit '{name}'"),
     }
 }
 
@@ -65,7 +65,7 @@ fn literal_unit(call: &Call) -> Result<Unit> {
     let name = call.literal(0)?;
     match Unit::parse(name) {
         Some(unit) => Ok(unit),
-        None => exec_err!("'{name}' is no unit of time"),
+        None => exec_err!("unknown time unit '{name}'"),
     }
 }
 
@@ -75,7 +75,10 @@ fn field_result(arguments: &[Argument]) -> Result<LogicalType> {
     if is_temporal(from) || is_interval(from) {
         return Ok(T::BigInt);
     }
-    plan_err!("a field is taken of a DATE, TIME, TIMESTAMP or INTERVAL, not of {from}")
+    plan_err!(
+        "a date/time field can be extracted only from a DATE, TIME, TIMESTAMP or INTERVAL, not \
+         from {from}"
+    )
 }
 
 fn extract_result(arguments: &[Argument]) -> Result<LogicalType> {
@@ -85,7 +88,7 @@ fn extract_result(arguments: &[Argument]) -> Result<LogicalType> {
         return plan_err!("EXTRACT takes a DATE, TIME, TIMESTAMP or INTERVAL, not {from}");
     }
     if is_interval(from) && unit.nanos().is_none() && unit.months().is_none() {
-        return plan_err!("an INTERVAL has no {unit:?}");
+        return plan_err!("cannot extract {unit:?} from an INTERVAL");
     }
     Ok(T::BigInt)
 }
@@ -192,7 +195,7 @@ fn add_result(arguments: &[Argument]) -> Result<LogicalType> {
 fn add(call: &Call) -> Result<ArrayRef> {
     let unit = literal_unit(call)?;
     let target = LogicalType::from_field(&Field::new("", call.returns.clone(), true))
-        .ok_or_else(|| internal_datafusion_err!("{} is no SQL type", call.returns))?;
+        .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", call.returns))?;
     let amount = call.primitive::<Int64Type>(1)?;
     let array = call.array(2)?;
     let read = points(array.as_ref())?;

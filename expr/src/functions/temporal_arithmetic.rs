@@ -46,7 +46,7 @@ fn shift_array(
         DataType::Duration(TimeUnit::Millisecond) => {
             By::Millis(call.primitive::<DurationMillisecondType>(interval)?, sign)
         }
-        other => return exec_err!("{other} is no interval"),
+        other => return exec_err!("{other} is not an INTERVAL"),
     };
     let rows = call.rows;
     let shifted = match array.data_type() {
@@ -73,7 +73,7 @@ fn shift_array(
         DataType::Timestamp(TimeUnit::Nanosecond, _) => {
             timestamps::<TimestampNanosecondType>(array, constant, rows, &by, 1_000_000_000)
         }
-        other => exec_err!("{other} is no date or time"),
+        other => exec_err!("{other} is not a date or time type"),
     }?;
     relabel(shifted, &call.returns)
 }

@@ -15,10 +15,10 @@ use crate::value::zone::Zone;
 pub(super) fn round_to_unit(call: &Call, up: bool) -> Result<ArrayRef> {
     let name = call.literal(1)?;
     let Some(unit) = Unit::parse(name) else {
-        return exec_err!("FLOOR and CEIL know no unit {name}");
+        return exec_err!("unsupported time unit {name} for FLOOR or CEIL");
     };
     let target = LogicalType::from_field(&Field::new("", call.returns.clone(), true))
-        .ok_or_else(|| internal_datafusion_err!("{} is no SQL type", call.returns))?;
+        .ok_or_else(|| internal_datafusion_err!("{} is not a SQL type", call.returns))?;
     let array = call.array(0)?;
     let read = points(array.as_ref())?;
     let zone = match (&target, call.len()) {

@@ -44,7 +44,7 @@ fn are_bytes(name: &str, arguments: &[Argument]) -> Result<bool> {
     };
     let bytes = arguments.iter().any(is_bytes);
     if bytes && !arguments.iter().all(|arg| is_bytes(arg) || is_null(arg)) {
-        return plan_err!("{name} takes strings only or bytes only, not both");
+        return plan_err!("{name} cannot mix STRING and BYTES arguments");
     }
     Ok(bytes)
 }
@@ -57,7 +57,7 @@ fn elt_result(arguments: &[Argument]) -> Result<LogicalType> {
     if let Some(place) = arguments[0].integer()
         && place < 0
     {
-        return plan_err!("the place in ELT is 0 or more, not {place}");
+        return plan_err!("the index argument of ELT must not be negative, but is {place}");
     }
     let bytes = are_bytes("ELT", &arguments[1..])?;
     Ok(if bytes { BYTES } else { STRING })

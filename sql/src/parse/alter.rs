@@ -74,7 +74,10 @@ fn reset(parser: &mut Parser) -> Parsed<TableChange> {
     parser.expect_token(&Token::LParen)?;
     let keys = parser.parse_comma_separated(|parser| {
         let place = parser.peek_token_ref().span.start;
-        Ok((words::string(parser, "an option's key as 'text'")?, place))
+        Ok((
+            words::string(parser, "an option key in single quotes")?,
+            place,
+        ))
     })?;
     parser.expect_token(&Token::RParen)?;
     Ok(TableChange::Reset(keys))

@@ -94,7 +94,7 @@ fn is_name_list(parser: &Parser) -> bool {
 /// COMMENT 'text', if it comes next.
 pub(crate) fn comment(parser: &mut Parser) -> Parsed<Option<String>> {
     accept(parser, "COMMENT")
-        .then(|| words::string(parser, "the comment as 'text'"))
+        .then(|| words::string(parser, "a comment in single quotes"))
         .transpose()
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn element(parser: &mut Parser, table: &mut CreateTable) -> Parsed<()
     let place = parser.peek_token_ref().span.start;
     if are_words(parser, &["WATERMARK", "FOR"]) {
         if table.watermark.is_some() {
-            let error = SqlError::new("a table has one watermark at most");
+            let error = SqlError::new("a table can have only one WATERMARK");
             return errors::refuse(error.at_location(place));
         }
         table.watermark = Some(watermark(parser)?);
@@ -145,7 +145,7 @@ fn watermark(parser: &mut Parser) -> Parsed<WatermarkDefinition> {
 
 fn primary_key(table: &mut CreateTable, columns: Vec<Ident>) -> Parsed<()> {
     if !table.primary_key.is_empty() {
-        let error = SqlError::new("a table has one PRIMARY KEY at most");
+        let error = SqlError::new("a table can have only one PRIMARY KEY");
         return errors::refuse(match columns.first() {
             Some(column) => error.at_location(column.span.start),
             None => error,
@@ -161,8 +161,8 @@ fn not_enforced(parser: &mut Parser) -> Parsed<()> {
         return Ok(());
     }
     let place = parser.peek_token_ref().span.start;
-    let error = SqlError::new("a PRIMARY KEY cannot be enforced: the data lie in another system")
-        .hint("write PRIMARY KEY (...) NOT ENFORCED");
+    let error = SqlError::new("enforced PRIMARY KEY constraints are not supported")
+        .hint("use PRIMARY KEY (...) NOT ENFORCED");
     errors::refuse(error.at_location(place))
 }
 
@@ -176,7 +176,7 @@ fn column(parser: &mut Parser, table: &mut CreateTable) -> Parsed<()> {
     let field = types::parse_type(parser)?;
     if accept(parser, "METADATA") {
         let from = accept(parser, "FROM")
-            .then(|| words::string(parser, "the metadata key as 'text'"))
+            .then(|| words::string(parser, "a metadata key in single quotes"))
             .transpose()?;
         let is_virtual = accept(parser, "VIRTUAL");
         let kind = ColumnDefinitionKind::Metadata {
@@ -224,11 +224,11 @@ pub(crate) fn options(parser: &mut Parser) -> Parsed<Vec<(String, String)>> {
     let mut options: Vec<(String, String)> = Vec::new();
     loop {
         let place = parser.peek_token_ref().span.start;
-        let key = words::string(parser, "an option's key as 'text'")?;
+        let key = words::string(parser, "an option key in single quotes")?;
         parser.expect_token(&Token::Eq)?;
-        let value = words::string(parser, "the option's value as 'text'")?;
+        let value = words::string(parser, "an option value in single quotes")?;
         if options.iter().any(|(other, _)| *other == key) {
-            let error = SqlError::new(format!("the option '{key}' is given twice"));
+            let error = SqlError::new(format!("duplicate option '{key}'"));
             return errors::refuse(error.at_location(place));
         }
         options.push((key, value));
@@ -249,7 +249,8 @@ fn like(parser: &mut Parser) -> Parsed<LikeClause> {
             let place = parser.peek_token_ref().span.start;
             let rule = like_rule(parser)?;
             if rules.iter().any(|other| other.feature == rule.feature) {
-                let error = SqlError::new("LIKE has two rules for the same feature");
+                let error =
+                    SqlError::new("each feature can appear only once in the options of LIKE");
                 return errors::refuse(error.at_location(place));
             }
             rules.push(rule);

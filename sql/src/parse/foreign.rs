@@ -74,7 +74,7 @@ impl Visitor for Check {
     fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<SqlError> {
         let body = match query.body.as_ref() {
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_) => {
-                Some("a statement that changes data inside of a query")
+                Some("a data-modifying statement inside a query")
             }
             SetExpr::Table(_) => Some("TABLE name as a query"),
             _ => None,
@@ -108,15 +108,15 @@ impl Visitor for Check {
             (select.value_table_mode.is_some(), foreign("SELECT AS")),
             (
                 !matches!(select.flavor, SelectFlavor::Standard),
-                foreign("FROM in front of SELECT"),
+                foreign("FROM before SELECT"),
             ),
             (
                 select.projection.iter().any(has_wildcard_options),
-                foreign("EXCEPT, EXCLUDE, REPLACE or RENAME behind *"),
+                foreign("EXCEPT, EXCLUDE, REPLACE or RENAME after *"),
             ),
             (
                 select.projection.iter().any(has_text_alias),
-                foreign("a text behind an expression").hint("an alias is written AS `name`"),
+                foreign("a string literal as a column alias").hint("use AS `name`"),
             ),
         ]);
         let names = select.projection.iter().filter_map(|item| match item {
@@ -162,15 +162,24 @@ impl Visitor for Check {
             } => first([
                 (
                     !matches!(version, None | Some(TableVersion::ForSystemTimeAsOf(_))),
-                    foreign("this version of a table"),
+                    foreign("this table version clause"),
                 ),
-                (!with_hints.is_empty(), foreign("WITH (...) behind a table")),
-                (!partitions.is_empty(), foreign("PARTITION behind a table")),
+                (
+                    !with_hints.is_empty(),
+                    foreign("WITH (...) after a table name"),
+                ),
+                (
+                    !partitions.is_empty(),
+                    foreign("PARTITION after a table name"),
+                ),
                 (
                     *with_ordinality && !name.to_string().eq_ignore_ascii_case("UNNEST"),
-                    foreign("WITH ORDINALITY behind what is no UNNEST"),
+                    foreign("WITH ORDINALITY without UNNEST"),
                 ),
-                (json_path.is_some(), foreign("a path behind a table")),
+                (
+                    json_path.is_some(),
+                    foreign("a JSON path after a table name"),
+                ),
                 (sample.is_some(), SqlError::unsupported("TABLESAMPLE")),
                 (!index_hints.is_empty(), foreign("an index hint")),
             ]),

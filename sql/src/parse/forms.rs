@@ -143,7 +143,10 @@ pub(crate) fn difference(parser: &mut Parser) -> Option<Parsed<Expr>> {
         right,
     } = inner
     else {
-        return Some(parser.expected("a difference of two points in time", parser.peek_token()));
+        return Some(parser.expected(
+            "a subtraction of two date or time values",
+            parser.peek_token(),
+        ));
     };
     parser.advance_token();
     parser.advance_token();

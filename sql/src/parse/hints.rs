@@ -94,7 +94,7 @@ impl Pending {
         let is_behind = |place: &Location| end.line > 0 && *place >= end;
         match self.0.values().find(|(place, _)| !is_behind(place)) {
             Some((place, text)) => Err(SqlError::new(format!(
-                "the hint /*+{text}*/ is neither behind the name of a table nor behind SELECT"
+                "misplaced hint /*+{text}*/: a hint must follow a table name or the SELECT keyword"
             ))
             .at_location(*place)),
             None => Ok(()),
@@ -208,7 +208,9 @@ fn parse_select(text: &str) -> Result<SelectHints> {
             "STATE_TTL" => {
                 for (table, ttl) in hint.pairs()? {
                     let ttl = parse_duration_ms(&ttl).map_err(|wanted| {
-                        SqlError::new(format!("'{ttl}' in STATE_TTL is not {wanted}"))
+                        SqlError::new(format!(
+                            "invalid value '{ttl}' in the STATE_TTL hint: expected {wanted}"
+                        ))
                     })?;
                     hints.state_ttl_ms.push((table, ttl));
                 }
@@ -216,12 +218,13 @@ fn parse_select(text: &str) -> Result<SelectHints> {
             "LOOKUP" => hints.lookup.push(hint.pairs()?.into_iter().collect()),
             name if STRATEGIES.contains(&name) => {}
             "OPTIONS" => {
-                return Err(SqlError::new("the hint OPTIONS belongs to a table")
-                    .hint("write it behind the table's name"));
+                return Err(
+                    SqlError::new("OPTIONS is a table hint").hint("place it after the table name")
+                );
             }
             name => {
                 let known = STRATEGIES.iter().copied().chain(["STATE_TTL", "LOOKUP"]);
-                return Err(SqlError::new(format!("there is no hint '{}'", hint.name))
+                return Err(SqlError::new(format!("unknown hint '{}'", hint.name))
                     .did_you_mean(name, known));
             }
         }
@@ -236,16 +239,12 @@ fn options(text: &str) -> Result<Vec<(String, String)>> {
         match hint.name.to_ascii_uppercase().as_str() {
             "OPTIONS" => options.extend(hint.pairs()?),
             "STATE_TTL" | "LOOKUP" => {
-                return Err(
-                    SqlError::new(format!("the hint {} belongs to a SELECT", hint.name))
-                        .hint("write it behind the word SELECT"),
-                );
+                return Err(SqlError::new(format!("{} is a query hint", hint.name))
+                    .hint("place it after the SELECT keyword"));
             }
             name => {
-                return Err(
-                    SqlError::new(format!("there is no hint '{}' of a table", hint.name))
-                        .did_you_mean(name, ["OPTIONS"]),
-                );
+                return Err(SqlError::new(format!("unknown table hint '{}'", hint.name))
+                    .did_you_mean(name, ["OPTIONS"]));
             }
         }
     }
@@ -265,10 +264,10 @@ impl Hint {
             .into_iter()
             .map(|(key, value)| match value {
                 Some(value) => Ok((key, value)),
-                None => Err(
-                    SqlError::new(format!("'{key}' in the hint {name} has no value"))
-                        .hint(format!("write {name}('key' = 'value')")),
-                ),
+                None => Err(SqlError::new(format!(
+                    "option '{key}' of the {name} hint has no value"
+                ))
+                .hint(format!("use {name}('key' = 'value')"))),
             })
             .collect()
     }
@@ -279,7 +278,7 @@ fn parse(text: &str) -> Result<Vec<Hint>> {
         let mut error = errors::from_parser(error);
         // Its place is one inside of the comment.
         error.position = None;
-        error.message = format!("the hint /*+{text}*/: {}", error.message);
+        error.message = format!("invalid hint /*+{text}*/: {}", error.message);
         error
     };
     let tokens = Tokenizer::new(&FlinkDialect, text)
@@ -301,11 +300,11 @@ fn parse_one(parser: &mut Parser) -> std::result::Result<Hint, ParserError> {
         items = parser.parse_comma_separated(|parser| {
             let key = match &parser.peek_token_ref().token {
                 Token::Word(_) => words::object_name(parser)?.to_string(),
-                _ => words::string(parser, "a name or a text")?,
+                _ => words::string(parser, "an identifier or a string literal")?,
             };
             let value = parser
                 .consume_token(&Token::Eq)
-                .then(|| words::string(parser, "the value as 'text'"))
+                .then(|| words::string(parser, "a value in single quotes"))
                 .transpose()?;
             Ok((key, value))
         })?;

@@ -75,7 +75,8 @@ pub(crate) fn explain(mut error: SqlError, tokens: &[TokenWithSpan]) -> SqlError
     if error.message.contains("the end of the statement")
         && CLAUSES.iter().any(|clause| is_word(&found.token, clause))
     {
-        return error.hint("the order is FROM, WHERE, GROUP BY, HAVING, ORDER BY, LIMIT");
+        return error
+            .hint("clauses must be in the order FROM, WHERE, GROUP BY, HAVING, ORDER BY, LIMIT");
     }
     if let Some(meant) = misspelt(&found.token) {
         return error.hint(format!("did you mean '{meant}'?"));

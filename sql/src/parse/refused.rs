@@ -27,12 +27,12 @@ const REFUSED: &[(&str, &str, Why)] = &[
     (
         "ALTER FUNCTION",
         "ALTER FUNCTION",
-        Yet("functions in Java and Python cannot be loaded"),
+        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
     ),
     (
         "ALTER TEMPORARY",
         "ALTER FUNCTION",
-        Yet("functions in Java and Python cannot be loaded"),
+        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
     ),
     ("ALTER CATALOG", "ALTER CATALOG", Yet("")),
     ("ALTER MODEL", "ALTER MODEL", Yet("")),
@@ -45,17 +45,17 @@ const REFUSED: &[(&str, &str, Why)] = &[
     (
         "CREATE FUNCTION",
         "CREATE FUNCTION",
-        Yet("functions in Java and Python cannot be loaded"),
+        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
     ),
     (
         "CREATE TEMPORARY FUNCTION",
         "CREATE FUNCTION",
-        Yet("functions in Java and Python cannot be loaded"),
+        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
     ),
     (
         "CREATE TEMPORARY SYSTEM FUNCTION",
         "CREATE FUNCTION",
-        Yet("functions in Java and Python cannot be loaded"),
+        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
     ),
     ("CREATE MODEL", "CREATE MODEL", Yet("")),
     ("CREATE TEMPORARY MODEL", "CREATE MODEL", Yet("")),
@@ -68,23 +68,23 @@ const REFUSED: &[(&str, &str, Why)] = &[
     (
         "DROP FUNCTION",
         "DROP FUNCTION",
-        Yet("functions in Java and Python cannot be loaded"),
+        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
     ),
     (
         "DROP TEMPORARY FUNCTION",
         "DROP FUNCTION",
-        Yet("functions in Java and Python cannot be loaded"),
+        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
     ),
     (
         "DROP TEMPORARY SYSTEM FUNCTION",
         "DROP FUNCTION",
-        Yet("functions in Java and Python cannot be loaded"),
+        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
     ),
     ("DROP MODEL", "DROP MODEL", Yet("")),
     (
         "SHOW PROCEDURES",
         "SHOW PROCEDURES",
-        Yet("no catalog here has procedures"),
+        Yet("no built-in catalog provides procedures"),
     ),
     (
         "SHOW MATERIALIZED TABLES",
@@ -105,28 +105,30 @@ const REFUSED: &[(&str, &str, Why)] = &[
     (
         "USE MODULES",
         "USE MODULES",
-        Yet("there is the module 'core' only"),
+        Yet("only the 'core' module is available"),
     ),
     (
         "ADD CUSTOM",
         "ADD",
-        Yet(
-            "nothing of Java is loaded: what a JAR of Flink brings, connectors and formats, is built in",
-        ),
+        Yet("JAR files cannot be loaded; the supported connectors and formats are built in"),
     ),
     (
         "LOAD MODULE",
         "LOAD MODULE",
-        Yet("there is the module 'core' only"),
+        Yet("only the 'core' module is available"),
     ),
     (
         "UNLOAD MODULE",
         "UNLOAD MODULE",
-        Yet("there is the module 'core' only"),
+        Yet("only the 'core' module is available"),
     ),
     ("ANALYZE TABLE", "ANALYZE TABLE", Batch),
     ("TRUNCATE TABLE", "TRUNCATE TABLE", Batch),
-    ("CALL", "CALL", Yet("no catalog here has procedures")),
+    (
+        "CALL",
+        "CALL",
+        Yet("no built-in catalog provides procedures"),
+    ),
     ("UPDATE", "UPDATE", Batch),
     ("DELETE FROM", "DELETE", Batch),
     ("MERGE INTO", "MERGE INTO", Batch),
@@ -145,7 +147,7 @@ pub(crate) fn check(parser: &Parser) -> Result<(), ParserError> {
                 Yet("") => SqlError::unsupported(name),
                 Yet(instead) => SqlError::unsupported(name).hint(*instead),
                 Batch => SqlError::new(format!("{name} is not supported in streaming mode"))
-                    .hint("Flink has it for batch jobs only, Weir not yet"),
+                    .hint("Flink supports it only in batch mode, and Weir does not support it yet"),
             };
             return errors::refuse(error.at_location(place));
         }

@@ -39,10 +39,13 @@ pub(crate) fn check(name: &Ident) -> Result<()> {
             .any(|word| word.eq_ignore_ascii_case(&name.value));
     match is_reserved {
         true => Err(SqlError::new(format!(
-            "syntax error: '{}' is a reserved word, and no name",
+            "syntax error: '{}' is a reserved keyword",
             name.value
         ))
-        .hint(format!("as a name it is written `{}`", name.value))
+        .hint(format!(
+            "to use it as an identifier, quote it with backticks: `{}`",
+            name.value
+        ))
         .at_location(name.span.start)),
         false => Ok(()),
     }

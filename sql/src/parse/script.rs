@@ -25,7 +25,7 @@ const DOLLAR: &str = "\u{E024}";
 pub fn parse_script(text: &str) -> Result<Vec<Spanned>> {
     if text.len() > SQL_SCRIPT_BYTES {
         return Err(SqlError::new(format!(
-            "the script has {} bytes; {SQL_SCRIPT_BYTES} is the most",
+            "the script is too large: {} bytes, but the limit is {SQL_SCRIPT_BYTES}",
             text.len()
         )));
     }
@@ -81,11 +81,11 @@ fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>> {
             _ => operators,
         };
         if operators > OPERATORS {
-            return Err(
-                SqlError::new(format!("an expression of more than {OPERATORS} operators"))
-                    .hint("x IN (a, b, ...) can be longer")
-                    .at_location(token.span.start),
-            );
+            return Err(SqlError::new(format!(
+                "the expression has more than {OPERATORS} operators"
+            ))
+            .hint("replace long chains of OR with x IN (a, b, ...)")
+            .at_location(token.span.start));
         }
     }
     Ok(tokens)
@@ -117,16 +117,19 @@ fn deepens(token: &Token) -> bool {
 /// What sqlparser would take, or lose, but is not Flink SQL.
 fn check_token(token: &TokenWithSpan) -> Result<()> {
     let error = match &token.token {
-        Token::DoubleQuotedString(text) => SqlError::new(format!("\"{text}\" in double quotes"))
-            .hint(format!("a text is written '{text}', a name `{text}`")),
+        Token::DoubleQuotedString(text) => {
+            SqlError::new(format!("double quotes are not allowed around \"{text}\"")).hint(format!(
+                "use '{text}' for a string or `{text}` for an identifier"
+            ))
+        }
         // Word processors make them.
         Token::Char(quote @ ('‘' | '’' | '“' | '”' | '´')) => {
-            SqlError::new(format!("syntax error: {quote} is no quotation mark of SQL"))
-                .hint("a text is written 'a', a name `a`")
+            SqlError::new(format!("syntax error: invalid quote character {quote}"))
+                .hint("use 'a' for a string or `a` for an identifier")
         }
-        Token::DoubleColon => foreign_operator(token).hint("write CAST(x AS type)"),
-        Token::DoubleEq => foreign_operator(token).hint("write ="),
-        Token::Overlap => foreign_operator(token).hint("write AND"),
+        Token::DoubleColon => foreign_operator(token).hint("use CAST(x AS type)"),
+        Token::DoubleEq => foreign_operator(token).hint("use ="),
+        Token::Overlap => foreign_operator(token).hint("use AND"),
         Token::LongArrow | Token::Placeholder(_) | Token::LBrace | Token::Assignment => {
             foreign_operator(token)
         }

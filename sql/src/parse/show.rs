@@ -90,6 +90,6 @@ fn like(parser: &mut Parser) -> Parsed<Option<LikePattern>> {
     Ok(Some(LikePattern {
         negated,
         any_case,
-        pattern: words::string(parser, "a pattern as 'text'")?,
+        pattern: words::string(parser, "a pattern in single quotes")?,
     }))
 }

@@ -50,7 +50,7 @@ pub(crate) fn drop_database(parser: &mut Parser) -> Parsed<SpaceChange> {
     let name = words::object_name(parser)?;
     let cascade = accept(parser, "CASCADE");
     if accept(parser, "RESTRICT") && cascade {
-        let error = SqlError::new("CASCADE and RESTRICT cannot both be");
+        let error = SqlError::new("CASCADE and RESTRICT cannot be used together");
         return errors::refuse(error.at_location(place));
     }
     Ok(SpaceChange::DropDatabase {

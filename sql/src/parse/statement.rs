@@ -51,7 +51,7 @@ pub(crate) fn parse(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statemen
         "DESCRIBE" | "DESC" => {
             parser.advance_token();
             if accept(parser, "JOB") {
-                let id = words::string(parser, "the job's id as 'text'")?;
+                let id = words::string(parser, "a job ID in single quotes")?;
                 return Ok(Statement::Jobs(JobStatement::Describe(id)));
             }
             if accept(parser, "CATALOG") {
@@ -74,7 +74,7 @@ pub(crate) fn parse(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statemen
             statement_set(parser).map(Statement::StatementSet)
         }
         other => {
-            let error = SqlError::new(format!("syntax error: no statement begins with '{other}'"));
+            let error = SqlError::new(format!("syntax error: unknown statement '{other}'"));
             errors::refuse(
                 error
                     .did_you_mean(other, FIRST_WORDS.iter().copied())
@@ -87,7 +87,7 @@ pub(crate) fn parse(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statemen
 /// STOP JOB 'id' [WITH SAVEPOINT]
 fn stop_job(parser: &mut Parser) -> Parsed<Statement> {
     words::expect(parser, "STOP JOB")?;
-    let id = words::string(parser, "the job's id as 'text'")?;
+    let id = words::string(parser, "a job ID in single quotes")?;
     let savepoint = accept(parser, "WITH SAVEPOINT");
     let place = parser.peek_token_ref().span.start;
     if accept(parser, "WITH DRAIN") {
@@ -102,12 +102,13 @@ fn jar(parser: &mut Parser, verb: &str) -> Parsed<Statement> {
     let start = parser.peek_token_ref().span.start;
     parser.advance_token();
     words::expect(parser, "JAR")?;
-    let path = words::string(parser, "the JAR's path as 'text'")?;
+    let path = words::string(parser, "a JAR path in single quotes")?;
     if jars::is_built_in(&path) {
         return Ok(Statement::Jar(path));
     }
     let error = SqlError::unsupported(format!("{verb} JAR '{path}'")).hint(
-        "nothing of Java is loaded: many connectors and formats of Flink are built in, and need no JAR",
+        "JAR files cannot be loaded; many Flink connectors and formats are built in and need no \
+         JAR",
     );
     errors::refuse(error.at_location(start))
 }
@@ -200,7 +201,7 @@ fn compile(parser: &mut Parser) -> Parsed<CompilePlan> {
 
 fn plan_file(parser: &mut Parser) -> Parsed<PlanFile> {
     let location = parser.peek_token_ref().span.start;
-    let path = words::string(parser, "the plan's file as 'text'")?;
+    let path = words::string(parser, "a plan file path in single quotes")?;
     Ok(PlanFile { path, location })
 }
 
@@ -230,7 +231,7 @@ fn statement_set(parser: &mut Parser) -> Parsed<Vec<Insert>> {
         if accept(parser, "END") {
             if inserts.is_empty() {
                 let place = parser.get_current_token().span.start;
-                let error = SqlError::new("the statement set has no INSERT");
+                let error = SqlError::new("a statement set must contain at least one INSERT");
                 return errors::refuse(error.at_location(place));
             }
             return Ok(inserts);
@@ -299,7 +300,7 @@ fn create_view(parser: &mut Parser, source: &Source<'_>, temporary: bool) -> Par
         Vec::new()
     };
     let comment = accept(parser, "COMMENT")
-        .then(|| words::string(parser, "the comment as 'text'"))
+        .then(|| words::string(parser, "a comment in single quotes"))
         .transpose()?;
     words::expect(parser, "AS")?;
     let start = parser.peek_token_ref().span.start;
@@ -389,15 +390,15 @@ fn set(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
     let key = match &token.token {
         Token::SemiColon | Token::EOF => return Ok(Statement::ShowSettings),
         Token::Word(_) => unquoted(parser, source, &Token::Eq),
-        _ => words::string(parser, "the key as 'text'")?,
+        _ => words::string(parser, "a key in single quotes")?,
     };
     parser.expect_token(&Token::Eq)?;
     let value = match parser.peek_token_ref().token {
         Token::SingleQuotedString(_) | Token::UnicodeStringLiteral(_) => {
-            words::string(parser, "the value as 'text'")?
+            words::string(parser, "a value in single quotes")?
         }
         Token::SemiColon | Token::EOF => {
-            return parser.expected("the value as 'text'", parser.peek_token());
+            return parser.expected("a value in single quotes", parser.peek_token());
         }
         _ => unquoted(parser, source, &Token::SemiColon),
     };
@@ -415,7 +416,7 @@ fn reset(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
     let key = match &token.token {
         Token::SemiColon | Token::EOF => return Ok(Statement::Reset(None)),
         Token::Word(_) => unquoted(parser, source, &Token::SemiColon),
-        _ => words::string(parser, "the key as 'text'")?,
+        _ => words::string(parser, "a key in single quotes")?,
     };
     Ok(Statement::Reset(Some((key, token.span.start))))
 }

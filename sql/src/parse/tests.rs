@@ -30,7 +30,7 @@ fn errors_have_the_place_in_the_script() {
         ),
         (
             "SELECT 1;\n  SELEKT 2;",
-            "line 2, column 3: syntax error: no statement begins with 'SELEKT'; did you mean 'SELECT'?",
+            "line 2, column 3: syntax error: unknown statement 'SELEKT'; did you mean 'SELECT'?",
         ),
         (
             "SELECT * FROM (SELECT a, FROM t) x",
@@ -46,7 +46,7 @@ fn errors_have_the_place_in_the_script() {
         ),
         (
             "CREATE TABLE t (a INT) WITH ('a' = 'b', 'a' = 'c')",
-            "line 1, column 41: the option 'a' is given twice",
+            "line 1, column 41: duplicate option 'a'",
         ),
         (
             "SELECT 'abc",
@@ -62,23 +62,23 @@ fn errors_have_the_place_in_the_script() {
         ),
         (
             "CREATE TABLE t (a INT PRIMARY KEY ENFORCED)",
-            "line 1, column 35: a PRIMARY KEY cannot be enforced: the data lie in another system; write PRIMARY KEY (...) NOT ENFORCED",
+            "line 1, column 35: enforced PRIMARY KEY constraints are not supported; use PRIMARY KEY (...) NOT ENFORCED",
         ),
         (
             "SELECT \"a\" FROM t",
-            "line 1, column 8: \"a\" in double quotes; a text is written 'a', a name `a`",
+            "line 1, column 8: double quotes are not allowed around \"a\"; use 'a' for a string or `a` for an identifier",
         ),
         (
             "EXECUTE STATEMENT SET BEGIN END",
-            "line 1, column 29: the statement set has no INSERT",
+            "line 1, column 29: a statement set must contain at least one INSERT",
         ),
         (
             "SELECT CAST(a AS ROW<x INT, x INT>) FROM t",
-            "line 1, column 29: the field 'x' is in the ROW twice",
+            "line 1, column 29: duplicate field name 'x' in ROW",
         ),
         (
             "SELECT a << 2 FROM t",
-            "line 1, column 10: syntax error: this is no operator of Flink SQL",
+            "line 1, column 10: syntax error: unsupported operator",
         ),
         (
             "SELECT a FORM t",
@@ -274,7 +274,7 @@ fn deep_nesting_and_long_chains_are_errors_and_no_crash() {
         "ARRAY<".repeat(500),
         ">".repeat(500)
     );
-    assert!(error(&types).contains("nested less deeply"));
+    assert!(error(&types).contains("less deeply nested"));
 }
 
 proptest::proptest! {
@@ -402,19 +402,19 @@ fn hints_that_there_are_not_are_refused_at_their_place() {
     for (text, message) in [
         (
             "SELECT /*+ STATE_TLL('a'='1d') */ 1",
-            "line 1, column 8: there is no hint 'STATE_TLL'; did you mean 'STATE_TTL'?",
+            "line 1, column 8: unknown hint 'STATE_TLL'; did you mean 'STATE_TTL'?",
         ),
         (
             "SELECT 1 FROM t /*+ OPTION('a'='b') */",
-            "line 1, column 17: there is no hint 'OPTION' of a table; did you mean 'OPTIONS'?",
+            "line 1, column 17: unknown table hint 'OPTION'; did you mean 'OPTIONS'?",
         ),
         (
             "SELECT 1 FROM t AS a /*+ OPTIONS('a'='b') */",
-            "line 1, column 22: the hint /*+ OPTIONS('a'='b') */ is neither behind the name of a table nor behind SELECT",
+            "line 1, column 22: misplaced hint /*+ OPTIONS('a'='b') */: a hint must follow a table name or the SELECT keyword",
         ),
         (
             "SELECT 1 FROM t /*+ OPTIONS('a') */",
-            "'a' in the hint OPTIONS has no value",
+            "option 'a' of the OPTIONS hint has no value",
         ),
         ("SELECT 1 FROM t /*+ OPTIONS('a' */", "syntax error"),
         (
@@ -453,6 +453,6 @@ fn settings_may_stand_without_quotes() {
     assert_eq!(key, "a.b-c");
     assert_eq!(
         error("SET a.b ="),
-        "line 1, column 10: syntax error: expected the value as 'text', found the end of the statement"
+        "line 1, column 10: syntax error: expected a value in single quotes, found the end of the statement"
     );
 }

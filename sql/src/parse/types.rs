@@ -120,7 +120,9 @@ pub fn parse_type_text(text: &str) -> Result<LogicalField> {
     let field = parse_type(&mut parser).map_err(errors::from_parser)?;
     match parser.peek_token().token {
         Token::EOF => Ok(field),
-        other => Err(SqlError::new(format!("'{other}' follows the type {field}"))),
+        other => Err(SqlError::new(format!(
+            "unexpected '{other}' after the type {field}"
+        ))),
     }
 }
 
@@ -137,7 +139,7 @@ impl TypeReader<'_, '_> {
         if self.depth > DEPTH {
             return self
                 .parser
-                .expected("a type nested less deeply", self.parser.peek_token());
+                .expected("a less deeply nested type", self.parser.peek_token());
         }
         let mut logical_type = self.base()?;
         let mut nullable = self.nullability()?;
@@ -249,7 +251,7 @@ impl TypeReader<'_, '_> {
             }
             Some(length) => errors::refuse(
                 SqlError::new(format!(
-                    "a length of {length} is out of the range 1 to {}",
+                    "length {length} is out of range: it must be between 1 and {}",
                     i32::MAX
                 ))
                 .at_location(place),
@@ -264,7 +266,7 @@ impl TypeReader<'_, '_> {
             Some(precision @ 0..=9) => Ok(precision as u8),
             Some(precision) => errors::refuse(
                 SqlError::new(format!(
-                    "a precision of {precision} is out of the range 0 to 9"
+                    "precision {precision} is out of range: it must be between 0 and 9"
                 ))
                 .at_location(place),
             ),
@@ -286,7 +288,9 @@ impl TypeReader<'_, '_> {
         if !(1..=38).contains(&precision) || scale > precision {
             return errors::refuse(
                 SqlError::new(format!("DECIMAL({precision}, {scale}) is out of range"))
-                    .hint("the precision is 1 to 38, the scale 0 to the precision")
+                    .hint(
+                        "precision must be between 1 and 38, and scale between 0 and the precision",
+                    )
                     .at_location(place),
             );
         }
@@ -308,7 +312,7 @@ impl TypeReader<'_, '_> {
         if accept(self.parser, "WITH TIME ZONE") {
             return errors::refuse(
                 SqlError::unsupported("TIMESTAMP WITH TIME ZONE")
-                    .hint("TIMESTAMP_LTZ is an instant, TIMESTAMP a wall-clock time")
+                    .hint("use TIMESTAMP_LTZ for an instant or TIMESTAMP for a local date and time")
                     .at_location(place),
             );
         }
@@ -396,7 +400,7 @@ impl TypeReader<'_, '_> {
             let name = words::identifier(self.parser)?;
             if fields.iter().any(|(other, _)| *other == name.value) {
                 return errors::refuse(
-                    SqlError::new(format!("the field '{}' is in the ROW twice", name.value))
+                    SqlError::new(format!("duplicate field name '{}' in ROW", name.value))
                         .at_location(name.span.start),
                 );
             }

@@ -107,19 +107,19 @@ fn windowing_functions_say_what_they_miss() {
     for (from, message) in [
         (
             "TUMBLE(TABLE bid, DESCRIPTOR(ts))",
-            "line 1, column 15: TUMBLE lacks SIZE; write TUMBLE(TABLE t, DESCRIPTOR(timecol), SIZE [, OFFSET])",
+            "line 1, column 15: TUMBLE is missing the required argument SIZE; usage: TUMBLE(TABLE t, DESCRIPTOR(timecol), SIZE [, OFFSET])",
         ),
         (
             "TUMBLE(TABLE bid, DESCRIPTOR(ts), INTERVAL '1' MONTH)",
-            "line 1, column 58: INTERVAL '1' MONTH is not a length of time; months and years differ in length",
+            "line 1, column 58: INTERVAL '1' MONTH is not a day-time interval; use DAY, HOUR, MINUTE or SECOND, because months and years vary in length",
         ),
         (
             "HOP(TABLE bid, DESCRIPTOR(ts), INTERVAL '0' SECOND, INTERVAL '1' SECOND)",
-            "line 1, column 55: SLIDE of HOP is to be above 0",
+            "line 1, column 55: SLIDE of HOP must be positive",
         ),
         (
             "TUMBLE(TABLE bid, ts, INTERVAL '1' SECOND)",
-            "line 1, column 33: TIMECOL of TUMBLE is to be DESCRIPTOR(column), not 'ts'; write TUMBLE(TABLE t, DESCRIPTOR(timecol), SIZE [, OFFSET])",
+            "line 1, column 33: argument TIMECOL of TUMBLE must be DESCRIPTOR(column), not 'ts'; usage: TUMBLE(TABLE t, DESCRIPTOR(timecol), SIZE [, OFFSET])",
         ),
         (
             "TUMBLE(TABLE bid, DESCRIPTOR(ts), SIZ => INTERVAL '1' SECOND)",
@@ -127,7 +127,7 @@ fn windowing_functions_say_what_they_miss() {
         ),
         (
             "CUMULATE(TABLE bid, DESCRIPTOR(ts), INTERVAL '3' SECOND, INTERVAL '10' SECOND)",
-            "line 1, column 15: SIZE of CUMULATE is to be a multiple of its STEP",
+            "line 1, column 15: SIZE of CUMULATE must be an integral multiple of STEP",
         ),
     ] {
         assert_eq!(window(from).unwrap_err(), message);

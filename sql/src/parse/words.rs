@@ -116,5 +116,5 @@ pub(crate) fn number(parser: &mut Parser) -> Result<u32, ParserError> {
         parser.advance_token();
         return Ok(number);
     }
-    parser.expected("a whole number", token)
+    parser.expected("an integer", token)
 }

@@ -34,7 +34,9 @@ const NOT_YET: [&str; 9] = [
 pub(super) fn find(name: &str) -> Result<Option<&'static str>> {
     let same = |known: &&&str| known.eq_ignore_ascii_case(name);
     if let Some(known) = NOT_YET.iter().find(same) {
-        return Err(SqlError::unsupported(format!("the aggregate {known}")));
+        return Err(SqlError::unsupported(format!(
+            "the aggregate function {known}"
+        )));
     }
     if ["GROUPING", "GROUPING_ID"]
         .iter()
@@ -72,7 +74,7 @@ pub(super) fn result_type(
                 logical_type: LogicalType::BigInt,
                 nullable: false,
             }),
-            _ => Err(SqlError::unsupported("COUNT of several columns")),
+            _ => Err(SqlError::unsupported("COUNT with multiple arguments")),
         };
     }
     let [argument] = arguments else {
@@ -83,7 +85,7 @@ pub(super) fn result_type(
     };
     let refuse = |wanted: &str| {
         Err(SqlError::new(format!(
-            "{function} does not take {}; it takes {wanted}",
+            "{function} does not support arguments of type {}; expected {wanted}",
             argument.logical_type
         )))
     };
@@ -102,7 +104,7 @@ pub(super) fn result_type(
     match (function, &argument.logical_type) {
         ("SUM" | "AVG", _) if !numeric => return refuse("a number"),
         ("MIN" | "MAX", T::Row(_) | T::Array(_) | T::Map(..) | T::Multiset(_)) => {
-            return refuse("a type that has an order");
+            return refuse("a comparable type");
         }
         _ => {}
     }
@@ -150,7 +152,7 @@ mod tests {
         assert_eq!(typed("COUNT", LogicalType::Boolean), "BIGINT NOT NULL");
         assert_eq!(
             typed("SUM", LogicalType::VarChar(u32::MAX)),
-            "SUM does not take STRING; it takes a number"
+            "SUM does not support arguments of type STRING; expected a number"
         );
     }
 

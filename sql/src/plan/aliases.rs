@@ -20,7 +20,8 @@ pub(super) fn explain(mut error: SqlError, select: &Select) -> SqlError {
     });
     if is_alias && stands_in_one {
         error.hint = Some(
-            "it is named in this SELECT list: write its expression again, or put the condition into a query around this one"
+            "a SELECT alias cannot be used in WHERE or HAVING: repeat its expression, or filter \
+             in an outer query"
                 .to_owned(),
         );
     }

@@ -50,15 +50,17 @@ impl Planner<'_> {
         let column = match Analyzer::new(whole, "FOR SYSTEM_TIME AS OF")?.typed(time) {
             Ok((typed, _)) => as_input_ref(&typed).filter(|at| *at < whole.columns.len()),
             Err(_) if is_of(factor, time) => None,
-            Err(error) => return Err(error.hint("the time is one of the left table")),
+            Err(error) => {
+                return Err(error.hint("the time attribute must come from the left table"));
+            }
         };
         let attribute = column.and_then(|at| whole.columns[at].column.time);
         let (Some(column), Some(attribute)) = (column, attribute) else {
             return Err(SqlError::new(
-                "FOR SYSTEM_TIME AS OF takes a time attribute of the left table",
+                "FOR SYSTEM_TIME AS OF requires a time attribute of the left table",
             )
             .at(time)
-            .hint("a column with a WATERMARK, or one computed AS PROCTIME()"));
+            .hint("use a column that has a WATERMARK or is defined AS PROCTIME()"));
         };
         if attribute == TimeAttribute::Rowtime {
             let (rel, scope) = self.relation(factor)?;
@@ -70,14 +72,18 @@ impl Planner<'_> {
             return Ok((as_of, scope));
         }
         let TableFactor::Table { name, alias, .. } = factor else {
-            return Err(SqlError::unsupported("looking up in this").at(factor));
+            return Err(
+                SqlError::unsupported("a lookup join with anything other than a table").at(factor),
+            );
         };
         let Relation::Table(table) = self.catalog.resolve(name)? else {
             return Err(SqlError::new(format!(
-                "'{name}' is a view: rows can be looked up in tables only"
+                "a lookup join requires a table, but '{name}' is a view"
             ))
             .at(name)
-            .hint("with a time that has a WATERMARK a view can have versions"));
+            .hint(
+                "to join a versioned view, use an event-time attribute in FOR SYSTEM_TIME AS OF",
+            ));
         };
         let options = crate::parse::hints::table_options(match factor {
             TableFactor::Table { with_hints, .. } => with_hints,
@@ -92,9 +98,7 @@ impl Planner<'_> {
             .as_ref()
             .is_some_and(|alias| !alias.columns.is_empty())
         {
-            return Err(
-                SqlError::unsupported("other names for the columns of a looked up table").at(name),
-            );
+            return Err(SqlError::unsupported("a column alias list on a lookup table").at(name));
         }
         let shown = alias.as_ref().map_or(&own, |alias| &alias.name.value);
         let settings = self.lookups.settings(&[shown, &own])?;
@@ -130,7 +134,7 @@ impl AsOf {
     ) -> Result<RelRef> {
         if !matches!(kind, JoinKind::Inner | JoinKind::Left) {
             return Err(SqlError::new(
-                "FOR SYSTEM_TIME AS OF goes with an inner or LEFT JOIN only",
+                "FOR SYSTEM_TIME AS OF supports only INNER JOIN and LEFT JOIN",
             ));
         }
         match self.lookup {
@@ -149,22 +153,25 @@ fn by_version(
 ) -> Result<RelRef> {
     if left.columns[time].time != Some(TimeAttribute::Rowtime) {
         return Err(SqlError::new(format!(
-            "the time '{}' of FOR SYSTEM_TIME AS OF has lost its watermark in a join before",
+            "column '{}' in FOR SYSTEM_TIME AS OF is no longer a time attribute after an earlier \
+             join",
             left.columns[time].name
         ))
-        .hint("join with the versions first"));
+        .hint("put the temporal join before the other joins"));
     }
     let is_rowtime = |column: &Column| column.time == Some(TimeAttribute::Rowtime);
     let right_time = right.columns.iter().position(is_rowtime).ok_or_else(|| {
         SqlError::new(
-            "a versioned table needs a time with a WATERMARK: from then on a version holds",
+            "the versioned table of a temporal join requires an event-time attribute; declare a \
+             WATERMARK on it",
         )
     })?;
     let key = unique_key(&right)
         .filter(|key| !key.is_empty())
         .ok_or_else(|| {
-            SqlError::new("a versioned table needs a key: rows of one key are versions of each other").hint(
-                "declare a PRIMARY KEY, or keep the last row of each key: ROW_NUMBER() OVER (PARTITION BY key ORDER BY time DESC) = 1",
+            SqlError::new("the versioned table of a temporal join requires a primary key").hint(
+                "declare a PRIMARY KEY, or deduplicate with ROW_NUMBER() OVER (PARTITION BY key \
+                 ORDER BY time DESC) = 1",
             )
         })?;
     let mut sides = Sides::default();
@@ -183,7 +190,8 @@ fn by_version(
     }
     if let Some(missing) = key.iter().find(|column| !joined.contains(column)) {
         return Err(SqlError::new(format!(
-            "the join with the versions of a table has to be by its whole key: there is no equality with '{}'",
+            "temporal join condition must include the full primary key: no equality condition on \
+             '{}'",
             right.columns[*missing].name
         )));
     }
@@ -236,7 +244,7 @@ fn by_lookup(
     }
     if sides.keys.is_empty() {
         return Err(SqlError::new(
-            "rows are looked up by key: the join needs an equality with a column of the table",
+            "a lookup join requires an equality condition on a column of the lookup table",
         ));
     }
     build(kind, JoinShape::Lookup(settings), left, right, sides)

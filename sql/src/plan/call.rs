@@ -91,7 +91,7 @@ fn unknown(name: &str) -> SqlError {
     let error = SqlError::new(format!("unknown function '{name}'"));
     let mut elsewhere = ELSEWHERE.iter();
     if let Some((_, own)) = elsewhere.find(|(known, _)| known.eq_ignore_ascii_case(name)) {
-        return error.hint(format!("write {own}"));
+        return error.hint(format!("use {own}"));
     }
     let all = weir_expr::functions::all();
     let known: Vec<String> = all
@@ -113,7 +113,7 @@ fn refused(name: &str, whole: &ast::Expr) -> SqlError {
 /// COUNT() is not COUNT(*).
 pub(super) fn check_count(name: &str, list: &FunctionArgumentList) -> Result<()> {
     match name == "COUNT" && list.args.is_empty() {
-        true => Err(SqlError::new("COUNT takes an argument").hint("COUNT(*) counts rows")),
+        true => Err(SqlError::new("COUNT requires an argument").hint("use COUNT(*) to count rows")),
         false => Ok(()),
     }
 }
@@ -247,13 +247,16 @@ fn call(analyzer: &mut Analyzer<'_>, function: &Function, whole: &ast::Expr) -> 
         return Err(SqlError::unsupported("IGNORE NULLS").at(whole));
     }
     if over::needs_over(&name) {
-        return Err(SqlError::new(format!("{name} needs an OVER (...)")).at(whole));
+        return Err(SqlError::new(format!("{name} requires an OVER clause")).at(whole));
     }
     if let Some(known) = aggregate::find(&name).map_err(|error| error.at(whole))? {
         return aggregate_call(analyzer, known, function, whole);
     }
     if function.filter.is_some() {
-        return Err(SqlError::new(format!("{name} is no aggregate: it takes no FILTER")).at(whole));
+        return Err(SqlError::new(format!(
+            "FILTER requires an aggregate function, but {name} is not one"
+        ))
+        .at(whole));
     }
     let arguments = match &function.args {
         FunctionArguments::None => Vec::new(),
@@ -297,7 +300,7 @@ fn check_rowtime(analyzer: &Analyzer<'_>, arguments: &[Expr]) -> Result<()> {
     match column {
         Some(entry) if entry.column.time == Some(TimeAttribute::Rowtime) => Ok(()),
         _ => Err(SqlError::new(
-            "CURRENT_WATERMARK takes one column: an event-time attribute",
+            "CURRENT_WATERMARK requires one argument, which must be an event-time attribute",
         )),
     }
 }
@@ -326,13 +329,13 @@ fn aggregate_call(
 ) -> Result<Expr> {
     let Some(aggregates) = analyzer.aggregates.take() else {
         return Err(SqlError::new(format!(
-            "{} cannot have the aggregate {name}",
+            "aggregate function {name} is not allowed in {}",
             analyzer.clause
         ))
         .at(whole));
     };
     // Arguments and filter can't hold an aggregate: the collector is out of the way while they are read.
-    let clause = std::mem::replace(&mut analyzer.clause, "an aggregate");
+    let clause = std::mem::replace(&mut analyzer.clause, "another aggregate function");
     let read = match composite::COMPOSITE.contains(&name) {
         true => read_composite(analyzer, name, function, whole),
         false => read_aggregate(analyzer, name, function, whole).map(|call| (vec![call], None)),

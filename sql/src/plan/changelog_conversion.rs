@@ -55,16 +55,22 @@ impl Conversion {
             name: function,
             parameters: vec!["input", "op", "op_mapping", "uid"],
             usage: format!(
-                "write {function}(input => TABLE t, op => DESCRIPTOR(column), op_mapping => MAP[...])"
+                "usage: {function}(input => TABLE t, op => DESCRIPTOR(column), op_mapping => \
+                 MAP[...])"
             ),
         };
         let values = signature.assign(args)?;
-        let lacking = || SqlError::new(format!("{function} lacks input"));
+        let lacking = || {
+            SqlError::new(format!(
+                "{function} is missing the required argument 'input'"
+            ))
+        };
         let data = values[0].ok_or_else(|| lacking().hint(signature.usage.clone()))?;
         let (input, partition_by) = signature.input("input", data)?;
         if let Some(first) = partition_by.first() {
             let error = SqlError::new(format!(
-                "{function} takes a table without PARTITION BY: each row is converted by itself"
+                "{function} does not support PARTITION BY, because it converts each row \
+                 independently"
             ));
             return Err(error.at(first));
         }
@@ -117,7 +123,7 @@ impl Conversion {
                         self.code.value
                     ));
                     return Err(error
-                        .hint("name the column of the codes by op => DESCRIPTOR(...)")
+                        .hint("choose another name for the operation column with op => DESCRIPTOR(...)")
                         .at_location(self.code.span.start));
                 }
                 let text = LogicalType::VarChar(u32::MAX);
@@ -211,7 +217,10 @@ fn codes(from: bool, signature: &Signature, map: &Expr) -> Result<Vec<(String, R
             if before.contains(&kind) || (!from && found.iter().any(|(_, known)| *known == kind)) {
                 let error = wrong(format!("Duplicate change operation: '{name}'"));
                 return Err(error
-                    .hint("several keys of one entry are separated by commas")
+                    .hint(
+                        "to map several codes to one operation, list them in one key, separated \
+                         by commas",
+                    )
                     .at(map));
             }
             if from && found.iter().any(|(known, _)| known == code) {

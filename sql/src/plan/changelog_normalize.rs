@@ -20,7 +20,7 @@ pub(super) fn over(table: &Table, scan: Rel) -> Result<RelRef> {
     let key = key.ok_or_else(|| {
         in_table(
             table,
-            SqlError::new("a table that is read as updates needs a PRIMARY KEY"),
+            SqlError::new("an upsert source requires a PRIMARY KEY"),
         )
     })?;
     let columns = scan.columns.clone();

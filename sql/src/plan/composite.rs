@@ -95,7 +95,7 @@ pub(super) fn arguments<'a>(name: &str, function: &'a Function) -> Result<Argume
     }
     match nulls {
         Some(_) if name != "ARRAY_AGG" => Err(SqlError::new(format!(
-            "{name} takes no IGNORE NULLS or RESPECT NULLS"
+            "{name} does not support IGNORE NULLS or RESPECT NULLS"
         ))),
         Some(NullTreatment::IgnoreNulls) => {
             arguments.ignores_nulls = true;
@@ -182,7 +182,7 @@ fn listagg(mut arguments: Vec<(Expr, LogicalField)>) -> Result<Composite> {
             Some((Expr::Literal(value, _), field)) if is_text(&field) => literal_expr(value),
             _ => {
                 return Err(SqlError::new(
-                    "the separator of LISTAGG is a text in quotes",
+                    "the separator of LISTAGG must be a string literal",
                 ));
             }
         },
@@ -191,7 +191,7 @@ fn listagg(mut arguments: Vec<(Expr, LogicalField)>) -> Result<Composite> {
     let [(argument, field)] = one("LISTAGG", arguments)?;
     if !is_text(&field) {
         return Err(SqlError::new(format!(
-            "LISTAGG does not take {}; it takes a text",
+            "LISTAGG does not support arguments of type {}; expected a string",
             field.logical_type
         ))
         .hint("CAST it to STRING"));
@@ -216,7 +216,7 @@ fn json_object(arguments: Vec<(Expr, LogicalField)>, ignores_nulls: bool) -> Res
     let [(key, key_field), (value, _)] = one("JSON_OBJECTAGG", arguments)?;
     if !is_text(&key_field) {
         return Err(SqlError::new(format!(
-            "a key of JSON_OBJECTAGG is a text, not {}",
+            "a key of JSON_OBJECTAGG must be a string, not {}",
             key_field.logical_type
         )));
     }
@@ -254,14 +254,15 @@ fn percentile(mut arguments: Vec<(Expr, LogicalField)>) -> Result<Composite> {
     });
     if !is_numeric(&field) || !share_is_number || !counts {
         return Err(SqlError::new(
-            "PERCENTILE takes a number, a share of 0.0 to 1.0 or an array of them, and an integer that says how often the number counts",
+            "PERCENTILE requires a numeric value, a percentage from 0.0 to 1.0 (or an array of \
+             percentages) and an optional integer frequency",
         ));
     }
     let mut columns = std::collections::BTreeSet::new();
     super::rel::collect_inputs(&share, &mut columns);
     if !columns.is_empty() {
         return Err(SqlError::new(
-            "the share of a PERCENTILE is the same for all rows: a literal",
+            "the percentage of PERCENTILE must be a constant",
         ));
     }
     let value = cast(value, LogicalType::Double);
@@ -288,7 +289,7 @@ fn variance(
     let [(argument, field)] = one(name, arguments)?;
     if !is_numeric(&field) {
         return Err(SqlError::new(format!(
-            "{name} does not take {}; it takes a number",
+            "{name} does not support arguments of type {}; expected a number",
             field.logical_type
         )));
     }

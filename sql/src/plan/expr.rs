@@ -229,7 +229,7 @@ impl<'a> Analyzer<'a> {
             E::InSubquery { .. } => return Err(SqlError::unsupported("IN (SELECT ...)").at(expr)),
             E::Exists { .. } => return Err(SqlError::unsupported("EXISTS").at(expr)),
             E::Subquery(_) => {
-                return Err(SqlError::unsupported("a subquery as a value").at(expr));
+                return Err(SqlError::unsupported("a scalar subquery in this position").at(expr));
             }
             E::GroupingSets(_) => return Err(SqlError::unsupported("GROUPING SETS").at(expr)),
             E::Cube(_) => return Err(SqlError::unsupported("CUBE").at(expr)),
@@ -293,7 +293,10 @@ impl<'a> Analyzer<'a> {
                     self.item(value, index).map_err(|e| e.at(root))?
                 }
                 other => {
-                    return Err(SqlError::unsupported(format!("the access {other}")).at(root));
+                    return Err(SqlError::unsupported(format!(
+                        "the field or element access {other}"
+                    ))
+                    .at(root));
                 }
             };
         }
@@ -312,7 +315,7 @@ impl<'a> Analyzer<'a> {
                 match place.and_then(|place| fields.get(place)) {
                     Some((name, _)) => self.field(value, name),
                     None => Err(SqlError::new(format!(
-                        "the row has {} fields, counted from 1",
+                        "ROW index out of range: it must be between 1 and {}",
                         fields.len()
                     ))),
                 }
@@ -335,7 +338,9 @@ impl<'a> Analyzer<'a> {
             return Err(unsupported(whole));
         };
         let [start, end] = ends.as_slice() else {
-            return Err(SqlError::new("OVERLAPS takes pairs (start, end)").at(pair));
+            return Err(
+                SqlError::new("OVERLAPS requires a (start, end) pair on each side").at(pair),
+            );
         };
         let (start, mut end) = (self.raw(start)?, self.raw(end)?);
         let (_, field) = coerce(end.clone(), &self.schema).map_err(|error| error.at(pair))?;
@@ -406,7 +411,10 @@ impl<'a> Analyzer<'a> {
                     )
                 {
                     let given = &field.logical_type;
-                    return Err(SqlError::new(format!("'-' does not take {given}")).at(whole));
+                    return Err(SqlError::new(format!(
+                        "cannot apply unary '-' to an argument of type {given}"
+                    ))
+                    .at(whole));
                 }
                 Ok(Expr::Negative(Box::new(value)))
             }
@@ -449,9 +457,9 @@ impl<'a> Analyzer<'a> {
                 Expr::TryCast(datafusion_expr::TryCast::new_from_field(value, field))
             }
             _ => {
-                return Err(SqlError::new("Flink's SQL has no such cast")
+                return Err(SqlError::new("this cast syntax is not part of Flink SQL")
                     .at(whole)
-                    .hint("write CAST(value AS TYPE)"));
+                    .hint("use CAST(value AS TYPE)"));
             }
         })
     }
@@ -532,7 +540,7 @@ pub(super) fn type_of(expr: &Expr, schema: &DFSchema) -> Result<LogicalField> {
         .map_err(|error| super::error::translate(&error))?;
     LogicalField::from_field(&field).ok_or_else(|| {
         SqlError::new(format!(
-            "an expression has the type {}, which SQL does not have",
+            "an expression has the unsupported type {}",
             field.data_type()
         ))
     })
@@ -543,7 +551,7 @@ pub(super) fn check_condition(clause: &str, field: &LogicalField) -> Result<()> 
     match field.logical_type {
         LogicalType::Boolean | LogicalType::Null => Ok(()),
         _ => Err(SqlError::new(format!(
-            "{clause} takes a BOOLEAN, not {}",
+            "the {clause} condition must be BOOLEAN, not {}",
             field.logical_type
         ))),
     }

@@ -255,7 +255,7 @@ impl Planner<'_> {
         match self.catalog.resolve(name)? {
             Relation::Table(table) => self.read(&table.with_options(options), name),
             Relation::View(view) => Err(SqlError::new(format!(
-                "'{}' is a view: the hint OPTIONS is for tables",
+                "the OPTIONS hint applies only to tables, but '{}' is a view",
                 view.name
             ))
             .at(name)),
@@ -299,7 +299,7 @@ impl Planner<'_> {
             WindowKind::Hop => "HOP",
             WindowKind::Cumulate => "CUMULATE",
             WindowKind::Session => "SESSION",
-            WindowKind::Unspecified => return Err(SqlError::unsupported("this window")),
+            WindowKind::Unspecified => return Err(SqlError::unsupported("this window type")),
         };
         let (input, own) = match &tvf.input {
             TvfInput::Table(table) => (
@@ -316,7 +316,7 @@ impl Planner<'_> {
         for expr in &tvf.partition_by {
             let (column, _) = Analyzer::new(&scope, "PARTITION BY")?.typed(expr)?;
             partition.push(super::rel::as_input_ref(&column).ok_or_else(|| {
-                SqlError::new(format!("PARTITION BY of {name} takes columns")).at(expr)
+                SqlError::new(format!("PARTITION BY of {name} accepts only column names")).at(expr)
             })?);
         }
         let rel = assign(
@@ -397,7 +397,8 @@ fn unnested_join(
         JoinKind::Left if conditions.iter().all(call::is_true) => true,
         JoinKind::Left => {
             return Err(
-                SqlError::unsupported("LEFT JOIN UNNEST(...) ON a condition").hint("write ON TRUE"),
+                SqlError::unsupported("LEFT JOIN UNNEST(...) with a join condition")
+                    .hint("use ON TRUE"),
             );
         }
         _ => return Err(SqlError::unsupported("RIGHT or FULL JOIN of UNNEST(...)")),
@@ -415,7 +416,7 @@ fn unnested_join(
 fn refuse_global(tables: &[TableWithJoins]) -> Result<()> {
     let joins: Vec<&Join> = tables.iter().flat_map(|table| &table.joins).collect();
     match joins.iter().find(|join| join.global) {
-        Some(join) => Err(SqlError::new("GLOBAL JOIN is not in Flink's SQL").at(&join.relation)),
+        Some(join) => Err(SqlError::new("GLOBAL JOIN is not part of Flink SQL").at(&join.relation)),
         None => Ok(()),
     }
 }
@@ -445,7 +446,10 @@ pub(super) fn append(scope: &mut Scope, more: &Scope) -> Result<()> {
             .iter()
             .any(|c| c.qualifier.as_ref() == Some(&name))
     {
-        return Err(SqlError::new(format!("FROM has '{name}' twice")).hint("give one an alias"));
+        return Err(
+            SqlError::new(format!("duplicate table name or alias '{name}' in FROM"))
+                .hint("give each table a unique alias"),
+        );
     }
     scope.columns.extend(more.columns.iter().cloned());
     Ok(())
@@ -464,7 +468,7 @@ fn check_names(hint: &str, named: &[(String, u64)], scope: &Scope) -> Result<()>
     {
         None => Ok(()),
         Some((name, _)) => Err(SqlError::new(format!(
-            "the hint {hint} speaks of '{name}', which is no table or alias of this FROM"
+            "the {hint} hint references '{name}', which is not a table or alias in the FROM clause"
         ))
         .did_you_mean(name, known)),
     }
@@ -480,12 +484,13 @@ pub(super) fn join_kind(
         Some(JoinOperator::Left(on) | JoinOperator::LeftOuter(on)) => (JoinKind::Left, Some(on)),
         Some(JoinOperator::Right(on) | JoinOperator::RightOuter(on)) => (JoinKind::Right, Some(on)),
         Some(JoinOperator::FullOuter(on)) => (JoinKind::Full, Some(on)),
-        Some(_) => return Err(SqlError::unsupported("this kind of join")),
+        Some(_) => return Err(SqlError::unsupported("this join type")),
     };
     let is_cross = matches!(operator, Some(JoinOperator::CrossJoin(_)));
     if !is_cross && matches!(constraint, Some(JoinConstraint::None)) {
-        return Err(SqlError::new("JOIN needs a condition")
-            .hint("write ON ... behind the table, or CROSS JOIN"));
+        return Err(
+            SqlError::new("JOIN requires a condition").hint("add an ON clause, or use CROSS JOIN")
+        );
     }
     Ok((kind, constraint))
 }
@@ -494,11 +499,11 @@ fn refused(factor: &TableFactor) -> SqlError {
     let what = match factor {
         TableFactor::Function { .. } => {
             return SqlError::unsupported("LATERAL TABLE (...)")
-                .hint("CROSS JOIN UNNEST(...) makes rows of a collection");
+                .hint("to expand a collection into rows, use CROSS JOIN UNNEST(...)");
         }
         TableFactor::Table {
             version: Some(_), ..
-        } => "FOR SYSTEM_TIME AS OF without a table in front",
+        } => "FOR SYSTEM_TIME AS OF outside the right side of a join",
         TableFactor::Table {
             sample: Some(_), ..
         }
@@ -506,13 +511,13 @@ fn refused(factor: &TableFactor) -> SqlError {
             sample: Some(_), ..
         } => "TABLESAMPLE",
         TableFactor::Derived { lateral: true, .. } => "LATERAL",
-        TableFactor::NestedJoin { .. } => "an alias of a join in parentheses",
+        TableFactor::NestedJoin { .. } => "an alias on a parenthesized join",
         TableFactor::Pivot { .. } => "PIVOT",
         TableFactor::Unpivot { .. } => "UNPIVOT",
         TableFactor::TableFunction { .. } | TableFactor::Table { args: Some(_), .. } => {
-            "a table function other than TUMBLE, HOP and CUMULATE"
+            "a table function other than TUMBLE, HOP, CUMULATE and SESSION"
         }
-        _ => "this kind of table",
+        _ => "this kind of table reference",
     };
     let error = SqlError::unsupported(what);
     match signature::call(factor) {
@@ -547,18 +552,18 @@ pub(super) fn check_time_column(function: &str, input: &Rel, index: usize) -> Re
     let column = &input.columns[index];
     match column.time {
         Some(TimeAttribute::Proctime) if input.updating => Err(SqlError::unsupported(format!(
-            "{function} of processing time over a relation with updates"
+            "{function} on processing time over an updating input"
         ))),
         Some(time) => Ok(time == TimeAttribute::Proctime),
         None => Err(SqlError::new(format!(
-            "{function} takes a time attribute, but '{}' is a {} without a watermark",
+            "{function} requires a time attribute, but '{}' is a {} without a watermark",
             column.name, column.field.logical_type
         ))
         .hint(match join::takes_time(input, index) {
             true => {
-                "behind a join it is one only if the join is by an interval of times, or by windows"
+                "a regular join drops time attributes: use an interval join or a window join"
             }
-            false => "declare WATERMARK FOR it in CREATE TABLE, and pass it on unchanged",
+            false => "declare a WATERMARK for the column in CREATE TABLE, and select the column unchanged",
         })),
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn rewrite(
         return Ok(None);
     };
     if let Some((second, _)) = calls.next() {
-        return Err(SqlError::new("GROUP BY has two windows").at(second));
+        return Err(SqlError::new("GROUP BY can contain only one window").at(second));
     }
     let Expr::Function(function) = written else {
         return Ok(None);
@@ -225,25 +225,29 @@ fn read(
     let name = name_of(function);
     let arguments = arguments(function).unwrap_or_default();
     let two = kind == WindowKind::Hop;
-    let (time, intervals) = arguments
-        .split_first()
-        .ok_or_else(|| SqlError::new(format!("{name} takes a time attribute and an interval")))?;
+    let (time, intervals) = arguments.split_first().ok_or_else(|| {
+        SqlError::new(format!("{name} requires a time attribute and an interval"))
+    })?;
     let wanted = 1 + usize::from(two);
     if intervals.len() < wanted || intervals.len() > wanted + 1 {
         return Err(SqlError::new(format!(
-            "{name} takes a time attribute and {wanted} interval(s), not {} arguments",
+            "{name} requires a time attribute and {wanted} interval(s), but got {} arguments",
             arguments.len()
         )));
     }
     if kind == WindowKind::Session && intervals.len() > 1 {
-        return Err(SqlError::new("SESSION takes no offset"));
+        return Err(SqlError::new("SESSION does not support an offset"));
     }
     let time_column = match clock.filter(|_| is_proctime(time)) {
         Some(clock) => clock,
         None => {
             let (typed, _) = Analyzer::new(scope, "GROUP BY")?.typed(time)?;
-            as_input_ref(&typed)
-                .ok_or_else(|| SqlError::new(format!("{name} takes a time attribute")).at(*time))?
+            as_input_ref(&typed).ok_or_else(|| {
+                SqlError::new(format!(
+                    "the first argument of {name} must be a time attribute column"
+                ))
+                .at(*time)
+            })?
         }
     };
     let mut lengths = Vec::with_capacity(intervals.len());
@@ -254,7 +258,7 @@ fn read(
     let slide_ms = if two { lengths[0] } else { 0 };
     if size_ms <= 0 || (two && slide_ms <= 0) {
         return Err(SqlError::new(format!(
-            "an interval of {name} is not above 0"
+            "the intervals of {name} must be positive"
         )));
     }
     Ok(Window {
@@ -271,11 +275,14 @@ fn read(
 fn length(expr: &Expr) -> Result<i64> {
     let value = match expr {
         Expr::Interval(interval) => literal::interval(interval).map_err(|error| error.at(expr))?,
-        _ => return Err(SqlError::new("a window's size is an INTERVAL").at(expr)),
+        _ => return Err(SqlError::new("the window size must be an INTERVAL literal").at(expr)),
     };
     match value {
         ScalarValue::DurationMillisecond(Some(ms)) => Ok(ms),
-        _ => Err(SqlError::new("a window's size is days, hours, minutes and seconds").at(expr)),
+        _ => Err(SqlError::new(
+            "the window size must be a day-time interval (DAY, HOUR, MINUTE or SECOND)",
+        )
+        .at(expr)),
     }
 }
 
@@ -327,7 +334,8 @@ impl GroupedBy<'_> {
                 _ => return ControlFlow::Continue(()),
             };
             if !self.is_of(function, kind) {
-                let error = SqlError::new(format!("{name} is of no window in GROUP BY"));
+                let error =
+                    SqlError::new(format!("{name} has no matching group window in GROUP BY"));
                 return ControlFlow::Break(error.at(&*part));
             }
             *uses_time |= place == COLUMNS[2];

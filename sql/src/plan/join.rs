@@ -72,7 +72,7 @@ pub(super) fn join(
     if matches!(shape, JoinShape::Window { .. }) {
         if left.updating || right.updating {
             return Err(SqlError::unsupported(
-                "a window join of relations with updates",
+                "a window join over an updating input",
             ));
         }
         if sides.keys.iter().any(|key| key.null_safe) {
@@ -132,10 +132,9 @@ pub(super) struct Sides {
 }
 
 fn bounds(window: &WindowColumns) -> Result<(usize, usize)> {
-    window
-        .start
-        .zip(window.end)
-        .ok_or_else(|| SqlError::new("a joined relation has lost its window_start or window_end"))
+    window.start.zip(window.end).ok_or_else(|| {
+        SqlError::new("a window join requires window_start and window_end in both inputs")
+    })
 }
 
 /// 0: both are window starts; 1: both are window ends.

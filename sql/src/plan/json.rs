@@ -48,7 +48,7 @@ pub(super) fn call(
         "JSON_ARRAY" => array(analyzer, list, whole)?,
         "JSON" => {
             return Err(SqlError::new(
-                "JSON() stands only as a value of JSON_OBJECT or JSON_ARRAY",
+                "JSON() is allowed only as a value in JSON_OBJECT or JSON_ARRAY",
             )
             .at(whole));
         }
@@ -75,8 +75,10 @@ fn check_returning(name: &str, list: &FunctionArgumentList) -> Result<()> {
     if is_text || others.contains(&written) {
         return Ok(());
     }
-    Err(SqlError::new(format!("{name} does not return {written}"))
-        .hint(format!("it returns STRING, {}", others.join(", "))))
+    Err(
+        SqlError::new(format!("{name} does not support RETURNING {written}"))
+            .hint(format!("supported types: STRING, {}", others.join(", "))),
+    )
 }
 
 /// The text and the path, then each clause's text or what holds without it.
@@ -187,7 +189,7 @@ fn part(analyzer: &mut Analyzer<'_>, value: &ast::Expr, spec: &mut String) -> Re
         }
         (Some("JSON"), Some(ast::FunctionArguments::List(list))) => {
             let [FunctionArg::Unnamed(FunctionArgExpr::Expr(inner))] = list.args.as_slice() else {
-                return Err(SqlError::new("JSON() takes one text").at(value));
+                return Err(SqlError::new("JSON() requires one string argument").at(value));
             };
             spec.push('j');
             analyzer.raw(inner)

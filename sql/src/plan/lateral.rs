@@ -91,7 +91,7 @@ impl Planner<'_> {
             && sub.mixed.iter().any(|it| it.place + order.len() >= all)
         {
             return Err(SqlError::unsupported(
-                "ORDER BY in LATERAL (...) that speaks of the relations in front",
+                "ORDER BY on a correlated column in a LATERAL subquery",
             )
             .at(&key.expr));
         }
@@ -136,7 +136,7 @@ impl Lateral {
         // Without a partner they would have to be NULL.
         if kind == JoinKind::Left && self.list.iter().any(|expr| reads(expr, &is_in_front)) {
             return Err(SqlError::unsupported(
-                "LEFT JOIN of LATERAL (...) with columns of the relations in front in its SELECT list",
+                "LEFT JOIN of a LATERAL subquery with correlated columns in its SELECT list",
             ));
         }
         append(&mut scope, more)?;
@@ -188,7 +188,7 @@ fn listed(sub: Sub, outside: usize) -> (Lateral, Vec<Column>) {
 fn partition(sub: &Sub, outside: usize) -> Result<Vec<usize>> {
     key_columns(&sub.conditions, outside).ok_or_else(|| {
         SqlError::unsupported(
-            "LIMIT or DISTINCT in LATERAL (...) that speaks of the relations in front other than by equality",
+            "LIMIT or DISTINCT in a correlated LATERAL subquery with a non-equality predicate",
         )
     })
 }
@@ -206,7 +206,7 @@ fn written(key: &ast::Expr, projection: &[SelectItem]) -> Result<ast::Expr> {
                 Ok(expr.clone())
             }
             _ => Err(SqlError::new(format!(
-                "ORDER BY {number}: the SELECT list has no such expression"
+                "ORDER BY {number} does not refer to an expression in the SELECT list"
             ))
             .at(key)),
         };
@@ -226,7 +226,7 @@ fn rename(columns: &mut [Column], alias: Option<&TableAlias>) -> Result<()> {
     let names = alias.map_or(&[][..], |alias| &alias.columns);
     if !names.is_empty() && names.len() != columns.len() {
         return Err(SqlError::new(format!(
-            "{} names for {} columns",
+            "the column alias list has {} names, but the query has {} columns",
             names.len(),
             columns.len()
         )));

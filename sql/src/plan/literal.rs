@@ -47,8 +47,8 @@ pub(super) fn value(value: &Value) -> Result<ScalarValue> {
         Value::Boolean(value) => ScalarValue::Boolean(Some(*value)),
         Value::Null => ScalarValue::Null,
         Value::DoubleQuotedString(text) => {
-            return Err(SqlError::new(format!("\"{text}\" is no literal"))
-                .hint("write texts in ' and names in `"));
+            return Err(SqlError::new(format!("\"{text}\" is not a valid literal"))
+                .hint("use single quotes for strings and backticks for identifiers"));
         }
         other => return Err(SqlError::unsupported(format!("the literal {other}"))),
     })
@@ -56,7 +56,7 @@ pub(super) fn value(value: &Value) -> Result<ScalarValue> {
 
 /// The smallest of INT, BIGINT, DECIMAL for whole numbers; DECIMAL with a point; DOUBLE with an exponent.
 fn number(text: &str) -> Result<ScalarValue> {
-    let bad = || SqlError::new(format!("{text} is no number that a type can hold"));
+    let bad = || SqlError::new(format!("numeric literal {text} is invalid or out of range"));
     if text.contains(['e', 'E']) {
         let value: f64 = text.parse().map_err(|_| bad())?;
         return Ok(ScalarValue::Float64(Some(value)));
@@ -84,7 +84,11 @@ fn number(text: &str) -> Result<ScalarValue> {
 }
 
 fn hex(digits: &str) -> Result<Vec<u8>> {
-    let bad = || SqlError::new(format!("X'{digits}' is not a whole number of bytes in hex"));
+    let bad = || {
+        SqlError::new(format!(
+            "invalid binary literal X'{digits}': expected an even number of hexadecimal digits"
+        ))
+    };
     if !digits.is_ascii() || digits.len() % 2 == 1 {
         return Err(bad());
     }
@@ -97,7 +101,8 @@ fn hex(digits: &str) -> Result<Vec<u8>> {
 /// DATE '2020-01-31', TIME '10:00:00', TIMESTAMP '2020-01-31 10:00:00.123'. The digits of the second's fraction are the type's precision.
 pub(super) fn typed(data_type: &LogicalType, text: &str) -> Result<Expr> {
     let wanted = |what: &str, like: &str| {
-        SqlError::new(format!("'{text}' is no {what}")).hint(format!("write it like '{like}'"))
+        SqlError::new(format!("invalid {what} literal '{text}'"))
+            .hint(format!("use the format '{like}'"))
     };
     let digits = text.split_once('.').map_or(0, |(_, digits)| digits.len());
     let precision = u8::try_from(digits.min(9)).unwrap_or(9);
@@ -127,7 +132,8 @@ pub(super) fn typed(data_type: &LogicalType, text: &str) -> Result<Expr> {
                     let nanos = utc.timestamp_nanos_opt();
                     let nanos = nanos.ok_or_else(|| {
                         SqlError::new(format!(
-                            "TIMESTAMP '{text}': with more than 6 digits of a second, years are 1678 to 2261"
+                            "TIMESTAMP '{text}' is out of range: a precision above 6 supports \
+                             only the years 1678 to 2261"
                         ))
                     })?;
                     ScalarValue::TimestampNanosecond(Some(nanos), None)
@@ -158,17 +164,24 @@ pub(crate) fn interval(interval: &ast::Interval) -> Result<ScalarValue> {
         _ => return Err(quotes()),
     };
     let Some(leading) = &interval.leading_field else {
-        return Err(SqlError::new("an INTERVAL needs a unit").hint("write INTERVAL '4' SECOND"));
+        return Err(
+            SqlError::new("an INTERVAL requires a unit").hint("for example, INTERVAL '4' SECOND")
+        );
     };
     let first = Unit::of(leading)?;
     let last = match &interval.last_field {
         Some(field) => Unit::of(field)?,
         None => first,
     };
-    let bad = || SqlError::new(format!("'{text}' is no {}", describe(first, last)));
+    let bad = || {
+        SqlError::new(format!(
+            "invalid value '{text}' for INTERVAL {}",
+            describe(first, last)
+        ))
+    };
     if last < first || first.is_months() != last.is_months() {
         return Err(SqlError::new(format!(
-            "INTERVAL {} is no interval",
+            "invalid unit range in INTERVAL {}",
             describe(first, last)
         )));
     }
@@ -186,7 +199,8 @@ pub(crate) fn interval(interval: &ast::Interval) -> Result<ScalarValue> {
 }
 
 fn quotes() -> SqlError {
-    SqlError::new("the value of an INTERVAL is to be in quotes").hint("write INTERVAL '4' SECOND")
+    SqlError::new("the value of an INTERVAL must be in single quotes")
+        .hint("for example, INTERVAL '4' SECOND")
 }
 
 fn describe(first: Unit, last: Unit) -> String {
@@ -222,8 +236,8 @@ impl Unit {
             DateTimeField::Minute | DateTimeField::Minutes => Self::Minute,
             DateTimeField::Second | DateTimeField::Seconds => Self::Second,
             other => {
-                return Err(SqlError::new(format!("{other} is no unit of an INTERVAL"))
-                    .hint("units are YEAR, MONTH, DAY, HOUR, MINUTE and SECOND"));
+                return Err(SqlError::new(format!("invalid INTERVAL unit {other}"))
+                    .hint("supported units: YEAR, MONTH, DAY, HOUR, MINUTE and SECOND"));
             }
         })
     }

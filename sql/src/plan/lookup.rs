@@ -81,9 +81,10 @@ impl Lookups {
 fn unused(hint: &BTreeMap<String, String>) -> SqlError {
     match hint.get("table") {
         Some(table) => SqlError::new(format!(
-            "the hint LOOKUP names '{table}', in which no rows are looked up here"
+            "the LOOKUP hint references '{table}', which is not a lookup table in this query"
         )),
-        None => SqlError::new("the hint LOOKUP names no table").hint("add 'table' = '...'"),
+        None => SqlError::new("the LOOKUP hint is missing the required option 'table'")
+            .hint("add 'table' = '...'"),
     }
 }
 
@@ -107,12 +108,12 @@ impl Planner<'_> {
 fn hinted(mut settings: Settings, hint: &BTreeMap<String, String>) -> Result<Settings> {
     let wrong = |key: &str, value: &str, wanted: &str| {
         SqlError::new(format!(
-            "'{key}' = '{value}' in the hint LOOKUP is not {wanted}"
+            "invalid option '{key}' = '{value}' in the LOOKUP hint: expected {wanted}"
         ))
     };
     let number = |key: &str, value: &str| match value.parse::<u32>() {
         Ok(number) if number > 0 => Ok(number),
-        _ => Err(wrong(key, value, "a whole number, 1 or more")),
+        _ => Err(wrong(key, value, "a positive integer")),
     };
     let duration = |key: &str, value: &str| {
         parse_duration_ms(value).map_err(|wanted| wrong(key, value, &wanted))
@@ -164,7 +165,7 @@ fn hinted(mut settings: Settings, hint: &BTreeMap<String, String>) -> Result<Set
                     "shuffle",
                 ];
                 return Err(
-                    SqlError::new(format!("the hint LOOKUP has no option '{other}'"))
+                    SqlError::new(format!("unknown option '{other}' in the LOOKUP hint"))
                         .did_you_mean(other, known),
                 );
             }
@@ -173,7 +174,7 @@ fn hinted(mut settings: Settings, hint: &BTreeMap<String, String>) -> Result<Set
     if on_miss {
         let attempts = attempts.filter(|_| settings.miss_delay_ms > 0);
         settings.miss_attempts = attempts.ok_or_else(|| {
-            SqlError::new("the hint LOOKUP has 'retry-predicate', but not all that it needs")
+            SqlError::new("the LOOKUP hint sets 'retry-predicate', but other required retry options are missing")
                 .hint("add 'retry-strategy' = 'fixed_delay', 'fixed-delay' and 'max-attempts'")
         })?;
     }
@@ -188,7 +189,7 @@ impl Lowering {
         join: &Join,
         settings: &Settings,
     ) -> Result<Node> {
-        let lost = || SqlError::new("a lookup join has lost its table");
+        let lost = || SqlError::new("internal error: the lookup join has no lookup table");
         let RelOp::Scan(scan) = &join.right.op else {
             return Err(lost());
         };

@@ -34,7 +34,7 @@ fn time_spec(over: &Over, out: &[Column]) -> Result<v1::OverAggregate> {
         .map_or("OVER", |call| &call.call.function);
     let [order] = over.order.as_slice() else {
         return Err(SqlError::new(format!(
-            "{first} with OVER needs an ORDER BY one time attribute"
+            "the OVER window of {first} requires ORDER BY on a single time attribute"
         )));
     };
     let Some(time) = columns[order.column].time else {
@@ -42,22 +42,24 @@ fn time_spec(over: &Over, out: &[Column]) -> Result<v1::OverAggregate> {
     };
     if order.descending {
         return Err(SqlError::new(
-            "OVER windows are ordered by time in ascending order only",
+            "an OVER window must be ordered by its time attribute in ascending order",
         ));
     }
     if over.input.updating {
         return Err(SqlError::new(format!(
-            "{first} with OVER in the order of time doesn't support consuming updates and deletions"
+            "{first} with an OVER window ordered by time doesn't support consuming update and \
+             delete changes"
         )));
     }
     if over.frame.end != FrameBound::CurrentRow {
         return Err(SqlError::new(
-            "an OVER window on a stream ends with CURRENT ROW",
+            "a streaming OVER window must end at CURRENT ROW; FOLLOWING is not supported",
         ));
     }
     if let Some(lead) = over.calls.iter().find(|call| call.call.function == "LEAD") {
         return Err(SqlError::new(format!(
-            "{} looks at rows that have not come yet: Flink does not have it on a stream",
+            "{} is not supported in streaming mode, because it reads rows that have not arrived \
+             yet",
             lead.call.function
         )));
     }
@@ -67,7 +69,7 @@ fn time_spec(over: &Over, out: &[Column]) -> Result<v1::OverAggregate> {
         FrameBound::CurrentRow => Some(0),
         FrameBound::Following(_) | FrameBound::UnboundedFollowing => {
             return Err(SqlError::new(
-                "an OVER window on a stream begins with or before CURRENT ROW",
+                "a streaming OVER window must start at or before CURRENT ROW",
             ));
         }
     };
@@ -91,16 +93,18 @@ fn sorted_spec(over: &Over, order: &SortKey, out: &[Column]) -> Result<v1::OverA
         .find(|call| matches!(*call, "LAG" | "LEAD"))
     {
         return Err(SqlError::unsupported(format!(
-            "{call} with OVER (ORDER BY {name}), which is no time attribute,"
+            "{call} with an OVER window ordered by the non-time attribute '{name}'"
         )));
     }
     if order.descending {
-        let error = SqlError::new("OVER windows are ordered in ascending order only");
+        let error = SqlError::new("an OVER window must be ordered in ascending order");
         let is_rank = over.calls.iter().any(|call| {
             ["ROW_NUMBER", "RANK", "DENSE_RANK"].contains(&call.call.function.as_str())
         });
         return Err(match is_rank {
-            true => error.hint("a Top-N has a query around it with WHERE row_num <= 10"),
+            true => error.hint(
+                "for a Top-N query, add an outer query with a filter such as WHERE row_num <= 10",
+            ),
             false => error,
         });
     }
@@ -110,7 +114,8 @@ fn sorted_spec(over: &Over, order: &SortKey, out: &[Column]) -> Result<v1::OverA
         (FrameBound::CurrentRow, FrameBound::CurrentRow, FrameUnits::Rows) => Some(0),
         _ => {
             return Err(SqlError::new(format!(
-                "OVER (ORDER BY {name}) takes ROWS that end with CURRENT ROW, or all up to it: '{name}' is no time attribute"
+                "an OVER window ordered by the non-time attribute '{name}' must end at CURRENT \
+                 ROW and use ROWS or UNBOUNDED PRECEDING"
             )));
         }
     };

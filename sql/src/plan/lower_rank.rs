@@ -121,14 +121,14 @@ fn check_variable_end(rank: &Rank, column: usize, kind: RankKind) -> Result<()> 
     let name = &rank.input.columns[column].name;
     if !rank.partition.contains(&column) {
         return Err(SqlError::unsupported(format!(
-            "a bound of ROW_NUMBER by the column '{name}', which PARTITION BY has not"
+            "a Top-N limit taken from column '{name}', which is not in PARTITION BY,"
         ))
         .at_location(rank.place)
         .hint(format!("add '{name}' to PARTITION BY")));
     }
     match kind {
         RankKind::Window { .. } => Err(SqlError::unsupported(format!(
-            "a bound of ROW_NUMBER by the column '{name}' in a window"
+            "a Window Top-N limit taken from column '{name}'"
         ))
         .at_location(rank.place)),
         _ => Ok(()),

@@ -83,11 +83,12 @@ pub(super) fn query_of(table: &TableFactor) -> Option<&ast::Query> {
 pub(super) fn plan(clauses: &Clauses<'_>, input: RelRef, scope: &Scope) -> Result<RelRef> {
     if input.updating {
         return Err(SqlError::new(
-            "MATCH_RECOGNIZE does not take a relation with updates and deletions",
+            "MATCH_RECOGNIZE doesn't support consuming update and delete changes; its input must \
+             be append-only",
         ));
     }
     if let Some(RowsPerMatch::AllRows(_)) = clauses.rows_per_match {
-        return Err(SqlError::unsupported("ALL ROWS PER MATCH").hint("write ONE ROW PER MATCH"));
+        return Err(SqlError::unsupported("ALL ROWS PER MATCH").hint("use ONE ROW PER MATCH"));
     }
     let partition = clauses
         .partition_by
@@ -163,8 +164,12 @@ pub(super) fn plan(clauses: &Clauses<'_>, input: RelRef, scope: &Scope) -> Resul
 
 fn plain_column(scope: &Scope, expr: &ast::Expr, clause: &'static str) -> Result<usize> {
     let (typed, _) = Analyzer::new(scope, clause)?.typed(expr)?;
-    as_input_ref(&typed)
-        .ok_or_else(|| SqlError::new(format!("{clause} of MATCH_RECOGNIZE takes columns")).at(expr))
+    as_input_ref(&typed).ok_or_else(|| {
+        SqlError::new(format!(
+            "{clause} of MATCH_RECOGNIZE accepts only column names"
+        ))
+        .at(expr)
+    })
 }
 
 /// The time attribute, and the columns behind it.
@@ -227,7 +232,7 @@ fn flatten(pattern: &MatchRecognizePattern, out: &mut Vec<PatternVariable>) -> R
 fn add(variable: PatternVariable, out: &mut Vec<PatternVariable>) -> Result<()> {
     if out.iter().any(|known| known.name == variable.name) {
         return Err(SqlError::unsupported(format!(
-            "the variable '{}' twice in a PATTERN",
+            "repeating the variable '{}' in a PATTERN",
             variable.name
         )));
     }
@@ -253,7 +258,7 @@ fn repeated(
         let mut variable = repeated(symbol, own)?;
         if *quantifier != Q::AtMostOne {
             return Err(SqlError::new(format!(
-                "two quantifiers behind the pattern variable '{}'",
+                "pattern variable '{}' has more than one quantifier",
                 variable.name
             )));
         }
@@ -275,7 +280,8 @@ fn repeated(
     };
     if variable.max.is_some_and(|max| max < variable.min.max(1)) {
         return Err(SqlError::new(format!(
-            "the quantifier of the pattern variable '{}' asks for no row",
+            "invalid quantifier for pattern variable '{}': the maximum must be at least 1 and not \
+             less than the minimum",
             variable.name
         )));
     }
@@ -316,10 +322,11 @@ fn definitions<'a>(
             return Err(SqlError::unknown("pattern variable", symbol, known));
         };
         if found.iter().any(|(known, _)| *known == index) {
-            return Err(
-                SqlError::new(format!("'{}' is defined twice", symbol.value))
-                    .at_location(symbol.span.start),
-            );
+            return Err(SqlError::new(format!(
+                "pattern variable '{}' is defined more than once",
+                symbol.value
+            ))
+            .at_location(symbol.span.start));
         }
         found.push((index, definition));
     }
@@ -336,8 +343,8 @@ fn within(expr: &ast::Expr) -> Result<i64> {
     match interval {
         ScalarValue::DurationMillisecond(Some(ms)) if ms > 0 => Ok(ms),
         _ => Err(
-            SqlError::new("WITHIN takes an interval of days, hours, minutes or seconds")
-                .hint("write WITHIN INTERVAL '1' HOUR")
+            SqlError::new("WITHIN requires an interval of days, hours, minutes or seconds")
+                .hint("for example, WITHIN INTERVAL '1' HOUR")
                 .at(expr),
         ),
     }

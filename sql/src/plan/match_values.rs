@@ -103,7 +103,9 @@ impl Values {
             "PREV" | "NEXT" | "CLASSIFIER" | "MATCH_NUMBER" | "FINAL" | "RUNNING" => {
                 let error = SqlError::unsupported(format!("{name} in MATCH_RECOGNIZE"));
                 return Err(match name.as_str() {
-                    "PREV" => error.hint("LAST(variable.column, n) counts the rows of a variable"),
+                    "PREV" => error.hint(
+                        "use LAST(variable.column, n) to access earlier rows of a pattern variable",
+                    ),
                     _ => error,
                 });
             }
@@ -113,10 +115,10 @@ impl Values {
             return Ok(None);
         };
         if has_variable_wildcard(function) {
-            return Err(
-                SqlError::new(format!("{known} takes no wildcard of a pattern variable"))
-                    .hint("name one of its columns"),
-            );
+            return Err(SqlError::new(format!(
+                "{known} does not accept variable.* as an argument"
+            ))
+            .hint("specify a column of the pattern variable"));
         }
         let (variable, argument) = match arguments.as_slice() {
             [] => (None, None),
@@ -126,7 +128,7 @@ impl Values {
             }
             _ => {
                 return Err(SqlError::unsupported(format!(
-                    "{known} of several arguments in MATCH_RECOGNIZE"
+                    "{known} with multiple arguments in MATCH_RECOGNIZE"
                 )));
             }
         };
@@ -150,7 +152,7 @@ impl Values {
             [argument, offset] => (argument, whole(offset)?),
             _ => {
                 return Err(SqlError::new(format!(
-                    "{name} takes a column of a pattern variable, and how many rows from there"
+                    "{name} requires a column of a pattern variable and an optional offset"
                 )));
             }
         };
@@ -174,7 +176,7 @@ impl Values {
         let variable = found.next().flatten();
         if found.any(|other| other != variable) {
             return Err(SqlError::new(
-                "columns of different pattern variables in one argument: one value is of one variable",
+                "all columns in a function argument must reference the same pattern variable",
             )
             .at(expr));
         }
@@ -318,7 +320,7 @@ fn whole(expr: &ast::Expr) -> Result<u32> {
         _ => None,
     };
     number
-        .ok_or_else(|| SqlError::new("an offset is a whole number that is written there").at(expr))
+        .ok_or_else(|| SqlError::new("the offset must be a non-negative integer literal").at(expr))
 }
 
 type Resolved = (RelRef, Vec<MatchValue>, Vec<Column>);
@@ -353,7 +355,7 @@ pub(super) fn resolve(
                 aggregate::result_type(asked.function, &arguments, true)?
             }
             (_, Some(at)) => LogicalField::nullable(columns[at].field.logical_type.clone()),
-            (_, None) => return Err(SqlError::new("a value of no column")),
+            (_, None) => return Err(SqlError::new("the argument must reference a column")),
         };
         let is_time = of == Some(time) && asked.variable.is_none() && asked.offset == 0;
         let mut value_column = column(&name_of(index), field);

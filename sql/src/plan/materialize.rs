@@ -31,19 +31,20 @@ pub(super) fn settle(
     let kept = match on_conflict {
         Some(_) if plan.accepts == Accepts::InsertOnly => {
             return Err(SqlError::new(format!(
-                "ON CONFLICT is for tables that are updated by their PRIMARY KEY, and '{}' only takes insertions",
+                "ON CONFLICT requires an upsert sink with a PRIMARY KEY, but '{}' is append-only",
                 plan.table
             )));
         }
         Some(OnConflict::Error) if !is_unique => {
             return Err(SqlError::unsupported("INSERT ... ON CONFLICT DO ERROR")
-                .hint("write ON CONFLICT DO DEDUPLICATE"));
+                .hint("use ON CONFLICT DO DEDUPLICATE"));
         }
         Some(OnConflict::Nothing) if !is_unique && (plan.rel.updating || !by_key) => {
             return Err(SqlError::unsupported(
-                "INSERT ... ON CONFLICT DO NOTHING of a query with updates, or into a table without a PRIMARY KEY",
+                "INSERT ... ON CONFLICT DO NOTHING with an updating query or a sink without a \
+                 PRIMARY KEY",
             )
-            .hint("write ON CONFLICT DO DEDUPLICATE"));
+            .hint("use ON CONFLICT DO DEDUPLICATE"));
         }
         None if by_key
             && !is_unique
@@ -51,10 +52,11 @@ pub(super) fn settle(
             && options.flag("table.exec.sink.require-on-conflict", false) =>
         {
             return Err(SqlError::new(format!(
-                "several rows of the query may have the same PRIMARY KEY of '{}'",
+                "the upsert key of the query differs from the PRIMARY KEY of '{}', so several \
+                 rows may have the same key",
                 plan.table
             ))
-            .hint("write ON CONFLICT DO DEDUPLICATE behind the query"));
+            .hint("add ON CONFLICT DO DEDUPLICATE after the query"));
         }
         Some(OnConflict::Nothing) if !is_unique => Some("FIRST_VALUE"),
         _ if !by_key || wanted == Some("NONE") => None,

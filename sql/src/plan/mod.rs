@@ -49,6 +49,7 @@ mod prune;
 mod query;
 mod rank;
 mod rel;
+mod row_limit;
 mod scan;
 mod scope;
 mod select_aggregate;
@@ -95,6 +96,8 @@ pub struct PlannedQuery {
     pub upsert_key: Vec<usize>,
     /// The result is not insert-only.
     pub changelog: bool,
+    /// The result is complete after this many rows. Never set for an updating result.
+    pub row_limit: Option<u64>,
 }
 
 /// A column of a table or query with its type found out.
@@ -116,9 +119,6 @@ pub enum TimeAttribute {
     /// PROCTIME()
     Proctime,
 }
-
-/// Version of the graph's meaning.
-const FORMAT_VERSION: u32 = 1;
 
 /// One job that runs all `inserts`. `name`: 'pipeline.name', or made from the targets if that is not set.
 pub fn plan_insert(
@@ -152,6 +152,7 @@ pub fn plan_query(
         schema: Arc::new(rel::row_schema(&rel.columns)),
         upsert_key: upsert_key(rel).unwrap_or_default(),
         changelog: rel.updating,
+        row_limit: row_limit::of(rel),
     })
 }
 
@@ -373,7 +374,7 @@ fn job(
 ) -> Result<JobGraph> {
     let (vertices, edges) = graph::build(lowering);
     let graph = v1::JobGraph {
-        format_version: FORMAT_VERSION,
+        format_version: weir_proto::JOB_GRAPH_VERSION,
         vertices,
         edges,
         bounded: lowering.bounded(),
@@ -403,7 +404,7 @@ pub(crate) fn with_settings(
     };
     if graph.adaptive.is_some() && graph.vertices.iter().any(|vertex| vertex.own_parallelism) {
         return Err(SqlError::unsupported(
-            "'scan.parallelism' or 'sink.parallelism' in a job whose parallelism follows the slots",
+            "'scan.parallelism' or 'sink.parallelism' with the adaptive scheduler",
         ));
     }
     graph::set_parallelism(&mut graph, options.parallelism());

@@ -142,7 +142,7 @@ fn output_column(body: &Rel, expr: &ast::Expr) -> Result<Option<usize>> {
             match at.filter(|at| *at < body.columns.len()) {
                 Some(at) => Ok(Some(at)),
                 None => Err(SqlError::new(format!(
-                    "ORDER BY {value}: the result has {} columns",
+                    "ORDER BY {value} is out of range: the SELECT list has {} columns",
                     body.columns.len()
                 ))
                 .at(expr)),
@@ -182,11 +182,13 @@ pub(super) fn sort_keys(query: &Query) -> Result<&[OrderByExpr]> {
     match &order_by.kind {
         OrderByKind::Expressions(keys) => {
             if let Some(key) = keys.iter().find(|key| key.with_fill.is_some()) {
-                return Err(SqlError::new("Flink's SQL has no WITH FILL").at(key));
+                return Err(SqlError::new("WITH FILL is not part of Flink SQL").at(key));
             }
             Ok(keys)
         }
-        OrderByKind::All(_) => Err(SqlError::new("Flink's SQL has no ORDER BY ALL").at(order_by)),
+        OrderByKind::All(_) => {
+            Err(SqlError::new("ORDER BY ALL is not part of Flink SQL").at(order_by))
+        }
     }
 }
 
@@ -212,11 +214,13 @@ pub(super) fn limit(query: &Query) -> Result<Option<Limit>> {
             offset = rows(skipped)?;
             count = Some(rows(limit)?);
         }
-        Some(_) => return Err(SqlError::new("Flink's SQL has no LIMIT BY").at(query)),
+        Some(_) => return Err(SqlError::new("LIMIT BY is not part of Flink SQL").at(query)),
     }
     if let Some(fetch) = &query.fetch {
         if fetch.with_ties || fetch.percent {
-            return Err(SqlError::new("Flink's SQL has no FETCH with PERCENT or TIES").at(query));
+            return Err(
+                SqlError::new("FETCH with PERCENT or WITH TIES is not part of Flink SQL").at(query),
+            );
         }
         count = Some(match &fetch.quantity {
             Some(quantity) => rows(quantity)?,
@@ -227,10 +231,10 @@ pub(super) fn limit(query: &Query) -> Result<Option<Limit>> {
         Some(count) => Ok(Some(Limit { offset, count })),
         None if offset == 0 => Ok(None),
         None => Err(SqlError::new(
-            "FETCH is missed, which on streaming table is not supported currently",
+            "OFFSET without LIMIT or FETCH is not supported on a streaming table",
         )
         .at(query)
-        .hint("say with LIMIT how many rows follow the OFFSET")),
+        .hint("add a LIMIT clause")),
     }
 }
 
@@ -244,7 +248,9 @@ fn rows(expr: &ast::Expr) -> Result<u64> {
         Some(ScalarValue::Int64(Some(rows))) => u64::try_from(rows).ok(),
         _ => None,
     };
-    rows.ok_or_else(|| SqlError::new("LIMIT, OFFSET and FETCH take a number of rows").at(expr))
+    rows.ok_or_else(|| {
+        SqlError::new("LIMIT, OFFSET and FETCH require a non-negative integer literal").at(expr)
+    })
 }
 
 /// All rows, in order.
@@ -252,7 +258,7 @@ fn sort(input: RelRef, order: Vec<SortKey>) -> Result<RelRef> {
     let is_bounded = is_bounded(&input);
     if input.updating && !is_bounded {
         return Err(SqlError::unsupported(
-            "ORDER BY without LIMIT of a relation with updates that does not end",
+            "ORDER BY without LIMIT on an unbounded updating input",
         ));
     }
     let by_time = order.first();
@@ -266,7 +272,7 @@ fn sort(input: RelRef, order: Vec<SortKey>) -> Result<RelRef> {
         None => {
             return Err(
                 SqlError::new("Sort on a non-time-attribute field is not supported.")
-                    .hint("sort by a time attribute, ascending, or say with LIMIT how many rows"),
+                    .hint("sort by a time attribute in ascending order, or add a LIMIT clause"),
             );
         }
     };

@@ -69,12 +69,12 @@ pub(super) fn collect(
 ) -> Result<Expr> {
     let Some(overs) = analyzer.overs.take() else {
         return Err(SqlError::new(format!(
-            "{} cannot have a call with OVER",
+            "an OVER window is not allowed in {}",
             analyzer.clause
         )));
     };
     // The collector is out of the way meanwhile: a call with OVER holds no other.
-    let clause = std::mem::replace(&mut analyzer.clause, "a call with OVER");
+    let clause = std::mem::replace(&mut analyzer.clause, "another window function");
     let read = resolve(window, &overs.named)
         .and_then(|spec| read(analyzer, name, function, &spec))
         .map(|(calls, composite)| {
@@ -117,19 +117,21 @@ fn read(
             .copied()
     };
     if let Some(name) = only(&BATCH_ONLY) {
-        return Err(SqlError::unsupported(name).hint("Flink has it for bounded input only"));
+        return Err(SqlError::unsupported(name).hint("Flink supports it only on bounded input"));
     }
     let function_name = match only(&OVER_ONLY) {
         Some(name) => name,
         None => aggregate::find(name)?.ok_or_else(|| match scalar(name, Vec::new()) {
-            Ok(_) => SqlError::new(format!("{name} is no aggregate: it takes no OVER")),
+            Ok(_) => SqlError::new(format!(
+                "OVER requires an aggregate or window function, but {name} is not one"
+            )),
             Err(unknown) => unknown,
         })?,
     };
     if let Some(filter) = &function.filter {
-        return Err(SqlError::new("a call with OVER takes no FILTER")
+        return Err(SqlError::new("FILTER is not supported with OVER")
             .at(filter.as_ref())
-            .hint("use CASE in its argument"));
+            .hint("use a CASE expression in the argument instead"));
     }
     if let Some(name) = COMPOSITE.iter().find(|name| **name == function_name) {
         return read_composite(analyzer, name, function, spec);
@@ -138,7 +140,9 @@ fn read(
         return Err(SqlError::unsupported(format!("{function}")));
     }
     let FunctionArguments::List(list) = &function.args else {
-        return Err(SqlError::new(format!("{name} has no argument list")));
+        return Err(SqlError::new(format!(
+            "{name} requires an argument list in parentheses"
+        )));
     };
     if !list.clauses.is_empty() {
         return Err(SqlError::unsupported(format!("{function}")));
@@ -211,7 +215,7 @@ fn take_offset(function: &str, arguments: &mut Vec<Expr>) -> Result<i64> {
         Expr::Literal(ScalarValue::Int32(Some(offset)), _) if offset >= 0 => Ok(offset.into()),
         Expr::Literal(ScalarValue::Int64(Some(offset)), _) if offset >= 0 => Ok(offset),
         _ => Err(SqlError::new(format!(
-            "the offset of {function} is a number of rows, 0 or more"
+            "the offset of {function} must be a non-negative integer literal"
         ))),
     }
 }
@@ -388,11 +392,14 @@ fn result_type(call: &Call, arguments: &[LogicalField]) -> Result<LogicalField> 
                 nullable: value.nullable || default.nullable,
             }),
             [value, default, ..] => Err(SqlError::new(format!(
-                "the default of {} is {}, its value {}",
+                "the default value of {} has type {}, which does not match the argument type {}",
                 call.function, default.logical_type, value.logical_type
             ))
-            .hint("CAST the default")),
-            [] => Err(SqlError::new(format!("{} takes a value", call.function))),
+            .hint("CAST the default value")),
+            [] => Err(SqlError::new(format!(
+                "{} requires an argument",
+                call.function
+            ))),
         },
         function => aggregate::result_type(function, arguments, false),
     }

@@ -79,7 +79,7 @@ pub(super) fn resolve(window: &WindowType, named: &[NamedWindowDefinition]) -> R
         || base.window_frame.is_some();
     if twice {
         return Err(SqlError::new(format!(
-            "OVER ({name} ...) says again what window '{name}' says"
+            "OVER ({name} ...) cannot override the definition of window '{name}'"
         ))
         .at_location(name.span.start));
     }
@@ -107,7 +107,7 @@ pub(super) fn read_window(
     let frame = match (&spec.window_frame, function) {
         (Some(_), "ROW_NUMBER" | "RANK" | "DENSE_RANK" | "LAG" | "LEAD") => {
             return Err(SqlError::new(format!(
-                "{function} takes no ROWS or RANGE: its frame is fixed"
+                "ROWS or RANGE is not allowed with {function}"
             )));
         }
         (None, "LAG") => Frame {
@@ -141,7 +141,11 @@ fn read_frame(analyzer: &mut Analyzer<'_>, frame: &ast::WindowFrame) -> Result<F
     let units = match frame.units {
         WindowFrameUnits::Rows => FrameUnits::Rows,
         WindowFrameUnits::Range => FrameUnits::Range,
-        WindowFrameUnits::Groups => return Err(SqlError::new("Flink's SQL has no GROUPS frame")),
+        WindowFrameUnits::Groups => {
+            return Err(SqlError::new(
+                "a GROUPS window frame is not part of Flink SQL",
+            ));
+        }
     };
     let mut bound = |bound: &WindowFrameBound| {
         Ok(match bound {
@@ -168,17 +172,17 @@ fn read_frame(analyzer: &mut Analyzer<'_>, frame: &ast::WindowFrame) -> Result<F
 fn distance(analyzer: &mut Analyzer<'_>, expr: &ast::Expr, units: FrameUnits) -> Result<i64> {
     let (value, _) = analyzer.typed(expr)?;
     let Expr::Literal(value, _) = value else {
-        return Err(SqlError::new("a frame's bound is a literal").at(expr));
+        return Err(SqlError::new("a window frame bound must be a literal").at(expr));
     };
     match (value, units) {
         (ScalarValue::Int32(Some(rows)), FrameUnits::Rows) if rows >= 0 => Ok(rows.into()),
         (ScalarValue::Int64(Some(rows)), FrameUnits::Rows) if rows >= 0 => Ok(rows),
         (ScalarValue::DurationMillisecond(Some(ms)), FrameUnits::Range) if ms >= 0 => Ok(ms),
         (_, FrameUnits::Rows) => {
-            Err(SqlError::new("ROWS takes a number of rows, 0 or more").at(expr))
+            Err(SqlError::new("a ROWS bound must be a non-negative integer").at(expr))
         }
         (_, FrameUnits::Range) => Err(SqlError::new(
-            "RANGE takes an interval of days, hours, minutes and seconds",
+            "a RANGE bound must be a day-time interval (DAY, HOUR, MINUTE or SECOND)",
         )
         .at(expr)),
     }

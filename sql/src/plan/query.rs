@@ -88,7 +88,8 @@ impl<'a> Planner<'a> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
             return Err(SqlError::new(format!(
-                "queries are nested deeper than {MAX_DEPTH}; a view may use itself"
+                "queries are nested more than {MAX_DEPTH} levels deep; check for a view that \
+                 references itself"
             )));
         }
         let planned = self.with(query);
@@ -169,7 +170,7 @@ impl<'a> Planner<'a> {
             SetExpr::Values(written) => values::values(written).map_err(|error| error.at(body)),
             SetExpr::Table(_) => Err(SqlError::unsupported("TABLE as a query").at(body)),
             SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_) => {
-                Err(SqlError::new("this is no query").at(body))
+                Err(SqlError::new("expected a query, found a data-modifying statement").at(body))
             }
         }
     }
@@ -214,14 +215,19 @@ impl<'a> Planner<'a> {
                 window.having.as_ref(),
                 select,
             )?;
-            let rel = rel.ok_or_else(|| SqlError::new("a window groups nothing").at(select))?;
+            let rel = rel.ok_or_else(|| {
+                SqlError::new("a group window requires an aggregation").at(select)
+            })?;
             return with_distinct(rel, select);
         }
         let rel = match select_aggregate::plan(&input, &scope, &items, group_by, having, select)? {
             Some(aggregated) => aggregated,
             None => {
                 if let Some(having) = &select.having {
-                    return Err(SqlError::new("HAVING needs a GROUP BY or an aggregate").at(having));
+                    return Err(
+                        SqlError::new("HAVING requires GROUP BY or an aggregate function")
+                            .at(having),
+                    );
                 }
                 project(input, &scope, &items, Some(select))?
             }
@@ -245,7 +251,9 @@ fn refuse_query_clauses(query: &Query) -> Result<()> {
         || query.format_clause.is_some()
         || !query.pipe_operators.is_empty();
     if foreign {
-        return Err(SqlError::new("the query has a clause that is not in Flink's SQL").at(query));
+        return Err(
+            SqlError::new("the query has a clause that is not part of Flink SQL").at(query),
+        );
     }
     Ok(())
 }
@@ -263,7 +271,9 @@ pub(super) fn refuse_select_clauses(select: &Select) -> Result<()> {
         || !select.distribute_by.is_empty()
         || !select.sort_by.is_empty();
     if foreign {
-        return Err(SqlError::new("the SELECT has a clause that is not in Flink's SQL").at(select));
+        return Err(
+            SqlError::new("the SELECT has a clause that is not part of Flink SQL").at(select),
+        );
     }
     Ok(())
 }
@@ -354,7 +364,7 @@ pub(super) fn check_qualify(
     field: &LogicalField,
 ) -> Result<()> {
     if overs.is_empty() {
-        let error = SqlError::new("QUALIFY takes a condition on a call with OVER");
+        let error = SqlError::new("QUALIFY requires a window function with an OVER clause");
         return Err(error.at(written).hint("use WHERE"));
     }
     check_condition("QUALIFY", field).map_err(|error| error.at(written))
@@ -367,7 +377,7 @@ pub(super) fn rename(rel: RelRef, names: &[ast::Ident]) -> Result<RelRef> {
     };
     if names.len() != rel.columns.len() {
         return Err(SqlError::new(format!(
-            "{} names for {} columns",
+            "the column alias list has {} names, but the query has {} columns",
             names.len(),
             rel.columns.len()
         ))
@@ -431,7 +441,7 @@ fn same_columns(
 ) -> Result<([RelRef; 2], Vec<Column>)> {
     if left.columns.len() != right.columns.len() {
         return Err(SqlError::new(format!(
-            "the sides of {operation} have {} and {} columns",
+            "column count mismatch in {operation}: the inputs have {} and {} columns",
             left.columns.len(),
             right.columns.len()
         )));
@@ -440,7 +450,7 @@ fn same_columns(
     for (ours, theirs) in left.columns.iter().zip(&right.columns) {
         let field = common_type(&ours.field, &theirs.field).map_err(|_| {
             SqlError::new(format!(
-                "column '{}' of {operation} is {} on one side and {} on the other",
+                "type mismatch in column '{}' of {operation}: {} and {} have no common type",
                 ours.name, ours.field.logical_type, theirs.field.logical_type
             ))
         })?;

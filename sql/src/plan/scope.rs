@@ -110,7 +110,7 @@ impl Scope {
     pub fn resolve<'n>(&self, names: &'n [Ident]) -> Result<(usize, &'n [Ident])> {
         let names = self.strip_catalog(names);
         let Some((first, rest)) = names.split_first() else {
-            return Err(SqlError::new("a name is empty"));
+            return Err(SqlError::new("empty identifier"));
         };
         if let Some((second, fields)) = rest.split_first()
             && self.has_qualifier(&first.value)
@@ -134,7 +134,7 @@ impl Scope {
                 Err(match tables.is_empty() {
                     true => error,
                     false => error.hint(format!(
-                        "the tables are called {} here",
+                        "tables and aliases in scope: {}",
                         Vec::from_iter(tables).join(", ")
                     )),
                 })
@@ -231,6 +231,6 @@ impl Scope {
         if candidates.is_empty() {
             return error;
         }
-        error.hint(format!("write {}", candidates.join(" or ")))
+        error.hint(format!("use {}", candidates.join(" or ")))
     }
 }

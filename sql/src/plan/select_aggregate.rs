@@ -123,9 +123,11 @@ fn group_key(scope: &Scope, expr: &ast::Expr) -> Result<Key> {
         field.logical_type,
         LogicalType::Map(..) | LogicalType::Multiset(_)
     ) {
-        return Err(
-            SqlError::new(format!("GROUP BY does not take {}", field.logical_type)).at(expr),
-        );
+        return Err(SqlError::new(format!(
+            "cannot GROUP BY a value of type {}",
+            field.logical_type
+        ))
+        .at(expr));
     }
     let column = match as_input_ref(&typed) {
         Some(index) => scope.columns[index].column.clone(),
@@ -208,7 +210,7 @@ fn group_sets(
         for argument in &call.arguments {
             let place = originals.iter().position(|key| key == argument);
             arguments.push(place.ok_or_else(|| {
-                SqlError::new("the arguments of GROUPING are expressions of the GROUP BY")
+                SqlError::new("the arguments of GROUPING must be GROUP BY expressions")
             })?);
         }
         let field = LogicalField {
@@ -381,7 +383,9 @@ fn window_aggregate(
         found.map(|(key, _)| key)
     };
     let bounds = key_of(WindowProperty::Start).zip(key_of(WindowProperty::End));
-    let (start, end) = bounds.ok_or_else(|| SqlError::new("a window has no start or end"))?;
+    let (start, end) = bounds.ok_or_else(|| {
+        SqlError::new("a window aggregation requires window_start and window_end in GROUP BY")
+    })?;
     let window = WindowSource::Attached {
         start: before.add(&start.typed, start.column.clone()),
         end: before.add(&end.typed, end.column.clone()),
@@ -498,7 +502,7 @@ impl Finish<'_> {
         if let Some(index) = stray {
             let name = &self.scope.columns[index].column.name;
             return Err(SqlError::new(format!(
-                "column '{name}' is neither in GROUP BY nor in an aggregate"
+                "column '{name}' must appear in GROUP BY or be used in an aggregate function"
             )));
         }
         moved

@@ -35,7 +35,7 @@ pub(super) fn expand(items: &[SelectItem], scope: &Scope) -> Result<Vec<SelectEx
             SelectItem::Wildcard(options) => {
                 refuse_wildcard_options(options, item)?;
                 if scope.columns.is_empty() {
-                    return Err(SqlError::new("SELECT * needs a FROM").at(item));
+                    return Err(SqlError::new("SELECT * requires a FROM clause").at(item));
                 }
                 expanded.extend(wildcard(scope, None));
             }

@@ -47,7 +47,7 @@ pub(super) fn plan(
         Relation::Table(table) => table,
         Relation::View(view) => {
             return Err(SqlError::new(format!(
-                "'{}' is a view: it cannot be written to",
+                "cannot insert into '{}' because it is a view",
                 view.name
             ))
             .at(&insert.target));
@@ -99,7 +99,8 @@ pub(super) fn check_updates(plan: &SinkPlan) -> Result<()> {
         plan.table,
         updating_node(&plan.rel)
     ))
-    .hint("write to a table that takes updates, e.g. of the format 'debezium-json'"))
+    .hint("use a sink that accepts updates, such as 'upsert-kafka' or the 'debezium-json' format, \
+         or make the query append-only"))
 }
 
 /// The first operation from the sink that makes updates of insertions.
@@ -150,7 +151,9 @@ fn primary_key(table: &Table, columns: &[(Column, Option<String>)]) -> Result<Ve
         at.ok_or_else(|| {
             in_table(
                 table,
-                SqlError::new(format!("PRIMARY KEY column '{name}' is no physical column")),
+                SqlError::new(format!(
+                    "PRIMARY KEY column '{name}' must be a physical column"
+                )),
             )
         })
     };
@@ -232,7 +235,7 @@ fn null(table: &Table, wanted: &Column) -> Result<Expr> {
         return Err(in_table(
             table,
             SqlError::new(format!(
-                "column '{}' is NOT NULL and is not among the columns of the INSERT",
+                "NOT NULL column '{}' is missing from the INSERT column list",
                 wanted.name
             )),
         ));
@@ -254,18 +257,21 @@ fn fixed_partition(
     for (name, value) in &insert.partition {
         let known = table.partitioned_by.iter().map(String::as_str);
         if !table.partitioned_by.contains(&name.value) {
-            return Err(SqlError::unknown("column of PARTITIONED BY", name, known));
+            return Err(SqlError::unknown("partition column", name, known));
         }
         let position = columns.iter().position(|(c, _)| c.name == name.value);
         let position = position.ok_or_else(|| {
-            SqlError::new(format!("column '{}' cannot be written", name.value))
-                .at_location(name.span.start)
+            SqlError::new(format!(
+                "column '{}' is not writable: it is a computed or virtual metadata column",
+                name.value
+            ))
+            .at_location(name.span.start)
         })?;
         let wanted = &columns[position].0.field.logical_type;
         let (expr, given) = Analyzer::new(&scope, "PARTITION")?.typed(value)?;
         if !fits(&given.logical_type, wanted) {
             return Err(SqlError::new(format!(
-                "column '{}' is {wanted}, the value in PARTITION is {}",
+                "partition column '{}' has type {wanted}, but the PARTITION value has type {}",
                 name.value, given.logical_type
             ))
             .at(value));
@@ -298,19 +304,21 @@ fn target_positions(
             .position(|(column, _)| column.name == name.value);
         let Some(at) = at else {
             if table.columns.iter().any(|column| column.name == name.value) {
-                return Err(
-                    SqlError::new(format!("column '{}' cannot be written", name.value))
-                        .at_location(name.span.start),
-                );
+                return Err(SqlError::new(format!(
+                    "column '{}' is not writable: it is a computed or virtual metadata column",
+                    name.value
+                ))
+                .at_location(name.span.start));
             }
             let known = columns.iter().map(|(column, _)| column.name.as_str());
             return Err(SqlError::unknown("column", name, known));
         };
         if targets.contains(&at) || fixed.contains_key(&at) {
-            return Err(
-                SqlError::new(format!("column '{}' is named twice", name.value))
-                    .at_location(name.span.start),
-            );
+            return Err(SqlError::new(format!(
+                "column '{}' is specified more than once in the INSERT",
+                name.value
+            ))
+            .at_location(name.span.start));
         }
         targets.push(at);
     }

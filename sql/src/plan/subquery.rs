@@ -168,7 +168,7 @@ impl Planner<'_> {
         let sub = self.subquery(query, &scope, List::Values)?;
         if sub.width != 1 {
             return Err(SqlError::new(format!(
-                "a subquery as a value has one column, not {}",
+                "a scalar subquery must return one column, not {}",
                 sub.width
             )));
         }
@@ -199,7 +199,7 @@ impl Planner<'_> {
         let outside = rel.columns.len();
         let keys = key_columns(&sub.conditions, outside).ok_or_else(|| {
             SqlError::unsupported(
-                "EXISTS inside an expression, with a subquery that speaks of the query around it other than by equality",
+                "a correlated EXISTS subquery with a non-equality predicate inside an expression",
             )
         })?;
         // One row for each way to be found.
@@ -226,7 +226,7 @@ impl Planner<'_> {
         let sub = self.subquery(query, &scope, List::Values)?;
         if !sub.conditions.is_empty() || sub.width != 1 {
             return Err(SqlError::unsupported(
-                "IN inside an expression, with a subquery that speaks of the query around it or has several columns",
+                "a correlated or multi-column IN subquery inside an expression",
             ));
         }
         let sizes = aggregated(&sub.rel, &[], &[("COUNT", None), ("COUNT", Some(0))])?;
@@ -330,7 +330,8 @@ impl Planner<'_> {
         let grouped = plain.is_some() && (of_both || items.is_empty());
         if !mixed.is_empty() && (grouped || (of_both && select.distinct.is_some())) {
             return Err(SqlError::unsupported(
-                "GROUP BY, an aggregate or DISTINCT in LATERAL (...) with expressions of columns of both sides",
+                "GROUP BY, an aggregate or DISTINCT in a LATERAL subquery with expressions that \
+                 mix inner and outer columns",
             )
             .at(select));
         }
@@ -349,7 +350,7 @@ impl Planner<'_> {
             Some(_) => {
                 if !is_by_equality(&correlated, &|index| index < inside) {
                     return Err(SqlError::unsupported(
-                        "an aggregate in a subquery that speaks of the query around it other than by equality",
+                        "a correlated aggregate subquery with a non-equality predicate",
                     )
                     .at(select));
                 }
@@ -357,7 +358,8 @@ impl Planner<'_> {
                 keys.extend(needed.iter().map(|index| name_of(&inner, *index)));
                 let grouped =
                     select_aggregate::plan(&input, &inner, &items, &keys, having, select)?;
-                grouped.ok_or_else(|| SqlError::new("a subquery lost its aggregate"))?
+                grouped
+                    .ok_or_else(|| SqlError::new("internal error: the subquery has no aggregate"))?
             }
             None if items.is_empty() => {
                 let truth = literal_expr(ScalarValue::Boolean(Some(true)));
@@ -457,7 +459,7 @@ fn equalities(
     };
     if values.len() != sub.width {
         return Err(SqlError::new(format!(
-            "IN has {} values and a subquery of {} columns",
+            "the left side of IN has {} values, but the subquery returns {} columns",
             values.len(),
             sub.width
         )));
@@ -492,9 +494,10 @@ fn equalities(
 fn only_value(mut sub: Sub, outside: usize, once: bool) -> Result<(Sub, usize)> {
     let keys = key_columns(&sub.conditions, outside).ok_or_else(|| {
         SqlError::unsupported(
-            "a subquery as a value that may give more than one row, and speaks of the query around it other than by equality",
+            "a correlated scalar subquery that has a non-equality predicate and may return more \
+             than one row",
         )
-        .hint("let it give one, e.g. by MAX(...) without GROUP BY")
+        .hint("make it return one row, for example with MAX(...) and no GROUP BY")
     })?;
     if once {
         sub.rel = distinct(sub.rel);
@@ -592,10 +595,9 @@ fn counts(query: &Query) -> Result<bool> {
         }
     }
     match item.visit(&mut Counts(is_count)) {
-        ControlFlow::Break(()) => Err(SqlError::unsupported(
-            "an expression of COUNT in a subquery that speaks of the query around it",
-        )
-        .at(item)),
+        ControlFlow::Break(()) => {
+            Err(SqlError::unsupported("an expression over COUNT in a correlated subquery").at(item))
+        }
         ControlFlow::Continue(()) => Ok(false),
     }
 }

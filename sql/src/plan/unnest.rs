@@ -49,11 +49,9 @@ pub(super) fn alone(factor: &TableFactor) -> Option<Result<(RelRef, Scope)>> {
 /// The error of a factor, in other words if it is an UNNEST of what only the query around a subquery has.
 pub(super) fn explained(factor: &TableFactor, outer: Option<&Scope>, error: SqlError) -> SqlError {
     match outer.and_then(|outer| unnest(factor, outer)) {
-        Some(Ok(_)) => {
-            SqlError::unsupported("UNNEST in a subquery, of a collection of the query around it,")
-                .at(factor)
-                .hint("ask with ARRAY_CONTAINS or CARDINALITY, or join with UNNEST(...)")
-        }
+        Some(Ok(_)) => SqlError::unsupported("UNNEST of an outer query's column in a subquery")
+            .at(factor)
+            .hint("use ARRAY_CONTAINS or CARDINALITY, or join with UNNEST(...)"),
         _ => error,
     }
 }
@@ -69,7 +67,7 @@ fn read(factor: &TableFactor, left: &Scope) -> Result<(Unnested, Scope)> {
             [FunctionArg::Unnamed(FunctionArgExpr::Expr(collection))] => {
                 (collection, alias, *with_ordinality)
             }
-            _ => return Err(SqlError::new("UNNEST takes one collection").at(factor)),
+            _ => return Err(SqlError::new("UNNEST requires exactly one argument").at(factor)),
         },
         TableFactor::UNNEST {
             alias,
@@ -78,9 +76,9 @@ fn read(factor: &TableFactor, left: &Scope) -> Result<(Unnested, Scope)> {
             ..
         } => match array_exprs.as_slice() {
             [collection] => (collection, alias, *with_ordinality),
-            _ => return Err(SqlError::new("UNNEST takes one collection").at(factor)),
+            _ => return Err(SqlError::new("UNNEST requires exactly one argument").at(factor)),
         },
-        _ => return Err(SqlError::unsupported("this kind of table").at(factor)),
+        _ => return Err(SqlError::unsupported("this kind of table reference").at(factor)),
     };
     let (expr, field) = Analyzer::new(left, "UNNEST")?.typed(collection)?;
     let mut columns = element_columns(&field.logical_type).ok_or_else(|| {
@@ -108,7 +106,7 @@ fn read(factor: &TableFactor, left: &Scope) -> Result<(Unnested, Scope)> {
     {
         if alias.columns.len() != columns.len() {
             return Err(SqlError::new(format!(
-                "{} names for {} columns",
+                "the column alias list has {} names, but UNNEST returns {} columns",
                 alias.columns.len(),
                 columns.len()
             ))

@@ -59,7 +59,8 @@ fn pair(column: &ObjectName, scope: &Scope, width: usize) -> Result<(usize, usiz
 }
 
 fn ambiguous(name: &str) -> SqlError {
-    SqlError::new(format!("column '{name}' of USING is ambiguous")).hint("write ON")
+    SqlError::new(format!("column '{name}' in USING is ambiguous"))
+        .hint("use an ON condition instead")
 }
 
 /// What USING or NATURAL says of a join.

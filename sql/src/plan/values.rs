@@ -33,13 +33,13 @@ pub(super) fn values(values: &Values) -> Result<RelRef> {
     let width = rows.first().map_or(0, |row| row.len());
     if rows.len() > ROWS_MAX {
         return Err(SqlError::new(format!(
-            "VALUES has {} rows, at most {ROWS_MAX} are possible; put them into a file and read it",
+            "VALUES has {} rows, but the limit is {ROWS_MAX}; read the rows from a file instead",
             rows.len()
         )));
     }
     if let Some(odd) = rows.iter().position(|row| row.len() != width) {
         return Err(SqlError::new(format!(
-            "row {} of VALUES has {} columns, the first one has {width}",
+            "row {} of VALUES has {} columns, but the first row has {width}",
             odd + 1,
             rows[odd].len()
         )));
