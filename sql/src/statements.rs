@@ -1,4 +1,5 @@
-//! Flink's statements: those that work and those that are refused by name. docs/sql.md shows this table, and the tests walk it.
+//! Flink's SQL statements and whether Weir supports each one. Tests run every example and compare
+//! the table with docs/reference/statements.md.
 
 /// A form of a statement.
 #[derive(Debug, Clone, Copy)]
@@ -60,7 +61,7 @@ pub const FORMS: &[Form] = &[
         "CREATE TEMPORARY VIEW n (x) COMMENT 'c' AS SELECT a FROM t",
     ),
     works(
-        "CREATE CATALOG (of the type `generic_in_memory`)",
+        "CREATE CATALOG (type `generic_in_memory`)",
         "CREATE CATALOG c WITH ('type' = 'generic_in_memory')",
     ),
     works(
@@ -141,7 +142,7 @@ pub const FORMS: &[Form] = &[
         "INSERT INTO s SELECT * FROM t ON CONFLICT DO DEDUPLICATE",
     ),
     not_yet(
-        "INSERT INTO ... ON CONFLICT DO ERROR, where there may be conflicts",
+        "INSERT INTO ... ON CONFLICT DO ERROR (if conflicts are possible)",
         "INSERT INTO s SELECT * FROM t ON CONFLICT DO ERROR",
     ),
     batch("INSERT OVERWRITE", "INSERT OVERWRITE s SELECT * FROM t"),
@@ -206,26 +207,26 @@ pub const FORMS: &[Form] = &[
     not_yet("STOP JOB WITH DRAIN", "STOP JOB 'x' WITH DRAIN"),
     works("SET, RESET", "SET 'parallelism.default' = '2'"),
     works(
-        "ADD JAR, REMOVE JAR, if its contents are built in",
+        "ADD JAR, REMOVE JAR (built-in connectors and formats)",
         "ADD JAR '/opt/flink/lib/flink-sql-connector-kafka-4.0.1-2.0.jar'",
     ),
-    not_yet("ADD JAR, REMOVE JAR of others", "ADD JAR 'x.jar'"),
+    not_yet("ADD JAR, REMOVE JAR (other JARs)", "ADD JAR 'x.jar'"),
     works(
-        "the hint STATE_TTL",
+        "STATE_TTL hint",
         "SELECT /*+ STATE_TTL('t' = '1 d') */ a, COUNT(*) FROM t GROUP BY a",
     ),
     works(
-        "the hint OPTIONS",
+        "OPTIONS hint",
         "SELECT * FROM t /*+ OPTIONS('rows-per-second' = '1') */",
     ),
 ];
 
-/// The table of docs/sql.md.
+/// The support table of docs/reference/statements.md.
 pub fn markdown() -> String {
-    let mut text = String::from("| statement | |\n| --- | --- |\n");
+    let mut text = String::from("| Statement | Status |\n| --- | --- |\n");
     for form in FORMS {
         let verdict = match form.refused {
-            None => "works",
+            None => "supported",
             Some(message) => message.trim_start_matches("is "),
         };
         text.push_str(&format!(

@@ -1,5 +1,5 @@
-//! Flink's list of functions: each one works, or is refused by its name. docs/sql.md says the same, from the same table
-//! (`WEIR_BLESS=1` writes it).
+//! Checks that each of Flink's functions works or is rejected by name, and that
+//! docs/reference/functions.md matches functions.txt. `WEIR_BLESS=1` regenerates the page's tables.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
@@ -20,30 +20,46 @@ fn plan(sql: &str) -> Result<StatementResult, String> {
         .map_err(|error| error.to_string())
 }
 
-/// A name, and what uses it; `None`: it is refused.
-type Named = (&'static str, Option<&'static str>);
+struct Function {
+    name: &'static str,
+    /// An expression that uses the function; `None` if the function is rejected.
+    example: Option<&'static str>,
+    /// Signature and description.
+    documentation: Option<(&'static str, &'static str)>,
+}
 
-/// Groups with their functions.
-fn groups() -> Vec<(&'static str, Vec<Named>)> {
-    let mut groups: Vec<(&str, Vec<Named>)> = Vec::new();
+/// The sections of functions.txt with their functions.
+fn groups() -> Vec<(&'static str, Vec<Function>)> {
+    let mut groups: Vec<(&str, Vec<Function>)> = Vec::new();
     for line in TABLE.lines() {
         if let Some(group) = line.strip_prefix("## ") {
             groups.push((group, Vec::new()));
+        } else if let Some(documentation) = line.strip_prefix("  ") {
+            let function = groups.last_mut().unwrap().1.last_mut().unwrap();
+            function.documentation = documentation.split_once(" => ");
         } else if !line.starts_with('#') {
             let (name, example) = match line.split_once(": ") {
                 Some((name, example)) => (name, Some(example)),
                 None => (line, None),
             };
-            groups.last_mut().unwrap().1.push((name, example));
+            groups.last_mut().unwrap().1.push(Function {
+                name,
+                example,
+                documentation: None,
+            });
         }
     }
     groups
 }
 
+fn functions() -> impl Iterator<Item = Function> {
+    groups().into_iter().flat_map(|(_, functions)| functions)
+}
+
 #[test]
 fn every_function_of_flink_works_or_is_refused_by_name() {
     let mut wrong = Vec::new();
-    for (name, example) in groups().into_iter().flat_map(|(_, functions)| functions) {
+    for Function { name, example, .. } in functions() {
         match example {
             Some(example) => {
                 if let Err(error) = plan(&format!("SELECT {example}")) {
@@ -67,7 +83,7 @@ fn show_functions_lists_what_works() {
         panic!("SHOW FUNCTIONS gives rows");
     };
     let shown: Vec<String> = rows.into_iter().flatten().flatten().collect();
-    for (name, example) in groups().into_iter().flat_map(|(_, functions)| functions) {
+    for Function { name, example, .. } in functions() {
         let called = example.is_some_and(|example| example.contains(&format!("{name}(")));
         let lower = name.to_lowercase();
         assert!(
@@ -81,25 +97,35 @@ fn show_functions_lists_what_works() {
     }
 }
 
+/// The generated part of the reference page.
+fn reference() -> String {
+    let mut text = String::new();
+    for (group, functions) in groups() {
+        let mut rows = String::new();
+        for function in functions.iter().filter(|entry| entry.example.is_some()) {
+            let Some((signature, description)) = function.documentation else {
+                panic!("{} has no `signature => description` line", function.name);
+            };
+            let signature = signature.replace('|', "\\|");
+            rows.push_str(&format!("| `{signature}` | {description} |\n"));
+        }
+        if !rows.is_empty() {
+            let header = "| Signature | Description |\n| --- | --- |";
+            text.push_str(&format!("## {group}\n\n{header}\n{rows}\n"));
+        }
+    }
+    let rejected: Vec<String> = functions()
+        .filter(|function| function.example.is_none())
+        .map(|function| format!("`{}`", function.name))
+        .collect();
+    let lines: Vec<String> = rejected.chunks(3).map(|names| names.join(", ")).collect();
+    format!("{text}## Unsupported functions\n\n{}.\n", lines.join(",\n"))
+}
+
 #[test]
 fn the_docs_list_the_same_functions() {
-    let mut list = String::new();
-    for (group, functions) in groups() {
-        let names = |wanted: bool| {
-            let names = functions
-                .iter()
-                .filter(|(_, example)| example.is_some() == wanted);
-            let names: Vec<String> = names.map(|(name, _)| format!("`{name}`")).collect();
-            names.join(", ")
-        };
-        let line = match (names(true).as_str(), names(false).as_str()) {
-            (works, "") => works.to_owned(),
-            ("", refused) => format!("refused are {refused}"),
-            (works, refused) => format!("{works}; refused are {refused}"),
-        };
-        list.push_str(&format!("- {group}: {line}\n"));
-    }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/sql.md");
+    let list = reference();
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/functions.md");
     let docs = std::fs::read_to_string(&path).unwrap();
     let start = docs.find("<!-- functions -->\n").unwrap() + "<!-- functions -->\n".len();
     let end = docs.find("<!-- /functions -->").unwrap();
@@ -108,5 +134,9 @@ fn the_docs_list_the_same_functions() {
         std::fs::write(&path, written).unwrap();
         return;
     }
-    assert_eq!(&docs[start..end], list, "WEIR_BLESS=1 accepts it");
+    assert_eq!(
+        &docs[start..end],
+        list,
+        "run with WEIR_BLESS=1 to update the page"
+    );
 }
