@@ -14,7 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".weir.v1.BatchData")
         .bytes(".weir.v1.OperatorState")
         .bytes(".weir.v1.InFlight")
-        .bytes(".weir.v1.Expr")
+        .bytes(".weir.v1.Expr.physical")
         .bytes(".weir.v1.RaftStepRequest")
         .btree_map(".")
         .compile_fds(descriptors)?;

@@ -228,8 +228,8 @@ pub fn run(expr: Expr, args: &[Arg]) -> Result<(String, LogicalType), String> {
         &PhysicalPlanningContext::default(),
     )
     .map_err(|error| error.to_string())?;
-    let bytes = codec::encode(&physical).map_err(|error| error.to_string())?;
-    let physical = codec::decode(&bytes, batch.schema_ref()).map_err(|error| error.to_string())?;
+    let stored = codec::encode(&physical, "").map_err(|error| error.to_string())?;
+    let physical = codec::decode(&stored, batch.schema_ref()).map_err(|error| error.to_string())?;
     let array = eval::evaluate(physical.as_ref(), &batch).map_err(|error| error.to_string())?;
     assert_eq!(
         array.data_type(),

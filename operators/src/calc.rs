@@ -39,7 +39,7 @@ impl CalcOperator {
 
 /// An expression of the graph, ready to evaluate over `schema`.
 pub(crate) fn decode(expr: &v1::Expr, schema: &Schema) -> Result<Arc<dyn PhysicalExpr>> {
-    weir_expr::codec::decode(&expr.physical, schema).map_err(|error| {
+    weir_expr::codec::decode(expr, schema).map_err(|error| {
         Error::Config(format!("cannot read the expression {}: {error}", expr.text))
     })
 }

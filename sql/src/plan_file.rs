@@ -1,6 +1,6 @@
 //! Plans as files: COMPILE PLAN writes one, EXECUTE PLAN runs it.
 //!
-//! A file is the message `JobGraph` in protobuf's JSON, without what the session's settings say when it runs (docs/plan-format.md). Schemas stand in it
+//! A file is the message `JobGraph` in protobuf's JSON, without what the session's settings say when it runs (docs/reference/plan-format.md). Schemas stand in it
 //! as columns with Flink's types, so that a difference between two files can be read.
 
 use std::path::PathBuf;
@@ -19,12 +19,18 @@ use crate::error::{Result, SqlError};
 use crate::parse::types::parse_type_text;
 use crate::statement::PlanFile;
 
-/// Of the files that this version writes and reads.
-const VERSION: u64 = 1;
+/// The version that is written. All earlier versions are read.
+const VERSION: u64 = 2;
 /// What tells a plan from any other JSON.
 const KEY: &str = "weir_plan";
 /// Fields of a graph's messages that hold schemas.
-const SCHEMAS: [&str; 4] = ["schema", "output_schema", "read_schema", "table_schema"];
+const SCHEMAS: [&str; 5] = [
+    "schema",
+    "output_schema",
+    "read_schema",
+    "table_schema",
+    "types",
+];
 
 /// The file's path on this machine.
 ///
@@ -33,9 +39,11 @@ const SCHEMAS: [&str; 4] = ["schema", "output_schema", "read_schema", "table_sch
 pub(crate) fn path(file: &PlanFile) -> Result<PathBuf> {
     let path = file.path.strip_prefix("file:").unwrap_or(&file.path);
     if path.contains("://") {
-        return Err(SqlError::unsupported(format!("a plan at {}", file.path))
-            .hint("name a file of this machine")
-            .at_location(file.location));
+        return Err(
+            SqlError::unsupported(format!("the remote plan location {}", file.path))
+                .hint("use a local file path")
+                .at_location(file.location),
+        );
     }
     // file:///a is /a.
     let path = match path.strip_prefix("//") {
@@ -49,7 +57,7 @@ pub(crate) fn path(file: &PlanFile) -> Result<PathBuf> {
 pub(crate) fn write(file: &PlanFile, graph: JobGraph) -> Result<()> {
     let failed = |error: String| {
         SqlError::new(format!(
-            "the plan '{}' can't be written: {error}",
+            "failed to write plan file '{}': {error}",
             file.path
         ))
         .at_location(file.location)
@@ -67,7 +75,7 @@ pub(crate) fn write(file: &PlanFile, graph: JobGraph) -> Result<()> {
 pub(crate) fn read(file: &PlanFile) -> Result<JobGraph> {
     let text = std::fs::read_to_string(path(file)?).map_err(|error| error.to_string());
     text.and_then(|text| from_text(&text)).map_err(|error| {
-        SqlError::new(format!("the plan '{}' can't be read: {error}", file.path))
+        SqlError::new(format!("failed to read plan file '{}': {error}", file.path))
             .at_location(file.location)
     })
 }
@@ -110,13 +118,13 @@ fn to_text(graph: JobGraph) -> std::result::Result<String, String> {
 fn from_text(text: &str) -> std::result::Result<JobGraph, String> {
     let mut value: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     match value.get(KEY).and_then(Value::as_u64) {
-        Some(VERSION) => {}
+        Some(1..=VERSION) => {}
         Some(other) => {
             return Err(format!(
                 "it has version {other}, and this version of Weir reads {VERSION}"
             ));
         }
-        None => return Err("it is no plan that COMPILE PLAN has written".to_owned()),
+        None => return Err("not a plan file written by COMPILE PLAN".to_owned()),
     }
     let mut graph = value.get_mut("graph").map(Value::take).unwrap_or_default();
     schemas(&mut graph, &|columns| {

@@ -452,14 +452,14 @@ fn check_projection(exprs: &[v1::NamedExpr], input: &Schema, output: &Schema) {
     assert_eq!(exprs.len(), output.fields().len());
     for (named, field) in exprs.iter().zip(output.fields()) {
         let expr = named.expr.as_ref().unwrap();
-        let physical = weir_expr::codec::decode(&expr.physical, input).unwrap();
+        let physical = weir_expr::codec::decode(expr, input).unwrap();
         let data_type = physical.data_type(input).unwrap();
         assert_eq!(&data_type, field.data_type(), "{}", expr.text);
     }
 }
 
 fn decode(expr: &v1::Expr, schema: &Schema) {
-    weir_expr::codec::decode(&expr.physical, schema).unwrap();
+    weir_expr::codec::decode(expr, schema).unwrap();
 }
 
 /// Name, columns of the sink, query.

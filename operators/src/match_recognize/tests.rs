@@ -29,10 +29,7 @@ fn output() -> SchemaRef {
 }
 
 fn expr(expr: Arc<dyn PhysicalExpr>) -> v1::Expr {
-    v1::Expr {
-        physical: weir_expr::codec::encode(&expr).unwrap().into(),
-        text: "test".to_owned(),
-    }
+    weir_expr::codec::encode(&expr, "test").unwrap()
 }
 
 fn value(index: usize) -> Arc<dyn PhysicalExpr> {

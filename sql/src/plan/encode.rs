@@ -31,11 +31,7 @@ pub(super) fn expr(expr: &Expr, columns: &[Column]) -> Result<v1::Expr> {
     )
     .map_err(|error| failed(&super::error::translate(&error)))?;
     let physical = named(physical, columns).map_err(|error| failed(&error))?;
-    let encoded = weir_expr::codec::encode(&physical).map_err(|error| failed(&error))?;
-    Ok(v1::Expr {
-        physical: encoded.into(),
-        text,
-    })
+    weir_expr::codec::encode(&physical, text.as_str()).map_err(|error| failed(&error))
 }
 
 /// With each chain of `||` as one call. As calls in calls it would be as deep as it is long, and a message has a limit there.

@@ -66,10 +66,7 @@ fn source_that_tells(
         read_schema: encode_schema(&schema),
         watermark: Some(v1::WatermarkSpec {
             time_column: 0,
-            expr: Some(v1::Expr {
-                physical: weir_expr::codec::encode(&column).unwrap().into(),
-                text: "ts".into(),
-            }),
+            expr: Some(weir_expr::codec::encode(&column, "ts").unwrap()),
             idle_timeout_ms: IDLE_TIMEOUT_MS,
             eager_interval_ms,
             alignment: None,

@@ -61,12 +61,7 @@ fn condition() -> v1::Expr {
         Arc::new(Column::new(schema.field(index).name(), index))
     };
     let expr = BinaryExpr::new(column(1), datafusion_expr::Operator::LtEq, column(3));
-    v1::Expr {
-        physical: weir_expr::codec::encode(&(Arc::new(expr) as _))
-            .unwrap()
-            .into(),
-        text: "l.v <= r.v".to_owned(),
-    }
+    weir_expr::codec::encode(&(Arc::new(expr) as _), "l.v <= r.v").unwrap()
 }
 
 proptest! {

@@ -1,0 +1,154 @@
+//! Builds a physical expression from its stored form.
+
+use std::sync::{Arc, LazyLock};
+
+use arrow::datatypes::{DataType, Field, Fields, Schema};
+use datafusion_common::config::ConfigOptions;
+use datafusion_physical_expr::expressions::{
+    BinaryExpr, CaseExpr, CastExpr, Column, InListExpr, IsNotNullExpr, IsNullExpr, Literal,
+    NegativeExpr, NotExpr,
+};
+use datafusion_physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use weir_dataflow::schema::decode_schema;
+use weir_proto::v1::Expression;
+use weir_proto::v1::expression_node::{self as node, Kind, Unary};
+
+use super::{MAX_DEPTH, literal, malformed, operators, too_deep};
+use crate::error::Result;
+use crate::functions;
+
+type Expr = Arc<dyn PhysicalExpr>;
+
+/// Shared by all calls: comparing two calls compares their options unless they are the same object.
+static OPTIONS: LazyLock<Arc<ConfigOptions>> = LazyLock::new(Arc::default);
+
+pub(super) fn read(expression: &Expression, input: &Schema) -> Result<Expr> {
+    let types = match expression.types.is_empty() {
+        true => Fields::empty(),
+        false => decode_schema(&expression.types)
+            .map_err(malformed)?
+            .fields()
+            .clone(),
+    };
+    let reader = Reader { types, input };
+    // Subtrees that have no parent yet, with their depths.
+    let mut stack: Vec<(Expr, usize)> = Vec::new();
+    for node in &expression.nodes {
+        let first = stack.len().checked_sub(node.operands as usize);
+        let first = first.ok_or_else(|| malformed("a node lacks operands"))?;
+        let (operands, depths): (Vec<Expr>, Vec<usize>) = stack.drain(first..).unzip();
+        let depth = depths.into_iter().max().unwrap_or(0) + 1;
+        if depth > MAX_DEPTH {
+            return Err(malformed(too_deep()));
+        }
+        let kind = node.kind.as_ref();
+        let kind = kind.ok_or_else(|| malformed("unknown kind of node"))?;
+        stack.push((reader.node(kind, operands)?, depth));
+    }
+    match stack.pop() {
+        Some((root, _)) if stack.is_empty() => Ok(root),
+        _ => Err(malformed("an expression must have exactly one root")),
+    }
+}
+
+struct Reader<'a> {
+    types: Fields,
+    input: &'a Schema,
+}
+
+impl Reader<'_> {
+    fn node(&self, kind: &Kind, operands: Vec<Expr>) -> Result<Expr> {
+        Ok(match kind {
+            Kind::Column(column) => {
+                let [] = exactly(operands)?;
+                Arc::new(Column::new(&column.name, column.index as usize))
+            }
+            Kind::Literal(stored) => {
+                let [] = exactly(operands)?;
+                let data_type = self.data_type(stored.r#type)?;
+                Arc::new(Literal::new(literal::read(
+                    stored.value.as_ref(),
+                    data_type,
+                )?))
+            }
+            Kind::Unary(operator) => unary(*operator, operands)?,
+            Kind::Binary(operator) => binary(*operator, operands)?,
+            Kind::Case(stored) => case(stored, operands)?,
+            Kind::InList(node::InList { negated }) => {
+                let mut operands = operands.into_iter();
+                let value = operands.next();
+                let value = value.ok_or_else(|| malformed("IN lacks its value"))?;
+                let list = InListExpr::try_new(value, operands.collect(), *negated, self.input);
+                Arc::new(list.map_err(malformed)?)
+            }
+            Kind::Cast(cast) => {
+                let [value] = exactly(operands)?;
+                let target = self.data_type(cast.r#type)?.clone();
+                Arc::new(CastExpr::new(value, target, None))
+            }
+            Kind::Call(call) => self.call(call, operands)?,
+        })
+    }
+
+    fn call(&self, call: &node::Call, arguments: Vec<Expr>) -> Result<Expr> {
+        let name = &call.function;
+        let function = functions::lookup(name);
+        let function = function.ok_or_else(|| malformed(format!("unknown function '{name}'")))?;
+        let result = Field::new(name, self.data_type(call.r#type)?.clone(), call.nullable);
+        Ok(Arc::new(ScalarFunctionExpr::new(
+            name,
+            function,
+            arguments,
+            Arc::new(result),
+            Arc::clone(&OPTIONS),
+        )))
+    }
+
+    fn data_type(&self, index: u32) -> Result<&DataType> {
+        let field = self.types.get(index as usize);
+        let field = field.ok_or_else(|| malformed(format!("unknown type {index}")))?;
+        Ok(field.data_type())
+    }
+}
+
+fn exactly<const N: usize>(operands: Vec<Expr>) -> Result<[Expr; N]> {
+    let found = operands.len();
+    let wrong = |_| malformed(format!("a node has {found} operands instead of {N}"));
+    operands.try_into().map_err(wrong)
+}
+
+fn unary(operator: i32, operands: Vec<Expr>) -> Result<Expr> {
+    let [operand] = exactly(operands)?;
+    Ok(match Unary::try_from(operator) {
+        Ok(Unary::Not) => Arc::new(NotExpr::new(operand)),
+        Ok(Unary::Negate) => Arc::new(NegativeExpr::new(operand)),
+        Ok(Unary::IsNull) => Arc::new(IsNullExpr::new(operand)),
+        Ok(Unary::IsNotNull) => Arc::new(IsNotNullExpr::new(operand)),
+        Ok(Unary::Unspecified) | Err(_) => {
+            return Err(malformed(format!("unknown unary operator {operator}")));
+        }
+    })
+}
+
+fn binary(stored: i32, operands: Vec<Expr>) -> Result<Expr> {
+    let operator = operators::from_stored(stored);
+    let operator =
+        operator.ok_or_else(|| malformed(format!("unknown binary operator {stored}")))?;
+    let is_complete = operands.len() >= 2;
+    let combine = |left, right| -> Expr { Arc::new(BinaryExpr::new(left, operator, right)) };
+    let combined = operands.into_iter().reduce(combine).filter(|_| is_complete);
+    combined.ok_or_else(|| malformed(format!("the operator {operator} lacks operands")))
+}
+
+fn case(stored: &node::Case, operands: Vec<Expr>) -> Result<Expr> {
+    let mut operands = operands.into_iter();
+    let value = stored.has_value.then(|| operands.next()).flatten();
+    let otherwise = stored.has_else.then(|| operands.next_back()).flatten();
+    let mut branches = Vec::new();
+    while let Some(when) = operands.next() {
+        let then = operands.next();
+        branches.push((when, then.ok_or_else(|| malformed("WHEN lacks its THEN"))?));
+    }
+    let case = CaseExpr::try_new(value, branches, otherwise);
+    Ok(Arc::new(case.map_err(malformed)?))
+}
