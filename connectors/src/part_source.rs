@@ -25,7 +25,8 @@ struct PartState {
 }
 
 enum Event {
-    Started(u32),
+    /// The part, and whether this subtask has more to read after it.
+    Started(u32, bool),
     Batch(u32, RecordBatch),
     Finished(u32),
 }
@@ -36,6 +37,7 @@ pub(crate) struct PartSource {
     parts: BTreeMap<u32, PartState>,
     /// Nothing came from the thread yet.
     discovering: bool,
+    has_queued: bool,
 }
 
 impl PartSource {
@@ -67,6 +69,7 @@ impl PartSource {
             producer: Producer::spawn(&name, QUEUE, context.waker.clone(), run)?,
             parts,
             discovering: true,
+            has_queued: false,
         })
     }
 
@@ -87,7 +90,8 @@ impl SourceReader for PartSource {
                 self.discovering = false;
                 SourceEvent::EndOfData
             }
-            Produced::Item(Event::Started(split)) => {
+            Produced::Item(Event::Started(split, has_queued)) => {
+                self.has_queued = has_queued;
                 self.part(split);
                 SourceEvent::SplitStarted(split)
             }
@@ -111,6 +115,10 @@ impl SourceReader for PartSource {
         self.discovering
     }
 
+    fn has_queued_splits(&self) -> bool {
+        self.has_queued
+    }
+
     fn close(&mut self) {
         self.producer.close();
     }
@@ -125,10 +133,11 @@ pub(crate) struct Parts<'a> {
 }
 
 impl Parts<'_> {
-    /// Has a part read by `read`, unless it is another subtask's or was read before. False: the reader was closed, and the thread is to end.
+    /// Has one of `total` parts read by `read`, unless it is another subtask's or was read before. False: the reader was closed, and the thread is to end.
     pub(crate) fn offer(
         &self,
         part: u32,
+        total: usize,
         read: impl FnOnce(&mut PartRows<'_>) -> Result<()>,
     ) -> Result<bool> {
         if part % self.parallelism != self.subtask {
@@ -139,7 +148,11 @@ impl Parts<'_> {
             Some(state) => state.rows,
             None => 0,
         };
-        if self.outlet.send(Event::Started(part)).is_err() {
+        let mut later = (part..total as u32)
+            .step_by(self.parallelism as usize)
+            .skip(1);
+        let has_queued = later.any(|part| !self.restored.get(&part).is_some_and(|s| s.finished));
+        if self.outlet.send(Event::Started(part, has_queued)).is_err() {
             return Ok(false);
         }
         let mut rows = PartRows {

@@ -17,6 +17,7 @@ pub enum SourceEvent {
         batch: Batch,
     },
     /// A split begins: it holds the watermark back from now on, until it has rows, turns idle or ends.
+    /// Repeating the event restarts the split's idle timeout, for a backlog that has no rows yet.
     SplitStarted(u32),
     /// A split has no more rows.
     SplitFinished(u32),
@@ -50,6 +51,12 @@ pub trait SourceReader: Send {
     /// The reader has not named all splits that it knows of, or does not know them yet. It holds the watermark back while that is so, also
     /// when none of those it has named is open: what is read of the next ones is not to be late.
     fn is_discovering(&self) -> bool {
+        false
+    }
+
+    /// Whether known splits are queued behind the open ones. A queued split may contain rows of any
+    /// time and is never idle, so the watermark does not advance.
+    fn has_queued_splits(&self) -> bool {
         false
     }
 

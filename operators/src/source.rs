@@ -1,5 +1,6 @@
 //! The head of a source chain: polls the reader, computes columns, generates the watermark, filters.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, TimestampMillisecondArray};
@@ -40,7 +41,9 @@ pub struct SourceOperator {
     filter: Option<Arc<dyn PhysicalExpr>>,
     watermark_expr: Option<Arc<dyn PhysicalExpr>>,
     watermarks: SplitWatermarks,
-    eager: Option<EagerWatermarks>,
+    eager_interval_ms: Option<u64>,
+    /// One per split: rows of one split must not make those of another one late.
+    eager: BTreeMap<u32, EagerWatermarks>,
     /// What follows behind the next watermark.
     rest: Option<Rest>,
     stopped: bool,
@@ -80,7 +83,8 @@ impl SourceOperator {
             filter: None,
             watermark_expr: None,
             watermarks: SplitWatermarks::new(idle_timeout_ms),
-            eager: eager_interval_ms.map(EagerWatermarks::new),
+            eager_interval_ms,
+            eager: BTreeMap::new(),
             rest: None,
             stopped: false,
             ended: false,
@@ -131,6 +135,7 @@ impl SourceOperator {
             }
             SourceEvent::SplitFinished(split) => {
                 self.watermarks.finish(split);
+                self.eager.remove(&split);
                 Ok(SourceStatus::Emitted)
             }
             SourceEvent::Pending => Ok(SourceStatus::Pending),
@@ -154,7 +159,9 @@ impl SourceOperator {
         let watermarks =
             weir_expr::eval::evaluate(expr.as_ref(), projected.data()).map_err(expression_error)?;
         let watermarks = millis(&watermarks)?;
-        if self.eager.is_some() {
+        if let Some(interval_ms) = self.eager_interval_ms {
+            let start = || EagerWatermarks::new(interval_ms, self.watermarks.taken());
+            self.eager.entry(split).or_insert_with(start);
             let column = self.spec.watermark.as_ref().map_or(0, |w| w.time_column);
             let rest = Rest {
                 split,
@@ -175,7 +182,7 @@ impl SourceOperator {
         let (times, watermarks) = (rest.times.iter(), rest.watermarks.iter());
         let cut = self
             .eager
-            .as_mut()
+            .get_mut(&rest.split)
             .and_then(|eager| eager.next_cut(rest.from, times, watermarks));
         let (end, watermark) = match cut {
             Some((row, watermark)) => (row, Some(watermark)),
@@ -214,7 +221,9 @@ impl SourceOperator {
 
     /// The watermark, if it has grown since the last call. None for a table without WATERMARK.
     pub fn take_watermark(&mut self, now_ms: i64) -> Option<i64> {
-        self.watermark_expr.as_ref()?;
+        if self.watermark_expr.is_none() || self.reader.has_queued_splits() {
+            return None;
+        }
         self.watermarks.take_advance(now_ms)
     }
 
@@ -276,7 +285,7 @@ fn millis(times: &ArrayRef) -> Result<TimestampMillisecondArray> {
         DataType::Timestamp(_, zone) => zone.clone(),
         other => {
             return Err(Error::Config(format!(
-                "the watermark expression gives {other}, not a timestamp"
+                "the watermark expression returns {other}, not a timestamp"
             )));
         }
     };

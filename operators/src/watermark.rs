@@ -15,6 +15,8 @@ pub struct SplitWatermarks {
     splits: BTreeMap<u32, Split>,
     idle_timeout_ms: i64,
     emitted_ms: Option<i64>,
+    /// Highest watermark of the finished splits.
+    finished_ms: Option<i64>,
 }
 
 impl SplitWatermarks {
@@ -24,15 +26,13 @@ impl SplitWatermarks {
             splits: BTreeMap::new(),
             idle_timeout_ms: i64::try_from(idle_timeout_ms).unwrap_or(i64::MAX),
             emitted_ms: None,
+            finished_ms: None,
         }
     }
 
-    /// A split that holds the watermark back from now on.
+    /// A split that holds the watermark back from now on. Restarts a known split's idle timeout.
     pub fn start(&mut self, split: u32, now_ms: i64) {
-        self.splits.entry(split).or_insert(Split {
-            watermark_ms: None,
-            last_active_ms: now_ms,
-        });
+        self.advance(split, None, now_ms);
     }
 
     /// Rows of a split came, with this largest watermark among them (`None`: all NULL).
@@ -47,7 +47,9 @@ impl SplitWatermarks {
 
     /// A split has ended.
     pub fn finish(&mut self, split: u32) {
-        self.splits.remove(&split);
+        if let Some(split) = self.splits.remove(&split) {
+            self.finished_ms = self.finished_ms.max(split.watermark_ms);
+        }
     }
 
     /// No split is active: the subtask does not hold the watermark back.
@@ -60,17 +62,25 @@ impl SplitWatermarks {
 
     /// The watermark if it has grown since the last call.
     pub fn take_advance(&mut self, now_ms: i64) -> Option<i64> {
-        let active = self
-            .splits
-            .values()
-            .filter(|split| self.is_active(split, now_ms));
-        // None (a split without a row so far) is smaller than any value: it holds back.
-        let combined = active.map(|split| split.watermark_ms).min().flatten()?;
+        let combined = self.combined(now_ms)?;
         if self.emitted_ms.is_some_and(|emitted| combined <= emitted) {
             return None;
         }
         self.emitted_ms = Some(combined);
         Some(combined)
+    }
+
+    fn combined(&self, now_ms: i64) -> Option<i64> {
+        let splits = self.splits.values();
+        let Some(latest_ms) = splits.clone().map(|split| split.last_active_ms).max() else {
+            return self.finished_ms;
+        };
+        // The splits that turn idle last always count. Otherwise the result would depend on whether
+        // the caller looked between two splits' timeouts.
+        let counted = splits
+            .filter(|split| split.last_active_ms == latest_ms || self.is_active(split, now_ms));
+        // None (a split without a row so far) is smaller than any value: it holds back.
+        counted.map(|split| split.watermark_ms).min().flatten()
     }
 
     /// What [`Self::take_advance`] gave last; `None` before the first.
@@ -83,8 +93,8 @@ impl SplitWatermarks {
     }
 }
 
-/// Finds the rows of a batch that are late by rows in front of them. As Flink's operator that assigns watermarks: a watermark counts when
-/// it has grown by more than the interval, and begins at 0.
+/// Finds the rows of a batch that earlier rows of the same split make late. As in Flink's watermark
+/// assigner, a watermark counts once it has grown by more than the interval.
 #[derive(Debug)]
 pub struct EagerWatermarks {
     interval_ms: i64,
@@ -97,13 +107,14 @@ pub struct EagerWatermarks {
 }
 
 impl EagerWatermarks {
-    /// At the beginning.
-    pub fn new(interval_ms: u64) -> Self {
+    /// For a split that starts when the subtask's watermark is `emitted_ms`. Flink starts at 0.
+    pub fn new(interval_ms: u64, emitted_ms: Option<i64>) -> Self {
+        let start_ms = emitted_ms.unwrap_or(0).max(0);
         Self {
             interval_ms: i64::try_from(interval_ms).unwrap_or(i64::MAX),
-            current_ms: 0,
-            counted_ms: 0,
-            told_ms: 0,
+            current_ms: start_ms,
+            counted_ms: start_ms,
+            told_ms: start_ms,
         }
     }
 
@@ -136,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_batch_is_cut_in_front_of_a_late_row_once_a_watermark() {
-        let mut eager = EagerWatermarks::new(200);
+        let mut eager = EagerWatermarks::new(200, None);
         let times = [1000, 5000, 3500, 3000, 5100, 3900, 9000, 100, 4100];
         let rows = || times.iter().map(|time| Some(*time));
         let delayed = || times.iter().map(|time| Some(*time - 1000));
@@ -178,6 +189,35 @@ mod tests {
         watermarks.advance(1, Some(10), 2000);
         assert!(!watermarks.is_idle(2000));
         assert_eq!(watermarks.take_advance(2000), None);
+    }
+
+    #[test]
+    fn an_empty_split_stops_holding_back_even_if_all_time_out_together() {
+        let mut watermarks = SplitWatermarks::new(1000);
+        (0..3).for_each(|split| watermarks.start(split, 0));
+        watermarks.advance(0, Some(70), 5);
+        watermarks.advance(1, Some(50), 6);
+        assert_eq!(watermarks.take_advance(6), None);
+        assert_eq!(watermarks.take_advance(5000), Some(50));
+    }
+
+    #[test]
+    fn starting_a_split_again_restarts_its_idle_timeout() {
+        let mut watermarks = SplitWatermarks::new(1000);
+        watermarks.start(0, 0);
+        watermarks.start(0, 1500);
+        watermarks.advance(1, Some(50), 1600);
+        assert_eq!(watermarks.take_advance(1600), None);
+    }
+
+    #[test]
+    fn after_the_last_split_the_highest_watermark_counts() {
+        let mut watermarks = SplitWatermarks::new(0);
+        for (split, watermark_ms) in [(0, 90), (1, 20)] {
+            watermarks.advance(split, Some(watermark_ms), 0);
+            watermarks.finish(split);
+        }
+        assert_eq!(watermarks.take_advance(0), Some(90));
     }
 
     #[test]

@@ -130,7 +130,8 @@ fn restored_states(items: &[Bytes]) -> Result<Vec<SplitState>> {
         .any(|state| state.block == 0 || state.splits as usize != states.len());
     if broken {
         return Err(Error::Restore(format!(
-            "connector 'datagen': the snapshot has {} splits, not all of them",
+            "connector 'datagen': the snapshot's split state is incomplete or corrupt ({} splits \
+             found)",
             states.len()
         )));
     }

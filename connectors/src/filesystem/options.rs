@@ -19,6 +19,8 @@ pub(super) struct SourceOptions {
     pub format: Format,
     /// Look for new files so often; `None`: read what is there and end.
     pub monitor_interval: Option<Duration>,
+    /// Files are in event-time order by path, so unread files do not hold the watermark back.
+    pub time_ordered: bool,
     /// In the name of a folder: NULL.
     pub default_partition: String,
     /// For those who look rows up.
@@ -70,6 +72,7 @@ struct Read {
     path: String,
     format: Format,
     monitor_interval: Option<Duration>,
+    time_ordered: bool,
     lookup: LookupOptions,
     roll_bytes: u64,
     roll_after: Duration,
@@ -110,6 +113,9 @@ fn read(options: OptionReader<'_>) -> Result<Read> {
         lookup,
         format,
         monitor_interval,
+        time_ordered: options
+            .boolean("source.time-ordered-files")?
+            .unwrap_or(false),
         roll_bytes: options
             .memory("sink.rolling-policy.file-size")?
             .unwrap_or(128 << 20)
@@ -187,6 +193,7 @@ impl SourceOptions {
             path: read.path,
             format: read.format,
             monitor_interval: read.monitor_interval,
+            time_ordered: read.time_ordered,
             default_partition: read.default_partition,
             lookup: read.lookup,
         })

@@ -42,7 +42,12 @@ enum FileState {
 
 /// What the thread hands over.
 enum Event {
-    Started(u32, String),
+    Started {
+        split: u32,
+        path: String,
+        /// More files of the same listing follow, and they hold the watermark back.
+        has_queued: bool,
+    },
     Batch {
         split: u32,
         batch: Batch,
@@ -64,6 +69,7 @@ pub(super) struct FileReader {
     finished: BTreeSet<String>,
     /// Files that are there may not have been begun.
     discovering: bool,
+    has_queued: bool,
 }
 
 impl FileReader {
@@ -107,6 +113,7 @@ impl FileReader {
             owner,
             format: options.format,
             monitor_interval: options.monitor_interval,
+            time_ordered: options.time_ordered,
             done: thread_done,
             begun: thread_begun,
             decoding,
@@ -121,6 +128,7 @@ impl FileReader {
             begun: own_begun,
             finished: own_finished,
             discovering: true,
+            has_queued: false,
         })
     }
 }
@@ -158,7 +166,12 @@ impl SourceReader for FileReader {
                 self.discovering = false;
                 SourceEvent::Pending
             }
-            Produced::Item(Event::Started(split, path)) => {
+            Produced::Item(Event::Started {
+                split,
+                path,
+                has_queued,
+            }) => {
+                self.has_queued = has_queued;
                 self.discovering = true;
                 let offset = self.begun.remove(&path).unwrap_or(0);
                 self.open.insert(split, (path, offset));
@@ -206,6 +219,10 @@ impl SourceReader for FileReader {
         self.discovering
     }
 
+    fn has_queued_splits(&self) -> bool {
+        self.has_queued
+    }
+
     fn close(&mut self) {
         self.producer.close();
     }
@@ -230,6 +247,7 @@ struct Scan {
     owner: Owner,
     format: Format,
     monitor_interval: Option<Duration>,
+    time_ordered: bool,
     /// Files that were read or are being read.
     done: BTreeSet<String>,
     begun: BTreeMap<String, u64>,
@@ -266,16 +284,19 @@ impl Scan {
     fn read_all(&mut self, outlet: &Outlet<Event>) -> std::result::Result<(), Stop> {
         let mut caught_up = false;
         loop {
-            let files = match self.monitor_interval {
+            let mut files = match self.monitor_interval {
                 Some(_) => self.files.list()?,
                 None => self.files.list_existing()?,
             };
-            for file in files {
-                let is_own = self.owner.owns(&file.path) && !self.files.is_marker(&file);
-                if is_own && self.done.insert(file.path.clone()) {
-                    self.read_file(&file, outlet)?;
-                    caught_up = false;
-                }
+            files.retain(|file| {
+                let is_own = self.owner.owns(&file.path) && !self.files.is_marker(file);
+                is_own && self.done.insert(file.path.clone())
+            });
+            files.sort_by(|left, right| left.path.cmp(&right.path));
+            for (index, file) in files.iter().enumerate() {
+                let has_queued = !self.time_ordered && index + 1 < files.len();
+                self.read_file(file, has_queued, outlet)?;
+                caught_up = false;
             }
             let Some(interval) = self.monitor_interval else {
                 return Ok(());
@@ -291,12 +312,17 @@ impl Scan {
     fn read_file(
         &mut self,
         file: &Listed,
+        has_queued: bool,
         outlet: &Outlet<Event>,
     ) -> std::result::Result<(), Stop> {
         let split = self.next_split;
         self.next_split += 1;
         let offset = self.begun.remove(&file.path).unwrap_or(0);
-        outlet.send(Event::Started(split, file.path.clone()))?;
+        outlet.send(Event::Started {
+            split,
+            path: file.path.clone(),
+            has_queued,
+        })?;
         let source = SourceFile {
             url: self.files.url_of(&file.path),
             file,
@@ -393,7 +419,7 @@ impl Scan {
     ) -> Result<()> {
         framer.take(BATCH_ROWS, frames).map_err(|_| {
             Error::Data(format!(
-                "table '{}', file {}, byte {}: a record of more than 64 MiB",
+                "table '{}', file {}, byte {}: the record is larger than 64 MiB",
                 self.decoding.table,
                 source.url,
                 framer.position()

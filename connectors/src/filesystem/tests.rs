@@ -180,8 +180,10 @@ fn compressed_files_are_read_on_from_where_a_snapshot_was_cut() {
     std::fs::write(&broken, "this is no gzip").unwrap();
     let mut reader = open_reader(&broken, &[], &[]);
     let error = loop {
-        if let Err(error) = reader.poll() {
-            break error;
+        match reader.poll() {
+            Ok(SourceEvent::EndOfData) => panic!("the corrupt file was accepted"),
+            Ok(_) => std::thread::yield_now(),
+            Err(error) => break error,
         }
     };
     assert!(
@@ -272,7 +274,7 @@ fn a_broken_record_is_named_by_file_and_byte() {
 fn a_missing_folder_and_an_unknown_compression_are_errors() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("a.bz2"), "").unwrap();
-    for (path, expected) in [("none", "no file or folder"), ("a.bz2", "compressed")] {
+    for (path, expected) in [("none", "no such file or directory"), ("a.bz2", "compressed")] {
         let mut reader = open_reader(&dir.path().join(path), &[], &[]);
         let error = loop {
             match reader.poll() {
@@ -462,7 +464,7 @@ fn a_lost_part_file_is_an_error() {
         .commit(&committables)
         .unwrap_err();
     assert!(
-        error.to_string().contains("gone before its commit"),
+        error.to_string().contains("upload no longer exists"),
         "{error}"
     );
 }
@@ -547,7 +549,7 @@ fn options_that_are_not_built_are_refused_by_name() {
     };
     assert!(describe(&[]).unwrap().transactional);
     let refused = [
-        ("compaction.parallelism", "2", "nobody merges them"),
+        ("compaction.parallelism", "2", "no separate compaction"),
         ("compaction.file-size", "large", "expected a size"),
         ("format", "orc", "'orc' is not supported yet"),
         ("format", "jsn", "did you mean 'json'?"),

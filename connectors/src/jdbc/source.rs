@@ -57,9 +57,10 @@ impl Work {
                 ranges.map(|(from, to)| Some((column, from, to))).collect()
             }
         };
+        let total = ranges.len();
         for (part, range) in ranges.into_iter().enumerate() {
             let sql = table.read(&self.order, range);
-            let goes_on = parts.offer(part as u32, |out| {
+            let goes_on = parts.offer(part as u32, total, |out| {
                 let mut rows = Rows::new(&self.schema, &self.options.table)?;
                 let mut each = |cells: &[Cell<'_>]| {
                     rows.append(cells)?;

@@ -76,7 +76,8 @@ impl Attempts {
         let wait = self.backoff.next_wait();
         // One failure is nothing; a row of them should be found in the log.
         if self.backoff.failures().is_power_of_two() && self.backoff.failures() >= 4 {
-            tracing::warn!(%failure, failures = self.backoff.failures(), "kinesis: {context}; it is tried again");
+            tracing::warn!(%failure, failures = self.backoff.failures(), "kinesis: {context}; \
+                retrying");
         }
         sleep(wait).await;
         Ok(())
@@ -228,7 +229,7 @@ fn convert(id: &str, keys: Option<&types::HashKeyRange>) -> Result<Shard> {
         }),
         None => Err(Error::External {
             system: "kinesis",
-            message: format!("the service names no hash keys of shard '{id}'"),
+            message: format!("the response has no hash key range for shard '{id}'"),
         }),
     }
 }

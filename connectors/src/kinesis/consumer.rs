@@ -78,7 +78,7 @@ impl Kinesis {
         Err(Error::External {
             system: "kinesis",
             message: format!(
-                "{context}: it is not active after {} looks",
+                "{context}: the consumer is not ACTIVE after {} attempts",
                 options.describe_attempts
             ),
         })
@@ -122,7 +122,7 @@ impl Kinesis {
         if let Err(error) = request.send().await {
             let failure = Failure::of_call(&error);
             let (stream, consumer) = (&stream.name, &options.name);
-            tracing::warn!(stream, consumer, %failure, "kinesis: the consumer was not removed");
+            tracing::warn!(stream, consumer, %failure, "kinesis: failed to deregister the consumer");
         }
     }
 }

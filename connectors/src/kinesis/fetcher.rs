@@ -84,7 +84,7 @@ impl Fetcher {
             Ok(part) => part.map(Some),
             Err(mpsc::error::TryRecvError::Empty) => Ok(None),
             Err(mpsc::error::TryRecvError::Disconnected) => {
-                Err(Error::Internal("the Kinesis fetcher has ended".to_owned()))
+                Err(Error::Internal("the Kinesis fetcher stopped unexpectedly".to_owned()))
             }
         }
     }
@@ -178,7 +178,7 @@ impl Work {
                     None => break,
                 },
                 Some(ended) = readers.join_next() => {
-                    ended.map_err(|error| Error::Internal(format!("a reader of a shard has failed: {error}")))?;
+                    ended.map_err(|error| Error::Internal(format!("a shard reader failed: {error}")))?;
                 }
             }
         }

@@ -144,7 +144,7 @@ pub(super) fn streams(reader: &OptionReader<'_>) -> Result<(Vec<Stream>, AwsOpti
         (None, None) => ("stream.arn", reader.required("stream.arn")?),
         (Some(_), Some(_)) => {
             return Err(Error::Config(
-                "connector 'kinesis' has both 'stream.arn' and 'stream'; leave one out".to_owned(),
+                "connector 'kinesis': set either 'stream.arn' or 'stream', not both".to_owned(),
             ));
         }
     };
@@ -171,8 +171,9 @@ pub(super) fn streams(reader: &OptionReader<'_>) -> Result<(Vec<Stream>, AwsOpti
             None => aws.region = Some(region.to_owned()),
             Some(other) if other != region => {
                 return Err(Error::Config(format!(
-                    "connector 'kinesis': stream '{}' is in region '{region}' by its ARN, but the table is of '{other}'; \
-                     correct 'aws.region', or make a table for each region",
+                    "connector 'kinesis': the ARN of stream '{}' is in region '{region}', but the \
+                     table's region is '{other}'; correct 'aws.region', or create one table per \
+                     region",
                     stream.name
                 )));
             }
@@ -264,7 +265,7 @@ fn consumer(reader: &OptionReader<'_>) -> Result<Option<ConsumerOptions>> {
     let timeout = reader.duration("source.efo.subscription.timeout")?;
     reader.refuse(
         "scan.stream.efo.consumerarn",
-        "name the consumer by 'source.efo.consumer.name'",
+        "set 'source.efo.consumer.name' instead",
     )?;
     if kind != Some("EFO") {
         return Ok(None);
@@ -393,7 +394,7 @@ mod tests {
             (&[("stream.arn", "arn:aws:s3:::bucket")], "a stream such as"),
             (
                 &[("stream.arn", ARN), ("aws.region", "us-east-1")],
-                "'eu-west-1' by its ARN",
+                "is in region 'eu-west-1', but",
             ),
             (
                 &[("stream.arn", ARN), ("source.init.position", "EARLIEST")],

@@ -45,6 +45,8 @@ pub(super) enum Fetched {
         records: Vec<UserRecord>,
         read: Position,
     },
+    /// The shard has a backlog, so it is not idle even if a response had no rows for this subtask.
+    Behind { number: u32 },
     /// All of the shard was read. Its keys are in `next` now.
     Ended { number: u32, next: Vec<Shard> },
 }
@@ -165,7 +167,8 @@ impl ShardReader {
                 tracing::warn!(
                     stream,
                     %shard,
-                    "kinesis: the shard has expired before all of it was read; reading goes on with the oldest records that there are"
+                    "kinesis: the shard expired before it was fully read; continuing with the \
+                     oldest available records"
                 );
                 Vec::new()
             }
@@ -366,6 +369,12 @@ impl ShardReader {
         behind_ms: i64,
     ) -> std::result::Result<(), Closed> {
         self.reading.millis_behind_latest.set(behind_ms as f64);
+        if behind_ms > 0 {
+            let number = self.reading.number;
+            self.shared
+                .hand_over(Ok(Fetched::Behind { number }))
+                .await?;
+        }
         let last = fetched.last().map(|record| record.sequence_number.clone());
         let Some(last) = read.or(last) else {
             return Ok(());
@@ -405,7 +414,10 @@ impl ShardReader {
 }
 
 fn silence() -> Failure {
-    Failure::of_record("RequestTimeout", "the subscription is silent")
+    Failure::of_record(
+        "RequestTimeout",
+        "timed out waiting for events from the shard subscription",
+    )
 }
 
 /// Of an error inside of a subscription. What was read until then counts, and the next one may succeed.

@@ -68,7 +68,7 @@ impl SinkOptions {
         let (streams, aws) = streams(reader)?;
         let [stream] = streams.as_slice() else {
             return Err(Error::Config(
-                "connector 'kinesis' writes to one stream; the table names several".to_owned(),
+                "connector 'kinesis' can write to only one stream, but the table lists several".to_owned(),
             ));
         };
         let record = reader.memory("sink.record.max-size")?;
@@ -189,7 +189,8 @@ impl Records {
         marked.sort_unstable();
         if !marked.is_empty() && options.partitioner.is_some() {
             return Err(Error::Config(
-                "connector 'kinesis': PARTITIONED BY gives the records their partition keys; leave 'sink.partitioner' out"
+                "connector 'kinesis': 'sink.partitioner' cannot be combined with PARTITIONED BY, \
+                 which defines the partition key; remove the option"
                     .to_owned(),
             ));
         }
@@ -423,7 +424,7 @@ mod tests {
         let numbered = keys(false, &[]).unwrap();
         assert!(numbered[0].ends_with("-4.3-0") && numbered[1].ends_with("-4.3-1"));
         let error = keys(true, &fixed).unwrap_err().to_string();
-        assert!(error.contains("leave 'sink.partitioner' out"), "{error}");
+        assert!(error.contains("'sink.partitioner' cannot be combined"), "{error}");
     }
 
     /// An endpoint that answers each call with an error.

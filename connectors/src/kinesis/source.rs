@@ -113,6 +113,7 @@ impl KinesisSource {
                     frontier.advance(&id, &read);
                 }
             }
+            Fetched::Behind { number } => self.events.push_back(SourceEvent::SplitStarted(number)),
             Fetched::Ended { number, next } => {
                 let (stream, id) = self.split(number)?;
                 let frontier = self.frontiers.get_mut(stream);
@@ -160,6 +161,8 @@ impl KinesisSource {
                 continue;
             }
             split.is_read = true;
+            // The shard may have turned idle while it waited for its other parent.
+            self.events.push_back(SourceEvent::SplitStarted(number));
             let Some(stream) = self.streams.get(split.stream) else {
                 continue;
             };

@@ -39,14 +39,16 @@ struct Work {
 impl Work {
     fn run(self, parts: &Parts<'_>) -> Result<()> {
         let folder = tempfile::Builder::new().prefix("weir-savepoint-").tempdir();
-        let folder = folder.map_err(|error| Error::io("cannot make a temporary folder", error))?;
+        let folder =
+            folder.map_err(|error| Error::io("failed to create a temporary directory", error))?;
         let (path, transfers) = (&self.options.path, self.transfers.clone());
         let reader = SnapshotReader::open(path, &self.s3, folder.path().to_owned(), transfers)?;
         let operator = reader.contents().operator(&self.options.operator)?;
         let table = operator.table(self.options.table.as_deref())?;
         let columns = self.columns(operator, table)?;
-        for part in 0..reader.parts(operator, table) {
-            let goes_on = parts.offer(part as u32, |out| {
+        let total = reader.parts(operator, table);
+        for part in 0..total {
+            let goes_on = parts.offer(part as u32, total, |out| {
                 reader.read(operator, table, part, &mut |rows| {
                     Ok(out.send(self.wanted(&rows, &columns)?))
                 })
@@ -82,7 +84,7 @@ impl Work {
             let place = format!("table '{}' of operator '{}'", table.name, operator.name);
             let Ok(at) = table.schema.index_of(field.name()) else {
                 return Err(Error::Config(format!(
-                    "connector 'savepoint': {place} has no column '{}'; it has {}",
+                    "connector 'savepoint': {place} has no column '{}'; available columns: {}",
                     field.name(),
                     known()
                 )));
@@ -90,7 +92,8 @@ impl Work {
             let found = table.schema.field(at);
             if found.data_type() != field.data_type() {
                 return Err(Error::Config(format!(
-                    "connector 'savepoint': column '{}' of {place} is {}: declare it so, and cast where it is used",
+                    "connector 'savepoint': column '{}' of {place} is {}: declare it with that \
+                     type, and CAST it in the query",
                     field.name(),
                     sql_type(found)
                 )));

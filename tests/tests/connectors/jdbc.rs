@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::process::run;
-use weir_tests::said::sql;
+use weir_tests::said::{sql, weir_says};
 use weir_tests::services::Service;
 
 /// A database, and what the tests need to say in its own words.
@@ -263,4 +263,24 @@ fn postgresql_is_read_and_written() {
 #[test]
 fn mysql_is_read_and_written() {
     holds(&mariadb());
+}
+
+#[test]
+fn unread_partitions_hold_the_watermark_back() {
+    let database = postgres();
+    database.run(
+        "CREATE TABLE events (id bigint PRIMARY KEY, ts timestamp);
+         INSERT INTO events VALUES (1, '2026-01-01 00:00:01'), (2, '2026-01-01 00:00:30'),
+                                   (3, '2026-01-01 00:00:02'), (4, '2026-01-01 00:00:30')",
+    );
+    let partitions = ", 'scan.partition.column' = 'id', 'scan.partition.num' = '2',
+        'scan.partition.lower-bound' = '1', 'scan.partition.upper-bound' = '4'";
+    let script = format!(
+        "CREATE TABLE events (id BIGINT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) {};
+         SELECT COUNT(*) AS n FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '10' SECOND))
+         GROUP BY window_start, window_end;",
+        database.with("events", partitions)
+    );
+    let output = weir_says(&["sql", "--quiet", "--format", "json", "-e", &script]);
+    assert_eq!(output.fine().matches("\"n\":2").count(), 2, "{output:?}");
 }

@@ -34,7 +34,7 @@ fn example(endpoint: &str) -> String {
         .replace("'aws.region' = 'eu-west-1'", &here)
 }
 
-fn create(caller: &Caller, stream: &str, shards: u32) {
+pub(super) fn create(caller: &Caller, stream: &str, shards: u32) {
     let request = json!({"StreamName": stream, "ShardCount": shards});
     caller.call("CreateStream", &request).unwrap();
     eventually("the stream is active", Duration::from_secs(20), || {
@@ -44,7 +44,7 @@ fn create(caller: &Caller, stream: &str, shards: u32) {
     .unwrap();
 }
 
-fn put(caller: &Caller, stream: &str, records: &[(String, Value)]) {
+pub(super) fn put(caller: &Caller, stream: &str, records: &[(String, Value)]) {
     for part in records.chunks(500) {
         let records = part.iter().map(
             |(key, value)| json!({"PartitionKey": key, "Data": STANDARD.encode(value.to_string())}),

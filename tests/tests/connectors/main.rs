@@ -14,3 +14,4 @@ mod kinesis_resharding;
 mod lambda;
 mod s3_faults;
 mod schema_registry;
+mod split_watermarks;

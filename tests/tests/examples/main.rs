@@ -3,3 +3,4 @@
 mod alerts_to_lambda;
 mod example;
 mod kafka_to_dynamodb;
+mod kinesis_to_s3;
