@@ -345,7 +345,7 @@ mod tests {
             ),
             (
                 "jdbc:oracle:thin:@db:1521:x",
-                "'jdbc:oracle:' are not supported yet",
+                "'jdbc:oracle:' URLs are not supported yet",
             ),
             ("jdbc:mysql://db", "expected jdbc:postgresql://HOST"),
             ("jdbc:mysql://db/x?profileSQL=true", "'profileSQL=true'"),

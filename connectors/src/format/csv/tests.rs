@@ -84,7 +84,7 @@ fn a_delimiter_may_end_the_line() {
 fn broken_lines_are_refused_with_the_field() {
     let errors = [
         ("1,a", "6 fields expected, found 2"),
-        (",a,,,,", "field 'id': not a INT"),
+        (",a,,,,", "field 'id': not a valid INT"),
         ("1,\"a", "byte 3: unterminated quoted field"),
         (
             "1,\"a\"b,,,,",
