@@ -5,35 +5,47 @@ WEIR_CACHE ?= $(HOME)/.cache/weir
 export WEIR_CACHE
 export CARGO_TARGET_DIR ?= $(WEIR_CACHE)/target
 # RocksDB takes long to compile: tools/cxx makes that shorter, and ccache once.
-export PATH := $(CURDIR)/tools/cxx:/usr/lib/ccache:$(PATH)
+export PATH := $(CURDIR)/tools/cxx:/usr/lib/ccache:$(WEIR_CACHE)/tools/bin:$(PATH)
 export CCACHE_DIR ?= $(WEIR_CACHE)/ccache
 export CCACHE_MAXSIZE ?= 3G
+RELEASED_COMMIT := 3ef1433
 
-.PHONY: run test build lint bench-nexmark bench-recovery bench-rescale bench-large-state bench-barrier bench-scaling bench-ttl chart-install-test setup
+.PHONY: run test test-full build package lint audit setup chart-install-test
+.PHONY: bench-nexmark bench-recovery bench-rescale bench-large-state bench-barrier bench-scaling bench-ttl
 
 # Built with the features of the whole workspace: `make test` compiles no dependency a second time.
 run: setup
 	cargo build -q --workspace --bin weir
 	$(CARGO_TARGET_DIR)/debug/weir sql --parallelism 2 --result $$([ -t 1 ] && echo table || echo changelog) examples/nexmark/hot_items.sql
 
-# Two tests at a time: most of them wait for clusters and services of their own.
-test: export RUST_TEST_THREADS ?= 2
+# TEST=text runs only the tests whose name contains the text.
 test:
+	tools/test.sh $(TEST)
+
+# Adds the long tests, including a rolling upgrade from the last release.
+test-full:
 	tools/setup.sh test
-	cargo build --workspace --all-targets
-	cargo test --workspace --no-fail-fast
+	tools/build-release.sh $(RELEASED_COMMIT)
+	WEIR_RELEASED_BIN=$(WEIR_CACHE)/released/$(RELEASED_COMMIT)/weir tools/test.sh --profile full --run-ignored all $(TEST)
 
 build: setup
-	cargo build --release --workspace --bin weir
+	cargo build --release --locked --package weir
 	mkdir -p bin
-	cp $(CARGO_TARGET_DIR)/release/weir bin/weir
+	cp --remove-destination $(CARGO_TARGET_DIR)/release/weir bin/weir
+
+package: build
+	tools/package.sh bin/weir dist
 
 lint:
-	tools/setup.sh workspace
+	tools/setup.sh lint
 	cargo fmt --check
-	cargo clippy --workspace --all-targets -- -D warnings
-	command -v cargo-deny >/dev/null || cargo install --locked cargo-deny
+	cargo clippy --locked --workspace --all-targets -- -D warnings
 	cargo deny check bans licenses sources
+
+# Separate from `lint` because it downloads the RustSec database and can fail without a code change.
+audit:
+	tools/setup.sh lint
+	cargo deny check advisories
 
 # What is measured, and how: docs/benchmarks.md. CHECK=20000 compares the events that both engines generate instead.
 bench-nexmark: ENGINES ?= weir,flink
@@ -86,7 +98,7 @@ bench-barrier: setup
 	cargo build --release --workspace --example barrier_pause
 	$(CARGO_TARGET_DIR)/release/examples/barrier_pause $(KEYS) $(CHANGED) $(BARRIERS)
 
-# Three job managers and many task managers that run nothing, in one process: docs/scaling.md.
+# Three job managers and many task managers that run nothing, in one process: docs/benchmarks.md.
 bench-scaling: TASK_MANAGERS ?= 10,100,300,1000
 bench-scaling:
 	tools/setup.sh workspace

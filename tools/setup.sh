@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Installs what building and testing need and is missing: Debian packages, for the tests also the services' runtimes.
-# Usage: tools/setup.sh build|workspace|test|bench
+# Usage: tools/setup.sh build|workspace|lint|test|bench
 # build: the binary alone. workspace: the tests' and benchmarks' code as well, without the services.
+# lint and test also install cargo-deny and cargo-nextest into $WEIR_CACHE/tools/bin.
 set -euo pipefail
 packages=()
 want() { # want PACKAGE COMMAND-OR-FILE
@@ -47,3 +48,22 @@ if ! command -v cargo >/dev/null 2>&1; then
   echo "cargo is missing: install Rust with rustup (https://rustup.rs), then run this again" >&2
   exit 1
 fi
+
+cargo_tool() { # cargo_tool CRATE VERSION
+  local tools=${WEIR_CACHE:-$HOME/.cache/weir}/tools
+  local root=$tools/$1-$2
+  if [ ! -x "$root/bin/$1" ]; then
+    echo "installing: $1 $2"
+    # The conda-forge binary saves several minutes of compiling.
+    if ! { command -v micromamba >/dev/null && micromamba create -qy -p "$root" -c conda-forge "$1=$2"; }; then
+      cargo install --locked --debug --root "$root" --target-dir "$root.build" "$1@$2"
+      rm -rf "$root.build"
+    fi
+  fi
+  mkdir -p "$tools/bin"
+  ln -sf "$root/bin/$1" "$tools/bin/$1"
+}
+case "${1:-build}" in
+  lint) cargo_tool cargo-deny 0.19.0 ;;
+  test) cargo_tool cargo-nextest 0.9.132 ;;
+esac

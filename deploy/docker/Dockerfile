@@ -10,11 +10,13 @@ RUN apt-get update \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
+# For `weir --version`: --build-arg WEIR_COMMIT=$(git rev-parse --short HEAD)
+ARG WEIR_COMMIT=unknown
 # The cache mount keeps compiled dependencies between builds on the same machine.
 RUN --mount=type=cache,target=/cache,sharing=locked \
     --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     make build WEIR_CACHE=/cache \
- && strip --strip-debug bin/weir
+ && strip bin/weir
 
 FROM debian:bookworm-slim
 # libstdc++6: RocksDB is C++. ca-certificates: S3, Kafka and all else over TLS.

@@ -37,7 +37,7 @@ pub fn following(prefix: &[u8]) -> Option<Vec<u8>> {
 pub struct Reader<'a>(pub &'a [u8]);
 
 fn broken() -> Error {
-    Error::State("a value of an aggregation's state is broken".to_owned())
+    Error::State("corrupt value in operator state".to_owned())
 }
 
 impl<'a> Reader<'a> {
@@ -49,7 +49,8 @@ impl<'a> Reader<'a> {
         match value.split_first() {
             Some((&VERSION, rest)) => Ok(Self(rest)),
             Some((version, _)) => Err(Error::Restore(format!(
-                "an aggregation's state has layout {version}, this version of Weir reads {VERSION}"
+                "the state has layout version {version}, but this version of Weir supports \
+                 {VERSION}"
             ))),
             None => Err(broken()),
         }

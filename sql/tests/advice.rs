@@ -41,22 +41,22 @@ fn state_that_only_grows_is_told_with_its_operator() {
         "{group}"
     );
     assert!(
-        group.contains("keeps every group for ever; SET 'table.exec.state.ttl'"),
+        group.contains("keeps every group in state indefinitely; SET 'table.exec.state.ttl'"),
         "{group}"
     );
     let join = one("SELECT a.id FROM clicks a JOIN clicks b ON a.id = b.id");
     assert!(
-        join.contains("keeps all rows of its inputs for ever"),
+        join.contains("keeps all rows of its inputs in state indefinitely"),
         "{join}"
     );
     let running = one("SELECT SUM(id) OVER (PARTITION BY page ORDER BY ts) AS s FROM clicks");
     assert!(
-        running.contains("keeps every partition for ever"),
+        running.contains("keeps every partition in state indefinitely"),
         "{running}"
     );
     let sorted = one("SELECT SUM(id) OVER (PARTITION BY page ORDER BY id) AS s FROM clicks");
     assert!(
-        sorted.contains("keeps all rows of its input for ever"),
+        sorted.contains("keeps all rows of its input in state indefinitely"),
         "{sorted}"
     );
     let pattern = one(
@@ -84,7 +84,7 @@ fn partitions_that_may_be_silent_are_told() {
     let query = "SELECT COUNT(*) FROM TABLE(TUMBLE(TABLE partitions, DESCRIPTOR(ts), INTERVAL '1' HOUR)) GROUP BY window_start, window_end";
     let silent = one(query);
     assert!(
-        silent.starts_with("a partition of 'partitions' without rows holds back the watermark"),
+        silent.starts_with("an idle partition of 'partitions' holds back the watermark"),
         "{silent}"
     );
     assert_eq!(
@@ -101,7 +101,7 @@ fn partitions_that_may_be_silent_are_told() {
 fn values_that_change_between_a_row_and_its_retraction_are_told() {
     let told = one("SELECT id, UUID() AS u FROM changes");
     assert!(
-        told.starts_with("u = UUID() has another value when a row is taken back"),
+        told.starts_with("u = UUID() is non-deterministic"),
         "{told}"
     );
     assert_eq!(warnings("SELECT id, UUID() AS u FROM clicks"), [""; 0]);
@@ -124,7 +124,7 @@ fn values_that_change_between_a_row_and_its_retraction_are_told() {
     let told = warnings(&looked_up);
     assert!(
         told.iter()
-            .any(|advice| advice.starts_with("'files' may have other rows")),
+            .any(|advice| advice.starts_with("the lookup in 'files'")),
         "{told:?}"
     );
 }

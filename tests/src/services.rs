@@ -1,9 +1,39 @@
-//! Real servers, started by the scripts under `tests/services`; each test has its own, on ports of their own.
+//! Real servers, started by the scripts under `tests/services`; each test has its own, except [`SharedKafka`].
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::cluster::free_port;
+
+/// The port of the broker that `tools/test.sh` starts for a whole test run.
+const SHARED_KAFKA_PORT: &str = "WEIR_SHARED_KAFKA_PORT";
+
+/// A Kafka broker that other tests use at the same time, so topic names and transactional ID
+/// prefixes must be unique across tests. Outside `make test` it is a broker of the test's own.
+pub struct SharedKafka {
+    address: String,
+    _own: Option<Service>,
+}
+
+impl SharedKafka {
+    pub fn connect() -> anyhow::Result<Self> {
+        if let Ok(port) = std::env::var(SHARED_KAFKA_PORT) {
+            return Ok(Self {
+                address: format!("127.0.0.1:{port}"),
+                _own: None,
+            });
+        }
+        let own = Service::kafka("test")?;
+        Ok(Self {
+            address: own.address(),
+            _own: Some(own),
+        })
+    }
+
+    pub fn address(&self) -> String {
+        self.address.clone()
+    }
+}
 
 /// A server that is stopped when it is dropped. Only where a test has failed its data and its log stay.
 pub struct Service {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
 
 /// Rows a second that the slow sink takes: a tenth of what the job does without it, or less.
@@ -91,7 +91,7 @@ fn kill_all(mut cluster: Cluster) {
     cluster.kill_job_manager(0);
 }
 
-fn stream(kafka: &Service, name: &str, records: u64) -> anyhow::Result<Stream> {
+fn stream(kafka: &SharedKafka, name: &str, records: u64) -> anyhow::Result<Stream> {
     let stream = Stream {
         brokers: kafka.address(),
         name: name.to_owned(),
@@ -105,7 +105,7 @@ fn stream(kafka: &Service, name: &str, records: u64) -> anyhow::Result<Stream> {
 }
 
 /// How long aligned checkpoints take under the same pressure; for the record, nothing depends on it.
-fn aligned_for_comparison(kafka: &Service, folder: &Path) -> anyhow::Result<()> {
+fn aligned_for_comparison(kafka: &SharedKafka, folder: &Path) -> anyhow::Result<()> {
     let stream = stream(kafka, "aligned", 150_000)?;
     let cluster = cluster()?;
     let checkpoints = format!("file://{}", folder.display());
@@ -120,7 +120,7 @@ fn aligned_for_comparison(kafka: &Service, folder: &Path) -> anyhow::Result<()> 
     Ok(())
 }
 
-fn killed_and_restored(kafka: &Service, folder: &Path) -> anyhow::Result<()> {
+fn killed_and_restored(kafka: &SharedKafka, folder: &Path) -> anyhow::Result<()> {
     let stream = stream(kafka, "unaligned", 300_000)?;
     let checkpoints = format!("file://{}", folder.display());
     let script =
@@ -161,7 +161,7 @@ fn killed_and_restored(kafka: &Service, folder: &Path) -> anyhow::Result<()> {
 
 #[test]
 fn unaligned_checkpoints_complete_under_backpressure_and_are_exact_at_any_parallelism() {
-    let kafka = Service::kafka("unaligned").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let folder = tempfile::tempdir().unwrap();
     aligned_for_comparison(&kafka, &folder.path().join("aligned")).unwrap();
     killed_and_restored(&kafka, &folder.path().join("unaligned")).unwrap();

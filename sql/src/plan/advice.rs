@@ -66,14 +66,14 @@ fn growing_state(node: &Node) -> Option<String> {
         }
         Kind::MatchRecognize(spec) if spec.within_ms == 0 => {
             return Some(format!(
-                "{}({}) keeps the beginnings of matches until they end, however long that takes; WITHIN INTERVAL ... bounds them",
+                "{}({}) keeps partial matches in state indefinitely; add WITHIN INTERVAL ... to limit the state size",
                 node.name, node.detail
             ));
         }
         _ => return None,
     };
     Some(format!(
-        "{}({}) keeps {kept} for ever; SET 'table.exec.state.ttl' = '1 d' frees what has not changed for a day, which is then forgotten",
+        "{}({}) keeps {kept} in state indefinitely; SET 'table.exec.state.ttl' = '1 d' expires state that was not updated for a day, which can change results",
         node.name, node.detail
     ))
 }
@@ -85,8 +85,8 @@ fn silent_partitions(node: &Node) -> Option<String> {
     let waits = source.watermark.as_ref()?.idle_timeout_ms == 0;
     (waits && PARTITIONED.contains(&source.connector.as_str())).then(|| {
         format!(
-            "a partition of '{}' without rows holds back the watermark, and with it all windows; \
-             SET 'table.exec.source.idle-timeout' = '30 s' leaves out those that are silent for so long",
+            "an idle partition of '{}' holds back the watermark, so windows do not fire; \
+             SET 'table.exec.source.idle-timeout' = '30 s' ignores partitions that are idle for that long",
             source.table
         )
     })
@@ -96,8 +96,8 @@ fn silent_partitions(node: &Node) -> Option<String> {
 fn changing_values(rel: &RelRef, by_key: bool, found: &mut Vec<String>) {
     let changing = |what: &str, expr: &Expr, columns: &[Column]| {
         format!(
-            "{what} = {} has another value when a row is taken back than when it was given, so that it is not found again; \
-             compute it in front of what makes the rows change",
+            "{what} = {} is non-deterministic, so a retraction may not match the original row; \
+             compute it before the operation that produces updates",
             text::expr(expr, columns)
         )
     };
@@ -126,8 +126,8 @@ fn changing_values(rel: &RelRef, by_key: bool, found: &mut Vec<String>) {
         && !by_key
     {
         found.push(format!(
-            "'{}' may have other rows when a row is taken back than when it was given, so that what was found for it stays; \
-             look up in front of what makes the rows change",
+            "the lookup in '{}' is non-deterministic, so a retraction may not match the original row; \
+             put the lookup join before the operation that produces updates",
             table_of(&join.right)
         ));
     }

@@ -455,12 +455,14 @@ pub(super) fn exchange(inputs: &[NodeId], target: u32, keys: &[u32]) -> Vec<Inpu
 fn refuse_assignment(input: &Rel, window: &Window) -> Result<()> {
     if window.kind == v1::WindowKind::Session && input.updating {
         return Err(SqlError::unsupported(
-            "SESSION over a relation with updates that is not followed at once by a GROUP BY window_start, window_end and exactly the columns of its PARTITION BY",
+            "SESSION over an updating input, unless directly followed by GROUP BY window_start, \
+             window_end and exactly its PARTITION BY columns,",
         ));
     }
     if window.processing_time {
         return Err(SqlError::unsupported(
-            "a window over processing time that is not followed at once by a GROUP BY window_start, window_end",
+            "a processing-time window that is not directly followed by GROUP BY window_start, \
+             window_end",
         ));
     }
     Ok(())

@@ -108,8 +108,8 @@ pub(super) fn connector(table: &Table) -> Result<&str> {
         .get("connector")
         .map(String::as_str)
         .ok_or_else(|| {
-            in_table(table, SqlError::new("the option 'connector' is missing"))
-                .hint("name the system in WITH ('connector' = '...')")
+            in_table(table, SqlError::new("missing required option 'connector'"))
+                .hint("add WITH ('connector' = '...')")
         })
 }
 
@@ -226,7 +226,7 @@ fn watermark(table: &Table, columns: &mut [Column]) -> Result<Option<ScanWaterma
         return Err(in_table(
             table,
             SqlError::new(format!(
-                "WATERMARK FOR '{}': there is no such column",
+                "unknown column '{}' in WATERMARK FOR",
                 declared.column
             )),
         ));
@@ -238,7 +238,8 @@ fn watermark(table: &Table, columns: &mut [Column]) -> Result<Option<ScanWaterma
             return Err(in_table(
                 table,
                 SqlError::new(format!(
-                    "the watermark's {what} is to be TIMESTAMP or TIMESTAMP_LTZ of a precision up to 3, but is {}",
+                    "the watermark {what} must be TIMESTAMP(p) or TIMESTAMP_LTZ(p) with p from 0 \
+                     to 3, but is {}",
                     field.logical_type
                 )),
             ));

@@ -64,24 +64,10 @@ pub fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("sql")
 }
 
-/// All cases below a folder in the order of their names.
-pub fn read_all(folder: &Path) -> anyhow::Result<Vec<Case>> {
-    let mut paths = Vec::new();
-    find(folder, &mut paths)?;
-    paths.sort();
-    paths.iter().map(|path| read(folder, path)).collect()
-}
-
-fn find(folder: &Path, paths: &mut Vec<PathBuf>) -> anyhow::Result<()> {
-    for entry in std::fs::read_dir(folder).with_context(|| folder.display().to_string())? {
-        let path = entry?.path();
-        if path.is_dir() {
-            find(&path, paths)?;
-        } else if path.extension().is_some_and(|ending| ending == "test") {
-            paths.push(path);
-        }
-    }
-    Ok(())
+/// The case with this name, such as `joins/left`.
+pub fn read_named(name: &str) -> anyhow::Result<Case> {
+    let folder = folder();
+    read(&folder, &folder.join(format!("{name}.test")))
 }
 
 fn read(folder: &Path, path: &Path) -> anyhow::Result<Case> {

@@ -1,4 +1,4 @@
-//! Runs cases through the real client on one cluster that lives as long as all of them.
+//! Runs cases through the real client on a cluster.
 
 use std::fmt;
 use std::fs::File;
@@ -17,8 +17,8 @@ use crate::eventually::eventually;
 
 /// No case works for longer, also on a machine that does much else.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// More than all cases that run at once take, and than what hanging ones hold.
-const SLOTS: u32 = 256;
+/// Enough for all runs of a case at once.
+const SLOTS: u32 = 16;
 
 /// How a case is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

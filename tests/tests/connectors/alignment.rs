@@ -5,7 +5,7 @@ use std::time::Duration;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::kafka::{create_topic, produce};
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 
 const PATIENCE: Duration = Duration::from_secs(90);
 /// Row n is of second n.
@@ -73,7 +73,7 @@ fn script(brokers: &str, checkpoints: &str) -> String {
 
 #[test]
 fn a_fast_table_waits_for_a_slow_one_on_another_task_manager() {
-    let kafka = Service::kafka("alignment").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let brokers = kafka.address();
     create_topic(&brokers, "slow", 1).unwrap();
     put(&brokers, 0);

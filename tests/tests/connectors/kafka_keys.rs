@@ -9,12 +9,12 @@ use weir_tests::kafka::{Record, create_topic, read_records};
 use weir_tests::process::{run, weir};
 use weir_tests::rows::{fold_debezium, read_lines};
 use weir_tests::said::sql;
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 
 const ROWS: u64 = 40_000;
 const SHOPS: u64 = 49;
 const PARTITIONS: i32 = 3;
-const TOPIC: &str = "totals";
+const TOPIC: &str = "keyed-totals";
 
 fn script(brokers: &str, checkpoints: &str) -> String {
     format!(
@@ -110,7 +110,7 @@ fn read_as_a_table(brokers: &str) -> BTreeMap<u64, Value> {
 
 #[test]
 fn updates_by_key_are_exact_over_kill_9_and_are_read_back_with_their_keys() {
-    let kafka = Service::kafka("kafka-keys").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let brokers = kafka.address();
     create_topic(&brokers, TOPIC, PARTITIONS).unwrap();
     let options = ClusterOptions {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use weir_tests::kafka::{create_topic, produce_bytes};
 use weir_tests::said::{Said, sql, weir_says};
 use weir_tests::schema_registry::SchemaRegistry;
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 
 /// A table of Kafka with the registry's options; `columns` in SQL.
 fn table(
@@ -53,7 +53,7 @@ fn record(schema: u32, fields: &[Vec<u8>]) -> Vec<u8> {
 
 #[test]
 fn records_are_read_by_the_schema_that_they_were_written_with() {
-    let kafka = Service::kafka("registry").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());
     create_topic(&brokers, "people", 1).unwrap();
     let schema =
@@ -108,7 +108,7 @@ fn records_are_read_by_the_schema_that_they_were_written_with() {
 
 #[test]
 fn written_schemas_are_registered_as_flink_derives_them() {
-    let kafka = Service::kafka("registration").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());
     create_topic(&brokers, "out", 1).unwrap();
     let columns = "id BIGINT NOT NULL, name STRING";
@@ -158,7 +158,7 @@ fn written_schemas_are_registered_as_flink_derives_them() {
 
 #[test]
 fn change_events_are_written_and_read_back() {
-    let kafka = Service::kafka("changes").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());
     create_topic(&brokers, "totals", 1).unwrap();
     let table = table(

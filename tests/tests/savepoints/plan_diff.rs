@@ -128,7 +128,7 @@ fn what_is_carried_over_and_what_is_lost_is_told_with_the_reason() {
         ],
     );
     by_item.refuses(&[
-        "can't start from this savepoint",
+        "cannot be restored from this savepoint",
         "'GroupAggregate'",
         "--allow-non-restored-state",
     ]);

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use weir_tests::cluster::{Cluster, ClusterOptions};
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
 
 const WAIT: Duration = Duration::from_secs(120);
 
 #[test]
 fn a_job_goes_on_from_its_savepoint_at_other_parallelisms() {
-    let kafka = Service::kafka("savepoint").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {
         brokers: kafka.address(),
         name: "savepoint".to_owned(),

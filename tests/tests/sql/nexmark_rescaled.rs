@@ -5,7 +5,7 @@ use std::time::Duration;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::kafka::{create_topic, produce};
 use weir_tests::nexmark::{prelude_with, queries, statement_set, unpack_events, wrong_answers};
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 
 const TIMEOUT: Duration = Duration::from_secs(300);
 const PARALLELISMS: [&str; 3] = ["3", "1", "2"];
@@ -14,7 +14,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 #[test]
 fn every_kind_of_state_is_handed_over() {
-    let kafka = Service::kafka("nexmark-rescaled").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let brokers = kafka.address();
     create_topic(&brokers, "events", 1).unwrap();
     let options = ClusterOptions {

@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# Writes weir-VERSION-ARCH.tar.gz and the Helm chart weir-VERSION.tgz.
+# Usage, from the top of the checkout: tools/package.sh BINARY OUTPUT-DIRECTORY
+set -euo pipefail
+binary=$1 output=$2
+read -r _ version _ < <("$binary" --version)
+name=weir-$version-$(uname -m)
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+root=$stage/$name
+
+mkdir -p "$root/bin" "$root/completions" "$output"
+strip -o "$root/bin/weir" "$binary"
+"$binary" completions bash >"$root/completions/weir.bash"
+"$binary" completions zsh >"$root/completions/_weir"
+"$binary" completions fish >"$root/completions/weir.fish"
+cp -r LICENSE README.md ARCHITECTURE.md CONTRIBUTING.md docs examples "$root"
+
+archive() { tar --sort=name --owner=0 --group=0 --numeric-owner -czf "$@" && echo "$1"; }
+archive "$output/$name.tar.gz" -C "$stage" "$name"
+chart_version=$(sed -n 's/^version: //p' deploy/helm/weir/Chart.yaml)
+archive "$output/weir-$chart_version.tgz" -C deploy/helm --exclude=weir/ci weir

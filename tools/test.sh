@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Builds the binary and runs the tests with one Kafka broker that they share.
+# Run it through `make test` or `make test-full`. Arguments go to `cargo nextest run`.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+tools/setup.sh test
+cargo build --locked --workspace --bin weir
+nextest() { cargo nextest run --locked --workspace --lib --bins --tests "$@"; }
+nextest --no-run
+
+# Installed here so that a first run does not spend a test's time limit on downloads.
+for service in kafka s3 kinesis dynamodb ministack; do
+  "tests/services/$service.sh" install >/dev/null
+done
+tests/services/helm.sh >/dev/null
+tests/services/kubernetes-validate.sh >/dev/null
+
+read -r port controller_port < <(python3 -c '
+import socket
+servers = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
+print(*(server.getsockname()[1] for server in servers))')
+broker() {
+  WEIR_INSTANCE=shared-$port WEIR_FRESH=1 KAFKA_PORT=$port KAFKA_CONTROLLER_PORT=$controller_port \
+    KAFKA_HEAP=1g tests/services/kafka.sh "$1"
+}
+trap 'broker remove >/dev/null' EXIT
+broker start
+export WEIR_SHARED_KAFKA_PORT=$port
+nextest "$@"
