@@ -33,7 +33,7 @@ pub enum JobManagerError {
     /// The gRPC server.
     #[error("gRPC server: {0}")]
     Server(String),
-    /// Raft ended by itself: the data folder could not be written.
+    /// Raft stopped: the log cannot be written or applied, or this member was refused.
     #[error("{0}")]
     Stopped(String),
 }
@@ -42,10 +42,10 @@ pub enum JobManagerError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Undelivered {
     /// Its task has ended.
-    #[error("the job changes hands; try again")]
+    #[error("the job is temporarily unavailable during a leader change; try again")]
     Gone,
     /// Its mailbox stays full.
-    #[error("the job has too much to do to take a message; try again")]
+    #[error("the job's request queue is full; try again")]
     Busy,
 }
 
@@ -61,8 +61,11 @@ impl From<Undelivered> for Status {
 /// Refusal of a member that does not lead; names the leader if it is known.
 pub fn not_leader(leader: Option<&str>) -> Status {
     let mut status = Status::unavailable(match leader {
-        Some(leader) => format!("this job manager does not lead; {leader} does"),
-        None => "no job manager leads at the moment; try again".to_owned(),
+        Some(leader) => format!("this job manager is not the leader; the leader is {leader}"),
+        None => {
+            "no leader is elected; check that a quorum of job managers is running, and try again"
+                .to_owned()
+        }
     });
     if let Some(value) = leader.and_then(|leader| MetadataValue::try_from(leader).ok()) {
         status.metadata_mut().insert(LEADER_KEY, value);

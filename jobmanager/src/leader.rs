@@ -90,7 +90,7 @@ impl Leader {
         }
         if let Some(old) = current {
             self.current.send_replace(None);
-            tracing::warn!(term = old.term, "this job manager leads no more");
+            tracing::warn!(term = old.term, "this job manager lost leadership");
             old.end().await;
         }
         if let Some(term) = term {

@@ -157,7 +157,7 @@ impl Leadership {
     /// Enters a command into the log.
     pub async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
         let entry = command::at(self.clock.now_ms(), command);
-        self.raft.propose(&entry).await
+        self.raft.propose(entry).await
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
@@ -170,7 +170,7 @@ impl Leadership {
     /// Drives a job that has just come into the log, or that an earlier leader left.
     pub fn open(self: &Arc<Self>, record: &v1::JobRecord) {
         let Ok(job_id) = record.job_id.parse::<JobId>() else {
-            tracing::error!(job = %record.job_id, "not a job id, the job is left alone");
+            tracing::error!(job = %record.job_id, "ignoring a job with an invalid ID");
             return;
         };
         let mut jobs = self.jobs.write();
@@ -293,7 +293,7 @@ impl Leadership {
         if wanted_to_leave {
             tracing::info!(task_manager = %id, address, "task manager has left");
         } else {
-            tracing::warn!(task_manager = %id, address, "task manager is lost: its process has ended");
+            tracing::warn!(task_manager = %id, address, "lost task manager: its process exited");
         }
         self.task_managers.forget(address);
         self.lost(&[id.to_owned()]);
@@ -313,7 +313,7 @@ impl Leadership {
             let late_ms = self.leases.lock().look(self.monotonic_ms(), interval_ms);
             if late_ms > 0 {
                 tracing::debug!(
-                    "this leader is late by {late_ms} ms: so much longer are all leases"
+                    "the leader was delayed by {late_ms} ms; extending all heartbeat timeouts"
                 );
             }
             let now_ms = self.lease_ms();
@@ -322,12 +322,14 @@ impl Leadership {
                 let doubts = members.in_doubt(now_ms, self.heartbeat_timeout_ms);
                 if std::mem::replace(&mut doubted, doubts) != doubts && doubts {
                     tracing::warn!(
-                        "many task managers are silent at once: their leases are longer"
+                        "many task managers missed heartbeats at once; extending the heartbeat \
+                         timeout"
                     );
                 }
                 if late_ms > self.heartbeat_timeout_ms / 2 {
                     tracing::warn!(
-                        "this process did not run for {late_ms} ms; task managers get new leases"
+                        "this process was paused for {late_ms} ms; resetting all heartbeat \
+                         timeouts"
                     );
                     members.renew_all(now_ms);
                 }
@@ -341,7 +343,7 @@ impl Leadership {
             for id in &lost {
                 tracing::warn!(
                     task_manager = %id,
-                    "task manager is lost: silent for more than {} ms", self.heartbeat_timeout_ms
+                    "task manager heartbeat timed out after {} ms", self.heartbeat_timeout_ms
                 );
             }
             self.lost(&lost);
@@ -420,11 +422,12 @@ impl Leadership {
             match storage::collect(&self.s3, base, dropped, given_up, &retained).await {
                 Ok(()) => return,
                 Err(error) if tries < DELETE_TRIES => {
-                    tracing::debug!(job = %job_id, "old checkpoints {dropped:?} are not deleted yet: {error}");
+                    tracing::debug!(job = %job_id, "failed to delete old checkpoints {dropped:?}, retrying: {error}");
                     tokio::time::sleep(Backoff::CALLS.delay_jittered(tries)).await;
                 }
                 Err(error) => {
-                    tracing::warn!(job = %job_id, "old checkpoints {dropped:?} stay until the next one is complete: {error}");
+                    tracing::warn!(job = %job_id, "failed to delete old checkpoints {dropped:?}, retrying after the next \
+                         checkpoint: {error}");
                     self.tidied.lock().remove(job_id);
                 }
             }
@@ -447,10 +450,11 @@ impl Leadership {
     async fn delete_claimed(&self, job_id: String, path: &str) {
         match storage::delete_claimed(&self.s3, path).await {
             Ok(count) => {
-                tracing::info!(job = %job_id, "{path}, which the job had claimed, is deleted: {count} objects");
+                tracing::info!(job = %job_id, "deleted the claimed snapshot {path} ({count} objects)");
             }
             Err(error) => {
-                tracing::warn!(job = %job_id, "{path}, which the job had claimed, is not deleted, it is tried again with the next checkpoint: {error}");
+                tracing::warn!(job = %job_id, "failed to delete the claimed snapshot {path}, retrying after the next \
+                     checkpoint: {error}");
                 return;
             }
         }
@@ -543,7 +547,7 @@ impl Leadership {
                     tokio::time::sleep(Backoff::CALLS.delay_jittered(tries)).await;
                 }
                 Err(error) => {
-                    tracing::warn!(job = %job.job_id, "left-over objects under {base} are not deleted: {error}");
+                    tracing::warn!(job = %job.job_id, "failed to delete unused checkpoint files under {base}: {error}");
                     return false;
                 }
             }

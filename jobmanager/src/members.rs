@@ -30,6 +30,33 @@ pub struct Member {
     pub aligned: Vec<v1::AlignedGroup>,
     /// It wants to leave: it gets no work, and what it has moves to others.
     pub draining: bool,
+    /// Version of Weir; empty if not reported.
+    pub version: String,
+    /// Newest job graph format that it can run.
+    pub max_job_graph_version: u32,
+}
+
+impl Member {
+    fn can_run(&self, job: Applicant) -> bool {
+        job.graph_version <= self.max_job_graph_version
+    }
+}
+
+/// A job that asks for slots.
+#[derive(Debug, Clone, Copy)]
+pub struct Applicant<'a> {
+    id: &'a str,
+    graph_version: u32,
+}
+
+impl<'a> Applicant<'a> {
+    /// The job with this ID and graph.
+    pub fn new(id: &'a str, graph: &v1::JobGraph) -> Self {
+        Self {
+            id,
+            graph_version: graph.format_version,
+        }
+    }
 }
 
 /// How many slots a job wants.
@@ -56,8 +83,21 @@ impl Wanted {
 pub struct Resources {
     /// Slots that it may have: free ones and those that it holds. None of a task manager that drains.
     pub open_slots: usize,
+    /// Free slots on task managers that cannot run its graph format.
+    pub outdated_slots: usize,
     /// Task managers that want to leave.
     pub draining: BTreeSet<String>,
+}
+
+impl Resources {
+    /// Explains why the job cannot have `needed` slots.
+    pub fn shortage(&self, needed: usize) -> Shortage {
+        Shortage {
+            needed,
+            free: self.open_slots,
+            outdated: self.outdated_slots,
+        }
+    }
 }
 
 /// All of them.
@@ -102,6 +142,8 @@ impl Members {
             running: request.running.clone(),
             aligned: Vec::new(),
             draining: request.draining,
+            version: request.version.clone(),
+            max_job_graph_version: request.max_job_graph_version.max(1),
         };
         self.version += 1;
         self.members.insert(request.task_manager_id.clone(), member);
@@ -236,9 +278,22 @@ impl Members {
         !member.draining && !self.unreachable.contains(task_manager_id)
     }
 
+    /// Whether subtasks of this job may be placed there.
+    fn takes(&self, job: Applicant, task_manager_id: &str, member: &Member) -> bool {
+        self.takes_work(task_manager_id, member) && member.can_run(job)
+    }
+
+    fn outdated_slots(&self, job: Applicant) -> usize {
+        self.members
+            .iter()
+            .filter(|(id, member)| !member.can_run(job) && self.takes_work(id, member))
+            .map(|(id, _)| self.free_slots(id) as usize)
+            .sum()
+    }
+
     /// What there is for a job.
-    pub fn open_to(&self, job_id: &str) -> Resources {
-        let taking = |(id, member): &(&String, &Member)| self.takes_work(id, member);
+    pub fn open_to(&self, job: Applicant) -> Resources {
+        let taking = |(id, member): &(&String, &Member)| self.takes(job, id, member);
         let all: usize = self
             .members
             .iter()
@@ -246,11 +301,12 @@ impl Members {
             .map(|(_, member)| member.slots as usize)
             .sum();
         let others = self.held.iter().filter(|((id, slot), holder)| {
-            let member = self.members.get(id).filter(|m| self.takes_work(id, m));
-            *holder != job_id && member.is_some_and(|member| *slot < member.slots)
+            let member = self.members.get(id).filter(|m| self.takes(job, id, m));
+            *holder != job.id && member.is_some_and(|member| *slot < member.slots)
         });
         Resources {
             open_slots: all.saturating_sub(others.count()),
+            outdated_slots: self.outdated_slots(job),
             draining: self
                 .members
                 .iter()
@@ -274,7 +330,7 @@ impl Members {
     /// the first `kept` of these it still holds, and keeps.
     pub fn allocate(
         &mut self,
-        job_id: &str,
+        job: Applicant,
         wanted: Wanted,
         former: &[v1::SlotPlace],
         kept: usize,
@@ -284,32 +340,34 @@ impl Members {
             least: wanted.least.saturating_sub(kept.len()),
             most: wanted.most.saturating_sub(kept.len()),
         };
-        let found = self.places(more, former, |id, slot| self.is_free(id, slot));
+        let found = self.places(job, more, former, |id, slot| self.is_free(id, slot));
         let found = found.map_err(|shortage| Shortage {
             needed: shortage.needed + kept.len(),
             free: shortage.free + kept.len(),
+            outdated: self.outdated_slots(job),
         })?;
-        self.hold(job_id, &found);
+        self.hold(job.id, &found);
         Ok([kept, &found].concat())
     }
 
     /// The slots of an attempt that takes over from the one in `former`: as many of these as may stay, where [`homes`] wants them, and free ones.
     pub fn successors(
         &self,
-        job_id: &str,
+        job: Applicant,
         wanted: Wanted,
         former: &[v1::SlotPlace],
         by_index: bool,
     ) -> Result<Vec<v1::SlotPlace>, Shortage> {
-        let (needed, free) = (wanted.least, self.open_to(job_id).open_slots);
-        if free < needed {
-            return Err(Shortage { needed, free });
+        let open = self.open_to(job);
+        let free = open.open_slots;
+        if free < wanted.least {
+            return Err(open.shortage(wanted.least));
         }
         let may_stay = |place: &&v1::SlotPlace| {
             let id = &place.task_manager_id;
             self.members
                 .get(id)
-                .is_some_and(|it| self.takes_work(id, it))
+                .is_some_and(|it| self.takes(job, id, it))
         };
         let homes = homes(former.len(), free.min(wanted.most), by_index).into_iter();
         let staying: Vec<_> = homes
@@ -320,9 +378,9 @@ impl Members {
             .map(|it| (it.task_manager_id.as_str(), it.slot))
             .collect();
         let more = Wanted::exactly(staying.len() - taken.len());
-        let found = self.places(more, &[], |id, slot| {
+        let found = self.places(job, more, &[], |id, slot| {
             let holder = self.held.get(&(id.to_owned(), slot));
-            holder.is_none_or(|holder| holder == job_id) && !taken.contains(&(id, slot))
+            holder.is_none_or(|holder| holder == job.id) && !taken.contains(&(id, slot))
         });
         let mut found = found?.into_iter();
         let all = staying
@@ -333,6 +391,7 @@ impl Members {
 
     fn places(
         &self,
+        job: Applicant,
         wanted: Wanted,
         former: &[v1::SlotPlace],
         is_free: impl Fn(&str, u32) -> bool,
@@ -340,7 +399,7 @@ impl Members {
         let free: Vec<FreeSlots> = self
             .members
             .iter()
-            .filter(|(id, member)| self.takes_work(id, member))
+            .filter(|(id, member)| self.takes(job, id, member))
             .map(|(id, member)| FreeSlots {
                 task_manager_id: id.clone(),
                 slots: (0..member.slots)

@@ -52,7 +52,7 @@ pub async fn keep(leader: Arc<Leadership>) {
 /// Lets a running job manager in; comes back when it votes.
 pub async fn add(leader: &Leadership, id: u64, address: &str) -> Result<(), Status> {
     if id == 0 {
-        return Err(Status::invalid_argument("ids of job managers count from 1"));
+        return Err(Status::invalid_argument("job manager IDs start at 1"));
     }
     let deadline = Instant::now() + ADD_TIMEOUT;
     let role = |id| {
@@ -63,19 +63,21 @@ pub async fn add(leader: &Leadership, id: u64, address: &str) -> Result<(), Stat
     if role(id) == Some((Role::Voter, address.to_owned())) {
         return Ok(());
     }
-    let incarnation = ready(leader, id, address, deadline).await?;
+    let described = ready(leader, id, address, deadline).await?;
     let member = v1::JobManagerMember {
         id,
         address: address.to_owned(),
-        incarnation,
+        incarnation: described.incarnation,
         ..Default::default()
     };
-    let added = leader.raft.change(Change::Add(member)).await;
+    let add = Change::Add(member);
+    let added = leader.raft.admit(add, described.max_cluster_version).await;
     added.map_err(|error| propose_status(&error))?;
     while !matches!(role(id), Some((Role::Voter, _))) {
         if Instant::now() >= deadline {
             return Err(Status::deadline_exceeded(format!(
-                "job manager {id} is let in, but has not caught up within {} s; it will vote as soon as it has",
+                "job manager {id} was added as a learner but has not caught up within {} s; it \
+                 becomes a voter when it catches up",
                 ADD_TIMEOUT.as_secs()
             )));
         }
@@ -84,13 +86,13 @@ pub async fn add(leader: &Leadership, id: u64, address: &str) -> Result<(), Stat
     Ok(())
 }
 
-/// Waits until the process at the address asks to be let in; gives the number of its data folder.
+/// Waits until the process at the address asks to be let in.
 async fn ready(
     leader: &Leadership,
     id: u64,
     address: &str,
     deadline: Instant,
-) -> Result<u64, Status> {
+) -> Result<v1::DescribeMemberResponse, Status> {
     let client = leader.links.client(address);
     let client = client.map_err(|error| Status::invalid_argument(error.to_string()))?;
     loop {
@@ -109,17 +111,18 @@ async fn ready(
                     )));
                 }
                 if !answer.blank {
-                    return Ok(answer.incarnation);
+                    return Ok(answer);
                 }
-                "it has not found out that the cluster exists; are its jobmanager.peers those of this cluster?".to_owned()
+                "it has not discovered this cluster; check its jobmanager.peers".to_owned()
             }
             Ok(Err(status)) => status.message().to_owned(),
-            Err(_) => "no answer".to_owned(),
+            Err(_) => "timed out".to_owned(),
         };
         if Instant::now() + DESCRIBE_TIMEOUT >= deadline {
             return Err(Status::failed_precondition(format!(
-                "no job manager is ready at {address} ({why}); start it first, with jobmanager.id={id}, an empty data folder and the \
-                 cluster's job managers as jobmanager.peers"
+                "no job manager is ready at {address} ({why}); start it first, with \
+                 jobmanager.id={id}, an empty data directory and the cluster's job managers as \
+                 jobmanager.peers"
             )));
         }
         tokio::time::sleep(KEEP_EVERY).await;

@@ -38,7 +38,8 @@ impl Rescale {
             let vertex = find(graph, name)?;
             if vertex.fixed_parallelism {
                 return Err(format!(
-                    "'{name}' cannot be rescaled: what it does needs all rows in one place, so it always runs at parallelism {}",
+                    "'{name}' cannot be rescaled: it must process all rows in one subtask, so its \
+                     parallelism is fixed at {}",
                     vertex.parallelism
                 ));
             }
@@ -150,7 +151,7 @@ fn find<'a>(graph: &'a v1::JobGraph, name: &str) -> Result<&'a v1::Vertex, Refus
             listed(&graph.vertices.iter().collect::<Vec<_>>())
         )),
         several => Err(format!(
-            "{} operators are named '{name}', name one by its uid: {}",
+            "{} operators are named '{name}'; specify one by its uid: {}",
             several.len(),
             listed(several)
         )),
@@ -179,8 +180,8 @@ fn check_order(graph: &v1::JobGraph) -> Result<(), Refusal> {
                 head.map_or_else(String::new, |head| head.uid.clone())
             };
             return Err(format!(
-                "'{}' hands updates on to '{}', which keep their order only if both have the same parallelism: \
-                 rescale them together, with --operator {} --operator {}",
+                "'{}' sends updates to '{}', which stay in order only if both have the same \
+                 parallelism; rescale them together, with --operator {} --operator {}",
                 from.name,
                 to.name,
                 uid(from),
@@ -282,7 +283,7 @@ mod tests {
                 &alike,
                 "operator 1",
                 2,
-                "2 operators are named 'operator 1', name one by its uid: 'operator 1' (uid-1), 'operator 1' (uid-2)",
+                "2 operators are named 'operator 1'; specify one by its uid: 'operator 1' (uid-1), 'operator 1' (uid-2)",
             ),
             (
                 &fixed,

@@ -132,13 +132,16 @@ impl JobManager {
             results,
         };
         let server = services.serve(listener, tls.as_ref(), &stop)?;
-        tracing::info!(%address, cluster = %config.cluster_id, id = settings.id, "job manager serves");
-        if alone
-            && tokio::time::timeout(ALONE_GRACE, leader.known())
-                .await
-                .is_err()
-        {
-            tracing::warn!("this only job manager does not lead yet");
+        tracing::info!(%address, cluster = %config.cluster_id, id = settings.id, "job manager started");
+        if alone {
+            tokio::select! {
+                () = leader.known() => {}
+                // `JobManagerHandle::wait` reports the reason.
+                _ = raft.stopped() => {}
+                () = tokio::time::sleep(ALONE_GRACE) => {
+                    tracing::warn!("the only job manager has not become leader yet");
+                }
+            }
         }
         Ok(JobManagerHandle {
             address,
@@ -178,19 +181,20 @@ fn members(
     };
     if settings.id == 0 {
         return Err(JobManagerError::Config(
-            "jobmanager.id is 0; ids count from 1".to_owned(),
+            "jobmanager.id is 0, but IDs start at 1".to_owned(),
         ));
     }
     let first = settings.id <= peers.len() as u64;
     if !first && settings.peers.is_empty() {
         return Err(JobManagerError::Config(format!(
-            "jobmanager.id is {}, but jobmanager.peers is empty: name the job managers of the cluster that it is to be added to",
+            "jobmanager.id is {}, but jobmanager.peers is empty; list the job managers of the \
+             cluster to join",
             settings.id
         )));
     }
     if first && ![1, 3, 5].contains(&peers.len()) {
         return Err(JobManagerError::Config(format!(
-            "jobmanager.peers has {} entries; a cluster begins with 1, 3 or 5 job managers",
+            "jobmanager.peers has {} entries, but a new cluster must have 1, 3 or 5 job managers",
             peers.len()
         )));
     }
@@ -310,17 +314,13 @@ impl JobManagerHandle {
 
     /// Waits until it ends by itself, which it does only when something is broken: the error says what.
     pub async fn wait(&mut self) -> Result<(), JobManagerError> {
-        let mut status = self.raft.status();
-        let raft_ended = async { while status.changed().await.is_ok() {} };
         tokio::select! {
             result = &mut self.server => match result {
                 Ok(Ok(())) => Ok(()),
                 Ok(Err(error)) => Err(JobManagerError::Server(error.to_string())),
                 Err(error) => Err(JobManagerError::Server(error.to_string())),
             },
-            () = raft_ended => Err(JobManagerError::Stopped(
-                "Raft has ended; the log has the reason".to_owned(),
-            )),
+            reason = self.raft.stopped() => Err(JobManagerError::Stopped(reason)),
         }
     }
 
@@ -340,9 +340,9 @@ impl JobManagerHandle {
         }
         let node = self.node;
         match tokio::task::spawn_blocking(move || node.stop()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!("Raft had ended before: {error}"),
-            Err(error) => tracing::error!("Raft could not be ended: {error}"),
+            // The Raft thread has logged its own failure.
+            Ok(_) => {}
+            Err(error) => tracing::error!("failed to stop Raft: {error}"),
         }
     }
 }

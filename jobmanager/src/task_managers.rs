@@ -57,7 +57,7 @@ pub async fn call<T>(
     let result = match tokio::time::timeout(timeout, call).await {
         Ok(result) => result.map(Response::into_inner),
         Err(_) => Err(Status::deadline_exceeded(format!(
-            "no answer within {} s",
+            "timed out after {} s",
             timeout.as_secs()
         ))),
     };

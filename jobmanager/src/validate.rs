@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_common::key_group::MAX_KEY_GROUPS;
 use weir_common::limits::PARALLELISM_MAX;
-use weir_proto::v1;
+use weir_proto::{JOB_GRAPH_VERSION, v1};
 
-/// Newest `JobGraph.format_version` that is understood. Planners that do not set it write version 0.
-const FORMAT_VERSION: u32 = 1;
 const VERTICES_MAX: usize = 1000;
 const EDGES_MAX: usize = 10_000;
 const SUBTASKS_MAX: u64 = 20_000;
@@ -18,9 +16,10 @@ pub type Refusal = String;
 
 /// Refuses what cannot be run.
 pub fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
-    if graph.format_version > FORMAT_VERSION {
+    if graph.format_version > JOB_GRAPH_VERSION {
         return Err(format!(
-            "the job graph has format {}, this job manager knows up to {FORMAT_VERSION}",
+            "the job graph has format {}, but this job manager supports formats up to \
+             {JOB_GRAPH_VERSION}; upgrade the cluster or use an older client",
             graph.format_version
         ));
     }
@@ -40,7 +39,8 @@ pub fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
     }
     if graph.vertices.len() > VERTICES_MAX || graph.edges.len() > EDGES_MAX {
         return Err(format!(
-            "the job graph has {} vertices and {} edges; at most {VERTICES_MAX} and {EDGES_MAX} are possible",
+            "the job graph has {} vertices and {} edges; the limits are {VERTICES_MAX} and \
+             {EDGES_MAX}",
             graph.vertices.len(),
             graph.edges.len()
         ));
@@ -83,7 +83,7 @@ fn vertices(graph: &v1::JobGraph) -> Result<BTreeMap<u32, usize>, Refusal> {
     }
     if subtasks > SUBTASKS_MAX {
         return Err(format!(
-            "the job has {subtasks} subtasks, at most {SUBTASKS_MAX} are possible"
+            "the job has {subtasks} subtasks; the limit is {SUBTASKS_MAX}"
         ));
     }
     Ok(order)
@@ -107,11 +107,11 @@ fn check_operator(
             operator.name
         )),
         Some(Kind::Source(_)) if place > 0 => Err(format!(
-            "source '{}' does not stand at the head of its chain",
+            "source '{}' is not the first operator of its chain",
             operator.name
         )),
         Some(Kind::Sink(_)) if place + 1 < vertex.chain.len() => Err(format!(
-            "sink '{}' does not stand at the end of its chain",
+            "sink '{}' is not the last operator of its chain",
             operator.name
         )),
         Some(_) => Ok(()),
@@ -147,13 +147,14 @@ fn edges(graph: &v1::JobGraph, order: &BTreeMap<u32, usize>) -> Result<(), Refus
             }
             v1::Partitioning::Forward if from.parallelism != to.parallelism => {
                 return Err(format!(
-                    "edge {} passes rows straight on, but vertex {} has parallelism {} and vertex {} has {}",
+                    "edge {} uses FORWARD partitioning, but vertex {} has parallelism {} and \
+                     vertex {} has {}",
                     edge.id, from.id, from.parallelism, to.id, to.parallelism
                 ));
             }
             v1::Partitioning::Hash if edge.key_columns.is_empty() => {
                 return Err(format!(
-                    "edge {} is by hash, but has no key columns",
+                    "edge {} uses HASH partitioning, but has no key columns",
                     edge.id
                 ));
             }
@@ -177,7 +178,7 @@ fn edges(graph: &v1::JobGraph, order: &BTreeMap<u32, usize>) -> Result<(), Refus
                 if is_source {
                     "is a source and has an input"
                 } else {
-                    "is no source and has no input"
+                    "is not a source and has no input"
                 }
             ));
         }
@@ -197,7 +198,7 @@ fn checkpoints(graph: &v1::JobGraph) -> Result<(), Refusal> {
     }
     if checkpoint.retained > 1000 {
         return Err(format!(
-            "{} retained checkpoints are too many, at most 1000 are possible",
+            "cannot retain {} checkpoints; the limit is 1000",
             checkpoint.retained
         ));
     }
@@ -214,7 +215,8 @@ fn adaptive(graph: &v1::JobGraph) -> Result<(), Refusal> {
     );
     if bound == 0 || bound > limit {
         return Err(format!(
-            "the parallelism is to follow the slots up to {bound}, it must be from 1 to {limit} (max_parallelism is {})",
+            "the adaptive scheduler's upper bound is {bound}, but must be from 1 to {limit} \
+             (max_parallelism is {})",
             graph.max_parallelism
         ));
     }
@@ -222,14 +224,15 @@ fn adaptive(graph: &v1::JobGraph) -> Result<(), Refusal> {
     let subtasks = scaled.count() as u64 * u64::from(bound);
     if subtasks > SUBTASKS_MAX {
         return Err(format!(
-            "the parallelism is to follow the slots up to {bound}, which makes {subtasks} subtasks; at most {SUBTASKS_MAX} are possible"
+            "the adaptive scheduler's upper bound of {bound} allows {subtasks} subtasks; the \
+             limit is {SUBTASKS_MAX}"
         ));
     }
     let directory = graph.checkpoint.as_ref().map(|c| c.directory.as_str());
     if directory.unwrap_or_default().is_empty() {
         return Err(
-            "the parallelism is to follow the slots ('jobmanager.scheduler', 'scheduler-mode'), but there are no checkpoints to go on from: \
-             set 'execution.checkpointing.dir'"
+            "the adaptive scheduler ('jobmanager.scheduler', 'scheduler-mode') requires \
+             checkpoints; set 'execution.checkpointing.dir'"
                 .to_owned(),
         );
     }
@@ -294,7 +297,7 @@ pub mod tests {
             (|g| g.edges[0].target_vertex = 1, "goes backwards"),
             (|g| g.edges[0].partitioning = 77, "no partitioning"),
             (|g| g.edges[0].key_columns.clear(), "no key columns"),
-            (|g| g.edges.clear(), "is no source and has no input"),
+            (|g| g.edges.clear(), "is not a source and has no input"),
         ];
         assert_eq!(graph(&two_vertices(2)), Ok(()));
         for (change, expected) in cases {
@@ -331,6 +334,6 @@ pub mod tests {
         forward.edges[0].partitioning = v1::Partitioning::Forward.into();
         assert_eq!(graph(&forward), Ok(()));
         forward.vertices[1].parallelism = 3;
-        assert!(graph(&forward).unwrap_err().contains("straight on"));
+        assert!(graph(&forward).unwrap_err().contains("FORWARD"));
     }
 }

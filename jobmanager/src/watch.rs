@@ -63,7 +63,7 @@ async fn stay_open(leader: &Leadership, id: &str, address: &str) -> Option<Statu
             None
         }
         Ok(Err(status)) => Some(status),
-        Err(_) => Some(Status::deadline_exceeded("no answer")),
+        Err(_) => Some(Status::deadline_exceeded("timed out")),
     }
 }
 

@@ -10,5 +10,11 @@ pub mod v1 {
 
 pub mod transport;
 
+/// Newest `JobGraph.format_version` that this build writes and runs. Version 0 means 1.
+pub const JOB_GRAPH_VERSION: u32 = 2;
+
+/// Version of Weir that job managers and task managers report.
+pub const WEIR_VERSION: &str = env!("CARGO_PKG_VERSION");
+
 /// Encoded `FileDescriptorSet` of the package, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

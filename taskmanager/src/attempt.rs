@@ -258,7 +258,7 @@ impl Attempt {
         };
         if self.reports.try_send(report).is_err() && !self.cancel.is_cancelled() {
             // The heartbeat tells the state, too; only the text is lost.
-            tracing::warn!(job = %self.key.job, %subtask, "too many reports, one is left out");
+            tracing::warn!(job = %self.key.job, %subtask, "the report queue is full; dropping a subtask report");
         }
     }
 
@@ -273,7 +273,7 @@ impl Attempt {
                         .entry(subtask)
                         .or_insert_with(|| cut_queue(self, subtask));
                     if queue.try_send(cut).is_err() {
-                        let error = Error::Internal("too many checkpoints at once".to_owned());
+                        let error = Error::Internal("too many concurrent checkpoints".to_owned());
                         self.report_failed(subtask, error);
                     }
                 }
@@ -307,7 +307,7 @@ impl Attempt {
     /// Tells the job manager that a checkpoint can't be taken, unless it knows that.
     pub async fn decline(&self, subtask: SubtaskId, checkpoint: u64, reason: String) {
         if self.has_given_up(CheckpointId(checkpoint)) {
-            tracing::debug!(job = %self.key.job, %subtask, checkpoint, reason, "checkpoint ended after it was given up");
+            tracing::debug!(job = %self.key.job, %subtask, checkpoint, reason, "checkpoint upload finished after the checkpoint was aborted");
             return;
         }
         tracing::warn!(job = %self.key.job, %subtask, checkpoint, reason, "checkpoint declined");
@@ -332,7 +332,7 @@ impl Attempt {
         match error {
             None | Some(CallError::GivenUp) => {}
             Some(error) => {
-                tracing::warn!(job = %self.key.job, attempt = self.key.attempt.0, what, %error, "given up");
+                tracing::warn!(job = %self.key.job, attempt = self.key.attempt.0, what, %error, "aborted");
             }
         }
     }
@@ -359,7 +359,8 @@ impl Attempt {
             .await
             .is_err()
         {
-            tracing::warn!(job = %self.key.job, attempt = self.key.attempt.0, "work of an ended attempt still runs; its folder is removed at the next start");
+            tracing::warn!(job = %self.key.job, attempt = self.key.attempt.0, "background work of an ended attempt is still running; its directory is removed \
+                 at the next start");
         }
         for member in self.members.values() {
             if member.meter.state() != SubtaskState::Failed {
@@ -372,7 +373,7 @@ impl Attempt {
     pub async fn remove_folder(&self) {
         match tokio::fs::remove_dir_all(&self.folder).await {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                tracing::warn!(folder = %self.folder.display(), %error, "cannot remove the attempt's folder");
+                tracing::warn!(folder = %self.folder.display(), %error, "failed to remove the attempt's directory");
             }
             _ => {}
         }

@@ -73,7 +73,7 @@ async fn complete(attempt: &Arc<Attempt>, subtask: SubtaskId, cut: Cut) {
                 }
             }
             Err(error) => {
-                let reason = format!("the rows in flight cannot be stored: {error}");
+                let reason = format!("failed to store in-flight rows: {error}");
                 return attempt.decline(subtask, checkpoint.0, reason).await;
             }
         }

@@ -25,7 +25,7 @@ pub enum Refusal {
         newest: LeaderTerm,
     },
     /// A newer attempt was seen, or this one was already ended here.
-    #[error("refused: attempt {got} of job {job} is over, the newest is {newest}")]
+    #[error("refused: attempt {got} of job {job} is stale; the current attempt is {newest}")]
     Attempt {
         job: JobId,
         /// The attempt of the call.
@@ -68,7 +68,7 @@ impl Fences {
 
     /// A command of the job manager; what it carries becomes the newest.
     pub fn command(&mut self, fence: Option<&v1::Fence>) -> Result<(JobId, AttemptId), Refusal> {
-        let fence = fence.ok_or_else(|| Refusal::Malformed("no fence".to_owned()))?;
+        let fence = fence.ok_or_else(|| Refusal::Malformed("no fencing token".to_owned()))?;
         let term = LeaderTerm(fence.leader_term);
         if fence.cluster_id == self.cluster_id && term < self.term {
             return Err(Refusal::Term {
@@ -84,7 +84,7 @@ impl Fences {
 
     /// A stream of another task manager: it does not always know the newest leader, so only cluster and attempt count.
     pub fn peer(&self, fence: Option<&v1::Fence>) -> Result<(JobId, AttemptId), Refusal> {
-        self.check(fence.ok_or_else(|| Refusal::Malformed("no fence".to_owned()))?)
+        self.check(fence.ok_or_else(|| Refusal::Malformed("no fencing token".to_owned()))?)
     }
 
     fn check(&self, fence: &v1::Fence) -> Result<(JobId, AttemptId), Refusal> {

@@ -48,7 +48,7 @@ pub enum CallError {
     #[error("the job manager rejected it: {0}")]
     Rejected(String),
     /// The attempt was ended, or no leader was found for too long.
-    #[error("no job manager took it")]
+    #[error("no job manager accepted the request")]
     GivenUp,
 }
 
@@ -137,7 +137,7 @@ impl Leader {
                             tracing::debug!(
                                 method,
                                 status = describe(&status),
-                                "call failed, trying again"
+                                "call to the job manager failed, retrying"
                             );
                             tokio::time::sleep(Backoff::CALLS.delay_jittered(failures)).await;
                         }
@@ -176,7 +176,7 @@ pub async fn timed_within<T>(
     match answer {
         Ok(answer) => answer.map(Response::into_inner),
         Err(_) => Err(Status::deadline_exceeded(format!(
-            "no answer within {limit:?}"
+            "timed out after {limit:?}"
         ))),
     }
 }

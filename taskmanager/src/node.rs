@@ -198,7 +198,7 @@ impl Node {
         let plan = Plan::read(self, request)?;
         if !plan.has_kept(&kept, &going_on) {
             return Err(Error::Internal(
-                "subtasks that were to go on do not run here any more".to_owned(),
+                "subtasks that should survive the region failover are no longer running".to_owned(),
             ));
         }
         let mut prepared = Vec::new();
@@ -266,7 +266,7 @@ impl Node {
         let bytes = copies.fetch(&files, &base, transfers)?;
         tracing::info!(
             job = %key.job, bytes, took_ms = started.elapsed().as_millis() as u64,
-            "files of the next attempt's state are here"
+            "prefetched state for the next attempt"
         );
         Ok(())
     }
@@ -349,7 +349,8 @@ impl Node {
         let mut commits = Vec::new();
         for answer in answers {
             let own = answer.await;
-            commits.extend(own.map_err(|_| Error::Internal("a slot has ended".to_owned()))?);
+            commits
+                .extend(own.map_err(|_| Error::Internal("a slot thread has stopped".to_owned()))?);
         }
         Ok(commits)
     }
@@ -377,7 +378,7 @@ impl Node {
         let mut cuts = Vec::new();
         for answer in answers {
             let own = answer.await;
-            cuts.extend(own.map_err(|_| Error::Internal("a slot has ended".to_owned()))?);
+            cuts.extend(own.map_err(|_| Error::Internal("a slot thread has stopped".to_owned()))?);
         }
         Ok(cuts)
     }
@@ -476,7 +477,7 @@ impl Node {
                 continue;
             }
             metrics::counter!(FENCED, "what" => "stale attempt").increment(1);
-            tracing::warn!(job = %key.job, attempt = key.attempt.0, "the job manager calls this attempt stale, it is torn down");
+            tracing::warn!(job = %key.job, attempt = key.attempt.0, "cancelling an attempt that the job manager reports as stale");
             for region in running {
                 region.cancel.cancel();
             }
@@ -548,7 +549,7 @@ impl Node {
             Ok(()) => {}
             Err(error) if error.kind() == ErrorKind::NotFound => return,
             Err(error) => {
-                tracing::warn!(path = %path.display(), %error, "cannot be set aside to be removed");
+                tracing::warn!(path = %path.display(), %error, "failed to rename the directory for removal");
                 return;
             }
         }
@@ -560,7 +561,7 @@ impl Node {
                 false => tokio::fs::remove_file(&aside).await,
             };
             if let Err(error) = removed {
-                tracing::warn!(path = %aside.display(), %error, "cannot be removed; the next start tries again");
+                tracing::warn!(path = %aside.display(), %error, "failed to remove the directory; retrying at the next start");
             }
         });
     }

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use tonic::Status;
 use weir_common::backoff::Backoff;
 use weir_common::ids::LeaderTerm;
+use weir_proto::transport::tls_hint;
 use weir_proto::v1;
 
 use crate::alignment;
@@ -46,7 +47,9 @@ pub async fn run(node: Arc<Node>) {
                 Err(answers) => {
                     failures += 1;
                     if failures == 5 {
-                        tracing::warn!("no leading job manager found, still trying: {answers}");
+                        tracing::warn!(
+                            "failed to register with a job manager leader, retrying: {answers}"
+                        );
                     }
                     tokio::time::sleep(Backoff::CALLS.delay_jittered(failures)).await;
                 }
@@ -69,7 +72,11 @@ async fn register_somewhere(node: &Arc<Node>, hint: Option<String>) -> Result<Re
         match register(node, &address).await {
             Ok(registered) => return Ok(registered),
             Err(status) => {
-                answers.push(format!("{address}: {}", describe(&status)));
+                let reason = describe(&status);
+                answers.push(match tls_hint(&reason, node.tls.is_some()) {
+                    Some(hint) => format!("{address}: {reason} ({hint})"),
+                    None => format!("{address}: {reason}"),
+                });
                 if let Some(leader) = hint_of(&status)
                     && leader != address
                     && followed < 3
@@ -100,6 +107,8 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
         slots: node.options.config.slots,
         running: node.running(),
         draining: node.drain.is_wanted(),
+        version: weir_proto::WEIR_VERSION.to_owned(),
+        max_job_graph_version: weir_proto::JOB_GRAPH_VERSION,
     };
     let mut calling = client.clone();
     let response = timed_within(
@@ -143,7 +152,7 @@ fn accept_term(node: &Node, term: LeaderTerm) -> Result<(), Status> {
             "refused a leader of an older term"
         );
         metrics::counter!(weir_common::metric_names::FENCED, "what" => "leader").increment(1);
-        return Err(Status::failed_precondition("an older leader"));
+        return Err(Status::failed_precondition("stale leader"));
     }
     fences.observe_term(term);
     Ok(())

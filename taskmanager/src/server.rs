@@ -123,12 +123,12 @@ impl TaskManager {
         let tls = options.tls.as_ref().map(read_tls).transpose()?;
         if options.config.slots == 0 || options.config.slots > 4096 {
             let slots = options.config.slots;
-            let text = format!("taskmanager.slots is {slots}; it must be 1..=4096");
+            let text = format!("taskmanager.slots is {slots}, but must be between 1 and 4096");
             return Err(StartError::Config(text));
         }
         if options.config.jobmanagers.is_empty() {
             let text =
-                "taskmanager.jobmanagers is empty: name at least one job manager as HOST:PORT";
+                "taskmanager.jobmanagers is empty; list at least one job manager as HOST:PORT";
             return Err(StartError::Config(text.to_owned()));
         }
         let listener = TcpListener::bind(bind).await;
@@ -188,8 +188,8 @@ fn within_limit(memory_bytes: u64) -> u64 {
     let most = container::data_bytes(limit_bytes);
     if memory_bytes > most {
         tracing::warn!(
-            "taskmanager.memory_bytes is {memory_bytes}, of which the container's memory limit of {limit_bytes} bytes leaves room for {most}: \
-             that much is used"
+            "taskmanager.memory_bytes ({memory_bytes}) is too large for the container's memory \
+             limit of {limit_bytes} bytes; using {most}"
         );
     }
     memory_bytes.min(most)
@@ -255,8 +255,8 @@ fn advertised(configured: Option<&str>, bound: SocketAddr) -> Result<String, Sta
         }
         Some(host) => Ok(format!("{host}:{}", bound.port())),
         None if bound.ip().is_unspecified() => Err(StartError::Config(format!(
-            "taskmanager.bind {bound} is every address of this machine: \
-             set taskmanager.advertise to the HOST under which others reach it"
+            "taskmanager.bind {bound} is a wildcard address; set taskmanager.advertise to the \
+             host name or IP address that other processes connect to"
         ))),
         None => Ok(bound.to_string()),
     }
@@ -271,7 +271,8 @@ async fn lock(folder: &Path, timeout: Duration) -> std::io::Result<File> {
         match file.try_lock() {
             Ok(()) => return Ok(file),
             Err(TryLockError::WouldBlock) if tokio::time::Instant::now() >= deadline => {
-                let why = "another task manager uses it; give each a folder of its own";
+                let why = "another task manager uses it; give each task manager its own directory, or \
+                     set taskmanager.shared_host";
                 return Err(std::io::Error::other(why));
             }
             Err(TryLockError::WouldBlock) => {
@@ -323,21 +324,23 @@ impl TaskManagerHandle {
     /// Asks the job manager to move what runs here to other task managers, and waits until nothing is left, as long as that can be hoped for
     /// (`taskmanager.drain_timeout_ms`). To be followed by [`shutdown`](Self::shutdown).
     pub async fn drain(&self) {
-        tracing::info!("leaving: the jobs that run here are to move to other task managers");
+        tracing::info!("draining: moving jobs to other task managers");
         let timeout = Duration::from_millis(self.node.options.config.drain_timeout_ms);
         let leaves_behind = match drain::drain(&self.node, timeout).await {
             Leaving::Drained => {
-                tracing::info!("nothing runs here any more");
+                tracing::info!("drain complete");
                 return;
             }
             Leaving::CannotDrain(why) => why,
             Leaving::TimedOut => format!(
-                "they have not moved within {} s (taskmanager.drain_timeout_ms)",
+                "the drain timed out after {} s (taskmanager.drain_timeout_ms)",
                 timeout.as_secs_f64()
             ),
-            Leaving::Leaderless => "no leading job manager is there to move them".to_owned(),
+            Leaving::Leaderless => "no job manager leader is available to move them".to_owned(),
         };
-        tracing::warn!("leaves although subtasks run here, their jobs restart: {leaves_behind}");
+        tracing::warn!(
+            "shutting down with running subtasks, so their jobs will restart: {leaves_behind}"
+        );
     }
 
     /// Ends it: no calls are taken any more, subtasks are closed, all threads are gone when this returns. The job manager restarts its
@@ -345,7 +348,7 @@ impl TaskManagerHandle {
     pub async fn shutdown(self) {
         self.stop();
         if let Err(error) = self.join().await {
-            tracing::warn!(%error, "the task manager did not end well");
+            tracing::warn!(%error, "the task manager did not shut down cleanly");
         }
     }
 
@@ -382,7 +385,7 @@ impl TaskManagerHandle {
             registration.await
         });
         if background.await.is_err() {
-            tracing::warn!("background work did not end in time");
+            tracing::warn!("timed out waiting for background work to stop");
         }
         let slots = Arc::clone(&node);
         let stopping = tokio::task::spawn_blocking(move || {

@@ -58,7 +58,7 @@ fn status_of(error: &Error) -> Status {
 
 fn not_here(key: &AttemptKey) -> Status {
     Status::not_found(format!(
-        "attempt {} of job {} does not run here",
+        "attempt {} of job {} is not running on this task manager",
         key.attempt, key.job
     ))
 }
@@ -143,7 +143,8 @@ impl Service {
             let cuts = self.node.last_cuts(&region, last).await;
             for (subtask, cut) in cuts.map_err(|error| status_of(&error))? {
                 if let Err(error) = region.beside(move || finish(cut)).await {
-                    let status = Status::internal(format!("subtask {subtask} cannot end: {error}"));
+                    let status =
+                        Status::internal(format!("subtask {subtask} failed to finish: {error}"));
                     region.report_failed(subtask, error);
                     return Err(status);
                 }
@@ -305,7 +306,8 @@ impl Exchange for Service {
     ) -> Answer<Self::OpenStream> {
         let mut inbound = request.into_inner();
         let first = tokio::time::timeout(HEADER_TIMEOUT, inbound.message()).await;
-        let first = first.map_err(|_| Status::deadline_exceeded("no header came"))??;
+        let first = first
+            .map_err(|_| Status::deadline_exceeded("timed out waiting for the stream header"))??;
         let Some(v1::exchange_frame::Frame::Header(header)) = first.and_then(|first| first.frame)
         else {
             return Err(Status::invalid_argument("the first frame is not a header"));

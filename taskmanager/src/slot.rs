@@ -103,7 +103,7 @@ pub struct Slot {
 
 /// The slot takes no commands: its thread is gone or stuck.
 #[derive(Debug, thiserror::Error)]
-#[error("the slot does not answer")]
+#[error("the slot thread is not responding")]
 pub struct SlotGone;
 
 impl Slot {

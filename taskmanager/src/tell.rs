@@ -67,7 +67,7 @@ async fn acknowledge(attempt: &Attempt, subtasks: &[v1::SubtaskAcknowledgement])
         && let Some(subtask) = first.subtask
     {
         // Too large, for example. Else the job manager would wait for it until the checkpoint's time is over, and nobody would know why.
-        let reason = format!("its acknowledgement was not taken: {why}");
+        let reason = format!("failed to deliver the checkpoint acknowledgement: {why}");
         let checkpoint = first.checkpoint_id;
         attempt.decline(subtask.into(), checkpoint, reason).await;
     }

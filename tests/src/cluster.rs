@@ -15,7 +15,7 @@ use weir_proto::v1;
 use weir_proto::v1::job_service_client::JobServiceClient;
 
 use crate::eventually::eventually;
-use crate::process::{Process, run, weir};
+use crate::process::{Process, run, weir, weir_at};
 use crate::tls;
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(120);
@@ -40,6 +40,8 @@ pub struct ClusterOptions {
     pub task_manager_conf: Vec<(String, String)>,
     /// Environment variables of all processes.
     pub environment: Vec<(String, String)>,
+    /// Binary of all processes and client commands; see [`Cluster::use_binary`].
+    pub binary: Option<PathBuf>,
 }
 
 /// A cluster in a temporary folder.
@@ -119,8 +121,18 @@ impl Cluster {
         })
     }
 
+    /// Selects the binary for processes and client commands that start from now on. `None` is the
+    /// binary under test. Running processes are not affected.
+    pub fn use_binary(&mut self, binary: Option<&Path>) {
+        self.options.binary = binary.map(Path::to_owned);
+    }
+
+    fn weir(&self) -> Command {
+        self.options.binary.as_deref().map_or_else(weir, weir_at)
+    }
+
     fn base(&self, role: &str, data: &Path) -> Command {
-        let mut command = weir();
+        let mut command = self.weir();
         command.envs(self.options.environment.iter().cloned());
         command.arg(role);
         let mut set = |key: &str, value: String| {
@@ -195,6 +207,17 @@ impl Cluster {
         })
     }
 
+    /// Sends SIGTERM and waits until the task manager has drained and exited.
+    pub fn stop_task_manager(&mut self, index: usize) -> anyhow::Result<()> {
+        let Some(mut process) = self.task_managers[index].take() else {
+            return Ok(());
+        };
+        process.signal(Signal::SIGTERM);
+        eventually("the task manager exits", Duration::from_secs(120), || {
+            (!process.is_running()).then_some(())
+        })
+    }
+
     /// What `weir jobmanager list` says: role by id.
     pub fn job_manager_roles(&self) -> anyhow::Result<BTreeMap<u64, String>> {
         self.job_managers_by(&self.addresses.join(","), "role")
@@ -222,7 +245,7 @@ impl Cluster {
         column: &str,
     ) -> anyhow::Result<BTreeMap<u64, String>> {
         let output = run(
-            weir()
+            self.weir()
                 .args(["jobmanager", "list", "--format", "json", "--jobmanager"])
                 .arg(addresses),
             COMMAND_TIMEOUT,
@@ -259,7 +282,7 @@ impl Cluster {
 
     /// A client command with the cluster's addresses, `weir NAME ... --jobmanager A,B,C`.
     pub fn command(&self, name: &str) -> Command {
-        let mut command = weir();
+        let mut command = self.weir();
         if let Some(tls) = &self.options.tls {
             for (key, value) in tls::settings(tls) {
                 command.arg("--conf").arg(format!("{key}={value}"));
@@ -292,7 +315,10 @@ impl Cluster {
     pub fn rescale(&self, job: &str, arguments: &[&str]) -> anyhow::Result<()> {
         let output = self.try_call("rescale", &[&[job], arguments].concat())?;
         let said = String::from_utf8_lossy(&output.stderr);
-        anyhow::ensure!(output.status.success() && said.is_empty(), "{said}");
+        anyhow::ensure!(
+            output.status.success() && !said.contains("restarted"),
+            "{said}"
+        );
         Ok(())
     }
 
@@ -339,6 +365,13 @@ impl Cluster {
 
     /// Index of the leading job manager.
     pub fn leader(&self) -> anyhow::Result<usize> {
+        let leader = self.describe()?.leader;
+        let index = self.addresses.iter().position(|address| *address == leader);
+        index.ok_or_else(|| anyhow::anyhow!("the leader {leader} is not in this cluster"))
+    }
+
+    /// The leader's response to `GetCluster`.
+    pub fn describe(&self) -> anyhow::Result<v1::GetClusterResponse> {
         let tls: Option<TlsMaterial> = match &self.options.tls {
             Some(tls) => Some(TlsMaterial::read(
                 &tls.join("ca.pem"),
@@ -358,8 +391,7 @@ impl Cluster {
                     let call = client.get_cluster(v1::GetClusterRequest {});
                     let answer = tokio::time::timeout(Duration::from_secs(2), call).await;
                     if let Ok(Ok(cluster)) = answer {
-                        let leader = cluster.into_inner().leader;
-                        return self.addresses.iter().position(|address| *address == leader);
+                        return Some(cluster.into_inner());
                     }
                 }
                 None

@@ -28,9 +28,29 @@ pub fn weir_binary() -> PathBuf {
     binary
 }
 
+/// The binary of the last release, from `WEIR_RELEASED_BIN`.
+pub fn released_binary() -> anyhow::Result<PathBuf> {
+    let path = std::env::var_os("WEIR_RELEASED_BIN").context(
+        "WEIR_RELEASED_BIN is not set; set it to the path of a weir binary built from commit \
+         3ef1433, or run `make test-full`",
+    )?;
+    let path = PathBuf::from(path);
+    anyhow::ensure!(
+        path.is_file(),
+        "WEIR_RELEASED_BIN is {}, which is not a file",
+        path.display()
+    );
+    Ok(path)
+}
+
 /// A command of the binary, without the environment's WEIR_ settings.
 pub fn weir() -> Command {
-    let mut command = Command::new(weir_binary());
+    weir_at(&weir_binary())
+}
+
+/// Like [`weir`], with another binary.
+pub fn weir_at(binary: &Path) -> Command {
+    let mut command = Command::new(binary);
     for (key, _) in std::env::vars_os() {
         if key.to_string_lossy().starts_with("WEIR_") {
             command.env_remove(key);
@@ -118,6 +138,11 @@ impl Process {
 
     pub fn is_running(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
+    }
+
+    /// The exit code, once the process has exited by itself.
+    pub fn exit_code(&mut self) -> Option<i32> {
+        self.child.try_wait().ok()??.code()
     }
 
     /// Whether it waits for TCP connections.

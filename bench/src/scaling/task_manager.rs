@@ -137,6 +137,8 @@ impl FakeTaskManager {
             slots: 1,
             running: self.running(),
             draining: false,
+            version: weir_proto::WEIR_VERSION.to_owned(),
+            max_job_graph_version: weir_proto::JOB_GRAPH_VERSION,
         };
         let call = client.register_task_manager(request);
         let answer = tokio::time::timeout(CALL_TIMEOUT, call).await.ok()?.ok()?;

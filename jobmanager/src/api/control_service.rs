@@ -16,8 +16,8 @@ use crate::leadership::Leadership;
 const SLOTS_MAX: u32 = 4096;
 
 const REPORT: &str = "report";
-const NO_SUBTASK: &str =
-    "no subtask is named: this task manager has another version of Weir than the job manager";
+const NO_SUBTASK: &str = "the message names no subtask; the task manager and the job manager run incompatible versions \
+     of Weir";
 
 /// See the file's head.
 pub struct ControlService {
@@ -44,7 +44,7 @@ impl JobManagerControl for ControlService {
         }
         if request.slots == 0 || request.slots > SLOTS_MAX {
             return Err(Status::invalid_argument(format!(
-                "a task manager has from 1 to {SLOTS_MAX} slots, not {}",
+                "taskmanager.slots must be between 1 and {SLOTS_MAX}, but is {}",
                 request.slots
             )));
         }
@@ -56,6 +56,7 @@ impl JobManagerControl for ControlService {
                 .register(&request, leader.lease_ms(), leader.clock.now_ms());
         tracing::info!(
             task_manager = %request.task_manager_id, address = %request.address, slots = request.slots,
+            version = %request.version,
             "task manager registered"
         );
         // A new process: the connection to its predecessor is dead.
@@ -95,7 +96,8 @@ impl JobManagerControl for ControlService {
                 metrics::counter!(metric_names::FENCED, "what" => "heartbeat").increment(1);
                 tracing::warn!(
                     task_manager = %request.task_manager_id,
-                    "refused heartbeat: its lease has ended, it has to register again"
+                    "refused heartbeat: the task manager is not registered or has timed out, and \
+                     must register again"
                 );
             }
         }
@@ -205,7 +207,8 @@ impl ControlService {
         fence: Option<&v1::Fence>,
         task_manager_id: &str,
     ) -> Result<(u64, JobHandle), Status> {
-        let fence = fence.ok_or_else(|| Status::invalid_argument("a message without a fence"))?;
+        let fence =
+            fence.ok_or_else(|| Status::invalid_argument("the message has no fencing token"))?;
         check_cluster(&self.cluster_id, &fence.cluster_id, "task manager")?;
         let leader = self.leader.get()?;
         let refuse = |why: String| {
@@ -218,7 +221,7 @@ impl ControlService {
         };
         if fence.leader_term > leader.term {
             return refuse(format!(
-                "it knows leader term {}, this leader's is {}",
+                "the sender has seen leader term {}, which is newer than this leader's term {}",
                 fence.leader_term, leader.term
             ));
         }
@@ -237,7 +240,7 @@ fn log_stale(task_manager_id: &str, stale: &[v1::RunningAttempt]) {
     for attempt in stale {
         tracing::info!(
             job = %attempt.job_id, attempt = attempt.attempt, task_manager = %task_manager_id,
-            "attempt is over and is to be torn down"
+            "cancelling a stale attempt"
         );
     }
 }
@@ -249,7 +252,7 @@ fn current_attempt(
     what: &str,
 ) -> Result<(u64, JobHandle), String> {
     let Some(job) = leader.job(&fence.job_id) else {
-        return Err(format!("job {} does not run", fence.job_id));
+        return Err(format!("job {} is not running", fence.job_id));
     };
     let status = job.status();
     if what == REPORT && status.attempt == fence.attempt {
@@ -258,11 +261,11 @@ fn current_attempt(
     match status.accepts {
         Some(attempt) if attempt == fence.attempt => Ok((attempt, job)),
         Some(attempt) => Err(format!(
-            "attempt {} of job {} is over, the current one is {attempt}",
+            "attempt {} of job {} is stale; the current attempt is {attempt}",
             fence.attempt, fence.job_id
         )),
         None => Err(format!(
-            "attempt {} of job {} is over",
+            "attempt {} of job {} has ended",
             fence.attempt, fence.job_id
         )),
     }

@@ -17,6 +17,7 @@ use crate::error::{Undelivered, propose_status};
 use crate::job::driver::{JobHandle, Message, Reply};
 use crate::leader::Leader;
 use crate::leadership::Leadership;
+use crate::members::Applicant;
 use crate::membership;
 use crate::meta::view::{has_ended, state_name};
 use crate::parallelism::Rescale;
@@ -152,8 +153,9 @@ impl JobService for Jobs {
         let graph = record.graph.clone().unwrap_or_default();
         if graph.adaptive.is_some() {
             return Err(Status::failed_precondition(
-                "the job's parallelism follows the slots there are ('jobmanager.scheduler', 'scheduler-mode'): start or stop task managers, \
-                 or stop it with a savepoint and start it with another 'parallelism.default'",
+                "cannot rescale a job that uses the adaptive scheduler ('jobmanager.scheduler', \
+                 'scheduler-mode'); add or remove task managers, or stop the job with a savepoint \
+                 and restart it with a different 'parallelism.default'",
             ));
         }
         let rescale = Rescale::of_operators(&graph, &request.operators, request.parallelism);
@@ -168,10 +170,14 @@ impl JobService for Jobs {
         let job = running(&leader, &record)?;
         // Its task managers are known then, too.
         job.attached().await;
-        let open = leader.members.lock().open_to(&record.job_id).open_slots;
-        if needed > open {
+        let open = leader
+            .members
+            .lock()
+            .open_to(Applicant::new(&record.job_id, &graph));
+        if needed > open.open_slots {
+            let shortage = open.shortage(needed);
             return Err(Status::failed_precondition(format!(
-                "the job would need {needed} slots, {open} are there for it: start task managers first"
+                "cannot rescale: the job {shortage}; add task managers or choose a lower parallelism"
             )));
         }
         let restarted_because = ask(&job, |reply| Message::Rescale(rescale, reply)).await?;
@@ -184,8 +190,9 @@ impl JobService for Jobs {
     ) -> Result<Response<v1::GetClusterResponse>, Status> {
         let leader = self.current().await?;
         let job_managers = leader.raft.members();
-        let active = leader.raft.active().await;
-        let active = active.map_err(|error| propose_status(&error))?;
+        let peers = leader.raft.peers().await;
+        let peers = peers.map_err(|error| propose_status(&error))?;
+        let cluster_version = leader.raft.view().read().cluster_version();
         let members = leader.members.lock();
         let task_managers = members
             .iter()
@@ -196,21 +203,29 @@ impl JobService for Jobs {
                 free_slots: members.free_slots(id),
                 last_heartbeat_ms: member.heard_wall_ms,
                 draining: member.draining,
+                version: member.version.clone(),
+                max_job_graph_version: member.max_job_graph_version,
             })
             .collect();
         Ok(Response::new(v1::GetClusterResponse {
             cluster_id: self.cluster_id.clone(),
             leader: self.advertised.clone(),
             leader_term: leader.term,
+            cluster_version,
             task_managers,
             job_managers: job_managers.iter().map(|m| m.address.clone()).collect(),
             job_manager_infos: job_managers
                 .into_iter()
-                .map(|member| v1::JobManagerInfo {
-                    id: member.id,
-                    voter: member.role() == v1::JobManagerRole::Voter,
-                    active: active.contains(&member.id),
-                    address: member.address,
+                .map(|member| {
+                    let build = peers.builds.get(&member.id);
+                    v1::JobManagerInfo {
+                        id: member.id,
+                        voter: member.role() == v1::JobManagerRole::Voter,
+                        active: peers.active.contains(&member.id),
+                        address: member.address,
+                        version: build.map(|it| it.version.clone()).unwrap_or_default(),
+                        max_cluster_version: build.map_or(0, |it| it.max_cluster_version),
+                    }
                 })
                 .collect(),
         }))
@@ -267,7 +282,7 @@ fn record(leader: &Leadership, job_id: &str) -> Result<Arc<v1::JobRecord>, Statu
         .view()
         .read()
         .job(id.as_str())
-        .ok_or_else(|| Status::not_found(format!("there is no job {id}")))
+        .ok_or_else(|| Status::not_found(format!("job {id} not found")))
 }
 
 /// A job that has not ended.
@@ -281,16 +296,16 @@ fn active(leader: &Leadership, job_id: &str) -> Result<Arc<v1::JobRecord>, Statu
 
 fn ended(record: &v1::JobRecord) -> Status {
     Status::failed_precondition(format!(
-        "job {} has ended, it is {}",
+        "job {} has already ended ({})",
         record.job_id,
         state_name(record.state())
     ))
 }
 
 fn running(leader: &Arc<Leadership>, record: &v1::JobRecord) -> Result<JobHandle, Status> {
-    leader
-        .job(&record.job_id)
-        .ok_or_else(|| Status::unavailable("the job changes hands; try again"))
+    leader.job(&record.job_id).ok_or_else(|| {
+        Status::unavailable("the job is temporarily unavailable during a leader change; try again")
+    })
 }
 
 /// The new folder for a savepoint: below the one of the request, else the job's.
@@ -314,18 +329,23 @@ async fn savepoint_folder(
     };
     if directory.is_empty() {
         return Err(Status::invalid_argument(
-            "no folder for the savepoint: name one, or set 'execution.checkpointing.savepoint-dir' for the job",
+            "no savepoint directory: specify one, or set 'execution.checkpointing.savepoint-dir' \
+             for the job",
         ));
     }
     let store = Store::open(directory, &leader.s3)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     store.check_writable().await.map_err(|error| {
-        Status::invalid_argument(format!("no savepoint is taken, and the job runs on: {error}; name a folder that job managers and task managers may write to"))
+        Status::invalid_argument(format!(
+            "the savepoint directory is not writable, so the job keeps running without a \
+             savepoint: {error}; specify a directory that all job managers and task managers can \
+             write to"
+        ))
     })?;
     let id: JobId = record
         .job_id
         .parse()
-        .map_err(|_| Status::internal("the job's id is damaged"))?;
+        .map_err(|_| Status::internal("the stored job ID is corrupt"))?;
     Ok(paths::new_savepoint_folder(store.url(), &id))
 }
 

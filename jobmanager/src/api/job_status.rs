@@ -44,7 +44,20 @@ pub fn details(leader: &Leadership, record: &v1::JobRecord) -> v1::GetJobRespons
             .map(|s| s.last_checkpoint_failure)
             .unwrap_or_default(),
         vertices: record.graph.iter().flat_map(vertices).collect(),
+        restored_from: restored_from(record).to_owned(),
     }
+}
+
+/// The snapshot that the job was submitted with. For a job submitted at cluster version 1, the
+/// path of a claimed snapshot is only known until that is deleted.
+pub fn restored_from(record: &v1::JobRecord) -> &str {
+    let paths = [
+        &record.restored_from,
+        &record.from_savepoint,
+        &record.subsumed_savepoint,
+    ];
+    let path = paths.into_iter().find(|path| !path.is_empty());
+    path.map_or("", String::as_str)
 }
 
 fn vertices(graph: &v1::JobGraph) -> Vec<v1::VertexInfo> {

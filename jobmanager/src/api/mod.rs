@@ -4,5 +4,6 @@ pub mod control_service;
 pub mod job_service;
 pub mod job_status;
 pub mod raft_service;
+mod request_id;
 pub mod results;
 pub mod submit;

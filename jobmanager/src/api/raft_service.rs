@@ -7,8 +7,10 @@ use weir_proto::v1;
 use weir_proto::v1::raft_transport_server::RaftTransport;
 
 use crate::error::{not_leader, propose_status};
+use crate::meta::version::{MAX_CLUSTER_VERSION, reported};
 use crate::raft::RaftHandle;
 use crate::raft::membership::Change;
+use crate::raft::upgrade::{self, Build};
 
 /// Gives what comes to the node, if it comes from a member of this cluster and is meant for this data folder.
 pub struct RaftService {
@@ -27,13 +29,14 @@ impl RaftTransport for RaftService {
         let request = request.into_inner();
         check_cluster(&self.cluster_id, &request.cluster_id, "job manager")?;
         self.check_ends(&request)?;
+        self.check_version(request.from, request.from_max_cluster_version)?;
         let mut message = Message::default();
         message
             .merge_from_bytes(&request.message)
             .map_err(|error| Status::invalid_argument(format!("raft message: {error}")))?;
         if message.from != request.from || message.to != request.to {
             return Err(Status::invalid_argument(
-                "raft message: its ends are not the request's",
+                "raft message: sender or recipient does not match the request",
             ));
         }
         let known = self.raft.view().read().members.contains_key(&request.from);
@@ -41,7 +44,11 @@ impl RaftTransport for RaftService {
             self.raft
                 .met(request.from, request.from_address, request.from_incarnation);
         }
-        self.raft.step(message);
+        let sender = Build {
+            version: request.from_version,
+            max_cluster_version: reported(request.from_max_cluster_version),
+        };
+        self.raft.step(message, sender);
         Ok(Response::new(v1::RaftStepResponse {}))
     }
 
@@ -59,6 +66,7 @@ impl RaftTransport for RaftService {
             id: self.raft.own().id,
             blank: status.blank,
             incarnation: status.incarnation.unwrap_or_default(),
+            max_cluster_version: MAX_CLUSTER_VERSION,
         }))
     }
 
@@ -68,6 +76,8 @@ impl RaftTransport for RaftService {
     ) -> Result<Response<v1::JoinResponse>, Status> {
         let request = request.into_inner();
         check_cluster(&self.cluster_id, &request.cluster_id, "job manager")?;
+        // Followers refuse as well, so that the caller logs this reason and not a redirect.
+        self.check_version(request.id, request.max_cluster_version)?;
         let status = *self.raft.status().borrow();
         if !status.leading {
             let leader = self.raft.address_of(status.leader);
@@ -79,25 +89,33 @@ impl RaftTransport for RaftService {
             incarnation: request.incarnation,
             ..Default::default()
         };
-        let joined = self.raft.change(Change::Rejoin(member)).await;
+        let rejoin = Change::Rejoin(member);
+        let joined = self.raft.admit(rejoin, request.max_cluster_version).await;
         joined.map_err(|error| propose_status(&error))?;
         Ok(Response::new(v1::JoinResponse {}))
     }
 }
 
 impl RaftService {
+    /// Every release stops when a peer answers its Raft message with PERMISSION_DENIED.
+    fn check_version(&self, id: u64, max_cluster_version: u32) -> Result<(), Status> {
+        upgrade::admit(&self.raft.view().read(), id, max_cluster_version)
+            .map_err(|error| Status::permission_denied(error.to_string()))
+    }
+
     fn check_ends(&self, request: &v1::RaftStepRequest) -> Result<(), Status> {
         let own = self.raft.own();
         if request.to != own.id {
             return Err(Status::failed_precondition(format!(
-                "this is job manager {}, the message is from {} to {}: are jobmanager.peers in the same order everywhere?",
+                "job manager {} received a message from {} addressed to {}; jobmanager.peers must \
+                 have the same order on all job managers",
                 own.id, request.from, request.to
             )));
         }
         let incarnation = self.raft.status().borrow().incarnation;
         if incarnation != Some(request.to_incarnation) {
             return Err(Status::failed_precondition(format!(
-                "job manager {} has another data folder than the one that is meant, and was not let in with it yet",
+                "job manager {} has a new data directory and has not rejoined the cluster yet",
                 own.id
             )));
         }
@@ -114,7 +132,8 @@ impl RaftService {
             || (gone && request.from_incarnation == from.incarnation)
         {
             return Err(Status::permission_denied(format!(
-                "job manager {} with this data folder was taken out of the cluster; empty the folder, and add it again if it was removed",
+                "job manager {} was removed from the cluster or replaced; empty its data \
+                 directory, and run 'weir jobmanager add' if it was removed",
                 request.from
             )));
         }

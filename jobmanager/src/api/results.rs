@@ -61,7 +61,8 @@ impl Results {
             let mut queries = self.queries.lock();
             if queries.len() >= QUERIES_MAX {
                 return Err(Status::resource_exhausted(format!(
-                    "this job manager hands on the rows of {QUERIES_MAX} queries already"
+                    "too many concurrent SELECT queries on this job manager (the limit is \
+                     {QUERIES_MAX})"
                 )));
             }
             queries.insert(token.clone(), sender);
@@ -101,7 +102,7 @@ impl Query {
         let frame = tokio::select! {
             biased;
             () = self.results.stop.cancelled() => {
-                return Some(Err(Status::unavailable("the job manager that hands on the rows ends")));
+                return Some(Err(Status::unavailable("the job manager that forwards the query results is shutting down")));
             }
             frame = self.frames.recv() => frame,
             // The client says nothing but that the job has ended: the queue gets no more, and ends when it is empty.
@@ -126,7 +127,7 @@ impl ResultService for Results {
         &self,
         request: Request<Streaming<v1::ResultFrame>>,
     ) -> Result<Response<v1::PushResponse>, Status> {
-        let gone = || Status::permission_denied("no query that still runs has this token");
+        let gone = || Status::permission_denied("no running query has this result token");
         let mut frames = request.into_inner();
         while let Some(frame) = frames.message().await? {
             let query = self.queries.lock().get(&frame.token).cloned();

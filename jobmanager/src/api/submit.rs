@@ -1,7 +1,8 @@
 //! SubmitJob: from a script or graph to entries in the log. Everything that can be refused is refused before the log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tonic::Status;
 use weir_common::config::S3Config;
@@ -14,16 +15,19 @@ use weir_proto::v1::submit_job_request::Program;
 use weir_snapshot::Store;
 use weir_sql::SessionDefaults;
 
+use super::request_id;
 use crate::checkpoint::storage;
 use crate::error::propose_status;
 use crate::leadership::Leadership;
-use crate::meta::Outcome;
+use crate::meta::{Outcome, version};
 use crate::parallelism::Rescale;
 use crate::validate;
 
 const REQUEST_ID_BYTES_MAX: usize = 256;
+/// Shorter than the time for which clients wait for a submission.
+const WRITE_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Makes the jobs of a submission; the same request id gives the same jobs.
+/// Makes the jobs of a submission; a repeated request gives the same jobs.
 pub async fn submit(
     leader: &Arc<Leadership>,
     job_defaults: &BTreeMap<String, String>,
@@ -31,49 +35,60 @@ pub async fn submit(
 ) -> Result<Vec<String>, Status> {
     if request.request_id.len() > REQUEST_ID_BYTES_MAX {
         return Err(Status::invalid_argument(format!(
-            "the request id is longer than {REQUEST_ID_BYTES_MAX} bytes"
+            "the request ID is longer than {REQUEST_ID_BYTES_MAX} bytes"
         )));
     }
-    if !request.request_id.is_empty() {
-        let known = leader
-            .raft
-            .view()
-            .read()
-            .jobs_of_request(&request.request_id);
-        if !known.is_empty() {
-            return Ok(known);
+    let (request_id, digest) = (request.request_id.clone(), request_id::digest(&request));
+    let known = leader.raft.view().read().jobs_of_request(&request_id);
+    if let Some(first) = known.first() {
+        if first.request_digest.is_empty() {
+            let (graphs, recovery) = plan(job_defaults, request).await?;
+            request_id::check_plan(&known, &recovery.new_jobs(graphs))?;
+        }
+        request_id::check_digest(&known, &digest)?;
+        return Ok(known.iter().map(|job| job.job_id.clone()).collect());
+    }
+    let (mut graphs, recovery) = plan(job_defaults, request).await?;
+    for graph in &mut graphs {
+        validate::graph(graph).map_err(Status::invalid_argument)?;
+        check_cluster_version(leader, graph)?;
+        if let Some(checkpoint) = &mut graph.checkpoint {
+            place_checkpoints(checkpoint, &leader.s3)?;
         }
     }
+    check_savepoint(leader, &graphs, &recovery).await?;
+    check_checkpoint_directories(&graphs, &leader.s3).await?;
+    enter(leader, request_id, &digest, recovery.new_jobs(graphs)).await
+}
+
+async fn plan(
+    job_defaults: &BTreeMap<String, String>,
+    request: v1::SubmitJobRequest,
+) -> Result<(Vec<v1::JobGraph>, Recovery), Status> {
     let mut recovery = Recovery::of_request(&request);
     let mut graphs = graphs(job_defaults, request.program, request.parallelism).await?;
     if !request.job_name.is_empty() {
         let [graph] = graphs.as_mut_slice() else {
             return Err(Status::invalid_argument(format!(
-                "a name can be given to one job, the script makes {}",
+                "a job name requires a script with one job, but this script has {}",
                 graphs.len()
             )));
         };
         graph.name = request.job_name;
     }
-    for graph in &mut graphs {
-        validate::graph(graph).map_err(Status::invalid_argument)?;
-        if let Some(checkpoint) = &mut graph.checkpoint {
-            place_checkpoints(checkpoint, &leader.s3)?;
-        }
-    }
     recovery.complete(&graphs);
-    check_savepoint(leader, &graphs, &recovery).await?;
-    let jobs = graphs
-        .into_iter()
-        .map(|graph| v1::NewJob {
-            job_id: JobId::random().as_str().to_owned(),
-            graph: Some(graph),
-            from_savepoint: recovery.path.clone(),
-            allow_non_restored_state: recovery.allow_non_restored_state,
-            claim_mode: recovery.claim_mode.into(),
+    Ok((graphs, recovery))
+}
+
+fn check_cluster_version(leader: &Leadership, graph: &v1::JobGraph) -> Result<(), Status> {
+    let view = leader.raft.view().read();
+    view.require_version(version::required_by_graph(graph))
+        .map_err(|error| {
+            Status::failed_precondition(format!(
+                "cannot submit a job with graph format {}: {error}",
+                graph.format_version
+            ))
         })
-        .collect();
-    enter(leader, request.request_id, jobs).await
 }
 
 /// What a job starts from, and on which terms.
@@ -91,6 +106,17 @@ impl Recovery {
             allow_non_restored_state: request.allow_non_restored_state,
             claim_mode: request.claim_mode(),
         }
+    }
+
+    fn new_jobs(&self, graphs: Vec<v1::JobGraph>) -> Vec<v1::NewJob> {
+        let job = |graph| v1::NewJob {
+            job_id: JobId::random().as_str().to_owned(),
+            graph: Some(graph),
+            from_savepoint: self.path.clone(),
+            allow_non_restored_state: self.allow_non_restored_state,
+            claim_mode: self.claim_mode.into(),
+        };
+        graphs.into_iter().map(job).collect()
     }
 
     /// The script's settings count where the request says nothing.
@@ -116,15 +142,25 @@ impl Recovery {
 async fn enter(
     leader: &Arc<Leadership>,
     request_id: String,
+    digest: &[u8],
     jobs: Vec<v1::NewJob>,
 ) -> Result<Vec<String>, Status> {
-    let command = Command::SubmitJobs(v1::SubmitJobsCommand { request_id, jobs });
+    let cluster_version = leader.raft.view().read().cluster_version();
+    let request_digest = match cluster_version >= version::CLUSTER_VERSION_2 {
+        true => digest.to_vec(),
+        false => Vec::new(),
+    };
+    let command = Command::SubmitJobs(v1::SubmitJobsCommand {
+        request_id: request_id.clone(),
+        jobs,
+        request_digest,
+    });
     let outcome = leader
         .propose(command)
         .await
         .map_err(|error| propose_status(&error))?;
     let Outcome::Jobs(ids) = outcome else {
-        return Err(Status::internal("the submission gave no jobs"));
+        return Err(Status::internal("the submission created no jobs"));
     };
     for id in &ids {
         let record = leader.raft.view().read().job(id);
@@ -133,6 +169,9 @@ async fn enter(
             leader.open(&record);
         }
     }
+    // A concurrent request with the same ID may have entered the log first.
+    let created = leader.raft.view().read().jobs_of_request(&request_id);
+    request_id::check_digest(&created, digest)?;
     Ok(ids)
 }
 
@@ -157,7 +196,7 @@ async fn graphs(
         Some(Program::SqlScript(script)) => {
             if script.len() > limits::SQL_SCRIPT_BYTES {
                 return Err(Status::invalid_argument(format!(
-                    "the script has {} bytes, at most {} are possible",
+                    "the script is too large: {} bytes, and the limit is {}",
                     script.len(),
                     limits::SQL_SCRIPT_BYTES
                 )));
@@ -192,6 +231,33 @@ fn place_checkpoints(checkpoint: &mut v1::CheckpointConfig, s3: &S3Config) -> Re
     Ok(())
 }
 
+/// The job manager writes each checkpoint's manifest, so no checkpoint can complete in a directory
+/// that it cannot write to.
+async fn check_checkpoint_directories(
+    graphs: &[v1::JobGraph],
+    s3: &S3Config,
+) -> Result<(), Status> {
+    let directories: BTreeSet<&str> = graphs
+        .iter()
+        .filter_map(|graph| Some(graph.checkpoint.as_ref()?.directory.as_str()))
+        .filter(|directory| !directory.is_empty())
+        .collect();
+    for directory in directories {
+        let write = async { Store::open(directory, s3)?.check_writable().await };
+        let reason = match tokio::time::timeout(WRITE_CHECK_TIMEOUT, write).await {
+            Ok(Ok(())) => continue,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("timed out after {} s", WRITE_CHECK_TIMEOUT.as_secs()),
+        };
+        return Err(Status::invalid_argument(format!(
+            "the checkpoint directory {directory} is not writable: {reason}; set \
+             'execution.checkpointing.dir' to a directory that all job managers and task managers \
+             can write to"
+        )));
+    }
+    Ok(())
+}
+
 /// Refuses a savepoint that is not there, is damaged, or does not fit the job.
 async fn check_savepoint(
     leader: &Leadership,
@@ -204,7 +270,8 @@ async fn check_savepoint(
     }
     let [graph] = graphs else {
         return Err(Status::invalid_argument(format!(
-            "one job can be started from a savepoint, the script makes {}; put its INSERTs into a STATEMENT SET",
+            "restoring from a savepoint requires a script with one job, but this script has {}; \
+             put its INSERTs into a STATEMENT SET",
             graphs.len()
         )));
     };

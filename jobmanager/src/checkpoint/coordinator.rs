@@ -517,12 +517,12 @@ impl Coordinator {
             .collect();
         let reason = if pending.phase == Phase::Publishing {
             format!(
-                "its manifest was not written within {} ms",
+                "timed out after {} ms while writing the manifest",
                 self.settings.timeout_ms
             )
         } else {
             format!(
-                "not acknowledged within {} ms by subtasks {} ({} of {} did)",
+                "timed out after {} ms waiting for subtasks {} ({} of {} acknowledged)",
                 self.settings.timeout_ms,
                 missing.join(", "),
                 pending.acknowledged.len(),
@@ -550,7 +550,7 @@ impl Coordinator {
             Purpose::Savepoint { ticket, .. } => out.push(Request::Answer(ticket, Err(reason))),
             Purpose::Stop { .. } => {
                 out.push(Request::FailOver(format!(
-                    "the savepoint to stop at failed: {reason}"
+                    "stop with savepoint failed: {reason}"
                 )));
             }
             Purpose::Rescale | Purpose::Relocate => out.push(Request::NotMoved(reason)),
@@ -568,7 +568,7 @@ impl Coordinator {
                 let limit = self.settings.tolerable_failures;
                 if limit > 0 && self.failures_in_row >= limit {
                     out.push(Request::FailOver(format!(
-                        "{} checkpoints failed in a row, the last one: {reason}",
+                        "{} consecutive checkpoints failed; last failure: {reason}",
                         self.failures_in_row
                     )));
                 }
@@ -585,7 +585,7 @@ impl Coordinator {
 }
 
 fn not_committed(id: u64, reason: &str) -> String {
-    format!("checkpoint {id} was completed, but not committed: {reason}")
+    format!("checkpoint {id} completed, but its commit failed: {reason}")
 }
 
 #[cfg(test)]

@@ -146,7 +146,7 @@ pub async fn choose_restore(
             Err(error) if error.is_damage() => {
                 tracing::warn!(
                     job = %job.job_id, checkpoint = checkpoint.checkpoint_id, path = %checkpoint.path,
-                    "checkpoint is not usable and is skipped, the next older one is tried: {error}"
+                    "skipping an unusable checkpoint and trying the previous one: {error}"
                 );
                 search.damaged(error.to_string());
             }

@@ -114,7 +114,7 @@ pub(super) fn successors(
         Wanted::exactly(slots_of(&graph))
     });
     let by_index = rescale.is_some_and(|rescale| rescale.spares_some(&context.graph));
-    members.successors(&context.job_id, wanted, &context.slots, by_index)
+    members.successors(context.applicant(), wanted, &context.slots, by_index)
 }
 
 /// A refusal is an answer; everything else means that this leader knows no more.
@@ -126,7 +126,7 @@ pub(super) fn answered<T>(result: Result<T, ProposeError>) -> Result<Result<T, S
         // Never said of a command about a job.
         Err(ProposeError::Membership(refusal)) => Ok(Err(refusal.to_string())),
         Err(ProposeError::Unknown(why)) => {
-            tracing::warn!("an entry of the log has an unknown fate: {why}");
+            tracing::warn!("the outcome of a Raft proposal is unknown, reloading the job: {why}");
             Err(Gone::Reload)
         }
     }

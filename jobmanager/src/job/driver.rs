@@ -242,12 +242,12 @@ impl Driver {
                     Ok(Err(Gone::Deposed)) => return Course::Done,
                     Ok(Err(Gone::Reload)) => return Course::Reload,
                     Err(error) => {
-                        tracing::error!(job = %self.job_id, "a call of the job ended badly: {error}");
+                        tracing::error!(job = %self.job_id, "a background task of the job failed: {error}");
                         return Course::Reload;
                     }
                 },
                 Ok(()) = resources.changed() => {
-                    let open = self.leader.members.lock().open_to(self.job_id.as_str());
+                    let open = self.leader.members.lock().open_to(job.context().applicant());
                     Input::Resources(open)
                 }
                 _ = tick.tick() => Input::Tick,
@@ -293,7 +293,7 @@ impl Driver {
                     let context = job.context();
                     let (former, kept) = (&context.slots, context.kept.slots());
                     let mut members = self.leader.members.lock();
-                    let allocated = members.allocate(self.job_id.as_str(), wanted, former, kept);
+                    let allocated = members.allocate(context.applicant(), wanted, former, kept);
                     drop(members);
                     let now_ms = self.leader.monotonic_ms();
                     queue.extend(job.step(now_ms, rand::random(), Input::Slots(allocated)));

@@ -103,7 +103,7 @@ impl Execution {
             } => self.heard(context, (&task_manager_id, &address), &subtasks, patience),
             Input::Lost(gone) => match context.uses_any(&gone) {
                 Some(id) => Err(Failure {
-                    reason: format!("task manager {id} is lost"),
+                    reason: format!("lost task manager {id}"),
                     fatal: false,
                     hit: Hit::TaskManagers(gone),
                 }),
@@ -204,7 +204,7 @@ impl Execution {
         }
         Err(Failure {
             reason: format!(
-                "task manager {task_manager_id} at {address} runs no subtask of the job any more"
+                "task manager {task_manager_id} at {address} no longer runs any subtask of the job"
             ),
             fatal: false,
             hit: Hit::TaskManagers(vec![task_manager_id.to_owned()]),

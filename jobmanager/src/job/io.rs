@@ -156,7 +156,7 @@ pub async fn fetch_state(
     for (id, status) in &errors {
         tracing::info!(
             job = %next.fence.job_id,
-            "task manager {id} did not fetch the next attempt's state: {}", status.message()
+            "task manager {id} failed to prefetch state for the next attempt: {}", status.message()
         );
     }
 }
@@ -209,7 +209,10 @@ pub async fn trigger(
     if errors.is_empty() {
         return Ok(());
     }
-    Err(format!("could not be triggered: {}", describe(&errors)))
+    Err(format!(
+        "failed to trigger the checkpoint: {}",
+        describe(&errors)
+    ))
 }
 
 /// Says that a checkpoint is complete, or never will be.
@@ -287,7 +290,7 @@ pub async fn tear_down(
     for (id, status) in &errors {
         tracing::info!(
             job = %attempt.fence.job_id, attempt = attempt.fence.attempt,
-            "task manager {id} did not tear the attempt down: {}", status.message()
+            "task manager {id} failed to cancel the attempt: {}", status.message()
         );
     }
     errors.into_iter().map(|(id, _)| id).collect()

@@ -30,7 +30,7 @@ use kept::{Hit, Kept};
 use placement::Placement;
 use states::State;
 
-use crate::members::{Resources, Wanted};
+use crate::members::{Applicant, Resources, Wanted};
 use crate::parallelism::Rescale;
 use crate::restart_policy::RestartPolicy;
 
@@ -110,6 +110,11 @@ impl Context {
     pub fn ask(&mut self, action: Action) {
         self.tear_downs += u32::from(matches!(action, Action::TearDown));
         self.out.push(action);
+    }
+
+    /// The job, as the slot allocation sees it.
+    pub fn applicant(&self) -> Applicant<'_> {
+        Applicant::new(&self.job_id, &self.graph)
     }
 
     /// Slots that the job needs.

@@ -32,7 +32,7 @@ pub async fn prepare(
                 io::fetch_state(&leader.task_managers, &next, graph, restore.from).await;
             }
             Err((reason, _)) => {
-                tracing::info!(job = %fence.job_id, "the next attempt's state is not fetched beforehand: {reason}");
+                tracing::info!(job = %fence.job_id, "failed to prefetch state for the next attempt: {reason}");
             }
         }
     }

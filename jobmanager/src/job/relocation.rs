@@ -19,7 +19,7 @@ pub fn decide(context: &Context) -> Relocation {
         return Relocation::Stay;
     };
     if !context.has_checkpoint_directory() {
-        return Relocation::Stuck("takes no checkpoints, from which it could go on".to_owned());
+        return Relocation::Stuck("cannot move because checkpointing is disabled".to_owned());
     }
     let (needed, open) = (context.slots_wanted().least, context.resources.open_slots);
     if open >= needed {
@@ -28,7 +28,6 @@ pub fn decide(context: &Context) -> Relocation {
     if !context.knows_all_task_managers() {
         return Relocation::Stay;
     }
-    Relocation::Stuck(format!(
-        "needs {needed} slots, {open} are there on task managers that stay"
-    ))
+    let shortage = context.resources.shortage(needed);
+    Relocation::Stuck(format!("cannot move to other task managers: it {shortage}"))
 }

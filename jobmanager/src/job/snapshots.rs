@@ -32,7 +32,7 @@ pub async fn carry_out(
             let result = leader.propose(Command::BeginCheckpoint(begin)).await;
             let id = answered(result)?.and_then(|outcome| match outcome {
                 Outcome::CheckpointId(id) => Ok(id),
-                other => Err(format!("no checkpoint id, but {other:?}")),
+                other => Err(format!("expected a checkpoint ID, got {other:?}")),
             });
             Ok(Some(Event::Allocated(id)))
         }
@@ -65,7 +65,7 @@ pub async fn carry_out(
         } => {
             // Without descriptions a snapshot can be restored, but not read.
             let descriptions = weir_layout::describe(&graph).unwrap_or_else(|error| {
-                tracing::warn!(job = %fence.job_id, checkpoint = id, "the state is not described: {error}");
+                tracing::warn!(job = %fence.job_id, checkpoint = id, "failed to describe the state schema: {error}");
                 Vec::new()
             });
             let manifest = v1::Manifest {
@@ -89,7 +89,7 @@ pub async fn carry_out(
             if !completed {
                 let job = fence.job_id.clone();
                 metrics::counter!(metric_names::CHECKPOINTS_FAILED, "job" => job).increment(1);
-                tracing::info!(job = %fence.job_id, attempt = fence.attempt, checkpoint = id, "checkpoint is given up");
+                tracing::info!(job = %fence.job_id, attempt = fence.attempt, checkpoint = id, "checkpoint aborted");
             }
             let result = io::notify(&leader.task_managers, &attempt, id, completed).await;
             Ok(completed.then_some(Event::Committed { id, result }))

@@ -360,7 +360,11 @@ fn a_fatal_failure_and_one_without_restarts_end_the_job() {
 fn a_job_waits_for_slots_and_says_so() {
     let mut course = Course::open(&record(v1::JobState::Created, 0, false));
     course.asked();
-    let shortage = Shortage { needed: 2, free: 1 };
+    let shortage = Shortage {
+        needed: 2,
+        free: 1,
+        outdated: 0,
+    };
     course.does(Input::Slots(Err(shortage)), "");
     assert_eq!(
         course.job.status().waiting,

@@ -16,6 +16,13 @@ fn register(
     members.register(&request, now_ms, now_ms)
 }
 
+fn job(id: &str) -> Applicant<'_> {
+    Applicant {
+        id,
+        graph_version: 1,
+    }
+}
+
 fn heartbeat(members: &mut Members, id: &str, now_ms: i64) -> bool {
     let request = v1::HeartbeatRequest {
         task_manager_id: id.to_owned(),
@@ -99,13 +106,17 @@ fn who_cannot_be_reached_gets_no_work_until_it_is_heard_of() {
     members.not_reached("a");
     assert_eq!(
         members
-            .allocate("j", Wanted::exactly(1), &[], 0)
+            .allocate(job("j"), Wanted::exactly(1), &[], 0)
             .unwrap_err()
             .free,
         0
     );
     heartbeat(&mut members, "a", 10);
-    assert!(members.allocate("j", Wanted::exactly(1), &[], 0).is_ok());
+    assert!(
+        members
+            .allocate(job("j"), Wanted::exactly(1), &[], 0)
+            .is_ok()
+    );
 }
 
 #[test]
@@ -113,9 +124,11 @@ fn who_drains_gets_no_work_and_keeps_what_it_has_until_it_is_released() {
     let mut members = Members::default();
     register(&mut members, "a", "h:1", 2, 0);
     register(&mut members, "b", "h:2", 2, 0);
-    members.allocate("j", Wanted::exactly(2), &[], 0).unwrap();
-    assert_eq!(members.open_to("j").open_slots, 4);
-    assert_eq!(members.open_to("other").open_slots, 2);
+    members
+        .allocate(job("j"), Wanted::exactly(2), &[], 0)
+        .unwrap();
+    assert_eq!(members.open_to(job("j")).open_slots, 4);
+    assert_eq!(members.open_to(job("other")).open_slots, 2);
     let before = members.version();
     let leaves = v1::HeartbeatRequest {
         task_manager_id: "a".to_owned(),
@@ -126,26 +139,29 @@ fn who_drains_gets_no_work_and_keeps_what_it_has_until_it_is_released() {
     assert!(members.version() > before);
     let draining = BTreeSet::from(["a".to_owned()]);
     let open = |open_slots| Resources {
+        outdated_slots: 0,
         open_slots,
         draining: draining.clone(),
     };
-    assert_eq!(members.open_to("j"), open(2));
-    assert_eq!(members.open_to("other"), open(1));
+    assert_eq!(members.open_to(job("j")), open(2));
+    assert_eq!(members.open_to(job("other")), open(1));
     assert_eq!(members.holders("a"), BTreeSet::from(["j".to_owned()]));
     members.release("j");
     assert!(members.holders("a").is_empty());
-    let places = members.allocate("j", Wanted::exactly(2), &[], 0).unwrap();
+    let places = members
+        .allocate(job("j"), Wanted::exactly(2), &[], 0)
+        .unwrap();
     assert!(places.iter().all(|place| place.task_manager_id == "b"));
     assert_eq!(
         members
-            .allocate("other", Wanted::exactly(1), &[], 0)
+            .allocate(job("other"), Wanted::exactly(1), &[], 0)
             .unwrap_err()
             .free,
         0
     );
     // A heartbeat that was under way does not call it back.
     heartbeat(&mut members, "a", 2);
-    assert_eq!(members.open_to("other"), open(0));
+    assert_eq!(members.open_to(job("other")), open(0));
 }
 
 #[test]
@@ -153,7 +169,7 @@ fn who_wants_a_range_gets_what_there_is() {
     let mut members = Members::default();
     register(&mut members, "a", "h:1", 3, 0);
     for (least, most, expected) in [(1, 2, Some(2)), (1, 8, Some(3)), (4, 8, None)] {
-        let allocated = members.allocate("j", Wanted { least, most }, &[], 0);
+        let allocated = members.allocate(job("j"), Wanted { least, most }, &[], 0);
         assert_eq!(allocated.ok().map(|places| places.len()), expected);
         members.release("j");
     }
@@ -165,13 +181,15 @@ fn successors_stay_in_the_slots_that_have_their_state() {
     for id in ["a", "b", "c"] {
         register(&mut members, id, id, 2, 0);
     }
-    let former = members.allocate("j", Wanted::exactly(2), &[], 0).unwrap();
+    let former = members
+        .allocate(job("j"), Wanted::exactly(2), &[], 0)
+        .unwrap();
     members
-        .allocate("other", Wanted::exactly(1), &[], 0)
+        .allocate(job("other"), Wanted::exactly(1), &[], 0)
         .unwrap();
     let slots = |members: &Members, count, by_index| {
         let places = members
-            .successors("j", Wanted::exactly(count), &former, by_index)
+            .successors(job("j"), Wanted::exactly(count), &former, by_index)
             .ok()?;
         let names = places.iter().map(|it| format!("{}{}", it.address, it.slot));
         Some(names.collect::<Vec<_>>().join(" "))
@@ -187,7 +205,9 @@ fn successors_stay_in_the_slots_that_have_their_state() {
 fn a_slot_has_one_holder() {
     let mut members = Members::default();
     register(&mut members, "a", "h:1", 2, 0);
-    let places = members.allocate("j1", Wanted::exactly(1), &[], 0).unwrap();
+    let places = members
+        .allocate(job("j1"), Wanted::exactly(1), &[], 0)
+        .unwrap();
     assert_eq!((places[0].address.as_str(), places[0].slot), ("h:1", 0));
     // Held by a job of the former leader, before its task manager is there.
     let other = v1::SlotPlace {
@@ -201,7 +221,7 @@ fn a_slot_has_one_holder() {
     register(&mut members, "b", "h:2", 1, 0);
     assert_eq!(
         members
-            .allocate("j3", Wanted::exactly(2), &[], 0)
+            .allocate(job("j3"), Wanted::exactly(2), &[], 0)
             .unwrap_err()
             .free,
         1
@@ -209,10 +229,68 @@ fn a_slot_has_one_holder() {
     members.release("j2");
     assert_eq!(
         members
-            .allocate("j3", Wanted::exactly(2), &[], 0)
+            .allocate(job("j3"), Wanted::exactly(2), &[], 0)
             .unwrap()
             .len(),
         2
     );
     assert_eq!(members.free_slots("a") + members.free_slots("b"), 0);
+}
+
+#[test]
+fn a_job_gets_slots_only_on_task_managers_that_can_run_its_graph() {
+    let mut members = Members::default();
+    register(&mut members, "old", "h:1", 4, 0);
+    let new = v1::RegisterTaskManagerRequest {
+        task_manager_id: "new".to_owned(),
+        address: "h:2".to_owned(),
+        slots: 2,
+        max_job_graph_version: 2,
+        ..Default::default()
+    };
+    members.register(&new, 0, 0);
+    let modern = Applicant {
+        id: "j",
+        graph_version: 2,
+    };
+    let on_new = |places: &[v1::SlotPlace]| {
+        assert!(places.iter().all(|place| place.task_manager_id == "new"));
+        places.len()
+    };
+    let shortage = Shortage {
+        needed: 3,
+        free: 2,
+        outdated: 4,
+    };
+    assert!(shortage.to_string().contains("too old to run this job"));
+    assert_eq!(members.open_to(job("j")).open_slots, 6);
+    assert_eq!(members.open_to(modern).shortage(3), shortage);
+
+    // First placement or restart, then region failover, which keeps a slot.
+    let three = Wanted::exactly(3);
+    assert_eq!(members.allocate(modern, three, &[], 0), Err(shortage));
+    let first = members
+        .allocate(modern, Wanted::exactly(1), &[], 0)
+        .unwrap();
+    assert_eq!(on_new(&first), 1);
+    assert_eq!(members.allocate(modern, three, &first, 1), Err(shortage));
+
+    // Rescale, then adaptive parallelism.
+    assert_eq!(
+        members.successors(modern, three, &first, false),
+        Err(shortage)
+    );
+    let adaptive = Wanted { least: 1, most: 6 };
+    let grown = members.successors(modern, adaptive, &first, false).unwrap();
+    assert_eq!(on_new(&grown), 2);
+
+    // Drain.
+    let draining = v1::HeartbeatRequest {
+        task_manager_id: "new".to_owned(),
+        draining: true,
+        ..Default::default()
+    };
+    members.heartbeat(&draining, 0, 0);
+    let stuck = members.successors(modern, adaptive, &first, false);
+    assert_eq!(stuck.map_err(|it| (it.free, it.outdated)), Err((0, 4)));
 }

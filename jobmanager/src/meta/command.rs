@@ -10,7 +10,15 @@ pub fn at(now_ms: i64, command: Command) -> v1::MetaCommand {
     v1::MetaCommand {
         now_ms,
         command: Some(command),
+        // Set when the entry is proposed.
+        cluster_version: 0,
     }
+}
+
+/// The entry that raises the cluster version.
+pub fn raise_version(version: u32) -> v1::MetaCommand {
+    let raise = v1::RaiseClusterVersionCommand { version };
+    at(0, Command::RaiseClusterVersion(raise))
 }
 
 /// A change of state without an error.

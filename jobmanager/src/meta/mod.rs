@@ -5,6 +5,7 @@
 
 pub mod apply;
 pub mod command;
+pub mod version;
 pub mod view;
 
 pub use view::{MetaState, Outcome, Refusal};

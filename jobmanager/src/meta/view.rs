@@ -6,8 +6,7 @@ use std::sync::Arc;
 use prost::Message as _;
 use weir_proto::v1;
 
-/// Version of [`v1::MetaSnapshot`]'s meaning.
-const SNAPSHOT_FORMAT: u32 = 1;
+use super::version::{MAX_CLUSTER_VERSION, Unreadable, reported};
 
 /// What a command gave.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +30,8 @@ pub struct MetaState {
     /// Job managers by id; changed by Raft's own entries, not by commands.
     pub members: BTreeMap<u64, v1::JobManagerMember>,
     pub(super) jobs: BTreeMap<String, Arc<v1::JobRecord>>,
+    /// 0 until the version is first raised.
+    pub(super) cluster_version: u32,
 }
 
 /// Whether a job in this state will never run again.
@@ -46,8 +47,13 @@ impl MetaState {
     pub fn of_members(members: BTreeMap<u64, v1::JobManagerMember>) -> Self {
         Self {
             members,
-            jobs: BTreeMap::new(),
+            ..Self::default()
         }
+    }
+
+    /// Determines which commands may enter the log; see [`super::version`].
+    pub fn cluster_version(&self) -> u32 {
+        reported(self.cluster_version)
     }
 
     /// A job by its id.
@@ -60,19 +66,19 @@ impl MetaState {
         self.jobs.values()
     }
 
-    /// The jobs that a submission made.
-    pub fn jobs_of_request(&self, request_id: &str) -> Vec<String> {
+    /// The jobs that a submission made. An empty request ID matches none.
+    pub fn jobs_of_request(&self, request_id: &str) -> Vec<Arc<v1::JobRecord>> {
         self.jobs
             .values()
-            .filter(|job| job.request_id == request_id)
-            .map(|job| job.job_id.clone())
+            .filter(|job| !request_id.is_empty() && job.request_id == request_id)
+            .cloned()
             .collect()
     }
 
     /// As the content of a Raft snapshot.
     pub fn encode(&self) -> Vec<u8> {
         v1::MetaSnapshot {
-            format_version: SNAPSHOT_FORMAT,
+            format_version: self.cluster_version(),
             jobs: self.jobs.values().map(|job| (**job).clone()).collect(),
             members: self.members.values().cloned().collect(),
         }
@@ -80,19 +86,18 @@ impl MetaState {
     }
 
     /// From the content of a Raft snapshot; empty bytes are the empty state.
-    pub fn decode(bytes: &[u8]) -> Result<Self, Refusal> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
         if bytes.is_empty() {
             return Ok(Self::default());
         }
-        let snapshot = v1::MetaSnapshot::decode(bytes)
-            .map_err(|error| Refusal(format!("the state's snapshot cannot be read: {error}")))?;
-        if snapshot.format_version != SNAPSHOT_FORMAT {
-            return Err(Refusal(format!(
-                "the state's snapshot has format {}, this version of Weir reads {SNAPSHOT_FORMAT}",
-                snapshot.format_version
-            )));
-        }
+        let snapshot = v1::MetaSnapshot::decode(bytes).map_err(Unreadable::corrupt)?;
+        let cluster_version = match snapshot.format_version {
+            0 => return Err(Unreadable::corrupt("no version")),
+            known @ 1..=MAX_CLUSTER_VERSION => known,
+            newer => return Err(Unreadable::NewerVersion(newer)),
+        };
         Ok(Self {
+            cluster_version,
             members: snapshot
                 .members
                 .into_iter()

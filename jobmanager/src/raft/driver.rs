@@ -19,14 +19,16 @@ use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
 use tokio::sync::watch;
 use weir_proto::v1;
 
-use super::handle::{ProposeError, RaftStatus, Reply, address, takes_part};
+use super::handle::{Peers, ProposeError, RaftStatus, Reply, address, takes_part};
 use super::log_store::{LogStore, LogStoreError};
 use super::membership::{self, Change, Seen};
 use super::network::{Outbox, Target};
 use super::node::{Input, StartError, TICK, Who};
 use super::reads::Reads;
 use super::snapshot;
-use crate::meta::{MetaState, Outcome, Refusal};
+use super::upgrade::{self, Builds};
+use crate::meta::version::{MAX_CLUSTER_VERSION, Unreadable};
+use crate::meta::{MetaState, Outcome, command};
 
 /// A peer that was heard of within this time counts as active.
 const ALIVE: Duration = Duration::from_secs(2);
@@ -47,13 +49,19 @@ pub(super) struct Driver {
     pub(super) reads: Reads,
     /// When a peer was last heard of.
     pub(super) heard: HashMap<u64, Instant>,
+    pub(super) builds: Builds,
+    /// See [`upgrade::next_version`].
+    pub(super) founded_with: Option<u32>,
+    /// Term and index of the last entry by which this member proposed to raise the cluster version.
+    pub(super) raise: Option<(u64, u64)>,
     /// Tells this run's entries from those of a former run of the same member.
     pub(super) run: u64,
     pub(super) next_proposal: u64,
     pub(super) applied: u64,
     pub(super) applied_term: u64,
-    /// Since the last snapshot: a new one is due, because members that come later need one in which they are.
-    pub(super) members_changed: bool,
+    /// Set when the members change, because a new member needs a snapshot that includes it. Also
+    /// set when the cluster version rises, because older releases refuse only newer snapshots.
+    pub(super) snapshot_wanted: bool,
     pub(super) alone: bool,
 }
 
@@ -91,13 +99,23 @@ impl Driver {
 
     fn take(&mut self, input: Input) -> Result<(), String> {
         match input {
-            Input::Step(message) => self.step(*message),
+            Input::Step(message, sender) => {
+                self.builds.insert(message.from, sender);
+                self.step(*message);
+            }
             Input::Met { id, target } => self.outbox.meet(id, target),
             Input::Propose { command, reply } => self.propose(command, reply),
-            Input::Change { change, reply } => self.change(&change, reply),
+            Input::Change {
+                change,
+                max_cluster_version,
+                reply,
+            } => self.change(&change, max_cluster_version, reply),
             Input::Read { reply } => self.read(reply),
             // Whoever asked may have given up.
-            Input::Active { reply } => drop(reply.send(Ok(self.seen().active))),
+            Input::Peers { reply } => drop(reply.send(Ok(Peers {
+                active: self.seen().active,
+                builds: self.builds.clone(),
+            }))),
             Input::Yield => self.yield_leadership(),
             Input::Unreachable { peer } => self.raft.report_unreachable(peer),
             Input::SnapshotSent { peer, ok } => {
@@ -110,7 +128,7 @@ impl Driver {
             }
             Input::Expelled { why } => return Err(why),
             // Only before this member takes part; or handled by the loop.
-            Input::Found | Input::Claim { .. } | Input::Stop => {}
+            Input::Found { .. } | Input::Claim { .. } | Input::Stop => {}
         }
         Ok(())
     }
@@ -120,7 +138,8 @@ impl Driver {
         let last = self.raft.raft.raft_log.last_index();
         if message.get_msg_type() == MessageType::MsgHeartbeat && message.commit > last {
             tracing::error!(
-                "the leader knows this job manager's log up to entry {}, but it ends at {last}: was its data folder replaced?",
+                "the leader expects this job manager's Raft log to reach index {}, but it ends at \
+                 {last}; its data directory may have been replaced",
                 message.commit
             );
             message.commit = last;
@@ -163,13 +182,19 @@ impl Driver {
         }
     }
 
-    fn change(&mut self, change: &Change, reply: Reply<Outcome>) {
+    fn change(&mut self, change: &Change, max_cluster_version: u32, reply: Reply<Outcome>) {
         if !self.leads() {
             let _ = reply.send(Err(ProposeError::NotLeader));
             return;
         }
-        if self.raft.raft.has_pending_conf() {
+        if self.raft.raft.has_pending_conf() || self.is_raising_version() {
             let _ = reply.send(Err(under_way()));
+            return;
+        }
+        if let Change::Add(member) | Change::Rejoin(member) = change
+            && let Err(error) = upgrade::admit(&self.view.read(), member.id, max_cluster_version)
+        {
+            let _ = reply.send(Err(membership::Refusal::Wrong(error.to_string()).into()));
             return;
         }
         let planned = membership::plan(&self.view.read().members, change, &self.seen());
@@ -191,6 +216,34 @@ impl Driver {
         let (id, context) = self.next_context();
         let proposed = self.raft.propose_conf_change(context, entry);
         self.proposed(id, proposed, reply);
+    }
+
+    fn is_raising_version(&self) -> bool {
+        self.raise
+            .is_some_and(|(term, index)| term == self.raft.raft.term && self.applied < index)
+    }
+
+    /// Proposes a newer cluster version if all members support it. This never overlaps with a
+    /// membership change, so the members that were checked are those that apply the entry.
+    fn raise_version(&mut self) {
+        let view = self.view.read();
+        if view.cluster_version() == MAX_CLUSTER_VERSION
+            || !self.leads()
+            || self.applied_term != self.raft.raft.term
+            || self.raft.raft.has_pending_conf()
+            || self.is_raising_version()
+        {
+            return;
+        }
+        let next = upgrade::next_version(&view, &self.builds, &self.seen(), self.founded_with);
+        let Some(version) = next else {
+            return;
+        };
+        let entry = command::raise_version(version).encode_to_vec();
+        // Fails during a leadership transfer; the next leader proposes it then.
+        if self.raft.propose(Vec::new(), entry).is_ok() {
+            self.raise = Some((self.raft.raft.term, self.raft.raft.raft_log.last_index()));
+        }
     }
 
     fn seen(&self) -> Seen {
@@ -239,6 +292,7 @@ impl Driver {
     }
 
     fn process_ready(&mut self) -> Result<(), String> {
+        self.raise_version();
         while self.raft.has_ready() {
             let mut ready = self.raft.ready();
             self.send(ready.take_messages());
@@ -258,14 +312,15 @@ impl Driver {
             self.send(light.take_messages());
             self.apply(light.take_committed_entries())?;
             self.raft.advance_apply();
+            self.raise_version();
         }
         self.reads.applied(self.applied);
-        if self.members_changed || snapshot::is_due(self.raft.store()) {
+        if self.snapshot_wanted || snapshot::is_due(self.raft.store()) {
             let view = Arc::clone(&self.view);
             let store = self.raft.mut_store();
             snapshot::compact(store, &view.read(), self.applied, &self.conf_state)
                 .map_err(|error| error.to_string())?;
-            self.members_changed = false;
+            self.snapshot_wanted = false;
         }
         self.check_membership()?;
         self.publish_status();
@@ -284,10 +339,7 @@ impl Driver {
             let metadata = snapshot.get_metadata();
             (self.applied, self.applied_term) = (metadata.index, metadata.term);
             self.conf_state = metadata.get_conf_state().clone();
-            match MetaState::decode(&snapshot.data) {
-                Ok(state) => *self.view.write() = state,
-                Err(error) => return Err(self.raft.store().unreadable(&error.to_string())),
-            }
+            *self.view.write() = snapshot::decode(&snapshot)?;
             self.raft.mut_store().install(snapshot)?;
             self.link_peers();
         }
@@ -296,16 +348,19 @@ impl Driver {
 
     fn apply(&mut self, entries: Vec<Entry>) -> Result<(), String> {
         for entry in entries {
-            self.applied = entry.index;
-            self.applied_term = entry.term;
-            let result = match entry.get_entry_type() {
+            let index = entry.index;
+            let applied = match entry.get_entry_type() {
                 EntryType::EntryNormal if entry.data.is_empty() => {
                     // A leader's first entry; or what Raft makes of a change of the members that comes during another one.
-                    Err(under_way())
+                    Ok(Err(under_way()))
                 }
                 EntryType::EntryNormal => self.apply_command(&entry),
-                _ => self.apply_change(&entry).map(|()| Ok(Outcome::Done))?,
+                EntryType::EntryConfChange => self.apply_change(&entry).map(|()| Ok(Outcome::Done)),
+                EntryType::EntryConfChangeV2 => Err(Unreadable::UnknownCommand),
             };
+            let result =
+                applied.map_err(|reason| LogStoreError::Entry { index, reason }.to_string())?;
+            (self.applied, self.applied_term) = (index, entry.term);
             if let Some(reply) = self.waiter(&entry.context) {
                 let _ = reply.send(result);
             }
@@ -313,36 +368,49 @@ impl Driver {
         Ok(())
     }
 
-    fn apply_command(&mut self, entry: &Entry) -> Result<Outcome, ProposeError> {
-        let result = match v1::MetaCommand::decode(&entry.data[..]) {
-            Ok(command) => self.view.write().apply(&command),
-            Err(error) => Err(Refusal(format!("entry {}: {error}", entry.index))),
-        };
+    /// The outer error stops this job manager; the inner result goes to the proposer.
+    fn apply_command(
+        &mut self,
+        entry: &Entry,
+    ) -> Result<Result<Outcome, ProposeError>, Unreadable> {
+        let command = self.view.read().read_entry(&entry.data)?;
+        let mut view = self.view.write();
+        let before = view.cluster_version();
+        let result = view.apply(&command);
+        if view.cluster_version() != before {
+            tracing::info!("cluster version raised to {}", view.cluster_version());
+            self.snapshot_wanted = true;
+        }
         if let Err(refusal) = &result {
             tracing::debug!(index = entry.index, "command refused: {refusal}");
         }
-        result.map_err(ProposeError::Refused)
+        Ok(result.map_err(ProposeError::Refused))
     }
 
-    fn apply_change(&mut self, entry: &Entry) -> Result<(), String> {
-        let failed = |error: &dyn std::fmt::Display| format!("entry {}: {error}", entry.index);
+    fn apply_change(&mut self, entry: &Entry) -> Result<(), Unreadable> {
         let mut change = ConfChange::default();
         change
             .merge_from_bytes(&entry.data)
-            .map_err(|error| failed(&error))?;
+            .map_err(Unreadable::corrupt)?;
         let member =
-            v1::JobManagerMember::decode(&change.context[..]).map_err(|error| failed(&error))?;
+            v1::JobManagerMember::decode(&change.context[..]).map_err(Unreadable::corrupt)?;
+        if v1::JobManagerRole::try_from(member.role).is_err() {
+            return Err(Unreadable::UnknownCommand);
+        }
         self.conf_state = self
             .raft
             .apply_conf_change(&change)
-            .map_err(|error| failed(&error))?;
+            .map_err(Unreadable::corrupt)?;
         tracing::info!(
             id = member.id, address = %member.address, role = member.role().as_str_name(),
-            voters = ?self.conf_state.voters, "the job managers have changed"
+            voters = ?self.conf_state.voters, "job manager membership changed"
         );
         self.heard.remove(&member.id);
+        if member.id != self.who.id {
+            self.builds.remove(&member.id);
+        }
         self.view.write().members.insert(member.id, member);
-        self.members_changed = true;
+        self.snapshot_wanted = true;
         self.link_peers();
         Ok(())
     }
@@ -388,15 +456,17 @@ impl Driver {
     fn publish_status(&mut self) {
         let raft = &self.raft.raft;
         let has_state = self.raft.store().has_state();
+        let before = *self.status.borrow();
+        // A new leader first completes a version change, so a new cluster starts at the newest.
+        let ready = (before.leading && before.term == raft.term) || !self.is_raising_version();
         let status = RaftStatus {
             term: raft.term,
             leader: raft.leader_id,
-            leading: raft.state == StateRole::Leader && self.applied_term == raft.term,
+            leading: raft.state == StateRole::Leader && self.applied_term == raft.term && ready,
             incarnation: Some(self.incarnation),
             has_state,
             blank: has_state && self.raft.store().is_blank(),
         };
-        let before = *self.status.borrow();
         if before == status {
             return;
         }
@@ -415,6 +485,6 @@ impl Driver {
 }
 
 fn under_way() -> ProposeError {
-    let why = "another change of the job managers is under way; try again".to_owned();
+    let why = "another membership or cluster version change is in progress; try again".to_owned();
     membership::Refusal::NotNow(why).into()
 }

@@ -11,6 +11,7 @@ use super::handle::RaftHandle;
 use super::membership::{Description, Entry, entry};
 use super::network::Links;
 use crate::error::LEADER_KEY;
+use crate::meta::version::{MAX_CLUSTER_VERSION, reported};
 
 const ASK_EVERY: Duration = Duration::from_millis(100);
 const ASK_LATER: Duration = Duration::from_secs(1);
@@ -26,15 +27,20 @@ const SAY_EVERY: Duration = Duration::from_secs(10);
 /// A member without data: founds the cluster or asks to be let in, until it has a state.
 pub async fn come_in(raft: RaftHandle, links: Links, now_ms: u64) {
     if raft.status().borrow().incarnation.is_none() {
-        match decide(&raft, &links).await {
+        let (entry, peers) = decide(&raft, &links).await;
+        match entry {
             Entry::Join => {
                 tracing::warn!(
                     id = raft.own().id,
-                    "this job manager has no data, but its cluster exists already: it waits to be let in and does not vote before"
+                    "the data directory is empty but the cluster already exists; waiting to join \
+                     it before voting"
                 );
                 raft.claim(now_ms);
             }
-            _ => raft.found(),
+            _ => {
+                let versions = peers.iter().map(|peer| peer.max_cluster_version);
+                raft.found(versions.fold(MAX_CLUSTER_VERSION, u32::min));
+            }
         }
         let mut status = raft.status();
         if status.wait_for(|s| s.incarnation.is_some()).await.is_err() {
@@ -54,7 +60,8 @@ fn others(raft: &RaftHandle) -> Vec<String> {
         .collect()
 }
 
-async fn decide(raft: &RaftHandle, links: &Links) -> Entry {
+/// Also returns the answers that the decision is based on.
+async fn decide(raft: &RaftHandle, links: &Links) -> (Entry, Vec<Description>) {
     let (started, others) = (Instant::now(), others(raft));
     let mut said: Option<Instant> = None;
     loop {
@@ -69,12 +76,12 @@ async fn decide(raft: &RaftHandle, links: &Links) -> Entry {
         let patient = started.elapsed() < PATIENCE;
         let entry = entry(raft.own().id, raft.configured.len(), &heard, patient);
         if entry != Entry::Wait {
-            return entry;
+            return (entry, heard);
         }
         if !patient && said.is_none_or(|at| at.elapsed() >= SAY_EVERY) {
             said = Some(Instant::now());
             tracing::warn!(
-                "waits for most of the job managers, {} of {} others answer: {}",
+                "waiting for a quorum of job managers; {} of {} peers are reachable: {}",
                 heard.len(),
                 others.len(),
                 reasons.join("; ")
@@ -91,10 +98,11 @@ async fn describe(links: &Links, address: &str) -> Result<Description, String> {
     };
     match tokio::time::timeout(ASK_TIMEOUT, client.describe(request)).await {
         Ok(Ok(answer)) => Ok(Description {
-            blank: answer.into_inner().blank,
+            blank: answer.get_ref().blank,
+            max_cluster_version: reported(answer.get_ref().max_cluster_version),
         }),
         Ok(Err(status)) => Err(format!("{address}: {}", status.message())),
-        Err(_) => Err(format!("{address}: no answer")),
+        Err(_) => Err(format!("{address}: timed out")),
     }
 }
 
@@ -113,6 +121,7 @@ async fn join(raft: &RaftHandle, links: &Links) {
             id: raft.own().id,
             incarnation,
             address: raft.own().address.clone(),
+            max_cluster_version: MAX_CLUSTER_VERSION,
         };
         let mut reason = String::new();
         for address in hint.take().into_iter().chain(others(raft)) {
@@ -129,7 +138,10 @@ async fn join(raft: &RaftHandle, links: &Links) {
         }
         if !reason.is_empty() && said.is_none_or(|at| at.elapsed() >= SAY_EVERY) {
             said = Some(Instant::now());
-            tracing::warn!(id = raft.own().id, "not let in yet: {reason}");
+            tracing::warn!(
+                id = raft.own().id,
+                "failed to join the cluster, retrying: {reason}"
+            );
         }
         // With the first snapshot there is a state.
         let _ = tokio::time::timeout(JOIN_EVERY, status.wait_for(|s| s.has_state)).await;
@@ -142,7 +154,7 @@ async fn ask(links: &Links, address: &str, request: v1::JoinRequest) -> Result<(
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     match tokio::time::timeout(JOIN_TIMEOUT, client.join(request)).await {
         Ok(answer) => answer.map(drop),
-        Err(_) => Err(Status::deadline_exceeded("no answer")),
+        Err(_) => Err(Status::deadline_exceeded("timed out")),
     }
 }
 

@@ -1,8 +1,8 @@
 //! What everything else says to the node, and what it sees of it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::RwLock;
@@ -14,6 +14,8 @@ use weir_proto::v1;
 use super::membership::{self, Change};
 use super::network::Target;
 use super::node::Input;
+use super::upgrade::{Build, Builds};
+use crate::meta::version::MAX_CLUSTER_VERSION;
 use crate::meta::{MetaState, Outcome, Refusal};
 
 /// A proposal that is not applied in this time is given up; it may still be applied later.
@@ -42,10 +44,10 @@ pub struct RaftStatus {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ProposeError {
     /// Another member leads, or none does. The command was not taken.
-    #[error("this job manager does not lead")]
+    #[error("this job manager is not the leader")]
     NotLeader,
     /// Leadership was lost, or time ran out, with the command under way: it may or may not take effect.
-    #[error("the command's fate is not known: {0}")]
+    #[error("the outcome of the operation is unknown: {0}")]
     Unknown(String),
     /// It was applied, and the state refused it.
     #[error(transparent)]
@@ -53,6 +55,15 @@ pub enum ProposeError {
     /// The members do not change like this.
     #[error(transparent)]
     Membership(#[from] membership::Refusal),
+}
+
+/// What the leader knows about the job managers, including itself.
+#[derive(Debug, Clone)]
+pub struct Peers {
+    /// Those that sent a message within the last two seconds.
+    pub active: BTreeSet<u64>,
+    /// The versions that they last reported.
+    pub builds: Builds,
 }
 
 /// How a proposal ended.
@@ -66,11 +77,14 @@ pub struct RaftHandle {
     pub(super) status: watch::Receiver<RaftStatus>,
     pub(super) view: Arc<RwLock<MetaState>>,
     pub(super) configured: Arc<BTreeMap<u64, String>>,
+    pub(super) failure: Arc<OnceLock<String>>,
 }
 
 impl RaftHandle {
     /// Replicates a command and gives its result when it is applied here.
-    pub async fn propose(&self, command: &v1::MetaCommand) -> Result<Outcome, ProposeError> {
+    pub async fn propose(&self, mut command: v1::MetaCommand) -> Result<Outcome, ProposeError> {
+        let stamped = self.view.read().stamp(&mut command);
+        stamped.map_err(|error| Refusal(error.to_string()))?;
         let command = command.encode_to_vec();
         self.ask(PROPOSE_TIMEOUT, |reply| Input::Propose { command, reply })
             .await
@@ -78,9 +92,22 @@ impl RaftHandle {
 
     /// Takes the next step of a change of the members, if there is one.
     pub async fn change(&self, change: Change) -> Result<(), ProposeError> {
-        self.ask(PROPOSE_TIMEOUT, |reply| Input::Change { change, reply })
-            .await
-            .map(drop)
+        self.admit(change, MAX_CLUSTER_VERSION).await
+    }
+
+    /// Like [`change`](Self::change), for another job manager that is added or rejoins. It is
+    /// refused if it does not support the cluster version.
+    pub async fn admit(
+        &self,
+        change: Change,
+        max_cluster_version: u32,
+    ) -> Result<(), ProposeError> {
+        let input = |reply| Input::Change {
+            change,
+            max_cluster_version,
+            reply,
+        };
+        self.ask(PROPOSE_TIMEOUT, input).await.map(drop)
     }
 
     /// Comes back when this member has been the leader after the call, and has applied everything that was committed before it: what is
@@ -89,10 +116,17 @@ impl RaftHandle {
         self.ask(READ_TIMEOUT, |reply| Input::Read { reply }).await
     }
 
-    /// The members that this one, the leader, has heard of within the last two seconds.
-    pub async fn active(&self) -> Result<BTreeSet<u64>, ProposeError> {
-        self.ask(READ_TIMEOUT, |reply| Input::Active { reply })
-            .await
+    /// Only the leader answers.
+    pub async fn peers(&self) -> Result<Peers, ProposeError> {
+        self.ask(READ_TIMEOUT, |reply| Input::Peers { reply }).await
+    }
+
+    /// Waits until the Raft thread has ended, and returns the reason.
+    pub async fn stopped(&self) -> String {
+        let mut status = self.status.clone();
+        while status.changed().await.is_ok() {}
+        let failure = self.failure.get().cloned();
+        failure.unwrap_or_else(|| "the Raft thread has stopped".to_owned())
     }
 
     async fn ask<T>(
@@ -107,15 +141,19 @@ impl RaftHandle {
         match self.input.try_send(input(reply)) {
             Ok(()) => {}
             Err(TrySendError::Full(_)) => {
-                return Err(ProposeError::Unknown("too many commands wait".to_owned()));
+                return Err(ProposeError::Unknown(
+                    "the Raft proposal queue is full".to_owned(),
+                ));
             }
             Err(TrySendError::Disconnected(_)) => return Err(ProposeError::NotLeader),
         }
         match tokio::time::timeout(limit, result).await {
             Ok(Ok(result)) => result,
-            Ok(Err(_)) => Err(ProposeError::Unknown("the process is ending".to_owned())),
+            Ok(Err(_)) => Err(ProposeError::Unknown(
+                "the job manager is shutting down".to_owned(),
+            )),
             Err(_) => Err(ProposeError::Unknown(format!(
-                "not replicated within {} s; do most job managers run?",
+                "replication timed out after {} s; check that a quorum of job managers is running",
                 limit.as_secs()
             ))),
         }
@@ -132,13 +170,15 @@ impl RaftHandle {
         }
         let yielded = status.wait_for(|status| !status.leading && status.leader != 0);
         if tokio::time::timeout(limit, yielded).await.is_err() {
-            tracing::info!("no other job manager has taken over yet");
+            tracing::info!("leadership transfer timed out");
         }
     }
 
     /// The cluster does not exist yet: this member founds it together with those in the configuration.
-    pub(super) fn found(&self) {
-        let _ = self.input.try_send(Input::Found);
+    pub(super) fn found(&self, max_cluster_version: u32) {
+        let _ = self.input.try_send(Input::Found {
+            max_cluster_version,
+        });
     }
 
     /// The cluster exists: this data folder waits to be let in.
@@ -156,8 +196,8 @@ impl RaftHandle {
     }
 
     /// Gives a message of a peer to Raft; dropped if the thread is far behind.
-    pub fn step(&self, message: Message) {
-        let _ = self.input.try_send(Input::Step(Box::new(message)));
+    pub fn step(&self, message: Message, sender: Build) {
+        let _ = self.input.try_send(Input::Step(Box::new(message), sender));
     }
 
     /// The newest status; changes can be awaited.

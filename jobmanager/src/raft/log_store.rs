@@ -11,6 +11,8 @@ use raft::prelude::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use rocksdb::{DB, IteratorMode, Options, WriteBatch, WriteOptions};
 
+use crate::meta::version::Unreadable;
+
 const IDENTITY: &[u8] = b"m/identity";
 const HARD_STATE: &[u8] = b"m/hard_state";
 const SNAPSHOT: &[u8] = b"m/snapshot";
@@ -22,16 +24,33 @@ const GENESIS: u64 = 1;
 #[derive(Debug, thiserror::Error)]
 pub enum LogStoreError {
     /// RocksDB's own words, with the folder.
-    #[error("job manager data folder {path}: {message}")]
+    #[error("job manager data directory {path}: {message}")]
     Io {
         /// The folder.
         path: PathBuf,
         /// What failed.
         message: String,
     },
+    /// A Raft snapshot, stored or received, cannot be loaded.
+    #[error("cannot load the Raft snapshot at log index {index}: {reason}")]
+    Snapshot {
+        /// Index of the last entry that it covers.
+        index: u64,
+        /// The cause and the fix.
+        reason: Unreadable,
+    },
+    /// A committed entry cannot be applied.
+    #[error("cannot apply the Raft log entry at index {index}: {reason}")]
+    Entry {
+        /// Its index.
+        index: u64,
+        /// The cause and the fix.
+        reason: Unreadable,
+    },
     /// The folder was written by another cluster.
     #[error(
-        "job manager data folder {path} belongs to cluster '{found}', this process is configured for '{configured}'"
+        "job manager data directory {path} belongs to cluster '{found}', but cluster_id is \
+         '{configured}'"
     )]
     OtherCluster {
         /// The folder.
@@ -43,7 +62,8 @@ pub enum LogStoreError {
     },
     /// The folder was written by another member.
     #[error(
-        "job manager data folder {path} belongs to job manager {found_id}, this process is configured as job manager {id}"
+        "job manager data directory {path} belongs to job manager {found_id}, but jobmanager.id \
+         is {id}"
     )]
     OtherMember {
         /// The folder.
@@ -108,9 +128,12 @@ impl LogStore {
         };
         std::fs::create_dir_all(path).map_err(|error| fail(error.to_string()))?;
         let db = DB::open(&options(), path).map_err(|error| match error.into_string() {
-            taken if taken.contains("lock file") || taken.contains("lock hold by") => fail(
-                format!("another job manager uses it, give each a folder of its own ({taken})"),
-            ),
+            taken if taken.contains("lock file") || taken.contains("lock hold by") => {
+                fail(format!(
+                    "another job manager uses it; give each job manager its own directory \
+                     ({taken})"
+                ))
+            }
             message => fail(message),
         })?;
         let mut store = Self {
@@ -138,7 +161,9 @@ impl LogStore {
         let found = std::str::from_utf8(bytes)
             .ok()
             .and_then(Identity::decode)
-            .ok_or_else(|| self.fail("its identity cannot be read by this version"))?;
+            .ok_or_else(|| {
+                self.fail("it is corrupt or was written by an incompatible version of Weir")
+            })?;
         if found.cluster_id != cluster_id {
             return Err(LogStoreError::OtherCluster {
                 path: self.path.clone(),
@@ -220,7 +245,7 @@ impl LogStore {
             let expected = first + entries.len() as u64;
             if entry.index != expected {
                 return Err(self.fail(&format!(
-                    "the log has a gap: entry {expected} is missing, {} follows",
+                    "the Raft log is corrupt: expected entry {expected}, found {}",
                     entry.index
                 )));
             }
@@ -363,13 +388,8 @@ impl LogStore {
         let mut message = M::new();
         message
             .merge_from_bytes(bytes)
-            .map_err(|error| self.fail(&format!("a record cannot be read: {error}")))?;
+            .map_err(|error| self.fail(&format!("a record is corrupt: {error}")))?;
         Ok(message)
-    }
-
-    /// For content that is not this version's.
-    pub(super) fn unreadable(&self, message: &str) -> LogStoreError {
-        self.fail(message)
     }
 
     fn fail(&self, message: &str) -> LogStoreError {
@@ -571,7 +591,7 @@ mod tests {
         assert!(
             error
                 .to_string()
-                .contains("belongs to cluster 'a', this process is configured for 'b'"),
+                .contains("belongs to cluster 'a', but cluster_id is 'b'"),
             "{error}"
         );
         let error = LogStore::open(dir.path(), "a", 2).err().unwrap();

@@ -59,7 +59,7 @@ pub enum Refusal {
     #[error("{0}")]
     NotNow(String),
     /// The leader is to be removed: another one has to lead first.
-    #[error("this job manager leads; another one has to take over before it can be removed")]
+    #[error("this job manager is the leader and must transfer leadership before it can be removed")]
     Leads,
 }
 
@@ -95,7 +95,8 @@ fn add(members: &Members, new: &v1::JobManagerMember) -> Result<Option<Step>, Re
             }
             _ if new.incarnation <= old.incarnation => {
                 return Err(Refusal::Wrong(format!(
-                    "the process at {} has the data folder of the job manager {id} that was removed; empty that folder",
+                    "the process at {} uses the data directory of the removed job manager {id}; \
+                     empty that directory",
                     new.address
                 )));
             }
@@ -114,7 +115,7 @@ fn add(members: &Members, new: &v1::JobManagerMember) -> Result<Option<Step>, Re
     let count = members.values().filter(|m| m.role() != Role::Removed);
     if count.count() >= MEMBERS_MAX {
         return Err(Refusal::Wrong(format!(
-            "there are {MEMBERS_MAX} job managers; more are not possible"
+            "the cluster already has the maximum of {MEMBERS_MAX} job managers"
         )));
     }
     Ok(step(ConfChangeType::AddLearnerNode, new, Role::Learner))
@@ -128,14 +129,14 @@ fn rejoin(
     let id = new.id;
     let unknown = || {
         Refusal::Wrong(format!(
-            "job manager {id} is no member; let it in with 'weir jobmanager add {id}={}'",
+            "job manager {id} is not a member; add it with 'weir jobmanager add {id}={}'",
             new.address
         ))
     };
     let old = members.get(&id).ok_or_else(unknown)?;
     if new.incarnation < old.incarnation {
         return Err(Refusal::Wrong(format!(
-            "the data folder of job manager {id} has been replaced by a newer one"
+            "the data directory of job manager {id} has been replaced by a newer one"
         )));
     }
     let role = old.role();
@@ -151,7 +152,8 @@ fn rejoin(
             Ok(step(kind, new, role))
         }
         Role::Voter | Role::Learner if seen.active.contains(&id) => Err(Refusal::NotNow(format!(
-            "job manager {id} is alive with another data folder; a second one with its id is not let in"
+            "job manager {id} is already running with a different data directory; each job \
+             manager needs a unique jobmanager.id"
         ))),
         Role::Voter | Role::Learner => {
             check_removal(members, id, seen)?;
@@ -164,12 +166,12 @@ fn rejoin(
 
 fn promote(members: &Members, id: u64, seen: &Seen) -> Result<Option<Step>, Refusal> {
     let Some(member) = members.get(&id) else {
-        return Err(Refusal::Wrong(format!("job manager {id} is no member")));
+        return Err(Refusal::Wrong(format!("job manager {id} is not a member")));
     };
     match member.role() {
         Role::Voter => return Ok(None),
         Role::Learner => {}
-        _ => return Err(Refusal::Wrong(format!("job manager {id} is no member"))),
+        _ => return Err(Refusal::Wrong(format!("job manager {id} is not a member"))),
     }
     if !seen.caught_up.contains(&id) {
         return Err(Refusal::NotNow(format!(
@@ -184,7 +186,7 @@ fn promote(members: &Members, id: u64, seen: &Seen) -> Result<Option<Step>, Refu
 
 fn remove(members: &Members, id: u64, seen: &Seen) -> Result<Option<Step>, Refusal> {
     let Some(member) = members.get(&id) else {
-        return Err(Refusal::Wrong(format!("job manager {id} is no member")));
+        return Err(Refusal::Wrong(format!("job manager {id} is not a member")));
     };
     if member.role() == Role::Removed {
         return Ok(None);
@@ -203,14 +205,10 @@ fn check_removal(members: &Members, id: u64, seen: &Seen) -> Result<(), Refusal>
     }
     if left.is_empty() {
         return Err(Refusal::Wrong(format!(
-            "job manager {id} is the only one that votes"
+            "job manager {id} is the only voter and cannot be removed"
         )));
     }
-    check_quorum(
-        &left,
-        seen,
-        &format!("job manager {id} cannot be taken out"),
-    )
+    check_quorum(&left, seen, &format!("job manager {id} cannot be removed"))
 }
 
 fn check_quorum(voters: &BTreeSet<u64>, seen: &Seen, what: &str) -> Result<(), Refusal> {
@@ -224,7 +222,8 @@ fn check_quorum(voters: &BTreeSet<u64>, seen: &Seen, what: &str) -> Result<(), R
         .map(u64::to_string)
         .collect();
     Err(Refusal::NotNow(format!(
-        "{what}: {needed} of the then {} voters would have to be alive, {alive} are (silent: {})",
+        "{what}: the quorum would be {needed} of {} voters, but the number reachable is {alive} \
+         (unreachable: {})",
         voters.len(),
         silent.join(", ")
     )))
@@ -240,6 +239,8 @@ fn voters(members: &Members) -> BTreeSet<u64> {
 pub struct Description {
     /// Nothing was ever decided there.
     pub blank: bool,
+    /// Newest cluster version that the peer supports.
+    pub max_cluster_version: u32,
 }
 
 /// How a member without data comes in.
@@ -331,7 +332,7 @@ mod tests {
         let mut members = three();
         let silent = refusal(&members, &Change::Remove(2), &[1, 2]);
         assert!(
-            silent.contains("2 of the then 2 voters") && silent.contains("silent: 3"),
+            silent.contains("2 of 2 voters") && silent.contains("unreachable: 3"),
             "{silent}"
         );
         // The silent one may go.
@@ -345,7 +346,7 @@ mod tests {
             Err(Refusal::Leads)
         ));
         done(&mut members, &Change::Remove(2), &[1, 2]);
-        assert!(refusal(&members, &Change::Remove(1), &[1]).contains("only one"));
+        assert!(refusal(&members, &Change::Remove(1), &[1]).contains("only voter"));
     }
 
     #[test]
@@ -357,7 +358,7 @@ mod tests {
             &Change::Add(member(3, 0, Role::Unspecified)),
             &[1, 2],
         );
-        assert!(old.contains("empty that folder"), "{old}");
+        assert!(old.contains("empty that directory"), "{old}");
         let rejoin = Change::Rejoin(member(3, 9, Role::Unspecified));
         assert!(refusal(&members, &rejoin, &[1, 2]).contains("weir jobmanager add 3=h:3"));
         assert!(
@@ -374,8 +375,8 @@ mod tests {
     fn a_lost_disk_is_replaced_in_steps_that_any_leader_can_go_on_with() {
         let mut members = three();
         let rejoin = Change::Rejoin(member(2, 50, Role::Unspecified));
-        assert!(refusal(&members, &rejoin, &[1, 2, 3]).contains("is alive"));
-        assert!(refusal(&members, &rejoin, &[1]).contains("cannot be taken out"));
+        assert!(refusal(&members, &rejoin, &[1, 2, 3]).contains("is already running"));
+        assert!(refusal(&members, &rejoin, &[1]).contains("cannot be removed"));
         let active = [1, 3];
         assert_eq!(
             done(&mut members, &rejoin, &active),
@@ -422,8 +423,10 @@ mod tests {
 
     #[test]
     fn a_member_without_data_founds_a_cluster_only_if_nobody_has_one() {
-        let blank = Description { blank: true };
-        let data = Description { blank: false };
+        let [blank, data] = [true, false].map(|blank| Description {
+            blank,
+            max_cluster_version: 1,
+        });
         for (id, heard, patient, expected) in [
             (1, &[][..], true, Entry::Wait),
             (1, &[], false, Entry::Wait),

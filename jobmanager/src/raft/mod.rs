@@ -12,6 +12,7 @@ pub mod network;
 pub mod node;
 mod reads;
 mod snapshot;
+pub mod upgrade;
 
 pub use handle::{ProposeError, RaftHandle, RaftStatus};
 pub use node::{RaftNode, Who};

@@ -19,6 +19,7 @@ use weir_proto::v1;
 use weir_proto::v1::raft_transport_client::RaftTransportClient;
 
 use super::node::Input;
+use crate::meta::version::MAX_CLUSTER_VERSION;
 
 /// Messages that wait for one peer.
 const QUEUE: usize = 512;
@@ -119,7 +120,7 @@ impl Outbox {
                 Ok(link) => {
                     self.peers.insert(id, link);
                 }
-                Err(error) => tracing::error!(peer = id, "job manager cannot be reached: {error}"),
+                Err(error) => tracing::error!(peer = id, "job manager is unreachable: {error}"),
             }
         }
     }
@@ -205,6 +206,8 @@ impl Peer {
             from_incarnation: self.own_incarnation,
             to_incarnation: self.target.incarnation,
             from_address: self.own_address.clone(),
+            from_version: weir_proto::WEIR_VERSION.to_owned(),
+            from_max_cluster_version: MAX_CLUSTER_VERSION,
         });
         request.set_timeout(if is_snapshot {
             SNAPSHOT_TIMEOUT
@@ -223,7 +226,7 @@ impl Peer {
                 if self.reachable {
                     tracing::warn!(
                         peer = self.id, address = %self.target.address,
-                        "job manager does not take Raft messages: {}", status.message()
+                        "failed to send a Raft message to a job manager: {}", status.message()
                     );
                 }
                 self.reachable = false;

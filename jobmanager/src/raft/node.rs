@@ -1,8 +1,8 @@
 //! Starts and ends the thread that takes part in Raft (see `driver.rs`).
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -14,13 +14,15 @@ use weir_proto::transport::TransportError;
 use weir_proto::v1;
 
 use super::driver::Driver;
-use super::handle::{RaftHandle, RaftStatus, Reply};
+use super::handle::{Peers, RaftHandle, RaftStatus, Reply};
 use super::log_store::{Identity, LogStore, LogStoreError};
 use super::logger;
 use super::membership::{Change, Members};
 use super::network::{Links, Outbox, Target};
 use super::reads::Reads;
-use crate::meta::{MetaState, Outcome, Refusal};
+use super::snapshot;
+use super::upgrade::{Build, Builds};
+use crate::meta::{MetaState, Outcome};
 
 pub(super) const TICK: Duration = Duration::from_millis(100);
 const ELECTION_TICKS: usize = 10;
@@ -31,7 +33,7 @@ const INPUTS: usize = 4096;
 /// What the thread is told.
 pub(super) enum Input {
     /// From a peer.
-    Step(Box<Message>),
+    Step(Box<Message>, Build),
     /// A peer that the log has not named here has spoken.
     Met { id: u64, target: Target },
     /// From this process.
@@ -42,12 +44,14 @@ pub(super) enum Input {
     /// The members are to change.
     Change {
         change: Change,
+        /// Of the job manager that is added or rejoins.
+        max_cluster_version: u32,
         reply: Reply<Outcome>,
     },
     /// Somebody wants to read what is committed by now.
     Read { reply: Reply<()> },
     /// Somebody wants to know who was heard of lately.
-    Active { reply: Reply<BTreeSet<u64>> },
+    Peers { reply: Reply<Peers> },
     /// Another member is to lead.
     Yield,
     /// A message to the peer was not delivered.
@@ -57,7 +61,7 @@ pub(super) enum Input {
     /// A peer says that this member, or this data folder of it, does not belong to the cluster any more.
     Expelled { why: String },
     /// This member without data founds the cluster.
-    Found,
+    Found { max_cluster_version: u32 },
     /// This member without data waits to be let in.
     Claim { incarnation: u64 },
     /// The process ends.
@@ -76,12 +80,10 @@ pub enum StartError {
     /// raft-rs refuses the log.
     #[error("raft: {0}")]
     Raft(#[from] raft::Error),
-    /// The stored state is not readable.
-    #[error(transparent)]
-    State(#[from] Refusal),
     /// The data folder is of a member that was taken out.
     #[error(
-        "job manager {0} was removed from the cluster; empty its data folder before it is added again"
+        "job manager {0} was removed from the cluster; empty its data directory before adding it \
+         again"
     )]
     Removed(u64),
     /// The thread cannot be made.
@@ -115,7 +117,7 @@ impl RaftNode {
             links.client(address)?;
         }
         let state = if log.has_state() {
-            MetaState::decode(&log.last_snapshot().data)?
+            snapshot::decode(log.last_snapshot())?
         } else {
             MetaState::default()
         };
@@ -138,6 +140,7 @@ impl RaftNode {
             status: status_receiver,
             view: Arc::new(RwLock::new(state)),
             configured: Arc::new(who.configured.clone()),
+            failure: Arc::default(),
         };
         let seat = Seat {
             log,
@@ -147,11 +150,13 @@ impl RaftNode {
             input: input.clone(),
             status,
             view: Arc::clone(&handle.view),
+            founded_with: None,
         };
         seat.publish();
+        let failure = Arc::clone(&handle.failure);
         let thread = std::thread::Builder::new()
             .name("raft".to_owned())
-            .spawn(move || seat.run())
+            .spawn(move || seat.run(&failure))
             .map_err(StartError::Thread)?;
         Ok((Self { input, thread }, handle))
     }
@@ -189,17 +194,21 @@ struct Seat {
     input: SyncSender<Input>,
     status: watch::Sender<RaftStatus>,
     view: Arc<RwLock<MetaState>>,
+    founded_with: Option<u32>,
 }
 
 impl Seat {
-    fn run(mut self) -> Result<(), String> {
+    fn run(mut self, failure: &OnceLock<String>) -> Result<(), String> {
+        // The status channel signals the end, so it stays open until the failure is stored.
+        let _status = self.status.clone();
         let result = match self.take() {
             Ok(true) => self.drive(),
             Ok(false) => Ok(()),
             Err(error) => Err(error.to_string()),
         };
         if let Err(error) = &result {
-            tracing::error!("Raft stops: {error}");
+            tracing::error!("Raft stopped: {error}");
+            failure.get_or_init(|| error.clone());
         }
         result
     }
@@ -214,7 +223,10 @@ impl Seat {
         let waits = |own: &Identity| own.incarnation > 0;
         while !self.log.has_state() && !self.log.identity().is_some_and(waits) {
             match self.inputs.recv() {
-                Ok(Input::Found) => {
+                Ok(Input::Found {
+                    max_cluster_version,
+                }) => {
+                    self.founded_with = Some(max_cluster_version);
                     let first = MetaState::of_members(first_members(&self.who.configured));
                     let voters = first.members.keys().copied().collect();
                     self.log.found(identity(0), voters, first.encode())?;
@@ -261,6 +273,9 @@ impl Seat {
                 self.who.address.clone(),
                 self.input,
             ),
+            builds: Builds::from([(self.who.id, Build::own())]),
+            founded_with: self.founded_with,
+            raise: None,
             who: self.who,
             incarnation,
             status: self.status,
@@ -273,12 +288,12 @@ impl Seat {
             next_proposal: 0,
             applied,
             applied_term: 0,
-            members_changed: false,
+            snapshot_wanted: false,
             alone,
         };
         driver.link_peers();
         let result = driver.drive();
-        driver.forget_proposals("the process is ending");
+        driver.forget_proposals("the job manager is shutting down");
         result
     }
 }

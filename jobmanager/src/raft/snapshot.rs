@@ -16,6 +16,12 @@ pub(super) fn is_due(store: &LogStore) -> bool {
     entries > ENTRIES_MAX || bytes > BYTES_MAX
 }
 
+/// The state in a snapshot.
+pub(super) fn decode(snapshot: &Snapshot) -> Result<MetaState, LogStoreError> {
+    let index = snapshot.get_metadata().index;
+    MetaState::decode(&snapshot.data).map_err(|reason| LogStoreError::Snapshot { index, reason })
+}
+
 /// Replaces the entries up to `applied` by the state they add up to, with the members as of then.
 pub(super) fn compact(
     store: &mut LogStore,

@@ -18,6 +18,8 @@ use super::{ProposeError, RaftHandle, RaftNode, Who, entry};
 use crate::api::raft_service::RaftService;
 use crate::meta::{Outcome, command};
 
+mod upgrade;
+
 struct Member {
     node: RaftNode,
     raft: RaftHandle,
@@ -152,7 +154,7 @@ async fn a_member_that_fell_behind_the_log_catches_up_by_a_snapshot() {
     until("a leader", || members.values().any(Member::leads)).await;
     let leader = *members.iter().find(|(_, member)| member.leads()).unwrap().0;
     let follower = members.keys().copied().find(|id| *id != leader).unwrap();
-    let refused = members[&follower].raft.propose(&submission("x")).await;
+    let refused = members[&follower].raft.propose(submission("x")).await;
     assert!(matches!(refused, Err(ProposeError::NotLeader)));
 
     members.remove(&follower).unwrap().end().await;
@@ -161,7 +163,7 @@ async fn a_member_that_fell_behind_the_log_catches_up_by_a_snapshot() {
         let name = format!("job-{n:03}");
         let outcome = members[&leader]
             .raft
-            .propose(&submission(&name))
+            .propose(submission(&name))
             .await
             .unwrap();
         assert_eq!(outcome, Outcome::Jobs(vec![name]));
@@ -202,7 +204,7 @@ async fn three(folder: &Path) -> (BTreeMap<u64, String>, BTreeMap<u64, Member>, 
 async fn a_member_that_lost_its_disk_votes_only_after_it_was_let_in_anew() {
     let folder = tempfile::tempdir().unwrap();
     let (peers, mut members, leader, lost) = three(folder.path()).await;
-    let proposed = members[&leader].raft.propose(&submission("a")).await;
+    let proposed = members[&leader].raft.propose(submission("a")).await;
     assert!(proposed.is_ok());
 
     members.remove(&lost).unwrap().end().await;
@@ -228,7 +230,7 @@ async fn a_member_that_lost_its_disk_votes_only_after_it_was_let_in_anew() {
         .find(|id| ![leader, lost].contains(id))
         .unwrap();
     members.remove(&third).unwrap().end().await;
-    let needed = members[&leader].raft.propose(&submission("b")).await;
+    let needed = members[&leader].raft.propose(submission("b")).await;
     assert!(needed.is_ok(), "{needed:?}");
     // After a restart it is an ordinary member.
     back.end().await;
@@ -245,7 +247,7 @@ async fn members_are_added_and_removed_one_at_a_time() {
     let folder = tempfile::tempdir().unwrap();
     let (peers, mut members, leader, other) = three(folder.path()).await;
     let leads = &members[&leader];
-    leads.raft.propose(&submission("a")).await.unwrap();
+    leads.raft.propose(submission("a")).await.unwrap();
     let address = self::peers()[&1].clone();
     let fourth = start_in(&folder.path().join("4"), 4, &address, &peers).await;
     let mut status = fourth.raft.status();
@@ -283,10 +285,7 @@ async fn members_are_added_and_removed_one_at_a_time() {
         .await
         .unwrap()
         .unwrap_err();
-    assert!(
-        why.contains("taken out") || why.contains("removed"),
-        "{why}"
-    );
+    assert!(why.contains("removed"), "{why}");
 
     let own = members[&leader].raft.change(Change::Remove(leader)).await;
     assert!(matches!(own, Err(ProposeError::Membership(Refusal::Leads))));

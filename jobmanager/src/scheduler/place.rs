@@ -18,12 +18,27 @@ pub struct FreeSlots {
 
 /// Too few slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("needs {needed} slots, {free} are free")]
 pub struct Shortage {
     /// What the job needs.
     pub needed: usize,
     /// What there is.
     pub free: usize,
+    /// Further free slots, on task managers that cannot run the job's graph format.
+    pub outdated: usize,
+}
+
+impl std::fmt::Display for Shortage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "needs {} slots, {} are free", self.needed, self.free)?;
+        if self.outdated > 0 {
+            write!(
+                f,
+                " ({} more are on task managers that are too old to run this job; upgrade them)",
+                self.outdated
+            )?;
+        }
+        Ok(())
+    }
 }
 
 /// Picks `needed` slots: each time one of the task manager with most free slots left (the first by id among equals), so that the load
@@ -34,6 +49,7 @@ pub fn place(free: &[FreeSlots], needed: usize) -> Result<Vec<(String, u32)>, Sh
         return Err(Shortage {
             needed,
             free: total,
+            outdated: 0,
         });
     }
     let mut left: BinaryHeap<(usize, Reverse<usize>)> = (0..)

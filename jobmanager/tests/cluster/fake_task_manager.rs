@@ -142,6 +142,8 @@ impl Node {
                     slots: 2,
                     running: self.running(),
                     draining: self.seen.lock().draining,
+                    // Reports no versions, like the first release.
+                    ..Default::default()
                 };
                 let mut client = client(address);
                 let Ok(registered) = client.register_task_manager(request).await else {

@@ -3,7 +3,9 @@
 
 mod fake_task_manager;
 mod results;
+mod submissions;
 mod tls;
+mod versions;
 
 use std::future::Future;
 use std::path::Path;
@@ -232,7 +234,7 @@ async fn a_job_lives_through_a_lost_task_manager_and_a_corrupt_checkpoint() {
         .acknowledge_checkpoint(old_attempt)
         .await
         .unwrap_err();
-    assert!(refusal.message().contains("is over"), "{refusal}");
+    assert!(refusal.message().contains("is stale"), "{refusal}");
 
     let cancel = v1::CancelJobRequest {
         job_id: job_id.clone(),
@@ -377,6 +379,7 @@ async fn a_job_stops_at_a_savepoint_and_another_starts_from_it() {
     let next = submit(&cluster.address, &from).await;
     let running = in_state(&cluster.address, &next, v1::JobState::Running, 0).await;
     assert_eq!(running.subtasks.len(), 2);
+    assert_eq!(running.restored_from, path);
     assert_eq!(task_manager.seen.lock().restored, [0, 2]);
 
     let mut other = graph(&checkpoints, 0);
@@ -452,7 +455,7 @@ async fn a_job_moves_off_a_task_manager_that_drains() {
         (!why.is_empty()).then_some(why)
     })
     .await;
-    let expected = "needs 2 slots, 0 are there on task managers that stay";
+    let expected = "cannot move to other task managers: it needs 2 slots, 0 are free";
     assert_eq!(why, format!("job {job_id} {expected}"));
     cluster.handle.shutdown().await;
 }
@@ -480,7 +483,7 @@ async fn what_is_in_the_log_survives_a_restart_of_the_process() {
     again.cluster_id = "other".to_owned();
     let error = JobManager::start(again).await.err().unwrap().to_string();
     assert!(
-        error.contains("belongs to cluster 'test', this process is configured for 'other'"),
+        error.contains("belongs to cluster 'test', but cluster_id is 'other'"),
         "{error}"
     );
 }

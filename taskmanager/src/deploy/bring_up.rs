@@ -66,7 +66,7 @@ pub async fn bring_up(
     }
     tracing::info!(
         job = %attempt.key.job, attempt = attempt.key.attempt.0, subtasks = attempt.members.len(),
-        took_ms = started.elapsed().as_millis() as u64, "subtasks run"
+        took_ms = started.elapsed().as_millis() as u64, "subtasks are running"
     );
 }
 
@@ -289,7 +289,7 @@ async fn connect(
             .await
         {
             Ok(Ok(open)) => break open,
-            Err(_) => return Err(failed("it does not answer".to_owned())),
+            Err(_) => return Err(failed("timed out".to_owned())),
             Ok(Err(status)) => {
                 let lasting = status.code() == Code::FailedPrecondition;
                 if lasting || Instant::now() >= deadline {

@@ -76,7 +76,7 @@ impl<'a> Taker<'a> {
 
     fn broken(&self, why: &dyn std::fmt::Display) -> Error {
         Error::Restore(format!(
-            "the rows in flight to operator '{}' cannot be read from the snapshot: {why}",
+            "failed to read the in-flight rows of operator '{}' from the snapshot: {why}",
             self.name()
         ))
     }
@@ -98,8 +98,9 @@ impl<'a> Taker<'a> {
         match moved {
             None => Ok(()),
             Some(operator) => Err(Error::Restore(format!(
-                "the snapshot has rows in flight to operator '{}', which now runs in one chain behind another operator: start with the \
-                 query that took the snapshot, and stop it with a savepoint, which has none",
+                "the unaligned checkpoint has rows in flight to operator '{}', which is now \
+                 chained to its input; restore it with the original query, stop that job with a \
+                 savepoint, and restore from the savepoint",
                 operator.name
             ))),
         }
@@ -213,7 +214,8 @@ impl<'a> Taker<'a> {
         };
         if types(&old) != types(&new) {
             return Err(self.broken(&format!(
-                "they have the columns [{}], the job needs [{}]; start with the query that took the snapshot",
+                "they have the columns [{}], but the job needs [{}]; restore with the query that \
+                 took the snapshot",
                 types(&old),
                 types(&new)
             )));
@@ -230,8 +232,9 @@ impl<'a> Taker<'a> {
             return Ok(());
         }
         Err(Error::Restore(format!(
-            "the snapshot has updates in flight to operator '{}', which are not sent by key and would lose their order at another \
-             parallelism: start it at parallelism {}, and rescale with a savepoint, which has none",
+            "the unaligned checkpoint has updates in flight to operator '{}', which are not \
+             partitioned by key and would be reordered by rescaling; restore at parallelism {}, \
+             then rescale from a savepoint",
             self.name(),
             part.parallelism
         )))

@@ -264,7 +264,7 @@ impl Site {
         for spec in &vertex.chain {
             if matches!(spec.kind, Some(Kind::Source(_))) && !links.is_empty() {
                 return Err(Error::Config(format!(
-                    "source '{}' stands behind another operator",
+                    "source '{}' is not the first operator of its chain",
                     spec.name
                 )));
             }
@@ -439,7 +439,8 @@ impl Site {
             .operators
             .iter_mut()
             .find(|it| *it.info.uid == spec.uid);
-        let own = own.ok_or_else(|| Error::Internal(format!("'{}' was not made", spec.name)))?;
+        let own = own
+            .ok_or_else(|| Error::Internal(format!("failed to create operator '{}'", spec.name)))?;
         let result = own.operator.open(context, own.state.as_mut());
         // Some operators know the layout only now; a layout that does not fit explains why they could not be opened.
         let old_schema = share.state_schema.as_deref();

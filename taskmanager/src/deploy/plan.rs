@@ -8,8 +8,8 @@ use weir_common::limits::PARALLELISM_MAX;
 use weir_common::memory::MemoryBudget;
 use weir_common::regions::regions;
 use weir_dataflow::{Error, Result, SlotWaker};
-use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
+use weir_proto::{JOB_GRAPH_VERSION, v1};
 
 use super::open::is_stateful;
 use super::wiring::{Places, vertex};
@@ -39,7 +39,7 @@ impl Plan {
     /// # Errors
     /// If the command contradicts itself, or is for another task manager.
     pub fn read(node: &Node, request: v1::DeployRequest) -> Result<Self> {
-        let refuse = |what: String| Error::Config(format!("the deployment is wrong: {what}"));
+        let refuse = |what: String| Error::Config(format!("invalid deployment: {what}"));
         if request.task_manager_id != node.id {
             return Err(refuse(format!(
                 "it is for task manager {}, this is {}",
@@ -47,6 +47,13 @@ impl Plan {
             )));
         }
         let graph = request.graph.ok_or_else(|| refuse("no graph".to_owned()))?;
+        if graph.format_version > JOB_GRAPH_VERSION {
+            return Err(refuse(format!(
+                "the job graph has format {}, but this task manager supports formats up to \
+                 {JOB_GRAPH_VERSION}; upgrade it",
+                graph.format_version
+            )));
+        }
         let too_wide = |vertex: &&v1::Vertex| !(1..=PARALLELISM_MAX).contains(&vertex.parallelism);
         if let Some(vertex) = graph.vertices.iter().find(too_wide) {
             return Err(refuse(format!(

@@ -96,8 +96,9 @@ pub fn check_schema(operator: &str, snapshot: Option<&str>, current: &str) -> Re
     match snapshot {
         Some(old) if !old.is_empty() && !current.is_empty() && old != current => {
             Err(Error::Restore(format!(
-                "the state of operator '{operator}' does not fit: the snapshot has [{old}], the job needs [{current}]; \
-                 start without this snapshot, or with the query that wrote it"
+                "the state of operator '{operator}' is incompatible: the snapshot has [{old}], \
+                 the job needs [{current}]; start without this snapshot, or use the query that \
+                 created it"
             )))
         }
         _ => Ok(()),

@@ -80,7 +80,7 @@ pub fn decode(wire: Wire, schema: &SchemaRef) -> Result<Element> {
 pub fn decode_batch(data: v1::BatchData, schema: &SchemaRef) -> Result<Batch> {
     let broken = |what: String| Error::External {
         system: "exchange",
-        message: format!("a batch cannot be decoded: {what}"),
+        message: format!("failed to decode a batch: {what}"),
     };
     let message =
         arrow_ipc::root_as_message(&data.ipc_header).map_err(|error| broken(error.to_string()))?;

@@ -258,7 +258,10 @@ async fn a_stream_that_ends_early_is_an_error_and_one_that_ends_late_is_not() {
     drop(early.senders);
     let error = early.verdict.await.unwrap().unwrap_err();
     assert!(!error.is_fatal());
-    assert!(error.to_string().contains("before its data did"), "{error}");
+    assert!(
+        error.to_string().contains("before the end of data"),
+        "{error}"
+    );
     let mut late = link(1).await;
     send_it(&mut late.senders[0], Element::EndOfData).await;
     drop(late.senders);
@@ -288,7 +291,7 @@ fn gaps_and_batches_without_credit_are_refused() {
     };
     stream.accept(frame(0, &Element::Watermark(1))).unwrap();
     let error = stream.accept(frame(2, &Element::Idle)).unwrap_err();
-    assert!(error.to_string().contains("where 1 was due"), "{error}");
+    assert!(error.to_string().contains("expected 1"), "{error}");
     let error = stream.accept(frame(1, &rows(1))).unwrap_err();
     assert!(error.to_string().contains("without credit"), "{error}");
 }

@@ -179,7 +179,7 @@ impl ExpectedStream {
                 frame = inbound.message() => match frame {
                     Ok(Some(frame)) => self.accept(frame)?,
                     Ok(None) if self.all_ended() => return Ok(()),
-                    Ok(None) => return Err(broken("it ended before its data did")),
+                    Ok(None) => return Err(broken("closed before the end of data")),
                     Err(status) if self.all_ended() => {
                         tracing::debug!(status = describe(&status), "a stream went down after its end of data");
                         return Ok(());
@@ -229,7 +229,7 @@ impl ExpectedStream {
             })?;
         if data.sequence != inbox.sequence {
             return Err(broken(format!(
-                "element {} of channel {}→{} came where {} was due",
+                "out-of-order element {} on channel {}→{}, expected {}",
                 data.sequence, channel.source, channel.target, inbox.sequence
             )));
         }
@@ -260,13 +260,13 @@ async fn send_credit(
     credits
         .send(Ok(credit))
         .await
-        .map_err(|_| broken("the producer closed it"))
+        .map_err(|_| broken("closed by the sender"))
 }
 
 fn broken(why: impl std::fmt::Display) -> Error {
     Error::External {
         system: "exchange",
-        message: format!("the stream from another task manager broke: {why}"),
+        message: format!("the data connection from another task manager failed: {why}"),
     }
 }
 

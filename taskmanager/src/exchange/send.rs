@@ -122,7 +122,7 @@ impl RemoteSender {
         let attempt = || match self.frames.clone().try_reserve_owned() {
             Ok(permit) => Ok(Some(permit)),
             Err(TrySendError::Full(_)) => Ok(None),
-            Err(TrySendError::Closed(_)) => Err(broken("it was closed by the consumer")),
+            Err(TrySendError::Closed(_)) => Err(broken("closed by the receiver")),
         };
         if let Some(permit) = attempt()? {
             return Ok(Some(permit));
@@ -135,7 +135,7 @@ impl RemoteSender {
 fn broken(why: impl std::fmt::Display) -> Error {
     Error::External {
         system: "exchange",
-        message: format!("the stream to another task manager broke: {why}"),
+        message: format!("the data connection to another task manager failed: {why}"),
     }
 }
 
@@ -219,7 +219,7 @@ impl CreditPump {
         loop {
             let credit = match self.inbound.message().await {
                 Ok(Some(credit)) => credit,
-                Ok(None) => return broken("the consumer has ended"),
+                Ok(None) => return broken("the receiving subtask has ended"),
                 Err(status) => return broken(describe(&status)),
             };
             let channel = credit.channel.unwrap_or_default();

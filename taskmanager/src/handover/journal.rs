@@ -70,7 +70,9 @@ impl Journal {
         }
         if let Err(error) = self.append(&changes::encode(operator_uid, writes).encode_to_vec()) {
             let folder = self.folder.display();
-            self.end(Err(format!("no journal can be kept in {folder}: {error}")));
+            self.end(Err(format!(
+                "failed to write the handover journal in {folder}: {error}"
+            )));
         }
     }
 
@@ -186,7 +188,7 @@ impl JournalReader {
                 (None, Some(Ok(end))) => return Ok(Part::End(end.clone())),
                 (None, None) => {
                     let changed = self.written.changed().await;
-                    changed.map_err(|_| failed("the journal was given up"))?;
+                    changed.map_err(|_| failed("the handover journal was discarded"))?;
                 }
             }
         }
@@ -223,7 +225,7 @@ impl JournalReader {
         });
         let read = reading.await.unwrap_or_else(|error| Err(error.into()));
         let (length, changes) =
-            read.map_err(|error| failed(format!("the journal cannot be read: {error}")))?;
+            read.map_err(|error| failed(format!("failed to read the handover journal: {error}")))?;
         self.offset += HEAD_BYTES + length;
         Ok(changes)
     }
@@ -238,7 +240,7 @@ fn read_record(file: &File, offset: u64, end: u64) -> std::io::Result<Vec<u8>> {
     file.read_exact_at(&mut record, offset + HEAD_BYTES)?;
     match hash_key(&record) == checksum {
         true => Ok(record),
-        false => Err(std::io::Error::other("a record is damaged")),
+        false => Err(std::io::Error::other("a record is corrupt")),
     }
 }
 
@@ -330,9 +332,9 @@ mod tests {
         damaged.record("a", &writes(&[2]));
         let file = damaged.written.borrow().file.clone().unwrap();
         file.write_all_at(b"b", HEAD_BYTES + 2).unwrap();
-        assert!(error_of(damaged.reader()).await.contains("damaged"));
+        assert!(error_of(damaged.reader()).await.contains("corrupt"));
 
         let of_dropped = journal().reader();
-        assert!(error_of(of_dropped).await.contains("given up"));
+        assert!(error_of(of_dropped).await.contains("aborted"));
     }
 }

@@ -58,7 +58,7 @@ impl Node {
         id: SubtaskId,
         question: impl FnOnce(&mut Subtask) -> T + Send + 'static,
     ) -> Result<T> {
-        let gone = || failed(format!("subtask {id} does not run any more"));
+        let gone = || failed(format!("subtask {id} is no longer running"));
         let (region, slot) = self.predecessor(next, id).ok_or_else(gone)?;
         let (reply, answer) = oneshot::channel();
         let command = SlotCommand::Visit {

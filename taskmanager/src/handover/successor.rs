@@ -135,7 +135,7 @@ impl Successor<'_> {
         let (mut caught_up, mut ended, mut handed) = (0, 0, Vec::new());
         while ended < followed.len() {
             let part = parts.next().await;
-            match part.ok_or_else(|| failed("a journal has no end"))?? {
+            match part.ok_or_else(|| failed("the handover journal is truncated"))?? {
                 Part::Changes(changes) => {
                     let made = Arc::clone(made);
                     self.attempt
@@ -172,7 +172,7 @@ impl Successor<'_> {
                 self.node.journal(&self.key(), &request).await
             }
             Some(place) => self.remote_journal(&place.address, request).await,
-            None => Err(failed(format!("nobody knows where subtask {id} runs"))),
+            None => Err(failed(format!("the location of subtask {id} is unknown"))),
         }
     }
 

@@ -353,7 +353,9 @@ impl Subtask {
                 self.chain.checkpoint_aborted(checkpoint);
                 self.tell(EventKind::Declined {
                     checkpoint,
-                    reason: format!("the barrier of checkpoint {by} came before it was aligned"),
+                    reason: format!(
+                        "the barrier of checkpoint {by} arrived before barrier alignment completed"
+                    ),
                 })
             }
             GateEvent::EndOfData { complete } => self.end_of_data(complete, now_ms),

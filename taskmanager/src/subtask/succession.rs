@@ -176,7 +176,7 @@ impl Subtask {
 
     fn depart(&mut self) -> Result<Departure> {
         let journal = self.succession.journal.clone();
-        let journal = journal.ok_or_else(|| failed("nobody takes over"))?;
+        let journal = journal.ok_or_else(|| failed("no successor is waiting for the handover"))?;
         // What sinks prepare here belongs to no checkpoint that is complete.
         let next = CheckpointId(self.last_checkpoint.0.saturating_add(1));
         let operators = self.cut_operators(next, &|_| Ok(None))?;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -29,7 +29,7 @@ fn runs_at(cluster: &Cluster, job: &str, wanted: u64) -> Value {
     status
 }
 
-fn stream(kafka: &Service, name: &str, records: u64) -> Stream {
+fn stream(kafka: &SharedKafka, name: &str, records: u64) -> Stream {
     let stream = Stream {
         brokers: kafka.address(),
         name: name.to_owned(),
@@ -67,7 +67,7 @@ fn check(cluster: Cluster, stream: &Stream) {
 
 #[test]
 fn a_reactive_job_follows_the_task_managers_that_come_and_die() {
-    let kafka = Service::kafka("reactive").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let stream = stream(&kafka, "reactive", 90_000);
     let mut cluster = cluster();
     let feed = stream.feed(Duration::from_secs(10));
@@ -97,7 +97,7 @@ fn a_reactive_job_follows_the_task_managers_that_come_and_die() {
     );
     let refused = cluster.try_call("rescale", &[&job, "--parallelism", "2"]);
     let message = String::from_utf8_lossy(&refused.unwrap().stderr).into_owned();
-    assert!(message.contains("follows the slots there are"), "{message}");
+    assert!(message.contains("uses the adaptive scheduler"), "{message}");
     feed.finish().unwrap();
     cluster.wait_for_state(&job, "FINISHED", PATIENCE).unwrap();
     check(cluster, &stream);
@@ -105,7 +105,7 @@ fn a_reactive_job_follows_the_task_managers_that_come_and_die() {
 
 #[test]
 fn a_task_manager_that_comes_back_in_time_changes_no_parallelism() {
-    let kafka = Service::kafka("adaptive").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let stream = stream(&kafka, "adaptive", 60_000);
     let mut cluster = cluster();
     let feed = stream.feed(Duration::from_secs(6));

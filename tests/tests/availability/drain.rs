@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
 
 fn ends(cluster: &mut Cluster, index: usize, within: Duration) -> Duration {
@@ -26,7 +26,7 @@ fn task_manager_log(cluster: &Cluster, index: usize) -> String {
 /// Task manager after task manager is stopped by SIGTERM and started again, under load.
 #[test]
 fn a_rolling_restart_of_all_task_managers_loses_nothing_and_counts_no_restart() {
-    let kafka = Service::kafka("drain").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {
         brokers: kafka.address(),
         name: "drain".to_owned(),
@@ -57,7 +57,7 @@ fn a_rolling_restart_of_all_task_managers_loses_nothing_and_counts_no_restart() 
         let took = ends(&mut cluster, index, Duration::from_secs(30));
         println!("task manager {index} left after {took:?}");
         let log = task_manager_log(&cluster, index);
-        assert!(log.contains("nothing runs here any more"), "{log}");
+        assert!(log.contains("drain complete"), "{log}");
         cluster.start_task_manager(index).unwrap();
         eventually("it registers", Duration::from_secs(30), || {
             task_manager_log(&cluster, index)
@@ -107,7 +107,7 @@ fn who_cannot_move_is_not_waited_for() {
     cluster.signal_task_manager(0, Signal::SIGTERM);
     ends(&mut cluster, 0, Duration::from_secs(20));
     let log = task_manager_log(&cluster, 0);
-    let why = format!("job {job} needs 2 slots, 1 are there on task managers that stay");
+    let why = format!("job {job} cannot move to other task managers: it needs 2 slots, 1 are free");
     assert!(log.contains(&why), "{log}");
     cluster
         .wait_for_state(&job, "RESTARTING", Duration::from_secs(20))

@@ -8,7 +8,7 @@ use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::process::Process;
 use weir_tests::rows::{fold_debezium, read_lines};
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
 
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -25,10 +25,10 @@ fn cluster(job_managers: usize, task_managers: usize) -> (Cluster, String) {
     (cluster, checkpoints)
 }
 
-fn stream(kafka: &Service, records: u64, keys: u64) -> Stream {
+fn stream(kafka: &SharedKafka, name: &str, records: u64, keys: u64) -> Stream {
     let stream = Stream {
         brokers: kafka.address(),
-        name: "handover".to_owned(),
+        name: name.to_owned(),
         records,
         keys,
         partitions: 4,
@@ -57,8 +57,8 @@ fn wait_until_attempt_runs(cluster: &Cluster, job: &str, least: u64) {
 
 #[test]
 fn sinks_without_transactions_get_no_row_twice_by_rescales_and_drains() {
-    let kafka = Service::kafka("handover-once").unwrap();
-    let stream = stream(&kafka, 150_000, 1000);
+    let kafka = SharedKafka::connect().unwrap();
+    let stream = stream(&kafka, "handover-once", 150_000, 1000);
     let (cluster, checkpoints) = cluster(1, 3);
     let script = stream.script(&checkpoints, "500 ms");
     let script = script.replace("'exactly-once'", "'at-least-once'");
@@ -154,8 +154,8 @@ fn begin_switch(cluster: &Cluster, job: &str, parallelism: &str) -> (Process, u6
 /// In front of a sink that takes next to nothing the last barrier is stuck, while other subtasks have taken over already.
 #[test]
 fn a_handover_that_is_broken_off_half_way_loses_nothing() {
-    let kafka = Service::kafka("handover-faults").unwrap();
-    let stream = stream(&kafka, 200_000, 50_000);
+    let kafka = SharedKafka::connect().unwrap();
+    let stream = stream(&kafka, "handover-faults", 200_000, 50_000);
     stream.produce().unwrap();
     let (mut cluster, checkpoints) = cluster(3, 2);
     let settings = "SET 'execution.checkpointing.unaligned.enabled' = 'true';
@@ -171,7 +171,7 @@ fn a_handover_that_is_broken_off_half_way_loses_nothing() {
     .unwrap();
 
     let warned = cluster.rescale(&job, &["--parallelism", "3"]).unwrap_err();
-    let why = "restarted from a checkpoint: the rows in flight were not processed within";
+    let why = "restarted from a checkpoint: timed out after";
     assert!(warned.to_string().contains(why), "{warned}");
 
     let (_, attempt) = begin_switch(&cluster, &job, "4");

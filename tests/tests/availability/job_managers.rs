@@ -11,7 +11,7 @@ use serde_json::Value;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::process::{run, weir};
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
 
 const WAIT: Duration = Duration::from_secs(60);
@@ -134,7 +134,7 @@ fn lose_a_disk(cluster: &mut Cluster, job: &str) {
         let roles = cluster.job_manager_roles().ok()?;
         let votes = matches!(roles.get(&(lost as u64 + 1))?.as_str(), "voter" | "leader");
         // Until it was taken out, the list still has the old one: its own log says when the new one votes.
-        let (_, since) = log.split_once("waits to be let in")?;
+        let (_, since) = log.split_once("waiting to join it")?;
         (since.contains("ROLE_VOTER") && votes).then_some(())
     })
     .unwrap();
@@ -192,7 +192,7 @@ fn add_and_remove(cluster: &mut Cluster, job: &str) {
     })
     .unwrap();
     let (removed, said) = change(cluster, &["remove", &(rest[1] + 1).to_string()]);
-    assert!(!removed && said.contains("cannot be taken out"), "{said}");
+    assert!(!removed && said.contains("cannot be removed"), "{said}");
     cluster.start_job_manager(rest[0]).unwrap();
 }
 
@@ -224,7 +224,7 @@ fn run_all(cluster: &mut Cluster, job: &str) {
 
 #[test]
 fn job_managers_are_never_the_reason_for_a_restart() {
-    let kafka = Service::kafka("jobmanagers").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {
         brokers: kafka.address(),
         name: "jobmanagers".to_owned(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use weir_tests::cluster::{Cluster, ClusterOptions};
-use weir_tests::services::Service;
+use weir_tests::services::{Service, SharedKafka};
 use weir_tests::stream::Stream;
 
 fn setting(name: &str, default: u64) -> u64 {
@@ -50,7 +50,7 @@ fn kill_at_random(
 
 fn run(seed: u64) -> anyhow::Result<()> {
     let kills = setting("WEIR_KILLS", 12);
-    let kafka = Service::kafka(&format!("kill{seed}"))?;
+    let kafka = SharedKafka::connect()?;
     let s3 = Service::s3(&format!("kill{seed}"))?;
     let stream = Stream {
         brokers: kafka.address(),
@@ -119,7 +119,7 @@ fn kill_9_changes_no_result() {
 /// Three leaders die one after the other; the job does not notice.
 #[test]
 fn a_killed_leader_restarts_no_job() {
-    let kafka = Service::kafka("leader").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {
         brokers: kafka.address(),
         name: "leader".to_owned(),

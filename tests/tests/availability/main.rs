@@ -8,4 +8,5 @@ mod kill;
 mod large_windows;
 mod regions;
 mod rescale;
+mod upgrade;
 mod zombie;

@@ -7,7 +7,7 @@ use serde_json::Value;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::kafka::{create_topic, produce, read_committed};
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
 
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -22,7 +22,7 @@ struct Copy {
 }
 
 impl Copy {
-    fn new(kafka: &Service, name: &'static str, guarantee: &'static str) -> Self {
+    fn new(kafka: &SharedKafka, name: &'static str, guarantee: &'static str) -> Self {
         let brokers = kafka.address();
         for kind in ["in", "out"] {
             create_topic(&brokers, &format!("{name}-{kind}"), 1).unwrap();
@@ -92,7 +92,7 @@ fn second(cluster: &Cluster, job: &str) -> usize {
 
 #[test]
 fn a_killed_task_manager_stops_only_the_pipelines_that_it_ran() {
-    let kafka = Service::kafka("regions").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {
         brokers: kafka.address(),
         name: "regions".to_owned(),

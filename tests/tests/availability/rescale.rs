@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
 
 fn most_subtasks_of_a_vertex(cluster: &Cluster, job: &str) -> usize {
@@ -16,7 +16,7 @@ fn most_subtasks_of_a_vertex(cluster: &Cluster, job: &str) -> usize {
 
 #[test]
 fn a_running_job_is_rescaled_up_and_down() {
-    let kafka = Service::kafka("rescale").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {
         brokers: kafka.address(),
         name: "rescale".to_owned(),
@@ -44,7 +44,7 @@ fn a_running_job_is_rescaled_up_and_down() {
         .unwrap();
     let message = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert!(!refused.status.success());
-    assert!(message.contains("5 slots, 4 are there"), "{message}");
+    assert!(message.contains("needs 5 slots, 4 are free"), "{message}");
     for parallelism in ["4", "1", "3", "3"] {
         cluster
             .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
@@ -82,7 +82,7 @@ fn widths(cluster: &Cluster, job: &str) -> Vec<(String, u64)> {
 
 #[test]
 fn one_operator_is_rescaled_alone_and_keeps_its_parallelism() {
-    let kafka = Service::kafka("operator").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {
         brokers: kafka.address(),
         name: "operator".to_owned(),

@@ -5,10 +5,10 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
 
-fn start(name: &str, kafka: &Service) -> (Stream, Cluster, String) {
+fn start(name: &str, kafka: &SharedKafka) -> (Stream, Cluster, String) {
     let stream = Stream {
         brokers: kafka.address(),
         name: name.to_owned(),
@@ -51,7 +51,7 @@ fn attempt(cluster: &Cluster, job: &str) -> u64 {
 
 #[test]
 fn a_paused_task_manager_is_refused_when_it_comes_back() {
-    let kafka = Service::kafka("zombie").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let (stream, cluster, job) = start("zombie", &kafka);
     let feed = stream.feed(Duration::from_secs(20));
     cluster
@@ -83,7 +83,7 @@ fn a_paused_task_manager_is_refused_when_it_comes_back() {
 
 #[test]
 fn a_paused_leader_is_no_leader_when_it_comes_back() {
-    let kafka = Service::kafka("oldleader").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let (stream, cluster, job) = start("oldleader", &kafka);
     let feed = stream.feed(Duration::from_secs(15));
     cluster

@@ -58,7 +58,7 @@ impl Finished {
                 fail(
                     context,
                     Failure {
-                        reason: format!("the subtasks could not be ended: {reason}"),
+                        reason: format!("failed to finish the subtasks: {reason}"),
                         fatal: false,
                         hit: Hit::Everything,
                     },

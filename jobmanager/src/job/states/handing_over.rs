@@ -78,7 +78,7 @@ impl HandingOver {
             (Phase::Choosing(slots), Input::RestoreChosen(Ok(choice))) => {
                 let restore = choice.restore.clone();
                 if restore.checkpoint_id != choice.newest_checkpoint_id {
-                    return self.fall_back(context, "its checkpoint is damaged".to_owned());
+                    return self.fall_back(context, "its checkpoint is corrupt".to_owned());
                 }
                 context.ask(Action::StartAttempt {
                     attempt: context.attempt + 1,
@@ -120,7 +120,8 @@ impl HandingOver {
         if let Some(failure) = self.failure.take() {
             return self.failed(context, failure);
         }
-        context.waiting = "the job runs on while its next attempt takes over".to_owned();
+        context.waiting =
+            "the job keeps running during the handover to its next attempt".to_owned();
         context.ask(Action::Deploy(from));
         self.execution = Execution::new(&context.graph);
         self.phase = Phase::Deploying;
@@ -175,14 +176,14 @@ impl HandingOver {
                 let limit_ms = switch_timeout_ms(&context.graph);
                 if context.now_ms - since_ms > limit_ms {
                     let reason =
-                        format!("the rows in flight were not processed within {limit_ms} ms");
+                        format!("timed out after {limit_ms} ms while processing in-flight rows");
                     return Err(failure(reason, Hit::Everything));
                 }
             }
             (Phase::Deploying | Phase::CatchingUp | Phase::Switching { .. }, Input::Lost(gone)) => {
                 let hands_over = |id: &&String| context.former.iter().any(|it| it.slots.uses(id));
                 if let Some(id) = gone.iter().find(hands_over) {
-                    let reason = format!("task manager {id} is lost");
+                    let reason = format!("lost task manager {id}");
                     return Err(failure(reason, Hit::TaskManagers(gone.clone())));
                 }
             }
@@ -200,7 +201,7 @@ impl HandingOver {
     }
 
     fn fall_back(self, context: &mut Context, why: String) -> State {
-        tracing::warn!(job = %context.job_id, "the job cannot hand over while it runs, and goes on from its checkpoint: {why}");
+        tracing::warn!(job = %context.job_id, "live handover failed, restarting the job from its checkpoint: {why}");
         context.restarted_because = why;
         match self.wanted.filter(|_| context.former.is_none()) {
             Some(not_in_the_log) => Restarting::rescale(context, &not_in_the_log),

@@ -112,7 +112,7 @@ impl State {
         if let Self::Running(state) = self {
             return state.savepoint(context, ticket, base);
         }
-        let refusal = format!("the job is {}; try again when it runs", self.name());
+        let refusal = format!("the job is {}; try again when it is running", self.name());
         context.ask(Action::Answer(Output::Savepoint(ticket, Err(refusal))));
         self.keep()
     }
@@ -157,7 +157,7 @@ impl State {
             }
             _ => match busy {
                 Some(busy) => busy,
-                None => format!("the job is {}; try again when it runs", self.name()),
+                None => format!("the job is {}; try again when it is running", self.name()),
             },
         };
         context.ask(Action::Answer(Output::RescaleAnswered(Err(refusal))));
@@ -175,7 +175,7 @@ impl State {
         // A repeated request waits for the first one's end.
         let repeated = matches!(&self, Self::Stopping(state) if state.request_id == request_id);
         if !repeated {
-            let refusal = format!("the job is {}; try again when it runs", self.name());
+            let refusal = format!("the job is {}; try again when it is running", self.name());
             context.ask(Action::Answer(Output::StopRefused(refusal)));
         }
         self.keep()
@@ -188,12 +188,10 @@ impl State {
     /// As users see it.
     pub fn name(&self) -> &'static str {
         match self {
-            Self::Reattaching(_) => {
-                "RUNNING under a new leader that has not heard of all subtasks yet"
-            }
+            Self::Reattaching(_) => "reconnecting to its task managers after a leader change",
             Self::Scheduling(_) | Self::Deploying(_) => "SCHEDULING",
             Self::Running(_) => "RUNNING",
-            Self::HandingOver(_) => "handing over to other subtasks",
+            Self::HandingOver(_) => "handing over to new subtasks",
             Self::Stopping(_) => "STOPPING",
             Self::Restarting(_) => "RESTARTING",
             Self::Cancelling(_) => "CANCELLING",
@@ -237,7 +235,10 @@ fn fail(context: &mut Context, failure: Failure) -> State {
 
 /// The attempt has failed, but for what runs on beside the restart.
 fn fail_beside(context: &mut Context, failure: Failure, kept: Kept) -> State {
-    context.answer_rescale(Err(format!("the job failed meanwhile: {}", failure.reason)));
+    context.answer_rescale(Err(format!(
+        "the job failed during the operation: {}",
+        failure.reason
+    )));
     if failure.fatal {
         return failed::Failed::enter(context, failure.reason);
     }
@@ -245,7 +246,7 @@ fn fail_beside(context: &mut Context, failure: Failure, kept: Kept) -> State {
         Decision::RestartAfter(delays) => {
             if !kept.is_empty() {
                 let vertices = kept.vertices();
-                tracing::info!(job = %context.job_id, "the failure has not touched vertices {vertices:?}: they run on");
+                tracing::info!(job = %context.job_id, "region failover: vertices {vertices:?} are not affected and keep running");
             }
             context.kept = kept;
             restarting::Restarting::enter(context, failure, delays)
@@ -257,7 +258,7 @@ fn fail_beside(context: &mut Context, failure: Failure, kept: Kept) -> State {
 /// Tells those who wait for savepoints that the attempt has ended, and keeps the count of failures.
 fn give_up_snapshots(context: &mut Context, mut coordinator: Coordinator, why: &str) {
     for ticket in coordinator.abandon() {
-        let refusal = format!("the savepoint was given up: {why}");
+        let refusal = format!("the savepoint was aborted: {why}");
         context.ask(Action::Answer(Output::Savepoint(ticket, Err(refusal))));
     }
     context.failed_checkpoints += coordinator.failed;

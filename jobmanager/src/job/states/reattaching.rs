@@ -39,7 +39,7 @@ impl Reattaching {
         } else {
             context.limits.reattach_timeout_ms
         };
-        context.waiting = "waits for its task managers to report to the new leader".to_owned();
+        context.waiting = "waiting for task managers to register with the new leader".to_owned();
         State::Reattaching(Self {
             execution: Execution::new(&context.graph),
             recorded,
@@ -72,7 +72,7 @@ impl Reattaching {
         let result = match input {
             Input::Tick if context.now_ms >= self.deadline_ms => Err(Failure {
                 reason: format!(
-                    "after a change of leader {} of {} subtasks were not heard of",
+                    "timed out waiting for {} of {} subtasks after a leader change",
                     missing,
                     self.execution.states.len()
                 ),

@@ -47,7 +47,7 @@ impl Restarting {
 
     /// The next attempt follows at once, and it does not count as a restart.
     pub(super) fn start_over(context: &mut Context, why: &str) -> State {
-        tracing::info!(job = %context.job_id, attempt = context.attempt, "attempt is given up before it ran: {why}");
+        tracing::info!(job = %context.job_id, attempt = context.attempt, "attempt aborted before it started: {why}");
         Self::relocate(context)
     }
 

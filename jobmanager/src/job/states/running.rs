@@ -98,8 +98,8 @@ impl Running {
     /// needed before.
     pub(super) fn rescale(mut self, context: &mut Context, rescale: Rescale) -> State {
         if !context.has_checkpoint_directory() {
-            let why = "the job takes no checkpoints, from which it could go on: \
-                       start it with 'execution.checkpointing.dir' set";
+            let why = "cannot rescale a job without checkpoints; start it with \
+                 'execution.checkpointing.dir' set";
             context.ask(Action::Answer(Output::RescaleAnswered(Err(why.to_owned()))));
             return State::Running(self);
         }
@@ -122,14 +122,14 @@ impl Running {
     /// Why the job can be neither stopped nor rescaled now, if it is about to end, or to go on elsewhere or otherwise.
     pub(super) fn busy(&self) -> Option<String> {
         if self.ending {
-            return Some("the job has read all its data and is about to end".to_owned());
+            return Some("the job has reached the end of its input and is finishing".to_owned());
         }
         let moves = match self.next.as_ref()? {
             Change::Parallelism(_) => "is being rescaled",
-            Change::Place => "moves to other task managers",
-            Change::Slots => "adapts to the slots there are",
+            Change::Place => "is moving to other task managers",
+            Change::Slots => "is scaling to the available slots",
         };
-        Some(format!("the job {moves}; try again when it runs"))
+        Some(format!("the job {moves}; try again when that is complete"))
     }
 
     /// What a user wants it to be rescaled to, if that is under way.
@@ -149,7 +149,7 @@ impl Running {
         self.stuck.clear();
         match relocation::decide(context) {
             Relocation::Leave(from) if context.now_ms >= self.retry_at_ms => {
-                tracing::info!(job = %context.job_id, "the job moves, task manager {from} wants to leave");
+                tracing::info!(job = %context.job_id, "moving the job because task manager {from} is draining");
                 let adaptive = context.graph.adaptive.is_some();
                 let change = if adaptive {
                     Change::Slots
@@ -160,7 +160,7 @@ impl Running {
             }
             Relocation::Stay if more && context.now_ms >= self.retry_at_ms => {
                 let (slots, open) = (context.slots_needed(), context.resources.open_slots);
-                tracing::info!(job = %context.job_id, "the job has {slots} slots, and {open} are there for it: it takes more");
+                tracing::info!(job = %context.job_id, "scaling up: the job uses {slots} slots and {open} are available");
                 self.change(context, Change::Slots)
             }
             Relocation::Stuck(why) => {
@@ -227,7 +227,7 @@ impl Running {
             Course::Settled(_) => self.leave(context),
             Course::NotMoved(reason) => {
                 if matches!(self.next.take(), Some(Change::Place | Change::Slots)) {
-                    tracing::warn!(job = %context.job_id, "the job does not move yet: {reason}");
+                    tracing::warn!(job = %context.job_id, "the job cannot move yet: {reason}");
                 }
                 self.retry_at_ms = context.now_ms + RETRY_MS;
                 context.answer_rescale(Err(reason));
@@ -240,8 +240,8 @@ impl Running {
     /// Behind the checkpoint that the next attempt starts from, or that was the last one.
     fn leave(self, context: &mut Context) -> State {
         let why = match self.next {
-            Some(Change::Parallelism(_)) => "the job is rescaled",
-            Some(Change::Place | Change::Slots) => "the job moves to other task managers",
+            Some(Change::Parallelism(_)) => "the job is being rescaled",
+            Some(Change::Place | Change::Slots) => "the job is moving to other task managers",
             None => "the job has finished",
         };
         give_up_snapshots(context, self.coordinator, why);

@@ -58,17 +58,17 @@ impl Scheduling {
     }
 
     /// There are not all slots that are wanted.
-    fn observe(&mut self, context: &mut Context, free: usize) -> Shortage {
+    fn observe(&mut self, context: &mut Context, found: Shortage) -> Shortage {
         let wanted = context.slots_wanted();
-        let needed = wanted.least;
-        let shortage = Shortage { needed, free };
+        let (needed, free) = (wanted.least, found.free);
+        let shortage = Shortage { needed, ..found };
         if free < needed {
             self.enough_since_ms = None;
             context.waiting = format!("the job {shortage}");
         } else {
             self.enough_since_ms.get_or_insert(context.now_ms);
             context.waiting = format!(
-                "the job waits a while for {} slots before it starts with {free}",
+                "waiting for {} slots; the job starts with {free} if no more become available",
                 wanted.most
             );
         }
@@ -104,11 +104,11 @@ impl Scheduling {
                 Phase::Choosing(slots)
             }
             (Phase::Slots, Input::Slots(Err(shortage))) => {
-                let shortage = self.observe(context, shortage.free);
+                let shortage = self.observe(context, shortage);
                 let waited_ms = context.now_ms - self.since_ms;
                 if self.enough_since_ms.is_none() && waited_ms >= context.limits.slot_timeout_ms {
                     let reason = format!(
-                        "the job {shortage}; waited {} s for task managers",
+                        "the job {shortage}; timed out after {} s waiting for task managers",
                         context.limits.slot_timeout_ms / 1000
                     );
                     return fail_before(context, reason, false);
@@ -142,7 +142,10 @@ impl Scheduling {
                 let rescale = context.adapted_to(slots.len());
                 context.attempt_started(slots, rescale);
                 if has_leftovers {
-                    return Restarting::start_over(context, "more has failed meanwhile");
+                    return Restarting::start_over(
+                        context,
+                        "another failure occurred during scheduling",
+                    );
                 }
                 return Deploying::enter(context, restore);
             }

@@ -45,12 +45,12 @@ impl Course {
 
 #[test]
 fn a_handover_that_goes_wrong_becomes_a_restart_and_says_why() {
-    let late = "the rows in flight were not processed within 600000 ms";
+    let late = "timed out after 600000 ms while processing in-flight rows";
     for (input, why) in [
         (failure("no journal", true), "no journal"),
         (
-            Input::HandedOver(2, Switch, Err("no answer".to_owned())),
-            "no answer",
+            Input::HandedOver(2, Switch, Err("timed out".to_owned())),
+            "timed out",
         ),
         (Input::Tick, late),
     ] {
@@ -194,6 +194,7 @@ fn a_job_that_is_about_to_end_is_neither_stopped_nor_rescaled() {
 
 fn resources(open_slots: usize, draining: &[&str]) -> Input {
     Input::Resources(Resources {
+        outdated_slots: 0,
         open_slots,
         draining: draining.iter().map(|id| (*id).to_owned()).collect(),
     })
@@ -249,7 +250,7 @@ fn a_job_that_cannot_move_says_why_once_all_task_managers_can_be_known() {
         course.job.status().stuck
     };
     assert_eq!(stuck_at(199), "");
-    let why = "needs 2 slots, 1 are there on task managers that stay";
+    let why = "cannot move to other task managers: it needs 2 slots, 1 are free";
     assert_eq!(stuck_at(200), why);
     course.does(resources(2, &["b"]), "");
     course.job.step(201, 0.5, Input::Tick);
@@ -258,7 +259,13 @@ fn a_job_that_cannot_move_says_why_once_all_task_managers_can_be_known() {
     let mut course = Course::running(false);
     course.does(resources(4, &["b"]), "");
     course.does(Input::Tick, "");
-    assert!(course.job.status().stuck.contains("no checkpoints"));
+    assert!(
+        course
+            .job
+            .status()
+            .stuck
+            .contains("checkpointing is disabled")
+    );
 }
 
 fn adaptive(upper_bound: u32) -> v1::JobRecord {
@@ -273,7 +280,11 @@ fn adaptive(upper_bound: u32) -> v1::JobRecord {
 }
 
 fn free(needed: usize, free: usize) -> Input {
-    Input::Slots(Err(Shortage { needed, free }))
+    Input::Slots(Err(Shortage {
+        needed,
+        free,
+        outdated: 0,
+    }))
 }
 
 fn on(ids: &[&str]) -> Input {

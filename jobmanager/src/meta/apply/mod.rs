@@ -4,6 +4,7 @@ mod begin_checkpoint;
 mod complete_checkpoint;
 mod end_job;
 mod job_cleaned;
+mod raise_cluster_version;
 mod rescale_job;
 mod savepoint_deleted;
 mod set_job_state;
@@ -29,9 +30,9 @@ impl MetaState {
             Some(Command::JobCleaned(c)) => job_cleaned::apply(self, c),
             Some(Command::RescaleJob(c)) => rescale_job::apply(self, c),
             Some(Command::SavepointDeleted(c)) => savepoint_deleted::apply(self, c),
-            None => Err(Refusal(
-                "a command that this version of Weir does not know".to_owned(),
-            )),
+            Some(Command::RaiseClusterVersion(c)) => raise_cluster_version::apply(self, c),
+            // `read_entry` keeps such entries away from here.
+            None => Err(Refusal("the entry has no command".to_owned())),
         }
     }
 }

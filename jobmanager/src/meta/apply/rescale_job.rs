@@ -14,7 +14,7 @@ pub(super) fn apply(
     check_attempt(job, command.attempt)?;
     if job.state() != v1::JobState::Running {
         return Err(Refusal(format!(
-            "job {} is {}, it can be rescaled when it runs",
+            "job {} is {}; only a running job can be rescaled",
             job.job_id,
             state_name(job.state())
         )));

@@ -20,7 +20,7 @@ pub(super) fn apply(
     let newest = newest_checkpoint_id(job);
     if newest != command.newest_checkpoint_id {
         return Err(Refusal(format!(
-            "checkpoint {newest} of job {} was completed while its recovery was chosen",
+            "checkpoint {newest} of job {} completed while the restore point was being selected",
             job.job_id
         )));
     }

@@ -5,17 +5,17 @@ use std::sync::Arc;
 use weir_proto::v1;
 
 use super::{MetaState, Outcome, Refusal};
+use crate::meta::version::CLUSTER_VERSION_2;
 
 pub(super) fn apply(
     state: &mut MetaState,
     command: &v1::SubmitJobsCommand,
     now_ms: i64,
 ) -> Result<Outcome, Refusal> {
-    if !command.request_id.is_empty() {
-        let known = state.jobs_of_request(&command.request_id);
-        if !known.is_empty() {
-            return Ok(Outcome::Jobs(known));
-        }
+    let known = state.jobs_of_request(&command.request_id);
+    if !known.is_empty() {
+        let ids = known.iter().map(|job| job.job_id.clone());
+        return Ok(Outcome::Jobs(ids.collect()));
     }
     if let Some(taken) = command
         .jobs
@@ -26,9 +26,15 @@ pub(super) fn apply(
     }
     for new in &command.jobs {
         let graph = new.graph.clone().unwrap_or_default();
+        let restored_from = match state.cluster_version() >= CLUSTER_VERSION_2 {
+            true => new.from_savepoint.clone(),
+            false => String::new(),
+        };
         let record = v1::JobRecord {
             job_id: new.job_id.clone(),
             request_id: command.request_id.clone(),
+            request_digest: command.request_digest.clone(),
+            restored_from,
             name: graph.name.clone(),
             checkpoint_directory: graph
                 .checkpoint

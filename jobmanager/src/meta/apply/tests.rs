@@ -26,6 +26,7 @@ fn submit(state: &mut MetaState, request_id: &str, job_id: &str, retained: u32) 
             graph: Some(graph),
             ..Default::default()
         }],
+        ..Default::default()
     };
     apply(state, Command::SubmitJobs(jobs)).unwrap()
 }
