@@ -8,7 +8,7 @@ use weir_tests::aws::create_function;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::kafka::{create_topic, produce};
-use weir_tests::services::Service;
+use weir_tests::services::{Service, SharedKafka};
 
 use crate::example::Example;
 
@@ -65,7 +65,7 @@ fn logins() -> Vec<String> {
 
 #[test]
 fn function_receives_one_alert_per_account_and_window_over_the_threshold() {
-    let kafka = Service::kafka("alerts").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let lambda = Service::ministack("alerts").unwrap();
     let cluster = Cluster::start(ClusterOptions {
         job_managers: 1,

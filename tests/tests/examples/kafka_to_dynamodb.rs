@@ -10,7 +10,7 @@ use weir_tests::aws::Caller;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::kafka::{create_topic, produce};
-use weir_tests::services::Service;
+use weir_tests::services::{Service, SharedKafka};
 
 use crate::example::Example;
 
@@ -92,7 +92,7 @@ fn wait_for_leaderboard(dynamodb: &Caller, expected: &Leaderboard) {
 
 #[test]
 fn leaderboard_is_exact_before_and_after_a_task_manager_is_killed() {
-    let kafka = Service::kafka("leaderboard").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let service = Service::dynamodb("leaderboard").unwrap();
     let dynamodb = Caller::dynamodb(&service.endpoint()).unwrap();
     create_table(&dynamodb);
