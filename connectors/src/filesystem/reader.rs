@@ -37,11 +37,8 @@ impl Files {
         runtime: Handle,
     ) -> Result<Self> {
         let trimmed = path.trim_end_matches('/');
-        if let Some((parent, name)) = trimmed.rsplit_once('/')
-            && !parent.ends_with(':')
-            && !parent.ends_with('/')
-            && !name.is_empty()
-        {
+        let (parent, name) = trimmed.rsplit_once('/').unwrap_or((".", trimmed));
+        if !parent.ends_with(':') && !parent.ends_with('/') && !name.is_empty() {
             let parent = if parent.is_empty() { "/" } else { parent };
             let store = Store::open(parent, s3).map_err(external)?;
             let is_file = match store.local_folder() {

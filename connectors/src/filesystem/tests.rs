@@ -193,6 +193,14 @@ fn compressed_files_are_read_on_from_where_a_snapshot_was_cut() {
 }
 
 #[test]
+fn a_bare_file_name_is_relative_to_the_working_directory() {
+    let files = Files::open("Cargo.toml", &S3Config::default(), runtime()).unwrap();
+    let listed = files.list_existing().unwrap();
+    let names: Vec<&str> = listed.iter().map(|file| file.path.as_str()).collect();
+    assert_eq!(names, ["Cargo.toml"]);
+}
+
+#[test]
 fn files_are_dealt_out_to_the_subtasks() {
     let dir = tempfile::tempdir().unwrap();
     for number in 0..10 {
@@ -274,7 +282,10 @@ fn a_broken_record_is_named_by_file_and_byte() {
 fn a_missing_folder_and_an_unknown_compression_are_errors() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("a.bz2"), "").unwrap();
-    for (path, expected) in [("none", "no such file or directory"), ("a.bz2", "compressed")] {
+    for (path, expected) in [
+        ("none", "no such file or directory"),
+        ("a.bz2", "compression format"),
+    ] {
         let mut reader = open_reader(&dir.path().join(path), &[], &[]);
         let error = loop {
             match reader.poll() {
