@@ -23,6 +23,7 @@ test:
 	tools/test.sh $(TEST)
 
 # Adds the long tests, including a rolling upgrade from the last release.
+test-full: export WEIR_RANDOM_CASES ?= 10000
 test-full:
 	tools/setup.sh test
 	tools/build-release.sh $(RELEASED_COMMIT)

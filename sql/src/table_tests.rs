@@ -272,7 +272,7 @@ fn a_table_is_made_of_a_query() {
         ),
         (
             format!("CREATE TABLE d (b, aa) {with}"),
-            "unknown column of the query 'aa'; did you mean 'a'?",
+            "unknown query column 'aa'; did you mean 'a'?",
         ),
         (
             "CREATE OR REPLACE TABLE d (a INT) WITH ('connector' = 'blackhole')".to_owned(),

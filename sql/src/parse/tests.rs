@@ -419,7 +419,7 @@ fn hints_that_there_are_not_are_refused_at_their_place() {
         ("SELECT 1 FROM t /*+ OPTIONS('a' */", "syntax error"),
         (
             "SELECT /*+ STATE_TTL('a'='soon') */ 1",
-            "'soon' in STATE_TTL",
+            "'soon' in the STATE_TTL hint",
         ),
     ] {
         let error = super::parse_script(text).unwrap_err().to_string();

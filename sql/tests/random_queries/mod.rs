@@ -28,7 +28,8 @@ use query::Query;
 use tables::{Contents, Step};
 use value::Row;
 
-const CASES: u64 = 10_000;
+/// `make test-full` runs 10,000.
+const CASES: u64 = 2_000;
 /// After so many the test ends.
 const FAILURES: usize = 3;
 

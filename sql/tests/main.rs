@@ -1,0 +1,7 @@
+//! The planner's integration tests, in one binary to save link time.
+
+mod advice;
+mod functions;
+mod plans;
+mod random_queries;
+mod refusals;
