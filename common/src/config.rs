@@ -1,6 +1,8 @@
 //! One YAML file, every key overridable by environment (`WEIR_` and `__` between levels: `WEIR_TASKMANAGER__SLOTS=4`) and by flag.
 //! Unknown keys are refused with the nearest known one.
 
+mod values;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -20,6 +22,7 @@ pub struct Config {
     /// Logs.
     pub log: LogConfig,
     /// Address of the Prometheus endpoint (`/metrics`, `/healthz`); absent: none.
+    #[serde(deserialize_with = "values::optional_address")]
     pub metrics_address: Option<SocketAddr>,
     /// Certificates for mutual TLS on every link; absent: plain text.
     pub tls: Option<TlsConfig>,
@@ -38,7 +41,7 @@ pub struct Config {
 #[derive(Deserialize)]
 #[serde(
     untagged,
-    expecting = "expected an option's whole name with its dots, and behind it a text, a number or true"
+    expecting = "expected a string, number or boolean; write the option's full dotted name instead of nesting it"
 )]
 enum OptionValue {
     Flag(bool),
@@ -91,6 +94,7 @@ pub struct JobManagerConfig {
     /// Number of this job manager: its place in `peers` from 1, or a higher one if it is added to a cluster.
     pub id: u64,
     /// gRPC address to listen on.
+    #[serde(deserialize_with = "values::address")]
     pub bind: SocketAddr,
     /// HOST:PORT under which others reach this process; default: `bind`.
     pub advertise: Option<String>,
@@ -99,12 +103,16 @@ pub struct JobManagerConfig {
     /// Folder of the Raft log and state.
     pub data_dir: PathBuf,
     /// How often task managers report.
+    #[serde(deserialize_with = "values::millis")]
     pub heartbeat_interval_ms: u64,
     /// Silence after which a task manager counts as lost.
+    #[serde(deserialize_with = "values::millis")]
     pub heartbeat_timeout_ms: u64,
     /// A new leader waits this long for the task managers of a running job to report before it restarts the job.
+    #[serde(deserialize_with = "values::millis")]
     pub reattach_timeout_ms: u64,
     /// How long a job waits for slots before it fails (and is retried by its restart strategy).
+    #[serde(deserialize_with = "values::millis")]
     pub slot_timeout_ms: u64,
 }
 
@@ -113,6 +121,7 @@ pub struct JobManagerConfig {
 #[serde(deny_unknown_fields, default)]
 pub struct TaskManagerConfig {
     /// gRPC address to listen on; port 0 takes a free one.
+    #[serde(deserialize_with = "values::address")]
     pub bind: SocketAddr,
     /// HOST (or HOST:PORT) under which others reach this process; default: `bind`.
     pub advertise: Option<String>,
@@ -122,17 +131,23 @@ pub struct TaskManagerConfig {
     pub slots: u32,
     /// Folder for RocksDB and downloads; what earlier runs left is removed at start, but for local copies.
     pub data_dir: PathBuf,
+    /// Several task managers on this host use the same configuration. Each takes the lowest free
+    /// number N, uses `data_dir/N`, and adds N to the port of `metrics_address`.
+    pub shared_host: bool,
     /// Keep files of checkpoints here, so that a subtask that is restarted on this machine downloads nothing. Costs disk: up to
     /// the size of the state once more.
     pub local_copies: bool,
     /// Memory for data, in bytes: keyed state in RocksDB and in operators' working sets, and batches on their way.
     /// [`crate::memory::MemoryBudget`] divides it.
+    #[serde(deserialize_with = "values::bytes")]
     pub memory_bytes: u64,
     /// Parallel uploads and downloads of snapshot files.
     pub transfer_threads: usize,
     /// After SIGTERM it waits this long for its jobs to move to other task managers.
+    #[serde(deserialize_with = "values::millis")]
     pub drain_timeout_ms: u64,
     /// What uploads of snapshots may take of the network together, in bytes a second; 0: all that there is.
+    #[serde(deserialize_with = "values::bytes")]
     pub upload_bytes_per_second: u64,
 }
 
@@ -232,6 +247,7 @@ impl Default for TaskManagerConfig {
             jobmanagers: vec!["127.0.0.1:6123".to_owned()],
             slots: 2,
             data_dir: PathBuf::from("weir-data/taskmanager"),
+            shared_host: false,
             local_copies: true,
             memory_bytes: 640 << 20,
             transfer_threads: 4,
@@ -248,7 +264,7 @@ pub enum ConfigError {
     #[error("configuration file {0} does not exist")]
     Missing(PathBuf),
     /// A key or value that is not understood, with its place and, where there is one, the nearest key.
-    #[error("configuration: {0}")]
+    #[error("invalid configuration: {0}")]
     Invalid(String),
 }
 
@@ -256,6 +272,15 @@ impl Config {
     /// Defaults, then the file, then the environment, then `flags` (dotted key and value as text, the later ones win). What follows
     /// `job_defaults.` is one option's name, dots and all.
     pub fn load(file: Option<&Path>, flags: &[(String, String)]) -> Result<Self, ConfigError> {
+        Self::load_checked(file, flags, |_, _| Ok::<(), std::convert::Infallible>(()))
+    }
+
+    /// Like [`Self::load`], and validates each key and value of `job_defaults` with `check`.
+    pub fn load_checked<E: std::fmt::Display>(
+        file: Option<&Path>,
+        flags: &[(String, String)],
+        check: impl Fn(&str, &str) -> Result<(), E>,
+    ) -> Result<Self, ConfigError> {
         let mut figment = Figment::from(Serialized::defaults(Self::default()));
         if let Some(path) = file {
             if !path.is_file() {
@@ -281,13 +306,37 @@ impl Config {
                 continue;
             }
             let value: figment::value::Value = value.parse().map_err(|_| {
-                ConfigError::Invalid(format!("--conf {key}: cannot read the value"))
+                ConfigError::Invalid(format!("--conf {key}: cannot parse the value"))
             })?;
             figment = figment.merge(Serialized::default(key, value));
         }
-        figment
+        let config: Self = figment
             .extract()
-            .map_err(|error| ConfigError::Invalid(describe(&error)))
+            .map_err(|error| ConfigError::Invalid(describe(&error)))?;
+        for (key, value) in &config.job_defaults {
+            check(key, value).map_err(|error| {
+                let place = place(job_default_source(&figment, key));
+                ConfigError::Invalid(format!("job_defaults in {place}: {error}"))
+            })?;
+        }
+        Ok(config)
+    }
+}
+
+/// `Figment::find_metadata` would split the option's name at its dots.
+fn job_default_source<'a>(figment: &'a Figment, key: &str) -> Option<&'a figment::Metadata> {
+    let defaults = figment.find_value("job_defaults").ok()?;
+    figment.get_metadata(defaults.as_dict()?.get(key)?.tag())
+}
+
+/// Where a value came from: a file's path, the environment or `--conf`.
+fn place(metadata: Option<&figment::Metadata>) -> String {
+    match metadata.and_then(|data| data.source.as_ref()) {
+        Some(figment::Source::File(path)) => path.display().to_string(),
+        _ if metadata.is_some_and(|data| data.name.contains("environment")) => {
+            "the environment".to_owned()
+        }
+        _ => "--conf".to_owned(),
     }
 }
 
@@ -297,22 +346,7 @@ fn describe(error: &figment::Error) -> String {
 }
 
 fn describe_one(error: figment::Error) -> String {
-    // Flags come as values of the program's own; to a user they are --conf.
-    let source = error
-        .metadata
-        .as_ref()
-        .and_then(|data| data.source.as_ref());
-    let place = match source {
-        Some(figment::Source::File(path)) => path.display().to_string(),
-        _ if error
-            .metadata
-            .as_ref()
-            .is_some_and(|data| data.name.contains("environment")) =>
-        {
-            "the environment".to_owned()
-        }
-        _ => "--conf".to_owned(),
-    };
+    let place = place(error.metadata.as_ref());
     let key = error.path.join(".");
     let figment::error::Kind::UnknownField(name, known) = &error.kind else {
         return format!("key '{key}' in {place}: {}", error.kind);
@@ -328,7 +362,7 @@ fn describe_one(error: figment::Error) -> String {
             format!("unknown key '{key}' in {place}; did you mean '{parent}{candidate}'?")
         }
         None => format!(
-            "unknown key '{key}' in {place}; the known ones are {}",
+            "unknown key '{key}' in {place}; expected one of {}",
             known.join(", ")
         ),
     }
@@ -388,7 +422,7 @@ mod tests {
         let nested = "job_defaults: {execution: {checkpointing.interval: 10 s}}\n";
         let error = load(nested, &[]).unwrap_err().to_string();
         assert!(
-            error.contains("job_defaults.execution") && error.contains("whole name"),
+            error.contains("job_defaults.execution") && error.contains("full dotted name"),
             "{error}"
         );
     }
@@ -403,6 +437,31 @@ mod tests {
                 && error.contains("did you mean 'taskmanager.slots'?"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn sizes_and_durations_accept_units() {
+        let yaml = "taskmanager: {memory_bytes: 2gb, drain_timeout_ms: 2 min}\n";
+        let flags = [("taskmanager.upload_bytes_per_second", "10 MiB")];
+        let config = load(yaml, &flags).unwrap().taskmanager;
+        assert_eq!(config.memory_bytes, 2 << 30);
+        assert_eq!(config.drain_timeout_ms, 120_000);
+        assert_eq!(config.upload_bytes_per_second, 10 << 20);
+        let error = load("taskmanager: {memory_bytes: lots}\n", &[]).unwrap_err();
+        for part in ["taskmanager.memory_bytes", "weir.yaml", "'lots'", "'1 gb'"] {
+            assert!(error.to_string().contains(part), "{error}");
+        }
+    }
+
+    #[test]
+    fn listen_addresses_accept_host_names() {
+        let yaml = "metrics_address: localhost:9249\njobmanager: {bind: 'localhost:27020'}\n";
+        let config = load(yaml, &[("taskmanager.bind", "localhost:0")]).unwrap();
+        assert_eq!(config.jobmanager.bind.to_string(), "127.0.0.1:27020");
+        assert_eq!(config.taskmanager.bind.to_string(), "127.0.0.1:0");
+        assert_eq!(config.metrics_address, "127.0.0.1:9249".parse().ok());
+        let error = load("jobmanager: {bind: localhost}\n", &[]).unwrap_err();
+        assert!(error.to_string().contains("HOST:PORT"), "{error}");
     }
 
     #[test]

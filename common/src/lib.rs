@@ -17,3 +17,4 @@ pub mod memory;
 pub mod metric_names;
 pub mod regions;
 pub mod telemetry;
+pub mod units;

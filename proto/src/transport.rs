@@ -25,9 +25,9 @@ impl std::fmt::Display for TransportError {
         match self {
             Self::Read(path, error) => write!(f, "cannot read {}: {error}", path.display()),
             Self::Address(address) => {
-                write!(f, "'{address}' is not an address; expected HOST:PORT")
+                write!(f, "invalid address '{address}': expected HOST:PORT")
             }
-            Self::Tls(message) => write!(f, "TLS: {message}"),
+            Self::Tls(message) => write!(f, "invalid TLS configuration: {message}"),
         }
     }
 }
@@ -111,4 +111,28 @@ pub fn endpoint(address: &str, tls: Option<&TlsMaterial>) -> Result<Endpoint, Tr
 /// A channel to HOST:PORT that connects with the first call and again after a failure. Needs a tokio runtime around it.
 pub fn connect(address: &str, tls: Option<&TlsMaterial>) -> Result<Channel, TransportError> {
     endpoint(address, tls).map(|endpoint| endpoint.connect_lazy())
+}
+
+/// Advice for a failed call whose error text, with all its causes, suggests a TLS mismatch.
+///
+/// This matches on text because tonic does not expose the errors of h2 and rustls as types.
+pub fn tls_hint(reason: &str, tls_configured: bool) -> Option<&'static str> {
+    let reason = reason.to_ascii_lowercase();
+    let mentions = |parts: &[&str]| parts.iter().any(|part| reason.contains(part));
+    let dropped = mentions(&[
+        "h2 protocol error",
+        "connection closed",
+        "connection reset",
+        "broken pipe",
+    ]);
+    if !tls_configured {
+        return dropped
+            .then_some("if the cluster uses TLS, set tls.ca, tls.certificate and tls.key");
+    }
+    if mentions(&["certificate", "fatal alert"]) {
+        return Some("check that the TLS certificates have the same CA and match the host name");
+    }
+    (dropped || mentions(&["corrupt message", "handshake"])).then_some(
+        "check that the cluster uses TLS and trusts this certificate, or remove the tls keys",
+    )
 }

@@ -1,0 +1,102 @@
+//! Durations and sizes in Flink's notation, for settings and the configuration file.
+
+/// Splits '10 s' into number and unit.
+fn number_and_unit(text: &str) -> Option<(u64, String)> {
+    let text = text.trim();
+    let digits = text.len()
+        - text
+            .trim_start_matches(|ch: char| ch.is_ascii_digit())
+            .len();
+    let number = text.get(..digits)?.parse().ok()?;
+    Some((number, text.get(digits..)?.trim().to_ascii_lowercase()))
+}
+
+/// Parses '10 s', '1 min' or '2h' into milliseconds, rounding down. The default unit is 'ms'.
+///
+/// # Errors
+/// A description of the expected form.
+pub fn parse_duration_ms(text: &str) -> Result<u64, String> {
+    let wanted = || "a duration like '10 s', '500 ms', '1 min', '2 h' or '1 d'".to_owned();
+    let (number, unit) = number_and_unit(text).ok_or_else(wanted)?;
+    let millis = match unit.as_str() {
+        "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => Some(number),
+        "ns" | "nano" | "nanos" | "nanosecond" | "nanoseconds" => Some(number / 1_000_000),
+        "us" | "µs" | "micro" | "micros" | "microsecond" | "microseconds" => Some(number / 1000),
+        "s" | "sec" | "secs" | "second" | "seconds" => number.checked_mul(1000),
+        "m" | "min" | "minute" | "minutes" => number.checked_mul(60_000),
+        "h" | "hour" | "hours" => number.checked_mul(3_600_000),
+        "d" | "day" | "days" => number.checked_mul(86_400_000),
+        _ => return Err(wanted()),
+    };
+    // Times are added to the clock's milliseconds, which are signed.
+    millis
+        .filter(|millis| *millis <= i64::MAX as u64 / 2)
+        .ok_or_else(|| "a duration of less than a hundred million years".to_owned())
+}
+
+/// Parses '32 mb' or '2GiB' into bytes. As in Flink, all units are powers of 1024.
+///
+/// # Errors
+/// A description of the expected form.
+pub fn parse_bytes(text: &str) -> Result<u64, String> {
+    let wanted = || "a memory size like '32 mb' or '1 gb'".to_owned();
+    let (number, unit) = number_and_unit(text).ok_or_else(wanted)?;
+    let shift = match unit.as_str() {
+        "" | "b" | "bytes" => 0,
+        "k" | "kb" | "ki" | "kib" | "kibibytes" => 10,
+        "m" | "mb" | "mi" | "mib" | "mebibytes" => 20,
+        "g" | "gb" | "gi" | "gib" | "gibibytes" => 30,
+        "t" | "tb" | "ti" | "tib" | "tebibytes" => 40,
+        _ => return Err(wanted()),
+    };
+    number.checked_mul(1 << shift).ok_or_else(wanted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_have_flinks_units() {
+        for (text, millis) in [
+            ("10 s", 10_000),
+            ("500 ms", 500),
+            ("1 min", 60_000),
+            ("1min", 60_000),
+            ("3 m", 180_000),
+            ("2 h", 7_200_000),
+            ("1 D", 86_400_000),
+            ("2 days", 172_800_000),
+            ("250", 250),
+            ("1500 us", 1),
+            ("0 s", 0),
+        ] {
+            assert_eq!(parse_duration_ms(text), Ok(millis), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_is_no_duration_is_refused() {
+        for text in [
+            "",
+            "s",
+            "ten s",
+            "1.5 s",
+            "-1 s",
+            "1 week",
+            "99999999999999999 d",
+        ] {
+            assert!(parse_duration_ms(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn sizes_are_powers_of_1024() {
+        for text in ["2gb", "2 GiB", "2Gi", "2048 m", "2147483648"] {
+            assert_eq!(parse_bytes(text), Ok(2 << 30), "{text}");
+        }
+        for text in ["", "gb", "1.5 gb", "-1", "2 parsecs", "99999999999 tb"] {
+            assert!(parse_bytes(text).is_err(), "{text}");
+        }
+    }
+}
