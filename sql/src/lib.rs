@@ -33,5 +33,7 @@ pub use error::{Result, SqlError};
 pub use options::SessionOptions;
 pub use parse::{is_complete, parse_script};
 pub use plan::PlannedQuery;
-pub use session::{JobKind, PlannedJob, Session, SessionDefaults, StatementResult, plan_script};
+pub use session::{
+    JobKind, PlannedJob, Session, SessionDefaults, SessionNames, StatementResult, plan_script,
+};
 pub use statement::{JobStatement, Spanned, Statement};

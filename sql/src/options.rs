@@ -12,7 +12,8 @@ use weir_proto::v1::{AdaptiveScheduler, CheckpointConfig, CheckpointRetention, R
 
 use crate::error::{Result, SqlError};
 
-pub use values::parse_duration_ms;
+pub use keys::setting_keys;
+pub use weir_common::units::parse_duration_ms;
 
 /// Flink's key for the parallelism of a job's operators.
 pub const PARALLELISM: &str = "parallelism.default";
@@ -103,7 +104,7 @@ impl SessionOptions {
         let parallelism = self.parallelism();
         match self.number(MAX_PARALLELISM) {
             Some(max) if max < parallelism => Err(SqlError::new(format!(
-                "'{MAX_PARALLELISM}' is {max}, below the parallelism {parallelism}"
+                "'{MAX_PARALLELISM}' ({max}) must not be less than the parallelism ({parallelism})"
             ))),
             Some(max) => Ok(max),
             // Flink's rule: half as much again as the parallelism, as a power of two.

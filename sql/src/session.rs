@@ -68,6 +68,15 @@ pub enum JobKind {
     Plan,
 }
 
+/// The result of [`Session::names`].
+#[derive(Debug, Clone, Default)]
+pub struct SessionNames {
+    /// Column names by table or view.
+    pub tables: BTreeMap<String, Vec<String>>,
+    /// Built-in functions, in lower case.
+    pub functions: Vec<String>,
+}
+
 /// Tables, views and settings. Statements are executed one after the other.
 #[derive(Debug, Clone)]
 pub struct Session {
@@ -101,6 +110,29 @@ impl Session {
     /// The settings.
     pub fn options(&self) -> &SessionOptions {
         &self.options
+    }
+
+    /// The names that a statement can refer to in the current database, for completion.
+    pub fn names(&self) -> SessionNames {
+        let columns = |relation: &Relation| -> Vec<String> {
+            match relation {
+                Relation::Table(table) => table.columns.iter().map(|c| c.name.clone()).collect(),
+                Relation::View(view) if !view.columns.is_empty() => view.columns.clone(),
+                Relation::View(view) => {
+                    let schema = || plan::query_schema(&self.catalog, &self.options, &view.query);
+                    // A view over a dropped table has no columns to offer.
+                    let schema = stack::with_large(schema).flatten().unwrap_or_default();
+                    schema.into_iter().map(|column| column.name).collect()
+                }
+            }
+        };
+        let relations = self.catalog.relations(self.catalog.space()).into_iter();
+        SessionNames {
+            tables: relations
+                .map(|relation| (relation.name().to_owned(), columns(relation)))
+                .collect(),
+            functions: plan::function_names(),
+        }
     }
 
     /// Does what a statement says, up to running its job.
@@ -209,8 +241,10 @@ impl Session {
 
     fn check_replaced(&self, create: &CreateTable, path: &Path) -> Result<()> {
         if create.replace == Replace::MustBeThere && self.catalog.get_kept(path).is_none() {
-            let error = SqlError::new(format!("there is no table '{path}' to replace"));
-            return Err(error.hint("write CREATE OR REPLACE TABLE").at(&create.name));
+            let error = SqlError::new(format!(
+                "cannot replace table '{path}' because it does not exist"
+            ));
+            return Err(error.hint("use CREATE OR REPLACE TABLE").at(&create.name));
         }
         Ok(())
     }
@@ -223,7 +257,7 @@ impl Session {
         let columns = plan::query_schema(&self.catalog, &self.options, &create.query)?;
         if !create.columns.is_empty() && create.columns.len() != columns.len() {
             let error = SqlError::new(format!(
-                "the view '{}' names {} columns, and its query has {}",
+                "view '{}' declares {} columns, but its query returns {}",
                 path.name,
                 create.columns.len(),
                 columns.len()
@@ -260,7 +294,7 @@ impl Session {
             None => Ok(false),
             Some(_) if if_not_exists => Ok(true),
             Some(existing) => Err(SqlError::new(format!(
-                "a {} '{}' exists already",
+                "{} '{}' already exists",
                 kind_of(existing),
                 path.name
             ))
@@ -287,7 +321,7 @@ impl Session {
             Some(existing) => {
                 let (actual, name) = (kind_of(existing), &path.name);
                 Err(SqlError::new(format!("'{name}' is a {actual}"))
-                    .hint(format!("write DROP {} {name}", actual.to_uppercase()))
+                    .hint(format!("use DROP {} {name}", actual.to_uppercase()))
                     .at(&drop.name))
             }
             None if drop.if_exists => Ok(ok(format!("there is no {kind} '{path}'"))),
@@ -306,16 +340,16 @@ impl Session {
             Some(Relation::Table(table)) => table,
             Some(Relation::View(_)) => {
                 let error = SqlError::new(format!("'{path}' is a view"));
-                return Err(error.hint("write ALTER VIEW").at(&alter.name));
+                return Err(error.hint("use ALTER VIEW").at(&alter.name));
             }
             None if alter.if_exists => return Ok(ok(format!("there is no table '{path}'"))),
             None if self.catalog.get_temporary(&path).is_some() => {
-                let error = SqlError::new(format!("'{path}' is temporary: it cannot be altered"));
+                let error = SqlError::new(format!("cannot alter '{path}' because it is temporary"));
                 return Err(error.hint("drop it and create it again").at(&alter.name));
             }
             None => {
                 self.catalog.resolve(&alter.name)?;
-                return Err(SqlError::new(format!("there is no table '{path}'")).at(&alter.name));
+                return Err(SqlError::new(format!("table '{path}' does not exist")).at(&alter.name));
             }
         };
         let altered = alter::altered(table, &alter.change).map_err(|e| e.at(&alter.name))?;
@@ -338,7 +372,7 @@ impl Session {
     ) -> Result<StatementResult> {
         let new = self.catalog.path(to)?;
         if new.space != path.space {
-            let error = SqlError::new("a table is not renamed into another database");
+            let error = SqlError::new("RENAME cannot move a table or view to another database");
             return Err(error.at(to));
         }
         self.is_taken(&new, false, to, false)?;
@@ -357,7 +391,7 @@ impl Session {
             Some(Relation::View(view)) => view.clone(),
             Some(Relation::Table(_)) => {
                 let error = SqlError::new(format!("'{path}' is a table"));
-                return Err(error.hint("write ALTER TABLE").at(&alter.name));
+                return Err(error.hint("use ALTER TABLE").at(&alter.name));
             }
             None => {
                 let all = self.catalog.relations(&path.space);
@@ -396,9 +430,9 @@ impl Session {
             if compile.if_not_exists {
                 return Ok(ok(format!("the plan '{}' exists already", file.path)));
             }
-            let error = SqlError::new(format!("the plan '{}' exists already", file.path));
+            let error = SqlError::new(format!("plan file '{}' already exists", file.path));
             return Err(error
-                .hint("write IF NOT EXISTS behind it, remove the file, or SET 'table.plan.force-recompile' = 'true'")
+                .hint("add IF NOT EXISTS, remove the file, or SET 'table.plan.force-recompile' = 'true'")
                 .at_location(file.location));
         }
         let name = self.job_name(&compile.inserts);
@@ -466,21 +500,23 @@ pub fn plan_script(text: &str, defaults: SessionDefaults) -> Result<Vec<JobGraph
     let statements = crate::parse_script(text)?;
     for statement in &statements {
         if matches!(statement.statement, Statement::Query(_)) {
-            let error = SqlError::new("a bare query gives its rows to nobody here")
-                .hint("write INSERT INTO a table, or run it with `weir sql`");
+            let error = SqlError::new("cannot submit a SELECT without a sink")
+                .hint("use INSERT INTO, or run the query with `weir sql`");
             return Err(error.at_location(statement.start));
         }
         if let Statement::CompilePlan(_) | Statement::ExecutePlan(_) = statement.statement {
-            let error = SqlError::new("a script that is submitted has no files of plans")
-                .hint("run it with `weir sql --jobmanager`");
+            let error =
+                SqlError::new("a submitted script cannot contain COMPILE PLAN or EXECUTE PLAN")
+                    .hint("run it with `weir sql --jobmanager`");
             return Err(error.at_location(statement.start));
         }
         match session.execute(statement)? {
             StatementResult::Job(job) => graphs.push(job.graph),
             StatementResult::Jobs(_) => {
-                let error =
-                    SqlError::new("a script that is submitted says nothing about other jobs")
-                        .hint("run it with `weir sql --jobmanager`");
+                let error = SqlError::new(
+                    "a submitted script cannot contain SHOW JOBS, DESCRIBE JOB or STOP JOB",
+                )
+                .hint("run it with `weir sql --jobmanager`");
                 return Err(error.at_location(statement.start));
             }
             _ => {}
@@ -488,7 +524,7 @@ pub fn plan_script(text: &str, defaults: SessionDefaults) -> Result<Vec<JobGraph
     }
     if graphs.is_empty() {
         return Err(SqlError::new(
-            "the script has no INSERT and no STATEMENT SET",
+            "the script has no INSERT or STATEMENT SET to run",
         ));
     }
     Ok(graphs)

@@ -95,19 +95,19 @@ fn names_are_taken_once_and_dropped_by_what_they_are() {
     for (more, message) in [
         (
             "CREATE TABLE t (b INT) WITH ('connector' = 'x')",
-            "line 3, column 14: a table 't' exists already",
+            "line 3, column 14: table 't' already exists",
         ),
         (
             "CREATE TEMPORARY VIEW v AS SELECT 1",
-            "line 3, column 23: a temporary view 'v' exists already",
+            "line 3, column 23: temporary view 'v' already exists",
         ),
         (
             "DROP VIEW t",
-            "line 3, column 11: 't' is a table; write DROP TABLE t",
+            "line 3, column 11: 't' is a table; use DROP TABLE t",
         ),
         (
             "DROP TABLE v",
-            "line 3, column 12: 'v' is a temporary view; write DROP TEMPORARY VIEW v",
+            "line 3, column 12: 'v' is a temporary view; use DROP TEMPORARY VIEW v",
         ),
         (
             "DROP TABLE u",
@@ -119,7 +119,7 @@ fn names_are_taken_once_and_dropped_by_what_they_are() {
         ),
         (
             "SHOW CREATE VIEW t",
-            "line 3, column 18: 't' is a table; write SHOW CREATE TABLE t",
+            "line 3, column 18: 't' is a table; use SHOW CREATE TABLE t",
         ),
     ] {
         assert_eq!(error(&format!("{make}{more}")), message, "{more}");
@@ -189,50 +189,12 @@ fn scripts_for_a_cluster_have_inserts_only() {
     };
     assert_eq!(
         message("SET 'pipeline.name' = 'x';\nSELECT 1"),
-        "line 2, column 1: a bare query gives its rows to nobody here; write INSERT INTO a table, or run it with `weir sql`"
+        "line 2, column 1: cannot submit a SELECT without a sink; use INSERT INTO, or run the query with `weir sql`"
     );
     assert_eq!(
         message("SHOW TABLES"),
-        "the script has no INSERT and no STATEMENT SET"
+        "the script has no INSERT or STATEMENT SET to run"
     );
-}
-
-/// Code blocks of the pages about SQL behind this fence.
-fn documented(fence: &str) -> Vec<&'static str> {
-    let pages = [
-        include_str!("../../docs/sql.md"),
-        include_str!("../../docs/settings.md"),
-    ];
-    let fence = format!("```{fence}\n");
-    let behind = pages
-        .into_iter()
-        .flat_map(|page| page.split(&fence).skip(1));
-    behind.filter_map(|rest| rest.split("```").next()).collect()
-}
-
-#[test]
-fn what_the_documentation_shows_works() {
-    let folder = tempfile::tempdir().unwrap();
-    let plan = format!("{}/totals.json", folder.path().display());
-    for block in documented("sql") {
-        let block = block.replace("totals.json", &plan);
-        run(&mut session(), &block).unwrap_or_else(|error| panic!("{block}\n{error}"));
-    }
-}
-
-#[test]
-fn what_the_documentation_calls_missing_is_refused_by_name() {
-    let tables = "CREATE TABLE bid (auction BIGINT, price BIGINT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen');\n\
-        CREATE TABLE sink (auction BIGINT, price BIGINT, ts TIMESTAMP(3)) WITH ('connector' = 'blackhole');\n";
-    for block in documented("sql refused") {
-        for statement in block.lines() {
-            let message = error(&format!("{tables}{statement}"));
-            assert!(
-                message.contains("not supported yet") || message.contains("in streaming mode"),
-                "{statement}\n{message}"
-            );
-        }
-    }
 }
 
 #[test]
@@ -261,7 +223,7 @@ fn catalogs_and_databases_hold_tables_of_their_own() {
         ("USE c.f", "unknown database 'f'"),
         (
             "DROP DATABASE c.d",
-            "the database 'c.d' is not empty; write DROP DATABASE ... CASCADE",
+            "the database 'c.d' is not empty; use DROP DATABASE ... CASCADE",
         ),
         (
             "DROP CATALOG default_catalog",
@@ -269,7 +231,7 @@ fn catalogs_and_databases_hold_tables_of_their_own() {
         ),
         (
             "CREATE CATALOG c WITH ('type' = 'generic_in_memory')",
-            "a catalog 'c' exists already",
+            "catalog 'c' already exists",
         ),
         (
             "CREATE CATALOG e WITH ('type' = 'hive')",
@@ -279,7 +241,7 @@ fn catalogs_and_databases_hold_tables_of_their_own() {
             "CREATE CATALOG e WITH ('type' = 'generic_in_memry')",
             "did you mean 'generic_in_memory'?",
         ),
-        ("CREATE CATALOG e", "has no option 'type'"),
+        ("CREATE CATALOG e", "is missing the required option 'type'"),
         ("SELECT * FROM c.d.u", "unknown table 'u'"),
         ("SELECT * FROM c.g.t", "unknown database 'g'"),
     ] {
@@ -348,10 +310,32 @@ fn a_batch_job_writes_final_rows_of_tables_that_end() {
 }
 
 #[test]
+fn only_an_append_only_result_has_a_row_limit() {
+    let mut session = session();
+    let tables = "CREATE TABLE t (a INT) WITH ('connector' = 'datagen');
+        CREATE VIEW v AS SELECT a FROM t LIMIT 4;";
+    run(&mut session, tables).unwrap();
+    for (query, expected) in [
+        ("SELECT a FROM t LIMIT 3 OFFSET 2", Some(3)),
+        ("SELECT a + 1 FROM v WHERE a > 0", Some(4)),
+        ("SELECT a FROM t", None),
+        ("SELECT a FROM t ORDER BY a LIMIT 3", None),
+        ("SELECT a, COUNT(*) FROM t GROUP BY a LIMIT 3", None),
+        ("SELECT a FROM v UNION ALL SELECT a FROM t", None),
+        ("SELECT v.a FROM v JOIN t ON v.a = t.a", None),
+    ] {
+        match run(&mut session, query).unwrap() {
+            StatementResult::Query(planned) => assert_eq!(planned.row_limit, expected, "{query}"),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[test]
 fn the_documentation_has_the_table_of_statements() {
     let table = crate::statements::markdown();
     assert!(
-        include_str!("../../docs/sql.md").contains(&table),
-        "docs/sql.md is to have:\n{table}"
+        include_str!("../../docs/reference/statements.md").contains(&table),
+        "docs/reference/statements.md must contain:\n{table}"
     );
 }

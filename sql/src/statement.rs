@@ -446,7 +446,7 @@ pub fn parts(name: &ObjectName) -> Result<Vec<&Ident>> {
         .iter()
         .map(|part| {
             part.as_ident()
-                .ok_or_else(|| SqlError::new(format!("'{part}' is not a name")).at(part))
+                .ok_or_else(|| SqlError::new(format!("invalid identifier '{part}'")).at(part))
         })
         .collect()
 }
@@ -455,5 +455,5 @@ pub fn parts(name: &ObjectName) -> Result<Vec<&Ident>> {
 pub fn relation_name(name: &ObjectName) -> Result<&Ident> {
     parts(name)?
         .pop()
-        .ok_or_else(|| SqlError::new("a table without a name"))
+        .ok_or_else(|| SqlError::new("the table name is empty"))
 }

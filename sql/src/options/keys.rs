@@ -412,6 +412,12 @@ const OLDER: &[(&str, &str)] = &[
     ),
 ];
 
+/// The supported settings, without Flink's tuning options and deprecated names. For completion.
+pub fn setting_keys() -> impl Iterator<Item = &'static str> {
+    let supported = KEYS.iter().filter(|(_, kind)| !matches!(kind, Unbuilt));
+    supported.map(|(key, _)| *key)
+}
+
 /// The key as it is kept.
 pub(super) fn find(key: &str) -> Result<&str> {
     entry(key).map(|(key, _)| key)
@@ -432,8 +438,10 @@ fn entry(key: &str) -> Result<(&str, Kind)> {
             let error = SqlError::new(format!("unknown option '{key}'"));
             match nearest(key, known.chain(OLDER.iter().map(|(older, _)| *older))) {
                 Some(near) => error.hint(format!("did you mean '{near}'?")),
-                None => error
-                    .hint("SET lists the options that are set, docs/settings.md those there are"),
+                None => error.hint(
+                    "see docs/reference/settings.md for all options, or run SET to list the \
+                         current ones",
+                ),
             }
         })
 }
@@ -445,7 +453,7 @@ pub(super) fn check<'k>(key: &'k str, value: &str) -> Result<(&'k str, String)> 
     match kind.check(value) {
         Ok(value) => Ok((known, value)),
         Err(Refusal::Wrong(wanted)) => Err(SqlError::new(format!(
-            "'{}' is not a value of the option '{}': it takes {wanted}",
+            "invalid value '{}' for option '{}': expected {wanted}",
             value.trim(),
             key.trim()
         ))),
@@ -485,18 +493,21 @@ mod tests {
             message("execution.checkpointing.intervall", "10 s"),
             "unknown option 'execution.checkpointing.intervall'; did you mean 'execution.checkpointing.interval'?"
         );
-        assert!(message("foo", "bar").starts_with("unknown option 'foo'; SET lists"));
+        assert!(
+            message("foo", "bar")
+                .starts_with("unknown option 'foo'; see docs/reference/settings.md")
+        );
     }
 
     #[test]
     fn a_wrong_value_says_what_the_key_takes() {
         assert_eq!(
             message("execution.checkpointing.interval", "soon"),
-            "'soon' is not a value of the option 'execution.checkpointing.interval': it takes a duration like '10 s', '500 ms', '1 min', '2 h' or '1 d'"
+            "invalid value 'soon' for option 'execution.checkpointing.interval': expected a duration like '10 s', '500 ms', '1 min', '2 h' or '1 d'"
         );
         assert_eq!(
             message("restart-strategy.type", "always"),
-            "'always' is not a value of the option 'restart-strategy.type': it takes one of 'exponential-delay', 'fixed-delay', 'failure-rate', 'none'"
+            "invalid value 'always' for option 'restart-strategy.type': expected one of 'exponential-delay', 'fixed-delay', 'failure-rate', 'none'"
         );
     }
 

@@ -1,6 +1,7 @@
 //! What values a setting takes.
 
 use weir_common::limits::PARALLELISM_MAX;
+use weir_common::units::{parse_bytes, parse_duration_ms};
 
 use crate::jars;
 
@@ -58,11 +59,11 @@ impl Kind {
             }
             Self::AtLeast(least) => match value.parse::<u32>() {
                 Ok(number) => number >= least,
-                Err(_) => return wrong("a whole number"),
+                Err(_) => return wrong("an integer"),
             },
             Self::Parallelism => match value.parse::<u32>() {
                 Ok(number) if (1..=PARALLELISM_MAX).contains(&number) => true,
-                _ => return wrong(&format!("a whole number from 1 to {PARALLELISM_MAX}")),
+                _ => return wrong(&format!("an integer from 1 to {PARALLELISM_MAX}")),
             },
             Self::Float(least) => match value.parse::<f64>() {
                 Ok(number) if number.is_finite() => number >= least,
@@ -86,7 +87,7 @@ impl Kind {
             }
             Self::TimeZone => match weir_expr::is_time_zone(value) {
                 true => true,
-                false => return wrong("a time zone like 'UTC', 'Europe/Berlin' or 'GMT+08:00'"),
+                false => return wrong("a time zone such as 'UTC', 'Europe/Berlin' or 'GMT+08:00'"),
             },
             Self::Jars => {
                 let mut paths = value.split(';').filter(|path| !path.trim().is_empty());
@@ -120,92 +121,9 @@ fn one_of(value: &str, values: &[&str]) -> Result<String, Refusal> {
     }
 }
 
-/// Splits '10 s' into number and unit.
-fn number_and_unit(text: &str) -> Option<(u64, String)> {
-    let text = text.trim();
-    let digits = text.len()
-        - text
-            .trim_start_matches(|ch: char| ch.is_ascii_digit())
-            .len();
-    let number = text.get(..digits)?.parse().ok()?;
-    Some((number, text.get(digits..)?.trim().to_ascii_lowercase()))
-}
-
-/// A duration as Flink writes it, in milliseconds: '10 s', '1 min', '500 ms', '2h', '1 d'; a bare number is milliseconds. Parts of a
-/// millisecond are cut off.
-///
-/// # Errors
-/// What was expected.
-pub fn parse_duration_ms(text: &str) -> Result<u64, String> {
-    let wanted = || "a duration like '10 s', '500 ms', '1 min', '2 h' or '1 d'".to_owned();
-    let (number, unit) = number_and_unit(text).ok_or_else(wanted)?;
-    let millis = match unit.as_str() {
-        "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => Some(number),
-        "ns" | "nano" | "nanos" | "nanosecond" | "nanoseconds" => Some(number / 1_000_000),
-        "us" | "µs" | "micro" | "micros" | "microsecond" | "microseconds" => Some(number / 1000),
-        "s" | "sec" | "secs" | "second" | "seconds" => number.checked_mul(1000),
-        "m" | "min" | "minute" | "minutes" => number.checked_mul(60_000),
-        "h" | "hour" | "hours" => number.checked_mul(3_600_000),
-        "d" | "day" | "days" => number.checked_mul(86_400_000),
-        _ => return Err(wanted()),
-    };
-    // Times are added to the clock's milliseconds, which are signed.
-    millis
-        .filter(|millis| *millis <= i64::MAX as u64 / 2)
-        .ok_or_else(|| "a duration of less than a hundred million years".to_owned())
-}
-
-fn parse_bytes(text: &str) -> Result<u64, String> {
-    let wanted = || "a number of bytes like '32 mb' or '1 gb'".to_owned();
-    let (number, unit) = number_and_unit(text).ok_or_else(wanted)?;
-    let shift = match unit.as_str() {
-        "" | "b" | "bytes" => 0,
-        "k" | "kb" | "kibibytes" => 10,
-        "m" | "mb" | "mebibytes" => 20,
-        "g" | "gb" | "gibibytes" => 30,
-        "t" | "tb" | "tebibytes" => 40,
-        _ => return Err(wanted()),
-    };
-    number.checked_mul(1 << shift).ok_or_else(wanted)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn durations_have_flinks_units() {
-        for (text, millis) in [
-            ("10 s", 10_000),
-            ("500 ms", 500),
-            ("1 min", 60_000),
-            ("1min", 60_000),
-            ("3 m", 180_000),
-            ("2 h", 7_200_000),
-            ("1 D", 86_400_000),
-            ("2 days", 172_800_000),
-            ("250", 250),
-            ("1500 us", 1),
-            ("0 s", 0),
-        ] {
-            assert_eq!(parse_duration_ms(text), Ok(millis), "{text}");
-        }
-    }
-
-    #[test]
-    fn what_is_no_duration_is_refused() {
-        for text in [
-            "",
-            "s",
-            "ten s",
-            "1.5 s",
-            "-1 s",
-            "1 week",
-            "99999999999999999 d",
-        ] {
-            assert!(parse_duration_ms(text).is_err(), "{text}");
-        }
-    }
 
     #[test]
     fn values_are_brought_to_their_plain_form() {
