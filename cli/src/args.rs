@@ -1,14 +1,24 @@
-//! The command line.
+//! The command line. Doc comments in this file are the `--help` texts.
 
 use std::path::PathBuf;
 
 use anyhow::Context;
+use clap::builder::RangedI64ValueParser;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use weir_common::config::Config;
+use weir_sql::SessionOptions;
 
-/// Stream processing with Flink SQL.
+/// The version with the commit that `build.rs` found.
+pub const VERSION: &str = concat!(
+    env!("CARGO_PKG_VERSION"),
+    " (",
+    env!("WEIR_BUILD_COMMIT"),
+    ")"
+);
+
+/// Weir runs Flink SQL stream processing jobs, locally or on a cluster.
 #[derive(Debug, Parser)]
-#[command(name = "weir", version, propagate_version = true)]
+#[command(name = "weir", version = VERSION, propagate_version = true)]
 pub struct Cli {
     #[command(flatten)]
     pub shared: Shared,
@@ -17,61 +27,94 @@ pub struct Cli {
 }
 
 #[derive(Debug, Args)]
+#[command(next_help_heading = "Global options")]
 pub struct Shared {
-    /// Configuration file (YAML).
-    #[arg(long, global = true, env = "WEIR_CONFIG")]
+    /// YAML configuration file.
+    #[arg(long, value_name = "FILE", global = true, env = "WEIR_CONFIG")]
     pub config: Option<PathBuf>,
-    /// Override of a configuration key, "taskmanager.slots=4". Also by environment: WEIR_TASKMANAGER__SLOTS=4.
+    /// Override a configuration key, for example taskmanager.slots=4. Can be repeated.
     #[arg(long = "conf", value_name = "KEY=VALUE", global = true)]
     pub overrides: Vec<String>,
-    /// What is logged: "info", "debug", "warn,weir_jobmanager=debug".
-    #[arg(long, global = true)]
+    /// Log filter, for example "debug" or "warn,weir_jobmanager=debug".
+    #[arg(long, value_name = "FILTER", global = true)]
     pub log: Option<String>,
 }
 
-impl Shared {
-    pub fn load(&self) -> anyhow::Result<Config> {
-        let mut flags = Vec::new();
-        for item in &self.overrides {
-            let (key, value) = item
-                .split_once('=')
-                .with_context(|| format!("--conf {item}: expected KEY=VALUE"))?;
-            flags.push((key.trim().to_owned(), value.trim().to_owned()));
-        }
-        let mut config = Config::load(self.config.as_deref(), &flags)?;
-        if let Some(filter) = &self.log {
+impl Cli {
+    pub fn load_config(&self) -> anyhow::Result<Config> {
+        let flags = key_values("--conf", &self.shared.overrides)?;
+        let file = self.shared.config.as_deref();
+        // A mistake in `job_defaults` must not keep anyone from listing or stopping jobs.
+        let mut config = match self.command {
+            Command::Sql(_)
+            | Command::Plan(_)
+            | Command::Jobmanager(JobManagerCommand { change: None })
+            | Command::Taskmanager(TaskManagerCommand { action: None }) => {
+                let check = |key: &str, value: &str| SessionOptions::default().set(key, value);
+                Config::load_checked(file, &flags, check)?
+            }
+            _ => Config::load(file, &flags)?,
+        };
+        if let Some(filter) = &self.shared.log {
             config.log.filter.clone_from(filter);
         }
         Ok(config)
     }
 }
 
+/// Splits the KEY=VALUE arguments of a flag.
+pub fn key_values(flag: &str, items: &[String]) -> anyhow::Result<Vec<(String, String)>> {
+    let split = |item: &String| {
+        let (key, value) = item
+            .split_once('=')
+            .with_context(|| format!("{flag} {item}: expected KEY=VALUE"))?;
+        Ok((key.trim().to_owned(), value.trim().to_owned()))
+    };
+    items.iter().map(split).collect()
+}
+
+fn parallelism() -> RangedI64ValueParser<u32> {
+    clap::value_parser!(u32).range(1..=i64::from(weir_common::limits::PARALLELISM_MAX))
+}
+
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run SQL in an embedded cluster: a script, statements, or a prompt.
+    /// Run SQL from a script or an interactive prompt.
     Sql(SqlCommand),
-    /// Run a job manager, or change who the job managers of a cluster are.
+    /// Start a job manager, or list, add and remove job managers.
     Jobmanager(JobManagerCommand),
-    /// Run a task manager.
-    Taskmanager,
-    /// Submit a SQL script to a cluster.
+    /// Start a task manager, or list task managers.
+    Taskmanager(TaskManagerCommand),
+    /// Submit a SQL script to a cluster and print the job IDs.
     Run(RunCommand),
     /// List the jobs of a cluster.
     List(ClusterCommand),
-    /// Show a job: its subtasks, checkpoints and last failure.
+    /// Show a job's operators, subtasks, checkpoints and last failure.
     Status(JobCommand),
-    /// Cancel a job at once, without a savepoint; its checkpoints are deleted, unless its settings retain them.
+    /// Cancel a job without a savepoint. Deletes its checkpoints unless they are retained.
     Cancel(JobCommand),
-    /// Take a savepoint of a running job.
+    /// Take a savepoint of a running job and print its path.
     Savepoint(SavepointCommand),
-    /// Stop a job behind a savepoint.
+    /// Take a savepoint, stop the job and print the savepoint's path.
     Stop(StopCommand),
-    /// Change the parallelism of a job while it runs.
+    /// Change the parallelism of a running job.
     Rescale(RescaleCommand),
-    /// Look into a savepoint or checkpoint.
+    /// Inspect or export the state in a savepoint or checkpoint.
     State(StateCommand),
-    /// Say what an edited script would do with the state in a savepoint.
+    /// Check whether a script can restore the state in a savepoint.
     Plan(PlanCommand),
+    /// Print a shell completion script.
+    Completions {
+        /// Shell to generate completions for.
+        shell: Shell,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Shell {
+    Bash,
+    Zsh,
+    Fish,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -82,27 +125,27 @@ pub struct JobManagerCommand {
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum MembersCommand {
-    /// Let a running job manager without data into the cluster; comes back when it votes.
+    /// Add a running job manager with an empty data directory, and wait until it is a voter.
     Add {
-        /// Its id and address.
+        /// ID and address of the new job manager.
         #[arg(value_name = "ID=HOST:PORT", value_parser = new_member)]
         member: (u64, String),
         #[command(flatten)]
         cluster: ClusterCommand,
     },
-    /// Take a job manager out of the cluster.
+    /// Remove a job manager from the cluster.
     Remove {
-        /// Its id.
+        /// ID of the job manager, as shown by `weir jobmanager list`.
         id: u64,
         #[command(flatten)]
         cluster: ClusterCommand,
     },
-    /// List the job managers of a cluster.
+    /// List the job managers with their roles and versions.
     List(ClusterCommand),
 }
 
 fn new_member(text: &str) -> Result<(u64, String), String> {
-    let expected = || format!("'{text}' is not ID=HOST:PORT");
+    let expected = || "expected ID=HOST:PORT, for example 4=10.0.0.4:6123".to_owned();
     let (id, address) = text.split_once('=').ok_or_else(expected)?;
     let id = id.trim().parse().map_err(|_| expected())?;
     let port = address
@@ -115,10 +158,22 @@ fn new_member(text: &str) -> Result<(u64, String), String> {
 }
 
 #[derive(Debug, Clone, Args)]
+pub struct TaskManagerCommand {
+    #[command(subcommand)]
+    pub action: Option<TaskManagerAction>,
+}
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum TaskManagerAction {
+    /// List the registered task managers with their slots and versions.
+    List(ClusterCommand),
+}
+
+#[derive(Debug, Clone, Args)]
 pub struct SqlCommand {
-    /// Script to run; without one and without -e, a prompt.
+    /// Script to run. Default: standard input, or a prompt on a terminal.
     pub file: Option<PathBuf>,
-    /// Statements to run.
+    /// Run these statements instead of a script.
     #[arg(
         short = 'e',
         long = "execute",
@@ -127,32 +182,47 @@ pub struct SqlCommand {
         conflicts_with = "file"
     )]
     pub execute: Option<String>,
-    /// How the rows of a SELECT are shown.
+    /// Run this file first, for example to create tables. Can be repeated.
+    #[arg(short = 'i', long, value_name = "FILE")]
+    pub init: Vec<PathBuf>,
+    /// How to show the result of a query.
     #[arg(long, value_enum, default_value_t = ResultMode::Table)]
     pub result: ResultMode,
-    /// For a person, or one JSON object a row.
-    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
-    pub format: OutputFormat,
-    /// Default parallelism of jobs; SET 'parallelism.default' overrides it.
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=i64::from(weir_common::limits::PARALLELISM_MAX)))]
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = RowFormat::Text)]
+    pub format: RowFormat,
+    /// Default parallelism of jobs. SET 'parallelism.default' overrides it.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = parallelism())]
     pub parallelism: u32,
-    /// A setting as by SET: "execution.checkpointing.interval=10 s".
+    /// Apply a setting as SET does, for example "pipeline.name=orders". Can be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
-    /// Run on this cluster instead of an embedded one: HOST:PORT of its job managers, separated by commas.
+    /// Comma-separated job managers of the cluster to use. Default: an embedded cluster.
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub jobmanager: Vec<String>,
-    /// No progress line and no summary.
+    /// Hide the progress line, the summary and planner warnings.
     #[arg(long)]
     pub quiet: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum ResultMode {
-    /// The rows as they are when the input has ended.
+    /// The resulting rows, updated in place on a terminal.
     Table,
-    /// Each change as it comes: +I, -U, +U, -D.
+    /// Every change with its row kind: +I, -U, +U or -D.
     Changelog,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum RowFormat {
+    /// A table.
+    Text,
+    /// One JSON object per row.
+    Json,
+    /// Comma-separated values with a header.
+    Csv,
+    /// One line per column, for wide rows.
+    Vertical,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -161,60 +231,73 @@ pub enum OutputFormat {
     Json,
 }
 
+impl From<OutputFormat> for RowFormat {
+    fn from(format: OutputFormat) -> Self {
+        match format {
+            OutputFormat::Text => Self::Text,
+            OutputFormat::Json => Self::Json,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Args)]
 pub struct ClusterCommand {
-    /// HOST:PORT of the job managers, separated by commas; one that is up is enough.
+    /// Comma-separated job managers. Default: from the configuration, else 127.0.0.1:6123.
     #[arg(
         long,
         value_name = "HOST:PORT",
         env = "WEIR_JOBMANAGER_ADDRESS",
-        value_delimiter = ',',
-        default_value = "127.0.0.1:6123"
+        value_delimiter = ','
     )]
     pub jobmanager: Vec<String>,
-    /// For a person, or JSON.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     pub format: OutputFormat,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct RunCommand {
-    /// SQL script.
+    /// SQL script. Each INSERT or STATEMENT SET becomes one job.
     pub file: PathBuf,
     #[command(flatten)]
     pub cluster: ClusterCommand,
     /// Default parallelism of the script's jobs.
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(weir_common::limits::PARALLELISM_MAX)))]
+    #[arg(long, value_name = "N", value_parser = parallelism())]
     pub parallelism: Option<u32>,
-    /// Savepoint or checkpoint folder to start from.
+    /// Apply a setting as a SET at the start of the script does. Can be repeated.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub settings: Vec<String>,
+    /// Restore state from this savepoint or checkpoint (path or URL).
     #[arg(long, value_name = "PATH")]
     pub from_savepoint: Option<String>,
-    /// State that no operator of the script takes is dropped instead of refused.
+    /// Drop saved state that matches no operator, instead of failing.
     #[arg(long)]
     pub allow_non_restored_state: bool,
-    /// What becomes of the snapshot: it stays as it is, or the job owns it and deletes it when it is not needed any more.
+    /// Whether the job takes ownership of the savepoint.
     #[arg(long, value_enum, requires = "from_savepoint")]
     pub claim_mode: Option<ClaimMode>,
-    /// Name of the job.
+    /// Job name. The script must define exactly one job.
     #[arg(long)]
     pub name: Option<String>,
-    /// Submissions with the same id give the same jobs: for a caller that repeats the command. Default: a new one.
+    /// Idempotency key: repeating the same request with this ID starts no new jobs.
     #[arg(long, value_name = "ID")]
     pub request_id: Option<String>,
-    /// Wait until the jobs have ended; fail if one did not finish.
+    /// Wait for the jobs to end, and fail unless all of them finish successfully.
     #[arg(long)]
     pub wait: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum ClaimMode {
+    /// The job never deletes the savepoint.
     NoClaim,
+    /// The job deletes the savepoint when it no longer needs it.
     Claim,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct JobCommand {
-    /// Job id, as `weir list` shows it.
+    /// Job ID, unique ID prefix or job name.
     pub job: String,
     #[command(flatten)]
     pub cluster: ClusterCommand,
@@ -222,9 +305,9 @@ pub struct JobCommand {
 
 #[derive(Debug, Clone, Args)]
 pub struct SavepointCommand {
-    /// Job id.
+    /// Job ID, unique ID prefix or job name.
     pub job: String,
-    /// Folder that the savepoint's own folder is made in; default: the job's savepoint directory.
+    /// Parent directory of the savepoint. Default: 'execution.checkpointing.savepoint-dir'.
     pub directory: Option<String>,
     #[command(flatten)]
     pub cluster: ClusterCommand,
@@ -232,14 +315,14 @@ pub struct SavepointCommand {
 
 #[derive(Debug, Clone, Args)]
 pub struct RescaleCommand {
-    /// Job id.
+    /// Job ID, unique ID prefix or job name.
     pub job: String,
-    /// An operator that gets the parallelism alone, by its name or uid in `weir status`; several by several --operator. Rescaling the whole job
-    /// leaves it alone from then on.
+    /// Rescale only this operator, as shown by `weir status`. It keeps its parallelism when the
+    /// whole job is rescaled later. Can be repeated.
     #[arg(long = "operator", value_name = "NAME_OR_UID")]
     pub operators: Vec<String>,
-    /// Of all operators that can be scaled and have no parallelism of their own, or of those that are named.
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(weir_common::limits::PARALLELISM_MAX)))]
+    /// New parallelism.
+    #[arg(long, value_name = "N", value_parser = parallelism())]
     pub parallelism: u32,
     #[command(flatten)]
     pub cluster: ClusterCommand,
@@ -247,9 +330,9 @@ pub struct RescaleCommand {
 
 #[derive(Debug, Clone, Args)]
 pub struct StopCommand {
-    /// Job id.
+    /// Job ID, unique ID prefix or job name.
     pub job: String,
-    /// Folder that the savepoint's own folder is made in; default: the job's savepoint directory.
+    /// Parent directory of the savepoint. Default: 'execution.checkpointing.savepoint-dir'.
     #[arg(long, value_name = "DIR")]
     pub savepoint: Option<String>,
     #[command(flatten)]
@@ -260,13 +343,13 @@ pub struct StopCommand {
 pub struct PlanCommand {
     /// SQL script.
     pub file: PathBuf,
-    /// Folder (URL or path) of the savepoint or checkpoint that it is to start from.
+    /// Savepoint or checkpoint to compare the script with (path or URL).
     #[arg(long, value_name = "SAVEPOINT")]
     pub diff: String,
-    /// State that no operator of the script takes may be dropped.
+    /// Accept saved state that matches no operator.
     #[arg(long)]
     pub allow_non_restored_state: bool,
-    /// For a person, or one JSON object an operator.
+    /// Output format. JSON has one object per operator.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     pub format: OutputFormat,
 }
@@ -279,58 +362,58 @@ pub struct StateCommand {
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum StateAction {
-    /// List the operators of a snapshot: id, kind, bytes, and the tables of each with rows and columns.
+    /// List the operators and their state tables, with sizes and columns.
     Ls(StateLsCommand),
-    /// Show rows of a snapshot.
+    /// Print the first rows of state tables.
     Show(StateShowCommand),
-    /// Write the rows of an operator's state to files.
+    /// Export an operator's state tables to files.
     Export(StateExportCommand),
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct StateLsCommand {
-    /// Folder (URL or path) of a savepoint, or of a checkpoint (.../JOB_ID/chk-N).
+    /// Path or URL of a savepoint or a checkpoint (.../JOB_ID/chk-N).
     pub path: String,
-    /// Do not count the rows: nothing but the manifest is read.
+    /// Read only the manifest and skip counting rows.
     #[arg(long)]
     pub no_count: bool,
-    /// For a person, or one JSON object an operator.
+    /// Output format. JSON has one object per operator.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     pub format: OutputFormat,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct StateShowCommand {
-    /// Folder (URL or path) of a savepoint, or of a checkpoint (.../JOB_ID/chk-N).
+    /// Path or URL of a savepoint or a checkpoint (.../JOB_ID/chk-N).
     pub path: String,
-    /// Operator by id, the beginning of its id, or name; default: all.
+    /// Operator ID, ID prefix or name. Default: all operators.
     #[arg(long)]
     pub operator: Option<String>,
-    /// One table of the operator; default: all.
+    /// State table of the operator. Default: all tables.
     #[arg(long, requires = "operator")]
     pub table: Option<String>,
-    /// Rows of each table at most.
-    #[arg(long, default_value_t = 20)]
+    /// Maximum number of rows per table.
+    #[arg(long, value_name = "N", default_value_t = 20)]
     pub limit: usize,
-    /// For a person, or one JSON object a row.
+    /// Output format. JSON has one object per row.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     pub format: OutputFormat,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct StateExportCommand {
-    /// Folder (URL or path) of a savepoint, or of a checkpoint (.../JOB_ID/chk-N).
+    /// Path or URL of a savepoint or a checkpoint (.../JOB_ID/chk-N).
     pub path: String,
-    /// Operator by id, the beginning of its id, or name.
+    /// Operator ID, ID prefix or name.
     #[arg(long)]
     pub operator: String,
-    /// One table of the operator; default: all, a file each.
+    /// State table of the operator. Default: all tables, one file each.
     #[arg(long)]
     pub table: Option<String>,
-    /// JSON lines or Parquet.
+    /// File format: JSON Lines or Parquet.
     #[arg(long, value_enum, default_value_t = ExportFormat::Json)]
     pub format: ExportFormat,
-    /// Folder (URL or path), or the name of a file that ends in .json or .parquet.
+    /// Output directory (path or URL), or a file name that ends in .json or .parquet.
     #[arg(long, value_name = "DIR|FILE")]
     pub output: String,
 }

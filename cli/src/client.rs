@@ -1,19 +1,26 @@
 //! Calls to the job managers: finds the leader and follows it.
 
 use std::error::Error;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use weir_common::backoff::Backoff;
-use weir_common::config::{Config, TlsConfig};
+use weir_common::config::{Config, TaskManagerConfig, TlsConfig};
 use weir_common::limits;
-use weir_proto::transport::{TlsMaterial, connect};
+use weir_proto::transport::{TlsMaterial, connect, tls_hint};
 use weir_proto::v1::job_service_client::JobServiceClient;
+
+use crate::terminal::notice;
 
 /// How long a call looks for a leader before it gives up.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Retries are silent for this long, which covers a redirect and most leader elections.
+const FIRST_REPORT: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A connection that hangs is cut before this: a call that was open for longer was with a leader.
 const HANGS_FOR: Duration = Duration::from_secs(15);
@@ -34,14 +41,13 @@ pub fn tls_material(tls: Option<&TlsConfig>) -> anyhow::Result<Option<TlsMateria
 }
 
 impl JobClient {
-    /// Does not connect yet.
+    /// Does not connect yet. Without `addresses`, uses the job managers of the configuration.
     pub fn new(config: &Config, addresses: &[String]) -> anyhow::Result<Self> {
-        anyhow::ensure!(
-            !addresses.is_empty(),
-            "no address of a job manager is given; use --jobmanager HOST:PORT"
-        );
         Ok(Self {
-            addresses: addresses.to_vec(),
+            addresses: match addresses {
+                [] => configured_addresses(config),
+                given => given.to_vec(),
+            },
             current: 0,
             tls: tls_material(config.tls.as_ref())?,
         })
@@ -53,6 +59,7 @@ impl JobClient {
         F: AsyncFn(JobServiceClient<Channel>) -> Result<T, Status>,
     {
         let mut deadline = Instant::now() + LEADER_TIMEOUT;
+        let mut next_report = Instant::now() + FIRST_REPORT;
         let mut failures = 0;
         loop {
             let called = Instant::now();
@@ -68,12 +75,12 @@ impl JobClient {
             if status.code() == Code::Unimplemented {
                 // Its own words are none, or HTTP's.
                 anyhow::bail!(
-                    "{} does not know this call: it is no job manager (jobmanager.bind, port 6123 by default), or one of another version",
+                    "{} does not implement this call: it is not a job manager (see jobmanager.bind, port 6123 by default), or it runs another version of Weir",
                     self.addresses[self.current]
                 );
             }
             if !unreachable {
-                anyhow::bail!("{}", status.message());
+                anyhow::bail!("{}", self.explain(&status));
             }
             if (HANGS_FOR..timeout).contains(&called.elapsed()) {
                 // It went in the middle of a savepoint, say: the next one gets as much time to come forward as the first.
@@ -81,14 +88,35 @@ impl JobClient {
             }
             if Instant::now() >= deadline {
                 anyhow::bail!(
-                    "no job manager at {} answers as leader: {}",
+                    "cannot reach a leading job manager at {}: {}",
                     self.addresses.join(", "),
-                    reason(&status)
+                    self.explain(&status)
                 );
+            }
+            // A redirect is progress, and says nothing that the user could act on.
+            if Instant::now() >= next_report && leader_of(&status).is_none() {
+                notice(&format!(
+                    "warning: job manager {} is unavailable, retrying for {:.0} s: {}",
+                    self.addresses[self.current],
+                    deadline
+                        .saturating_duration_since(Instant::now())
+                        .as_secs_f64(),
+                    self.explain(&status)
+                ));
+                next_report = Instant::now() + REPORT_INTERVAL;
             }
             self.follow(&status);
             failures += 1;
             tokio::time::sleep(Backoff::CALLS.delay_jittered(failures)).await;
+        }
+    }
+
+    fn explain(&self, status: &Status) -> String {
+        let reason = reason(status);
+        // A status without a source is an answer of the job manager, so the connection works.
+        match Error::source(status).and_then(|_| tls_hint(&reason, self.tls.is_some())) {
+            Some(hint) => format!("{reason}; {hint}"),
+            None => reason,
         }
     }
 
@@ -109,18 +137,14 @@ impl JobClient {
             Ok(answer) => answer,
             // A paused or cut-off job manager: another one may lead by now.
             Err(_) => Err(Status::unavailable(format!(
-                "{address} did not answer within {timeout:?}"
+                "the request to {address} timed out after {timeout:?}"
             ))),
         })
     }
 
     /// To the leader if the answer names one, else to the next address.
     fn follow(&mut self, status: &Status) {
-        let leader = status
-            .metadata()
-            .get("weir-leader")
-            .and_then(|value| value.to_str().ok());
-        self.current = match leader {
+        self.current = match leader_of(status) {
             Some(leader) => match self.addresses.iter().position(|address| address == leader) {
                 Some(index) => index,
                 None => {
@@ -131,6 +155,28 @@ impl JobClient {
             None => (self.current + 1) % self.addresses.len(),
         };
     }
+}
+
+fn leader_of(status: &Status) -> Option<&str> {
+    status.metadata().get("weir-leader")?.to_str().ok()
+}
+
+/// The job managers that a configuration names, whichever role it was written for. Never empty.
+fn configured_addresses(config: &Config) -> Vec<String> {
+    let (own, listed) = (&config.jobmanager, &config.taskmanager.jobmanagers);
+    if !listed.is_empty() && *listed != TaskManagerConfig::default().jobmanagers {
+        return listed.clone();
+    }
+    if !own.peers.is_empty() {
+        return own.peers.clone();
+    }
+    let mut bind = own.bind;
+    match bind.ip() {
+        IpAddr::V4(ip) if ip.is_unspecified() => bind.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(ip) if ip.is_unspecified() => bind.set_ip(Ipv6Addr::LOCALHOST.into()),
+        _ => {}
+    }
+    vec![own.advertise.clone().unwrap_or_else(|| bind.to_string())]
 }
 
 /// With the causes that a refused connection has.
@@ -153,6 +199,20 @@ pub fn with_causes(mut text: String, mut cause: Option<&(dyn Error + 'static)>) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_configuration_of_any_role_names_the_job_managers() {
+        let mut config = Config::default();
+        assert_eq!(configured_addresses(&config), ["127.0.0.1:6123"]);
+        config.jobmanager.bind = "0.0.0.0:7000".parse().unwrap();
+        assert_eq!(configured_addresses(&config), ["127.0.0.1:7000"]);
+        config.jobmanager.advertise = Some("a:1".to_owned());
+        assert_eq!(configured_addresses(&config), ["a:1"]);
+        config.jobmanager.peers = vec!["b:1".to_owned(), "c:1".to_owned()];
+        assert_eq!(configured_addresses(&config), ["b:1", "c:1"]);
+        config.taskmanager.jobmanagers = vec!["d:1".to_owned()];
+        assert_eq!(configured_addresses(&config), ["d:1"]);
+    }
 
     #[test]
     fn a_cause_that_an_error_names_itself_is_not_said_twice() {

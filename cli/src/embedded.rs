@@ -23,7 +23,7 @@ impl EmbeddedCluster {
         let folder = tempfile::Builder::new()
             .prefix("weir-")
             .tempdir()
-            .context("cannot make a temporary folder")?;
+            .context("cannot create a temporary directory")?;
         let mut config = config.clone();
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
         config.tls = None;
@@ -58,6 +58,11 @@ impl EmbeddedCluster {
             "file://{}",
             self.folder.path().join("checkpoints").display()
         )
+    }
+
+    /// Where the savepoints go that only serve to commit a job's output on exit.
+    pub fn savepoint_directory(&self) -> String {
+        format!("file://{}", self.folder.path().join("savepoints").display())
     }
 
     /// Stops both and deletes the folders.

@@ -5,20 +5,28 @@
 mod args;
 mod client;
 mod commands;
+mod completions;
 mod embedded;
+mod job_lookup;
+mod jobs;
+mod listing;
 mod members;
 mod metrics_http;
 mod plan;
 mod roles;
+mod settings;
+mod shared_host;
 mod sql;
 mod state;
+mod status;
+mod terminal;
 
 use std::process::ExitCode;
 
 use clap::Parser;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-use args::{Cli, Command};
+use args::{Cli, Command, TaskManagerAction};
 
 // Also RocksDB's: its blocks, allocated and freed by many threads, leave a quarter more of the process' memory unused in glibc's arenas.
 #[global_allocator]
@@ -56,12 +64,12 @@ fn allow_open_files() {
     let files = Resource::RLIMIT_NOFILE;
     let raised = getrlimit(files).and_then(|(_, most)| setrlimit(files, most, most));
     if let Err(error) = raised {
-        tracing::warn!("the number of files that may be open stays as it is: {error}");
+        tracing::warn!("failed to raise the open file limit: {error}");
     }
 }
 
 fn run(cli: Cli) -> anyhow::Result<()> {
-    let config = cli.shared.load()?;
+    let config = cli.load_config()?;
     // A prompt or a result on the screen is not to be torn apart by progress reports of the engine.
     let quiet = matches!(cli.command, Command::Sql(_)) && cli.shared.log.is_none();
     let filter = if quiet {
@@ -84,16 +92,22 @@ fn run(cli: Cli) -> anyhow::Result<()> {
                 None => roles::job_manager(config).await,
                 Some(change) => members::run(&config, change).await,
             },
-            Command::Taskmanager => roles::task_manager(config).await,
+            Command::Taskmanager(command) => match command.action {
+                None => roles::task_manager(config).await,
+                Some(TaskManagerAction::List(cluster)) => {
+                    members::list_task_managers(&config, cluster).await
+                }
+            },
             Command::Run(command) => commands::run(&config, command).await,
             Command::List(command) => commands::list(&config, command).await,
-            Command::Status(command) => commands::status(&config, command).await,
+            Command::Status(command) => status::run(&config, command).await,
             Command::Cancel(command) => commands::cancel(&config, command).await,
             Command::Savepoint(command) => commands::savepoint(&config, command).await,
             Command::Stop(command) => commands::stop(&config, command).await,
             Command::Rescale(command) => commands::rescale(&config, command).await,
             Command::State(command) => state::run(config, command).await,
             Command::Plan(command) => plan::run(config, command).await,
+            Command::Completions { shell } => completions::print(shell),
         }
     });
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));

@@ -1,13 +1,16 @@
-//! `weir jobmanager add | remove | list`: who the job managers of a cluster are.
+//! Cluster membership: `weir jobmanager add | remove | list` and `weir taskmanager list`.
 
+use std::io::{Write, stdout};
 use std::time::Duration;
 
+use serde_json::json;
 use weir_common::config::Config;
 use weir_proto::v1;
 
-use crate::args::{MembersCommand, OutputFormat};
+use crate::args::{ClusterCommand, MembersCommand, OutputFormat};
 use crate::client::JobClient;
-use crate::commands::table;
+use crate::listing::table;
+use crate::terminal::notice;
 
 /// A new job manager has to come up and to catch up.
 const ADD_TIMEOUT: Duration = Duration::from_secs(45);
@@ -27,7 +30,9 @@ pub async fn run(config: &Config, command: MembersCommand) -> anyhow::Result<()>
                 .call(ADD_TIMEOUT, async |mut client| {
                     client.add_job_manager(request.clone()).await.map(drop)
                 })
-                .await
+                .await?;
+            notice(&format!("Added job manager {id} at {}.", request.address));
+            Ok(())
         }
         MembersCommand::Remove { id, cluster } => {
             let mut client = JobClient::new(config, &cluster.jobmanager)?;
@@ -36,24 +41,36 @@ pub async fn run(config: &Config, command: MembersCommand) -> anyhow::Result<()>
                 .call(REMOVE_TIMEOUT, async |mut client| {
                     client.remove_job_manager(request).await.map(drop)
                 })
-                .await
-        }
-        MembersCommand::List(cluster) => {
-            let mut client = JobClient::new(config, &cluster.jobmanager)?;
-            let answer = client
-                .call(LIST_TIMEOUT, async |mut client| {
-                    let answer = client.get_cluster(v1::GetClusterRequest {}).await?;
-                    Ok(answer.into_inner())
-                })
                 .await?;
-            print(cluster.format, &answer);
+            notice(&format!("Removed job manager {id}."));
             Ok(())
         }
+        MembersCommand::List(cluster) => list_job_managers(config, cluster).await,
     }
 }
 
-fn print(format: OutputFormat, cluster: &v1::GetClusterResponse) {
-    let mut table = table(&["ID", "ADDRESS", "ROLE", "STATE"]);
+async fn describe(config: &Config, addresses: &[String]) -> anyhow::Result<v1::GetClusterResponse> {
+    let mut client = JobClient::new(config, addresses)?;
+    client
+        .call(LIST_TIMEOUT, async |mut client| {
+            let answer = client.get_cluster(v1::GetClusterRequest {}).await?;
+            Ok(answer.into_inner())
+        })
+        .await
+}
+
+async fn list_job_managers(config: &Config, command: ClusterCommand) -> anyhow::Result<()> {
+    let cluster = describe(config, &command.jobmanager).await?;
+    // Job managers that predate cluster versions report 0.
+    let cluster_version = cluster.cluster_version.max(1);
+    let mut table = table(&[
+        "ID",
+        "ADDRESS",
+        "ROLE",
+        "STATE",
+        "VERSION",
+        "MAX CLUSTER VERSION",
+    ]);
     for member in &cluster.job_manager_infos {
         let role = match (member.voter, member.address == cluster.leader) {
             (_, true) => "leader",
@@ -61,22 +78,76 @@ fn print(format: OutputFormat, cluster: &v1::GetClusterResponse) {
             (false, false) => "learner",
         };
         let state = if member.active { "up" } else { "silent" };
-        if format == OutputFormat::Json {
-            println!(
-                "{}",
-                serde_json::json!({
-                    "id": member.id, "address": member.address, "role": role, "state": state
-                })
-            );
+        let version = reported(&member.version);
+        let supported = reported(&member.max_cluster_version);
+        if command.format == OutputFormat::Json {
+            let line = json!({
+                "id": member.id, "address": member.address, "role": role, "state": state,
+                "version": version, "max_cluster_version": supported,
+                "cluster_version": cluster_version,
+            });
+            writeln!(stdout(), "{line}")?;
         }
         table.add_row([
             member.id.to_string(),
             member.address.clone(),
             role.to_owned(),
             state.to_owned(),
+            cell(version),
+            cell(supported),
         ]);
     }
-    if format == OutputFormat::Text {
-        println!("{table}");
+    if command.format == OutputFormat::Text {
+        writeln!(stdout(), "{table}\ncluster version: {cluster_version}")?;
     }
+    Ok(())
+}
+
+pub async fn list_task_managers(config: &Config, command: ClusterCommand) -> anyhow::Result<()> {
+    let cluster = describe(config, &command.jobmanager).await?;
+    let mut table = table(&[
+        "ID",
+        "ADDRESS",
+        "SLOTS",
+        "FREE",
+        "STATE",
+        "VERSION",
+        "MAX JOB GRAPH VERSION",
+    ]);
+    for member in &cluster.task_managers {
+        let state = if member.draining { "draining" } else { "up" };
+        let version = reported(&member.version);
+        // Task managers that predate job graph versions report 0.
+        let supported = member.max_job_graph_version.max(1);
+        if command.format == OutputFormat::Json {
+            let line = json!({
+                "id": member.task_manager_id, "address": member.address, "slots": member.slots,
+                "free_slots": member.free_slots, "state": state, "version": version,
+                "max_job_graph_version": supported,
+            });
+            writeln!(stdout(), "{line}")?;
+        }
+        table.add_row([
+            member.task_manager_id.clone(),
+            member.address.clone(),
+            member.slots.to_string(),
+            member.free_slots.to_string(),
+            state.to_owned(),
+            cell(version),
+            supported.to_string(),
+        ]);
+    }
+    if command.format == OutputFormat::Text {
+        writeln!(stdout(), "{table}")?;
+    }
+    Ok(())
+}
+
+/// `None` for a protobuf field that the sender did not set.
+fn reported<T: Default + PartialEq>(value: &T) -> Option<&T> {
+    (*value != T::default()).then_some(value)
+}
+
+fn cell(value: Option<&impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), ToString::to_string)
 }

@@ -16,12 +16,13 @@ pub async fn serve(address: SocketAddr) -> anyhow::Result<()> {
     let listener = tokio::net::TcpListener::bind(address)
         .await
         .with_context(|| format!("metrics_address: cannot listen on {address}"))?;
+    tracing::info!(%address, "serving metrics");
     let router = Router::new()
         .route("/metrics", get(move || std::future::ready(handle.render())))
         .route("/healthz", get(|| std::future::ready("ok\n")));
     tokio::spawn(async move {
         if let Err(error) = axum::serve(listener, router).await {
-            tracing::error!(%error, "the metrics endpoint has ended");
+            tracing::error!(%error, "the metrics endpoint failed");
         }
     });
     tokio::spawn(async move {

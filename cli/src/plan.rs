@@ -9,7 +9,7 @@ use weir_proto::v1;
 use weir_sql::{SessionDefaults, plan_script};
 
 use crate::args::{OutputFormat, PlanCommand};
-use crate::commands::table;
+use crate::listing::table;
 
 /// The command. Fails if a job could not start from the savepoint.
 pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
@@ -36,7 +36,7 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
         let allowed = command.allow_non_restored_state;
         if let Err(refusal) = fit(graph, located.manifest.clone(), allowed) {
             refusals.push(format!(
-                "'{}' can't start from this savepoint: {refusal}",
+                "job '{}' cannot be restored from this savepoint: {refusal}",
                 graph.name
             ));
         }

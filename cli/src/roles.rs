@@ -5,7 +5,7 @@ use weir_common::config::Config;
 use weir_jobmanager::JobManager;
 use weir_taskmanager::TaskManager;
 
-use crate::metrics_http;
+use crate::{metrics_http, shared_host};
 
 /// SIGTERM and Ctrl-C. One that comes while nobody waits is kept.
 pub struct Interrupts {
@@ -46,8 +46,12 @@ pub async fn job_manager(config: Config) -> anyhow::Result<()> {
     ended
 }
 
-pub async fn task_manager(config: Config) -> anyhow::Result<()> {
+pub async fn task_manager(mut config: Config) -> anyhow::Result<()> {
     let mut interrupts = Interrupts::catch()?;
+    let _claim = match config.taskmanager.shared_host {
+        true => Some(shared_host::claim(&mut config)?),
+        false => None,
+    };
     if let Some(address) = config.metrics_address {
         metrics_http::serve(address).await?;
     }
@@ -56,7 +60,7 @@ pub async fn task_manager(config: Config) -> anyhow::Result<()> {
     interrupts.next().await;
     tokio::select! {
         () = handle.drain() => {}
-        () = interrupts.next() => tracing::warn!("asked a second time: leaves at once"),
+        () = interrupts.next() => tracing::warn!("received a second signal; shutting down without draining"),
     }
     handle.shutdown().await;
     Ok(())

@@ -1,301 +1,225 @@
 //! Runs jobs: submits one, shows its rows and its progress, cancels it on Ctrl-C.
 
-use std::collections::HashSet;
+use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
-use weir_expr::Zone;
+use anyhow::Context;
+use tokio::io::Interest;
+use tokio::net::unix::pipe;
+use weir_dataflow::Batch;
 use weir_proto::v1;
-use weir_sql::{JobStatement, PlannedQuery};
+use weir_sql::PlannedQuery;
 
 use super::progress::Progress;
-use super::render::Renderer;
-use super::results::{ResultRows, ResultStream};
-use crate::args::{ResultMode, SqlCommand};
+use super::render::{Display, Renderer};
+use super::results::ResultStream;
+use super::view::View;
 use crate::client::JobClient;
-use crate::commands::{get_job, list_jobs, state_name, stop_job, time};
+use crate::jobs::{cancel_job, get_job, has_ended, state_name, submit_job};
 use crate::roles::Interrupts;
+use crate::terminal::notice;
 
-const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a running job is asked for its state: short at first, so that small jobs end at once.
 const POLL_MIN: Duration = Duration::from_millis(10);
-const POLL_MAX: Duration = Duration::from_millis(250);
+pub const POLL_MAX: Duration = Duration::from_millis(250);
 
-/// Runs jobs on one cluster, one after the other.
+/// Runs jobs on one cluster.
 pub struct JobRunner {
-    client: JobClient,
-    command: SqlCommand,
-    interrupts: Interrupts,
-    /// Jobs whose input does not end; they run beside the statements behind them.
-    endless: Vec<(String, Progress)>,
+    pub client: JobClient,
+    pub interrupts: Interrupts,
+    pub quiet: bool,
+    /// The cluster runs in this process and ends with it.
+    pub embedded: bool,
+}
+
+/// A submitted job.
+pub struct Job {
+    pub id: String,
+    pub name: String,
+    pub bounded: bool,
+    /// It writes to the standard output of this process.
+    pub prints: bool,
+    pub progress: Progress,
+}
+
+/// The result of a query on its way to standard output.
+struct Output<'a> {
+    rows: &'a mut ResultStream,
+    renderer: &'a mut Renderer,
 }
 
 impl JobRunner {
-    /// For the cluster behind `client`.
-    pub fn new(client: JobClient, command: SqlCommand, interrupts: Interrupts) -> Self {
-        Self {
-            client,
-            command,
-            interrupts,
-            endless: Vec::new(),
+    pub async fn submit(&mut self, graph: v1::JobGraph) -> anyhow::Result<Job> {
+        let progress = Progress::new(&graph);
+        let (name, bounded) = (graph.name.clone(), graph.bounded);
+        let mut operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let prints = operators.any(|operator| {
+            matches!(&operator.kind, Some(v1::operator::Kind::Sink(sink)) if sink.connector == "print")
+        });
+        let request = v1::SubmitJobRequest {
+            request_id: uuid::Uuid::new_v4().to_string(),
+            program: Some(v1::submit_job_request::Program::Graph(graph)),
+            ..v1::SubmitJobRequest::default()
+        };
+        let answer = tokio::select! {
+            answer = submit_job(&mut self.client, request) => answer?,
+            () = self.interrupts.next() => anyhow::bail!("interrupted while the job was being submitted"),
+        };
+        for warning in answer.warnings.iter().filter(|_| !self.quiet) {
+            notice(&format!("warning: {warning}"));
         }
+        let id = answer.job_ids.into_iter().next();
+        Ok(Job {
+            id: id.context("the job manager returned no job ID")?,
+            name,
+            bounded,
+            prints: prints && self.embedded,
+            progress,
+        })
     }
 
-    /// INSERT or STATEMENT SET, to its end if its input has one.
-    pub async fn run_insert(&mut self, graph: v1::JobGraph) -> anyhow::Result<()> {
-        let mut progress = Progress::new(&graph, self.command.quiet);
-        let bounded = graph.bounded;
-        let job = self.submit(graph).await?;
-        if !bounded {
-            self.endless.push((job, progress));
-            return Ok(());
-        }
-        self.wait(&job, &mut progress, None).await
+    /// Waits for the end of an INSERT.
+    pub async fn wait(&mut self, job: &mut Job) -> anyhow::Result<()> {
+        self.follow(job, None).await
     }
 
-    /// Waits for the jobs whose input does not end: until one fails, or somebody has stopped them all.
-    pub async fn wait_for_endless(&mut self) -> anyhow::Result<()> {
-        while self.endless.len() > 1 {
-            for at in (0..self.endless.len()).rev() {
-                let answer = get_job(&mut self.client, &self.endless[at].0).await?;
-                if is_final(&answer) {
-                    let (_, mut progress) = self.endless.remove(at);
-                    progress.finish(&answer);
-                    outcome(&answer)?;
-                }
-            }
-            tokio::select! {
-                () = tokio::time::sleep(POLL_MAX) => {}
-                () = self.interrupts.next() => anyhow::bail!("interrupted; the jobs were cancelled"),
-            }
+    /// Runs a SELECT and prints its rows.
+    pub async fn run_query(&mut self, query: PlannedQuery, display: Display) -> anyhow::Result<()> {
+        let mut renderer = Renderer::new(&query.schema, display)?;
+        if renderer.is_complete() {
+            return renderer.finish();
         }
-        match self.endless.pop() {
-            Some((job, mut progress)) => self.wait(&job, &mut progress, None).await,
-            None => Ok(()),
-        }
-    }
-
-    /// Behind a failure: nobody waits for them any more.
-    pub async fn cancel_endless(&mut self) {
-        for (job, _) in std::mem::take(&mut self.endless) {
-            // One that has ended meanwhile refuses it.
-            self.cancel(&job).await.ok();
-        }
-    }
-
-    /// A bare SELECT: its rows go to the standard output. `result` and `zone`: what the session says of how they are shown.
-    pub async fn run_query(
-        &mut self,
-        query: PlannedQuery,
-        result: Option<ResultMode>,
-        zone: Zone,
-    ) -> anyhow::Result<()> {
-        let mut graph = query.graph;
         let mut rows = tokio::select! {
             rows = ResultStream::open(&mut self.client) => rows?,
             () = self.interrupts.next() => anyhow::bail!("interrupted before the job was submitted"),
         };
-        let mut found = false;
-        for operator in graph
-            .vertices
-            .iter_mut()
-            .flat_map(|vertex| vertex.chain.iter_mut())
-        {
-            if let Some(v1::operator::Kind::Sink(sink)) = &mut operator.kind
-                && sink.connector == "collect"
-            {
-                let v1::ResultAddress { address, token } = rows.address.clone();
-                sink.options.insert("collect.address".to_owned(), address);
-                sink.options.insert("collect.token".to_owned(), token);
-                found = true;
-            }
+        let mut job = self
+            .submit(with_address(query.graph, &rows.address)?)
+            .await?;
+        let output = Output {
+            rows: &mut rows,
+            renderer: &mut renderer,
+        };
+        let result = self.follow(&mut job, Some(output)).await;
+        if result.is_err() || renderer.is_complete() {
+            // Refused if the job has ended. If the cancellation is lost, the job fails as soon as
+            // its sink finds the result stream closed.
+            cancel_job(&mut self.client, &job.id).await.ok();
         }
-        anyhow::ensure!(found, "the plan of the query has no sink");
-        let mut progress = Progress::new(&graph, self.command.quiet);
-        let mut renderer = Renderer::new(
-            &query.schema,
-            result.unwrap_or(self.command.result),
-            self.command.format,
-            query.changelog,
-            zone,
-        )?;
-        let job = self.submit(graph).await?;
-        let result = self
-            .wait(&job, &mut progress, Some((&mut rows, &mut renderer)))
-            .await;
-        if result.is_err() {
-            // It may run still, with nobody to take its rows. If it has ended, this is refused.
-            self.cancel(&job).await.ok();
-        }
-        // Of a query that was cut short, what there was; nothing looks like an empty answer.
+        // An empty table after a failure would look like an empty result.
         if result.is_ok() || !renderer.is_empty() {
             renderer.finish()?;
         }
         result
     }
 
-    /// SHOW JOBS, DESCRIBE JOB, STOP JOB: names of columns, and rows. `directory`: of savepoints; else the cluster's default.
-    pub async fn about_jobs(
-        &mut self,
-        statement: JobStatement,
-        directory: Option<&str>,
-    ) -> anyhow::Result<(Vec<String>, Vec<Vec<Option<String>>>)> {
-        let columns = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        let jobs = match statement {
-            JobStatement::Show => list_jobs(&mut self.client).await?,
-            JobStatement::Describe(id) => {
-                let answer = get_job(&mut self.client, &id).await?;
-                answer.job.into_iter().collect()
-            }
-            JobStatement::Stop {
-                id,
-                savepoint: false,
-            } => {
-                self.cancel(&id).await?;
-                return Ok((columns(&["result"]), vec![vec![Some("OK".to_owned())]]));
-            }
-            JobStatement::Stop { id, .. } => {
-                let directory = directory.unwrap_or_default().to_owned();
-                let path = stop_job(&mut self.client, id, directory).await?;
-                return Ok((columns(&["savepoint path"]), vec![vec![Some(path)]]));
-            }
-        };
-        let rows = jobs.into_iter().map(|job| {
-            let (state, submitted) = (state_name(job.state()).to_owned(), time(job.submitted_ms));
-            [job.job_id, job.name, state, submitted].map(Some).to_vec()
-        });
-        let names = ["job id", "job name", "status", "start time"];
-        Ok((columns(&names), rows.collect()))
-    }
-
-    async fn submit(&mut self, graph: v1::JobGraph) -> anyhow::Result<String> {
-        let request = v1::SubmitJobRequest {
-            request_id: uuid::Uuid::new_v4().to_string(),
-            program: Some(v1::submit_job_request::Program::Graph(graph)),
-            ..v1::SubmitJobRequest::default()
-        };
-        let submission = self.client.call(CALL_TIMEOUT, async |mut client| {
-            Ok(client.submit_job(request.clone()).await?.into_inner())
-        });
-        let answer = tokio::select! {
-            answer = submission => answer?,
-            () = self.interrupts.next() => anyhow::bail!("interrupted while the job was being submitted"),
-        };
-        for warning in answer.warnings.iter().filter(|_| !self.command.quiet) {
-            eprintln!("warning: {warning}");
-        }
-        answer
-            .job_ids
-            .into_iter()
-            .next()
-            .ok_or_else(|| anyhow::anyhow!("the job manager named no job"))
-    }
-
-    async fn wait(
-        &mut self,
-        job: &str,
-        progress: &mut Progress,
-        output: Option<(&mut ResultStream, &mut Renderer)>,
-    ) -> anyhow::Result<()> {
-        let (mut rows, mut renderer) = output.map_or((None, None), |(rows, renderer)| {
-            (Some(rows), Some(renderer))
-        });
+    /// Returns when the job has ended or its result is complete.
+    async fn follow(&mut self, job: &mut Job, output: Option<Output<'_>>) -> anyhow::Result<()> {
+        let (mut rows, mut renderer) = output.map(|out| (out.rows, out.renderer)).unzip();
+        let mut view = View::new(renderer.as_deref(), !self.quiet && !job.prints);
+        // A query on a quiet stream would notice a closed pipe only with its next row.
+        let watch_pipe = renderer.is_some() && !job.bounded;
+        let mut closed = std::pin::pin!(stdout_closed());
         let mut pause = POLL_MIN;
         let mut next_poll = Instant::now() + pause;
-        loop {
+        let answer = loop {
             tokio::select! {
-                Some(part) = receive(rows.as_deref_mut()) => {
-                    let part = part?;
-                    if let Some(renderer) = &mut renderer {
-                        progress.suspend(|| renderer.add(&part))?;
+                Some(batches) = receive(rows.as_deref_mut()) => {
+                    let Some(renderer) = &mut renderer else { continue };
+                    if renderer.streams() {
+                        view.erase()?;
+                    }
+                    renderer.add(&batches?)?;
+                    if renderer.is_complete() {
+                        return Ok(());
                     }
                 }
                 () = tokio::time::sleep_until(next_poll.into()) => {
-                    let answer = get_job(&mut self.client, job).await?;
-                    progress.update(&answer);
-                    if let Some(renderer) = &mut renderer {
-                        renderer.refresh()?;
+                    let answer = get_job(&mut self.client, &job.id).await?;
+                    if answer.job.as_ref().is_some_and(has_ended) {
+                        break answer;
                     }
-                    if is_final(&answer) {
-                        let shown = match (&mut rows, &mut renderer) {
-                            (Some(rows), Some(renderer)) => show_rest(rows, renderer).await,
-                            _ => Ok(()),
-                        };
-                        progress.finish(&answer);
-                        // Why a job failed says more than that rows are missing.
-                        return outcome(&answer).and(shown);
-                    }
+                    view.refresh(renderer.as_deref(), &mut job.progress, &answer)?;
                     pause = (pause * 3 / 2).min(POLL_MAX);
                     next_poll = Instant::now() + pause;
                 }
-                () = self.interrupts.next() => return self.interrupt(job).await,
+                error = &mut closed, if watch_pipe => return Err(error.into()),
+                () = self.interrupts.next() => return self.interrupt(&job.id).await,
             }
+        };
+        drop(view);
+        let shown = match (rows, renderer) {
+            (Some(rows), Some(renderer)) => show_rest(rows, renderer).await,
+            _ => Ok(()),
+        };
+        // Why a job failed says more than that rows are missing.
+        self.conclude(job, &answer).and(shown)
+    }
+
+    /// Prints the summary of a job that has ended. An error unless it has finished.
+    pub fn conclude(&self, job: &Job, answer: &v1::GetJobResponse) -> anyhow::Result<()> {
+        if !self.quiet {
+            job.progress.summarize(answer);
+        }
+        let summary = answer.job.clone().unwrap_or_default();
+        match summary.state() {
+            v1::JobState::Finished => Ok(()),
+            v1::JobState::Failed => anyhow::bail!("the job failed: {}", summary.error),
+            state => anyhow::bail!("the job is {}", state_name(state)),
         }
     }
 
     async fn interrupt(&mut self, job: &str) -> anyhow::Result<()> {
-        match self.cancel(job).await {
-            Ok(()) => anyhow::bail!("interrupted; the job was cancelled"),
+        match cancel_job(&mut self.client, job).await {
+            Ok(_) => anyhow::bail!("interrupted; the job was cancelled"),
             // It may have ended just now.
             Err(error) => anyhow::bail!("interrupted; {error:#}"),
         }
     }
-
-    async fn cancel(&mut self, job: &str) -> anyhow::Result<()> {
-        let request = v1::CancelJobRequest {
-            job_id: job.to_owned(),
-        };
-        self.client
-            .call(CALL_TIMEOUT, async |mut client| {
-                Ok(client.cancel_job(request.clone()).await?.into_inner())
-            })
-            .await?;
-        Ok(())
-    }
 }
 
-async fn receive(rows: Option<&mut ResultStream>) -> Option<anyhow::Result<ResultRows>> {
+/// Tells the 'collect' sink where to send its rows.
+fn with_address(mut graph: v1::JobGraph, to: &v1::ResultAddress) -> anyhow::Result<v1::JobGraph> {
+    let mut found = false;
+    for operator in graph
+        .vertices
+        .iter_mut()
+        .flat_map(|vertex| &mut vertex.chain)
+    {
+        if let Some(v1::operator::Kind::Sink(sink)) = &mut operator.kind
+            && sink.connector == "collect"
+        {
+            let v1::ResultAddress { address, token } = to.clone();
+            sink.options.insert("collect.address".to_owned(), address);
+            sink.options.insert("collect.token".to_owned(), token);
+            found = true;
+        }
+    }
+    anyhow::ensure!(found, "the query plan has no sink");
+    Ok(graph)
+}
+
+/// Completes when standard output is a pipe whose reader has gone.
+async fn stdout_closed() -> std::io::Error {
+    // The checked constructor would make standard output non-blocking. Registration fails for a
+    // regular file, which no reader can close.
+    let copy = std::io::stdout().as_fd().try_clone_to_owned();
+    if let Ok(stdout) = copy.and_then(pipe::Sender::from_owned_fd_unchecked)
+        && stdout.ready(Interest::ERROR).await.is_ok()
+    {
+        return std::io::ErrorKind::BrokenPipe.into();
+    }
+    std::future::pending().await
+}
+
+async fn receive(rows: Option<&mut ResultStream>) -> Option<anyhow::Result<Vec<Batch>>> {
     Some(rows?.next().await)
 }
 
 /// The sinks have handed everything over before the job ended, but not all of it has come here.
 async fn show_rest(rows: &mut ResultStream, renderer: &mut Renderer) -> anyhow::Result<()> {
-    while let Some(part) = rows.rest().await? {
-        renderer.add(&part)?;
+    while let Some(batches) = rows.rest().await? {
+        renderer.add(&batches)?;
     }
     Ok(())
-}
-
-fn is_final(answer: &v1::GetJobResponse) -> bool {
-    let state = answer
-        .job
-        .as_ref()
-        .map_or(v1::JobState::Unspecified, v1::JobSummary::state);
-    matches!(
-        state,
-        v1::JobState::Finished | v1::JobState::Failed | v1::JobState::Canceled
-    )
-}
-
-fn outcome(answer: &v1::GetJobResponse) -> anyhow::Result<()> {
-    let job = answer.job.clone().unwrap_or_default();
-    match job.state() {
-        v1::JobState::Finished => Ok(()),
-        v1::JobState::Failed => anyhow::bail!("the job failed: {}", job.error),
-        state => anyhow::bail!("the job is {}", state_name(state)),
-    }
-}
-
-/// Ids of the vertices that read or write tables.
-pub fn end_vertices(graph: &v1::JobGraph) -> (HashSet<u32>, HashSet<u32>) {
-    let (mut sources, mut sinks) = (HashSet::new(), HashSet::new());
-    for vertex in &graph.vertices {
-        for operator in &vertex.chain {
-            match operator.kind {
-                Some(v1::operator::Kind::Source(_)) => sources.insert(vertex.id),
-                Some(v1::operator::Kind::Sink(_)) => sinks.insert(vertex.id),
-                _ => false,
-            };
-        }
-    }
-    (sources, sinks)
 }

@@ -1,36 +1,46 @@
-//! `weir sql`: statements one after the other, each job run to its end before the next statement, if it has one.
+//! `weir sql`: sets up the cluster and the session, then runs a script or the prompt.
 
+mod background;
+mod cells;
+mod completion;
+mod history;
 mod job;
+mod layout;
 mod progress;
 mod prompt;
 mod render;
+mod result_table;
 mod results;
+mod shell;
+mod view;
 
 use std::io::{IsTerminal, Read};
+use std::path::Path;
 
 use anyhow::Context;
 use weir_common::config::Config;
-use weir_expr::Zone;
-use weir_sql::{Session, SessionDefaults, StatementResult};
+use weir_sql::{Session, SessionDefaults};
 
-use crate::args::{OutputFormat, ResultMode, SqlCommand};
+use crate::args::SqlCommand;
 use crate::client::JobClient;
 use crate::embedded::EmbeddedCluster;
 use crate::roles::Interrupts;
+use crate::settings;
+use background::BackgroundJobs;
 use job::JobRunner;
-pub use render::Renderer;
-pub use results::ResultRows;
+pub use render::{Display, Renderer};
+use shell::{DML_SYNC, SAVEPOINT_DIRECTORY, SqlShell};
 
-/// A session with the cluster that its jobs run on.
-pub struct SqlShell {
-    session: Session,
-    runner: JobRunner,
-    format: OutputFormat,
+/// The statements to run, read before anything starts.
+struct Input<'a> {
+    init: Vec<(&'a Path, String)>,
+    /// `None`: a prompt.
+    script: Option<String>,
 }
 
 /// The command.
 pub async fn run(config: Config, command: SqlCommand) -> anyhow::Result<()> {
-    let script = read_script(&command)?;
+    let input = read_input(&command)?;
     let interrupts = Interrupts::catch()?;
     let embedded = match command.jobmanager.is_empty() {
         true => Some(
@@ -40,132 +50,115 @@ pub async fn run(config: Config, command: SqlCommand) -> anyhow::Result<()> {
         ),
         false => None,
     };
-    let result = run_shell(&config, &command, script, embedded.as_ref(), interrupts).await;
+    let interactive = input.script.is_none();
+    let result = match open_shell(config, &command, interactive, embedded.as_ref(), interrupts) {
+        Ok(mut shell) => {
+            let ran = run_input(&mut shell, &input).await;
+            let closed = close_shell(&mut shell, embedded.as_ref()).await;
+            ran.and(closed)
+        }
+        Err(error) => Err(error),
+    };
     if let Some(embedded) = embedded {
         embedded.shutdown().await;
     }
     result
 }
 
-/// Text of the script; `None`: a prompt.
-fn read_script(command: &SqlCommand) -> anyhow::Result<Option<String>> {
-    if let Some(statements) = &command.execute {
-        return Ok(Some(statements.clone()));
+fn read_input(command: &SqlCommand) -> anyhow::Result<Input<'_>> {
+    let read = |kind: &str, path: &Path| {
+        std::fs::read_to_string(path)
+            .with_context(|| format!("cannot read the {kind} {}", path.display()))
+    };
+    let mut init = Vec::new();
+    for path in &command.init {
+        init.push((path.as_path(), read("init file", path)?));
     }
-    if let Some(path) = &command.file {
-        let text = std::fs::read_to_string(path)
-            .with_context(|| format!("cannot read the script {}", path.display()))?;
-        return Ok(Some(text));
-    }
-    if std::io::stdin().is_terminal() {
-        return Ok(None);
-    }
-    let mut text = String::new();
-    std::io::stdin()
-        .read_to_string(&mut text)
-        .context("cannot read the script from the standard input")?;
-    Ok(Some(text))
+    let script = match (&command.execute, &command.file) {
+        (Some(statements), _) => Some(statements.clone()),
+        (None, Some(path)) => Some(read("script", path)?),
+        (None, None) if std::io::stdin().is_terminal() => None,
+        (None, None) => {
+            let mut text = String::new();
+            std::io::stdin()
+                .read_to_string(&mut text)
+                .context("cannot read the script from standard input")?;
+            Some(text)
+        }
+    };
+    Ok(Input { init, script })
 }
 
-async fn run_shell(
-    config: &Config,
+fn open_shell(
+    mut config: Config,
     command: &SqlCommand,
-    script: Option<String>,
+    interactive: bool,
     embedded: Option<&EmbeddedCluster>,
     interrupts: Interrupts,
-) -> anyhow::Result<()> {
-    let mut options = config.job_defaults.clone();
+) -> anyhow::Result<SqlShell> {
+    let mut options = std::mem::take(&mut config.job_defaults);
+    if !interactive {
+        // A shared configuration file must not make existing scripts skip waiting for their jobs.
+        options.retain(|key, value| key != DML_SYNC || value.eq_ignore_ascii_case("true"));
+    }
     let addresses = match embedded {
         Some(cluster) => {
             options
                 .entry("execution.checkpointing.dir".to_owned())
                 .or_insert_with(|| cluster.checkpoint_directory());
+            config.tls = None;
             vec![cluster.address()]
         }
         None => command.jobmanager.clone(),
     };
-    for setting in &command.settings {
-        let (key, value) = setting
-            .split_once('=')
-            .with_context(|| format!("--set {setting}: expected KEY=VALUE"))?;
-        options.insert(key.trim().to_owned(), value.trim().to_owned());
-    }
-    let mut client_config = config.clone();
-    if embedded.is_some() {
-        client_config.tls = None;
-    }
-    let client = JobClient::new(&client_config, &addresses)?;
-    let session = Session::new(SessionDefaults {
-        default_parallelism: command.parallelism,
-        options,
-    })?;
-    let mut shell = SqlShell {
-        session,
-        runner: JobRunner::new(client, command.clone(), interrupts),
+    options.extend(settings::parse(&command.settings)?);
+    Ok(SqlShell {
+        session: Session::new(SessionDefaults {
+            default_parallelism: command.parallelism,
+            options,
+        })?,
+        runner: JobRunner {
+            client: JobClient::new(&config, &addresses)?,
+            interrupts,
+            quiet: command.quiet,
+            embedded: embedded.is_some(),
+        },
         format: command.format,
-    };
-    match script {
-        Some(script) => shell.run_script(&script).await,
-        None => prompt::run(&mut shell).await,
-    }
+        result: command.result,
+        interactive,
+        detached: BackgroundJobs::default(),
+        attached: BackgroundJobs::default(),
+    })
 }
 
-impl SqlShell {
-    /// Runs statements until one fails. Nothing runs if one of them can't be parsed, and nothing runs on behind a failure.
-    pub async fn run_script(&mut self, script: &str) -> anyhow::Result<()> {
-        let mut ran = self.run_statements(script).await;
-        if ran.is_ok() {
-            ran = self.runner.wait_for_endless().await;
-        }
-        if ran.is_err() {
-            self.runner.cancel_endless().await;
-        }
-        ran
+async fn run_input(shell: &mut SqlShell, input: &Input<'_>) -> anyhow::Result<()> {
+    for (path, statements) in &input.init {
+        let ran = shell.run_statements(statements).await;
+        ran.with_context(|| format!("init file {}", path.display()))?;
     }
+    let Some(script) = &input.script else {
+        return prompt::run(shell).await;
+    };
+    shell.run_statements(script).await?;
+    shell.attached.wait(&mut shell.runner).await
+}
 
-    /// 'tableau' shows the rows as they are at the end, too.
-    fn result_mode(&self) -> Option<ResultMode> {
-        match self
-            .session
-            .options()
-            .get("sql-client.execution.result-mode")?
-        {
-            "changelog" => Some(ResultMode::Changelog),
-            "table" => Some(ResultMode::Table),
-            _ => None,
-        }
-    }
-
-    fn time_zone(&self) -> Zone {
-        let zone = self.session.options().time_zone();
-        zone.and_then(Zone::parse).unwrap_or(Zone::Utc)
-    }
-
-    async fn run_statements(&mut self, script: &str) -> anyhow::Result<()> {
-        for statement in weir_sql::parse_script(script)? {
-            match self.session.execute(&statement)? {
-                StatementResult::Ok(_) => {}
-                StatementResult::Rows {
-                    columns,
-                    boolean,
-                    rows,
-                } => render::print_rows(self.format, &columns, boolean, &rows),
-                StatementResult::Job(job) => self.runner.run_insert(job.graph).await?,
-                StatementResult::Query(query) => {
-                    let result = self.result_mode();
-                    let zone = self.time_zone();
-                    self.runner.run_query(query, result, zone).await?
-                }
-                StatementResult::Jobs(statement) => {
-                    let directory = self
-                        .session
-                        .options()
-                        .get("execution.checkpointing.savepoint-dir");
-                    let (columns, rows) = self.runner.about_jobs(statement, directory).await?;
-                    render::print_rows(self.format, &columns, None, &rows)
-                }
-            }
-        }
-        Ok(())
-    }
+/// Ends or leaves every job that the session has started, and says which.
+async fn close_shell(
+    shell: &mut SqlShell,
+    embedded: Option<&EmbeddedCluster>,
+) -> anyhow::Result<()> {
+    // Attached jobs remain only after a failure.
+    shell.attached.cancel(&mut shell.runner).await;
+    let Some(cluster) = embedded else {
+        shell.detached.leave_running(&mut shell.runner).await;
+        return Ok(());
+    };
+    let chosen = shell.session.options().get(SAVEPOINT_DIRECTORY);
+    let directory = chosen.map_or_else(|| cluster.savepoint_directory(), str::to_owned);
+    let keep = chosen.is_some();
+    shell
+        .detached
+        .shut_down(&mut shell.runner, &directory, keep)
+        .await
 }

@@ -1,22 +1,22 @@
 //! The progress line of a running job, and the summary at its end, on the standard error.
 
-use std::collections::HashSet;
-use std::io::IsTerminal;
-use std::time::Instant;
+use std::collections::{HashSet, VecDeque};
+use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
 use weir_proto::v1;
 
-use super::job::end_vertices;
+use crate::terminal::notice;
+
+/// Counters arrive with heartbeats, so a rate between two polls would often be zero.
+const RATE_WINDOW: Duration = Duration::from_secs(3);
 
 /// Of one job.
 pub struct Progress {
     sources: HashSet<u32>,
     sinks: HashSet<u32>,
-    bar: Option<ProgressBar>,
-    quiet: bool,
     started: Instant,
-    last: Sample,
+    /// Oldest first.
+    samples: VecDeque<Sample>,
 }
 
 #[derive(Clone, Copy)]
@@ -27,39 +27,29 @@ struct Sample {
 }
 
 impl Progress {
-    /// A line only on a terminal; `quiet`: nothing at all.
-    pub fn new(graph: &v1::JobGraph, quiet: bool) -> Self {
-        let bar = (!quiet && std::io::stderr().is_terminal()).then(|| {
-            let bar = ProgressBar::new_spinner();
-            if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}") {
-                bar.set_style(style);
-            }
-            bar
-        });
+    pub fn new(graph: &v1::JobGraph) -> Self {
         let started = Instant::now();
         let (sources, sinks) = end_vertices(graph);
         Self {
             sources,
             sinks,
-            bar,
-            quiet,
             started,
-            last: Sample {
+            samples: VecDeque::from([Sample {
                 at: started,
                 records_in: 0,
                 records_out: 0,
-            },
+            }]),
         }
     }
 
-    /// From the job's newest figures.
-    pub fn update(&mut self, answer: &v1::GetJobResponse) {
-        let Some(bar) = &self.bar else { return };
+    /// The line for the job's newest figures. `None` if it is too early to compute rates.
+    pub fn line(&mut self, answer: &v1::GetJobResponse) -> Option<String> {
         let (records_in, records_out, watermark) = self.totals(answer);
         let now = Instant::now();
-        let seconds = now.duration_since(self.last.at).as_secs_f64();
+        let oldest = *self.samples.front()?;
+        let seconds = now.duration_since(oldest.at).as_secs_f64();
         if seconds < 0.2 {
-            return;
+            return None;
         }
         let rate = |new: u64, old: u64| (new.saturating_sub(old) as f64 / seconds) as u64;
         let lag = watermark.map_or_else(
@@ -77,17 +67,18 @@ impl Progress {
             .map(|checkpoint| checkpoint.checkpoint_id)
             .max()
             .map_or_else(|| "none".to_owned(), |id| id.to_string());
-        bar.set_message(format!(
+        let line = format!(
             "{}/s in, {}/s out, watermark lag {lag}, last checkpoint {checkpoint}",
-            grouped(rate(records_in, self.last.records_in)),
-            grouped(rate(records_out, self.last.records_out)),
-        ));
-        bar.tick();
-        self.last = Sample {
+            grouped(rate(records_in, oldest.records_in)),
+            grouped(rate(records_out, oldest.records_out)),
+        );
+        self.samples.push_back(Sample {
             at: now,
             records_in,
             records_out,
-        };
+        });
+        self.samples.retain(|sample| now - sample.at < RATE_WINDOW);
+        Some(line)
     }
 
     /// Records read, records that the sinks took, smallest watermark that is neither the first nor the last.
@@ -111,36 +102,37 @@ impl Progress {
         (read, written, watermark)
     }
 
-    /// Runs something that prints, with the line out of the way.
-    pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
-        match &self.bar {
-            Some(bar) => bar.suspend(print),
-            None => print(),
-        }
-    }
-
-    /// Clears the line and sums up.
-    pub fn finish(&mut self, answer: &v1::GetJobResponse) {
-        if let Some(bar) = self.bar.take() {
-            bar.finish_and_clear();
-        }
-        if self.quiet {
-            return;
-        }
+    /// Prints the summary, unless the job has read nothing.
+    pub fn summarize(&self, answer: &v1::GetJobResponse) {
         let (read, _, _) = self.totals(answer);
         let seconds = self.started.elapsed().as_secs_f64();
         if read > 0 {
-            eprintln!(
+            notice(&format!(
                 "{} records read in {seconds:.1} s: {} records/s",
                 grouped(read),
                 grouped((read as f64 / seconds.max(0.001)) as u64)
-            );
+            ));
         }
     }
 }
 
+/// Ids of the vertices that read or write tables.
+fn end_vertices(graph: &v1::JobGraph) -> (HashSet<u32>, HashSet<u32>) {
+    let (mut sources, mut sinks) = (HashSet::new(), HashSet::new());
+    for vertex in &graph.vertices {
+        for operator in &vertex.chain {
+            match operator.kind {
+                Some(v1::operator::Kind::Source(_)) => sources.insert(vertex.id),
+                Some(v1::operator::Kind::Sink(_)) => sinks.insert(vertex.id),
+                _ => false,
+            };
+        }
+    }
+    (sources, sinks)
+}
+
 /// "1,234,567"
-fn grouped(number: u64) -> String {
+pub fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() * 4 / 3);
     for (index, digit) in digits.chars().enumerate() {

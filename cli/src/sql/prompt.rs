@@ -1,88 +1,138 @@
-//! The interactive prompt: history, editing over several lines, a statement ends with a semicolon.
+//! The interactive prompt: line editing, completion, history and the client's own commands.
 
+use std::io::Write;
+
+use clap::ValueEnum;
 use reedline::{
-    DefaultPrompt, DefaultPromptSegment, FileBackedHistory, Reedline, Signal, ValidationResult,
-    Validator,
+    ColumnarMenu, DefaultPrompt, DefaultPromptSegment, Emacs, KeyCode, KeyModifiers, MenuBuilder,
+    Reedline, ReedlineEvent, ReedlineMenu, Signal, ValidationResult, Validator,
 };
 
-use super::SqlShell;
+use super::completion::SqlCompleter;
+use super::history;
+use super::shell::SqlShell;
+use crate::args::{RowFormat, VERSION};
+use crate::terminal::notice;
 
-/// Lines kept in the history file.
-const HISTORY: usize = 1000;
+const HELP: &str = include_str!("help.txt");
+const MENU: &str = "completions";
+
+/// Handled by the prompt instead of the session. The semicolon is optional.
+#[derive(Debug, PartialEq, Eq)]
+enum ClientCommand {
+    Nothing,
+    Quit,
+    Help,
+    Clear,
+    /// `None`: the format is missing or unknown.
+    Format(Option<RowFormat>),
+}
+
+impl ClientCommand {
+    fn parse(text: &str) -> Option<Self> {
+        let text = text.trim().trim_end_matches(';').to_ascii_lowercase();
+        match text.split_whitespace().collect::<Vec<_>>()[..] {
+            [] => Some(Self::Nothing),
+            ["quit" | "exit"] => Some(Self::Quit),
+            ["help", ..] => Some(Self::Help),
+            ["clear"] => Some(Self::Clear),
+            ["format", name] => Some(Self::Format(RowFormat::from_str(name, true).ok())),
+            ["format", ..] => Some(Self::Format(None)),
+            _ => None,
+        }
+    }
+}
 
 struct StatementValidator;
 
 impl Validator for StatementValidator {
-    /// A text is complete when it is empty, a command of the prompt, or ends with a statement's semicolon.
     fn validate(&self, line: &str) -> ValidationResult {
-        let text = line.trim();
-        if text.is_empty() || is_command(text) || weir_sql::is_complete(text) {
-            return ValidationResult::Complete;
+        match ClientCommand::parse(line).is_some() || weir_sql::is_complete(line.trim()) {
+            true => ValidationResult::Complete,
+            false => ValidationResult::Incomplete,
         }
-        ValidationResult::Incomplete
     }
 }
 
-fn is_command(text: &str) -> bool {
-    matches!(
-        text.trim_end_matches(';').to_ascii_lowercase().as_str(),
-        "quit" | "exit" | "help" | "clear"
-    )
-}
-
-/// Reads and runs statements until the end of the input.
+/// Reads and runs statements until the user exits.
 pub async fn run(shell: &mut SqlShell) -> anyhow::Result<()> {
-    println!(
-        "Weir {}. A statement ends with ';'. quit; leaves.",
-        env!("CARGO_PKG_VERSION")
-    );
-    let mut editor = Some(editor());
+    print(&format!(
+        "Weir {VERSION}\nEnd a statement with ';'. Type HELP for help or QUIT to exit.\n"
+    ))?;
+    let mut editor = editor();
     loop {
-        let Some(mut line_editor) = editor.take() else {
-            return Ok(());
-        };
+        shell.detached.report_ended(&mut shell.runner).await;
+        editor = editor.with_completer(Box::new(SqlCompleter::new(shell.session.names())));
+        let signal;
         // The editor blocks; the cluster needs this thread.
-        let (line_editor, signal) = tokio::task::spawn_blocking(move || {
+        (editor, signal) = tokio::task::spawn_blocking(move || {
             let prompt = DefaultPrompt::new(
                 DefaultPromptSegment::Basic("weir".to_owned()),
                 DefaultPromptSegment::Empty,
             );
-            let signal = line_editor.read_line(&prompt);
-            (line_editor, signal)
+            let signal = editor.read_line(&prompt);
+            (editor, signal)
         })
         .await?;
-        editor = Some(line_editor);
+        history::keep_private();
+        if let Err(error) = editor.sync_history() {
+            notice(&format!("warning: cannot save the history: {error}"));
+        }
         let text = match signal? {
             Signal::Success(text) => text,
             Signal::CtrlC => continue,
             _ => return Ok(()),
         };
-        match text
-            .trim()
-            .trim_end_matches(';')
-            .to_ascii_lowercase()
-            .as_str()
-        {
-            "" => {}
-            "quit" | "exit" => return Ok(()),
-            "clear" => print!("\x1b[2J\x1b[H"),
-            "help" => println!(
-                "CREATE TABLE, CREATE VIEW, SHOW, DESCRIBE, EXPLAIN, SET, INSERT INTO, SELECT; quit;"
-            ),
-            _ => {
-                if let Err(error) = shell.run_script(&text).await {
-                    eprintln!("error: {error:#}");
+        match ClientCommand::parse(&text) {
+            Some(ClientCommand::Nothing) => {}
+            Some(ClientCommand::Quit) => return Ok(()),
+            Some(ClientCommand::Help) => print(HELP)?,
+            Some(ClientCommand::Clear) => print("\x1b[2J\x1b[H")?,
+            Some(ClientCommand::Format(Some(format))) => shell.format = format,
+            Some(ClientCommand::Format(None)) => {
+                notice("error: expected FORMAT text, vertical, csv or json");
+            }
+            None => {
+                if let Err(error) = shell.run_statements(&text).await {
+                    notice(&format!("error: {error:#}"));
                 }
             }
         }
     }
 }
 
+fn print(text: &str) -> std::io::Result<()> {
+    let mut out = std::io::stdout().lock();
+    out.write_all(text.as_bytes())?;
+    out.flush()
+}
+
 fn editor() -> Reedline {
-    let editor = Reedline::create().with_validator(Box::new(StatementValidator));
-    let path =
-        std::env::var_os("HOME").map(|home| std::path::PathBuf::from(home).join(".weir_history"));
-    match path.and_then(|path| FileBackedHistory::with_file(HISTORY, path).ok()) {
+    let mut keys = reedline::default_emacs_keybindings();
+    let complete = vec![
+        ReedlineEvent::Menu(MENU.to_owned()),
+        ReedlineEvent::MenuNext,
+    ];
+    keys.add_binding(
+        KeyModifiers::NONE,
+        KeyCode::Tab,
+        ReedlineEvent::UntilFound(complete),
+    );
+    keys.add_binding(
+        KeyModifiers::SHIFT,
+        KeyCode::BackTab,
+        ReedlineEvent::MenuPrevious,
+    );
+    let menu = ColumnarMenu::default().with_name(MENU);
+    let editor = Reedline::create()
+        .with_validator(Box::new(StatementValidator))
+        .with_edit_mode(Box::new(Emacs::new(keys)))
+        .with_menu(ReedlineMenu::EngineCompleter(Box::new(menu)))
+        .with_quick_completions(true)
+        .with_partial_completions(true)
+        // A tab in pasted SQL must not start a completion.
+        .use_bracketed_paste(true);
+    match history::open() {
         Some(history) => editor.with_history(Box::new(history)),
         None => editor,
     }

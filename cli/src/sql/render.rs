@@ -1,49 +1,44 @@
-//! Rows on the standard output.
+//! Prints results on standard output, either as rows arrive or as a table at the end.
 
-use std::collections::HashMap;
-use std::io::{IsTerminal, Write};
-use std::time::{Duration, Instant};
+use std::io::Write;
 
-use anyhow::Context;
-use arrow::array::{ArrayRef, AsArray};
-use arrow::datatypes::{Field, SchemaRef};
-use comfy_table::{Table, presets};
+use arrow::datatypes::SchemaRef;
 use serde_json::json;
-use weir_connectors::OptionReader;
-use weir_connectors::format::{EncodedRecords, Encoder, Format};
-use weir_dataflow::types::LogicalType;
-use weir_dataflow::{Batch, RowKind};
+use weir_dataflow::Batch;
 use weir_expr::Zone;
-use weir_expr::cast::texts_in_zone;
 
-use super::results::ResultRows;
-use crate::args::{OutputFormat, ResultMode};
+use super::cells::{Row, RowEncoder};
+use super::layout;
+use super::progress::grouped;
+use super::result_table::ResultTable;
+use crate::args::{ResultMode, RowFormat};
+use crate::terminal::{Size, Stream};
 
-/// A live table is drawn again at most this often.
-const REFRESH: Duration = Duration::from_millis(200);
+/// Lines of the live table that are not rows: three borders, the header and the footer.
+const TABLE_OVERHEAD: usize = 5;
 
-/// Prints what a statement like SHOW gives; `boolean` is the column that is no STRING.
+/// Prints the result of a statement such as SHOW; `boolean` is the column that is not a STRING.
 pub fn print_rows(
-    format: OutputFormat,
+    format: RowFormat,
     columns: &[String],
     boolean: Option<usize>,
-    rows: &[Vec<Option<String>>],
-) {
-    let mut out = std::io::stdout().lock();
-    let printed = match format {
-        OutputFormat::Json => rows
-            .iter()
-            .try_for_each(|row| writeln!(out, "{}", json_row(columns, boolean, row))),
-        OutputFormat::Text => {
-            let mut table = text_table(columns);
-            for row in rows {
-                table.add_row(row.iter().map(|cell| cell.as_deref().unwrap_or("NULL")));
-            }
-            writeln!(out, "{table}")
+    rows: &[Row],
+) -> anyhow::Result<()> {
+    let rows: Vec<&Row> = rows.iter().collect();
+    let text = match format {
+        RowFormat::Json => {
+            let lines = rows
+                .iter()
+                .map(|row| json_row(columns, boolean, row) + "\n");
+            lines.collect()
         }
+        RowFormat::Csv => csv_header(None, columns)? + &csv_rows(&rows)?,
+        RowFormat::Vertical => layout::records(columns, &rows),
+        RowFormat::Text => layout::table(columns, &rows, terminal_width()),
     };
-    // A closed pipe is the reader's wish to see no more.
-    drop(printed);
+    // The script continues if the reader has closed the pipe.
+    print(&text).ok();
+    Ok(())
 }
 
 /// With the fields in the order of the columns.
@@ -59,297 +54,253 @@ fn json_row(columns: &[String], boolean: Option<usize>, row: &[Option<String>]) 
     format!("{{{}}}", fields.collect::<Vec<_>>().join(","))
 }
 
-fn text_table(columns: &[String]) -> Table {
-    let mut table = Table::new();
-    table
-        .load_preset(presets::ASCII_FULL_CONDENSED)
-        .set_header(columns);
-    table
+fn csv_header(op: Option<&str>, columns: &[String]) -> anyhow::Result<String> {
+    let names = op.into_iter().chain(columns.iter().map(String::as_str));
+    layout::csv([names.map(Some)])
+}
+
+fn csv_rows(rows: &[&Row]) -> anyhow::Result<String> {
+    layout::csv(rows.iter().map(|row| row.iter().map(Option::as_deref)))
+}
+
+fn terminal_width() -> Option<usize> {
+    Stream::Stdout.size().map(|size| size.columns)
+}
+
+fn print(text: &str) -> std::io::Result<()> {
+    let mut out = std::io::stdout().lock();
+    out.write_all(text.as_bytes())?;
+    out.flush()
+}
+
+/// What kind of result it is, and how the user wants to see it.
+pub struct Display {
+    pub mode: ResultMode,
+    pub format: RowFormat,
+    /// For values of TIMESTAMP_LTZ.
+    pub zone: Zone,
+    /// The result is not append-only.
+    pub updating: bool,
+    pub bounded: bool,
+    /// Columns that identify a row of an updating result.
+    pub key: Vec<usize>,
+    /// The result is complete after this many rows.
+    pub limit: Option<u64>,
+    /// Rows of an append-only result that are kept for the final table.
+    pub capacity: usize,
+}
+
+impl Display {
+    /// For a bounded, append-only result.
+    pub fn plain(format: RowFormat) -> Self {
+        Self {
+            mode: ResultMode::Table,
+            format,
+            zone: Zone::Utc,
+            updating: false,
+            bounded: true,
+            key: Vec::new(),
+            limit: None,
+            capacity: usize::MAX,
+        }
+    }
+
+    /// Whether rows are printed on arrival. A table has to wait: its widths depend on all rows.
+    fn streams(&self, terminal: bool) -> bool {
+        match (self.mode, self.format) {
+            (ResultMode::Changelog, _) => true,
+            _ if self.updating => false,
+            (_, RowFormat::Text) => !self.bounded && !terminal,
+            _ => true,
+        }
+    }
 }
 
 /// Shows the rows of one query.
 pub struct Renderer {
     columns: Vec<String>,
-    mode: ResultMode,
-    format: OutputFormat,
+    display: Display,
     encoder: RowEncoder,
-    /// Rows print as they come: every change, or the rows of a result that only grows.
-    streaming: bool,
-    table: FinalRows,
-    live: Option<LiveTable>,
-    header_printed: bool,
+    /// `None` if rows are printed on arrival.
+    table: Option<ResultTable>,
+    received: u64,
 }
 
 impl Renderer {
-    /// `changelog`: the result is not insert-only. `zone`: in which the texts of TIMESTAMP_LTZ are.
-    pub fn new(
-        schema: &SchemaRef,
-        mode: ResultMode,
-        format: OutputFormat,
-        changelog: bool,
-        zone: Zone,
-    ) -> anyhow::Result<Self> {
-        let live = mode == ResultMode::Table
-            && format == OutputFormat::Text
-            && std::io::stdout().is_terminal();
+    pub fn new(schema: &SchemaRef, display: Display) -> anyhow::Result<Self> {
+        assert!(
+            !(display.updating && display.limit.is_some()),
+            "an updating result has no row limit"
+        );
+        let table = match display.updating {
+            true => ResultTable::updating(),
+            false => ResultTable::appending(display.capacity),
+        };
+        let names = schema.fields().iter().map(|field| field.name().clone());
         Ok(Self {
-            columns: schema
-                .fields()
-                .iter()
-                .map(|field| field.name().clone())
-                .collect(),
-            mode,
-            format,
-            encoder: RowEncoder::new(schema, format, zone)?,
-            streaming: mode == ResultMode::Changelog
-                || (format == OutputFormat::Json && !changelog),
-            table: FinalRows::default(),
-            live: live.then(LiveTable::default),
-            header_printed: false,
+            columns: names.collect(),
+            encoder: RowEncoder::new(schema, display.format, display.zone)?,
+            table: (!display.streams(Stream::Stdout.can_redraw())).then_some(table),
+            display,
+            received: 0,
         })
     }
 
-    /// New rows.
-    pub fn add(&mut self, part: &ResultRows) -> anyhow::Result<()> {
-        for batch in &part.batches {
-            let rows = self.encoder.encode(batch)?;
-            if self.streaming {
-                self.print(batch, &rows)?;
-            } else {
-                for (index, row) in rows.into_iter().enumerate() {
-                    self.table.apply(batch.kind(index), row);
-                }
-            }
-        }
-        Ok(())
+    /// Whether [`Self::add`] prints.
+    pub fn streams(&self) -> bool {
+        self.table.is_none()
     }
 
-    fn print(&mut self, batch: &Batch, rows: &[Vec<String>]) -> anyhow::Result<()> {
-        let mut out = std::io::stdout().lock();
-        if self.format == OutputFormat::Text && !self.header_printed {
-            writeln!(out, "op\t{}", self.columns.join("\t"))?;
-            self.header_printed = true;
-        }
-        for (index, row) in rows.iter().enumerate() {
-            let op = batch.kind(index).short();
-            match (self.format, self.mode) {
-                (OutputFormat::Text, _) => writeln!(out, "{op}\t{}", row.join("\t"))?,
-                (OutputFormat::Json, ResultMode::Changelog) => {
-                    writeln!(out, "{{\"op\":\"{op}\",\"row\":{}}}", row.concat())?
-                }
-                (OutputFormat::Json, ResultMode::Table) => writeln!(out, "{}", row.concat())?,
-            }
-        }
-        Ok(out.flush()?)
+    /// Whether [`Self::live_table`] suits the output format.
+    pub fn has_live_table(&self) -> bool {
+        !self.streams() && matches!(self.display.format, RowFormat::Text | RowFormat::Vertical)
     }
 
-    /// Draws a live table again if it has changed.
-    pub fn refresh(&mut self) -> anyhow::Result<()> {
-        match &mut self.live {
-            Some(live) => live.draw(&self.columns, &self.table),
-            None => Ok(()),
-        }
+    /// Whether the row limit is reached.
+    pub fn is_complete(&self) -> bool {
+        self.display.limit == Some(self.received)
     }
 
-    /// No row has come, or none is left.
+    /// Whether there is no row left to print.
     pub fn is_empty(&self) -> bool {
-        self.table.rows().next().is_none()
+        self.table.as_ref().is_none_or(|table| table.total() == 0)
     }
 
-    /// The final rows.
-    pub fn finish(&mut self) -> anyhow::Result<()> {
-        if let Some(live) = &mut self.live {
-            live.clear()?;
-        }
-        if self.streaming {
-            return Ok(());
-        }
-        let mut out = std::io::stdout().lock();
-        match self.format {
-            OutputFormat::Json => {
-                for row in self.table.rows() {
-                    writeln!(out, "{}", row.concat())?;
+    pub fn add(&mut self, batches: &[Batch]) -> anyhow::Result<()> {
+        for batch in batches {
+            let mut rows = self.encoder.encode(batch)?;
+            if let Some(limit) = self.display.limit {
+                rows.truncate(usize::try_from(limit - self.received).unwrap_or(usize::MAX));
+            }
+            let count = rows.len() as u64;
+            match &mut self.table {
+                Some(table) => {
+                    for (index, row) in rows.into_iter().enumerate() {
+                        table.apply(batch.kind(index), row);
+                    }
                 }
-            }
-            OutputFormat::Text => {
-                let mut table = text_table(&self.columns);
-                let mut count = 0;
-                for row in self.table.rows() {
-                    table.add_row(row);
-                    count += 1;
+                None if rows.is_empty() => {}
+                None if self.received == 0 => {
+                    print(&(self.header()? + &self.lines(batch, &rows)?))?
                 }
-                writeln!(
-                    out,
-                    "{table}\n{count} {}",
-                    if count == 1 { "row" } else { "rows" }
-                )?;
+                None => print(&self.lines(batch, &rows)?)?,
             }
-        }
-        Ok(out.flush()?)
-    }
-}
-
-/// Cells as text, or a row as one JSON object (a single cell).
-enum RowEncoder {
-    Text(Zone),
-    Json(Box<dyn Encoder>),
-}
-
-impl RowEncoder {
-    fn new(schema: &SchemaRef, format: OutputFormat, zone: Zone) -> anyhow::Result<Self> {
-        if format == OutputFormat::Text {
-            return Ok(Self::Text(zone));
-        }
-        let options = [("format".to_owned(), "json".to_owned())].into();
-        let json = Format::required(&OptionReader::new("collect", &options), "")?;
-        Ok(Self::Json(json.encoder(schema)?))
-    }
-
-    fn encode(&mut self, batch: &Batch) -> anyhow::Result<Vec<Vec<String>>> {
-        match self {
-            Self::Json(encoder) => {
-                let mut records = EncodedRecords::default();
-                encoder.encode(batch, &mut records)?;
-                let text = |record: &[u8]| Ok(vec![String::from_utf8(record.to_vec())?]);
-                records.iter().map(text).collect()
-            }
-            Self::Text(zone) => encode_text(batch, *zone),
-        }
-    }
-}
-
-/// As Flink's client shows them: each value cast to STRING in the session's time zone, bytes in hexadecimal.
-fn encode_text(batch: &Batch, zone: Zone) -> anyhow::Result<Vec<Vec<String>>> {
-    let data = batch.data();
-    let mut rows = vec![Vec::with_capacity(data.num_columns()); data.num_rows()];
-    for (field, column) in data.schema_ref().fields().iter().zip(data.columns()) {
-        let texts = column_texts(field, column, zone)?;
-        for (row, text) in rows.iter_mut().zip(texts) {
-            row.push(text);
-        }
-    }
-    Ok(rows)
-}
-
-fn column_texts(field: &Field, column: &ArrayRef, zone: Zone) -> anyhow::Result<Vec<String>> {
-    if let Some(bytes) = column.as_binary_opt::<i32>() {
-        let literal = |bytes: Option<&[u8]>| match bytes {
-            Some(bytes) => format!("x'{}'", hex::encode(bytes)),
-            None => "NULL".to_owned(),
-        };
-        return Ok(bytes.iter().map(literal).collect());
-    }
-    let from = LogicalType::from_field(field)
-        .with_context(|| format!("column '{}' is of no SQL type", field.name()))?;
-    let texts = texts_in_zone(column, &from, zone)?;
-    let text_of = |value: Option<&str>| value.unwrap_or("NULL").to_owned();
-    Ok(texts.as_string::<i32>().iter().map(text_of).collect())
-}
-
-/// A changelog folded: the rows that remain, in the order in which they came.
-#[derive(Default)]
-struct FinalRows {
-    /// Positions in `slots` of equal rows.
-    index: HashMap<Vec<String>, Vec<usize>>,
-    slots: Vec<Option<Vec<String>>>,
-    changes: u64,
-}
-
-impl FinalRows {
-    fn apply(&mut self, kind: RowKind, row: Vec<String>) {
-        self.changes += 1;
-        if !kind.is_retraction() {
-            self.index
-                .entry(row.clone())
-                .or_default()
-                .push(self.slots.len());
-            self.slots.push(Some(row));
-            return;
-        }
-        let Some(positions) = self.index.get_mut(&row) else {
-            return;
-        };
-        if let Some(slot) = positions
-            .pop()
-            .and_then(|position| self.slots.get_mut(position))
-        {
-            *slot = None;
-        }
-        if positions.is_empty() {
-            self.index.remove(&row);
-        }
-        self.compact();
-    }
-
-    /// Drops empty slots once they are most of all: a counter that is updated for ever keeps one row.
-    fn compact(&mut self) {
-        let live: usize = self.index.values().map(Vec::len).sum::<usize>();
-        if self.slots.len() < 1024 || self.slots.len() < live * 4 {
-            return;
-        }
-        self.slots.retain(Option::is_some);
-        self.index.clear();
-        for (position, row) in self.slots.iter().enumerate() {
-            if let Some(row) = row {
-                self.index.entry(row.clone()).or_default().push(position);
-            }
-        }
-    }
-
-    fn rows(&self) -> impl DoubleEndedIterator<Item = &Vec<String>> {
-        self.slots.iter().flatten()
-    }
-}
-
-/// The newest rows, drawn over the last drawing.
-#[derive(Default)]
-struct LiveTable {
-    drawn_lines: usize,
-    drawn_changes: u64,
-    drawn_at: Option<Instant>,
-}
-
-impl LiveTable {
-    /// Rows shown while the query runs.
-    const ROWS: usize = 15;
-
-    fn draw(&mut self, columns: &[String], rows: &FinalRows) -> anyhow::Result<()> {
-        let recent = self.drawn_at.is_some_and(|at| at.elapsed() < REFRESH);
-        if recent || rows.changes == self.drawn_changes {
-            return Ok(());
-        }
-        self.clear()?;
-        let mut table = text_table(columns);
-        let mut newest: Vec<_> = rows.rows().rev().take(Self::ROWS).collect();
-        newest.reverse();
-        for row in newest {
-            table.add_row(row);
-        }
-        let text = table.to_string();
-        self.drawn_lines = text.lines().count();
-        self.drawn_changes = rows.changes;
-        self.drawn_at = Some(Instant::now());
-        let mut out = std::io::stdout().lock();
-        writeln!(out, "{text}")?;
-        Ok(out.flush()?)
-    }
-
-    fn clear(&mut self) -> anyhow::Result<()> {
-        if self.drawn_lines > 0 {
-            print!("\x1b[{}A\x1b[J", self.drawn_lines);
-            self.drawn_lines = 0;
+            self.received += count;
         }
         Ok(())
+    }
+
+    fn header(&self) -> anyhow::Result<String> {
+        let op = (self.display.mode == ResultMode::Changelog).then_some("op");
+        Ok(match self.display.format {
+            RowFormat::Text => tab_separated(op, self.columns.iter().map(String::as_str)),
+            RowFormat::Csv => csv_header(op, &self.columns)?,
+            RowFormat::Json | RowFormat::Vertical => String::new(),
+        })
+    }
+
+    /// The output for rows that are printed on arrival.
+    fn lines(&self, batch: &Batch, rows: &[Row]) -> anyhow::Result<String> {
+        let changelog = self.display.mode == ResultMode::Changelog;
+        let rows = rows.iter().enumerate();
+        let changes = rows.map(|(index, row)| (changelog.then(|| batch.kind(index).short()), row));
+        Ok(match self.display.format {
+            RowFormat::Text => changes
+                .map(|(op, row)| tab_separated(op, row.iter().map(layout::text)))
+                .collect(),
+            RowFormat::Json => changes.map(|(op, row)| json_line(op, row)).collect(),
+            RowFormat::Csv => layout::csv(changes.map(|(op, row)| {
+                let fields = row.iter().map(Option::as_deref);
+                op.map(Some).into_iter().chain(fields)
+            }))?,
+            RowFormat::Vertical => changes
+                .zip(self.received + 1..)
+                .map(|((op, row), number)| {
+                    let title = format!("{} {number}", op.unwrap_or("row"));
+                    layout::record(&title, &self.columns, row)
+                })
+                .collect(),
+        })
+    }
+
+    /// The most recently changed rows that fit into `size`. Empty until the first row arrives.
+    pub fn live_table(&self, size: Size) -> Vec<String> {
+        let Some(table) = self.table.as_ref().filter(|_| self.received > 0) else {
+            return Vec::new();
+        };
+        let room = size.rows.saturating_sub(TABLE_OVERHEAD).max(1);
+        let mut rows: Vec<&Row> = table.rows().rev().take(room).collect();
+        rows.reverse();
+        // An updated row keeps its place. Comparing lengths first puts 9 before 10.
+        rows.sort_by_cached_key(|row| {
+            let cells = self
+                .display
+                .key
+                .iter()
+                .filter_map(|column| row.get(*column));
+            let cells = cells.map(|cell| (layout::text(cell).len(), cell.clone()));
+            cells.collect::<Vec<_>>()
+        });
+        let (mut lines, shown) = layout::truncated_table(&self.columns, &rows, size.columns);
+        let mut footer = row_count(rows.len(), table.total());
+        if shown < self.columns.len() {
+            footer += &format!(", first {shown} of {} columns", self.columns.len());
+        }
+        lines.push(footer);
+        lines
+    }
+
+    /// Prints what has not been printed on arrival.
+    pub fn finish(&self) -> anyhow::Result<()> {
+        let Some(table) = &self.table else {
+            if self.received == 0 && self.display.format == RowFormat::Csv {
+                print(&self.header()?)?;
+            }
+            return Ok(());
+        };
+        let rows: Vec<&Row> = table.rows().collect();
+        let text = match self.display.format {
+            RowFormat::Json => rows.iter().map(|row| json_line(None, row)).collect(),
+            RowFormat::Csv => self.header()? + &csv_rows(&rows)?,
+            RowFormat::Vertical => layout::records(&self.columns, &rows),
+            RowFormat::Text => {
+                let count = row_count(rows.len(), table.total());
+                layout::table(&self.columns, &rows, terminal_width()) + &count + "\n"
+            }
+        };
+        Ok(print(&text)?)
+    }
+}
+
+fn row_count(shown: usize, total: u64) -> String {
+    match total {
+        _ if (shown as u64) < total => format!("latest {shown} of {} rows", grouped(total)),
+        1 => "1 row".to_owned(),
+        _ => format!("{total} rows"),
+    }
+}
+
+/// Scripts rely on the verbatim values of a changelog; other rows are kept to one line each.
+fn tab_separated<'a>(op: Option<&'a str>, cells: impl Iterator<Item = &'a str>) -> String {
+    let cells: Vec<_> = match op {
+        Some(op) => std::iter::once(op).chain(cells).map(Into::into).collect(),
+        None => cells.map(layout::one_line).collect(),
+    };
+    cells.join("\t") + "\n"
+}
+
+/// A JSON row is a single cell that holds the object.
+fn json_line(op: Option<&str>, row: &Row) -> String {
+    let object = row.first().map_or("{}", layout::text);
+    match op {
+        Some(op) => format!("{{\"op\":\"{op}\",\"row\":{object}}}\n"),
+        None => format!("{object}\n"),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn row(text: &str) -> Vec<String> {
-        vec![text.to_owned()]
-    }
 
     #[test]
     fn cells_of_a_statement_are_null_boolean_or_text() {
@@ -359,19 +310,5 @@ mod tests {
             json_row(&columns, Some(1), &cells),
             r#"{"name":"TRUE","null":true,"key":null}"#
         );
-    }
-
-    #[test]
-    fn a_changelog_folds_to_its_final_rows() {
-        let mut rows = FinalRows::default();
-        rows.apply(RowKind::Insert, row("a"));
-        rows.apply(RowKind::Insert, row("a"));
-        for n in 0..5000 {
-            rows.apply(RowKind::UpdateAfter, row(&format!("n{n}")));
-            rows.apply(RowKind::UpdateBefore, row(&format!("n{n}")));
-        }
-        rows.apply(RowKind::Delete, row("a"));
-        assert_eq!(rows.rows().cloned().collect::<Vec<_>>(), [row("a")]);
-        assert!(rows.slots.len() < 2048);
     }
 }

@@ -18,12 +18,6 @@ use crate::client::{JobClient, reason};
 /// For an answer of the job manager that depends on nobody else.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Rows of one frame.
-pub struct ResultRows {
-    /// The rows.
-    pub batches: Vec<Batch>,
-}
-
 /// The rows of one query. The job manager forgets it when this is dropped.
 pub struct ResultStream {
     /// Where the sink has to send them.
@@ -48,7 +42,7 @@ impl ResultStream {
                     job_runs: Some(job_runs),
                 }),
                 _ => Err(Status::internal(
-                    "the job manager does not say where the rows are to be sent",
+                    "the job manager returned no address for the query result",
                 )),
             }
         });
@@ -56,31 +50,31 @@ impl ResultStream {
     }
 
     /// The next rows of a job that runs.
-    pub async fn next(&mut self) -> anyhow::Result<ResultRows> {
+    pub async fn next(&mut self) -> anyhow::Result<Vec<Batch>> {
         let rows = self.receive().await?;
-        rows.context("the job manager hands on no more rows")
+        rows.context("the job manager closed the result stream")
     }
 
     /// What is left of a job that has ended: to be called until there is nothing.
-    pub async fn rest(&mut self) -> anyhow::Result<Option<ResultRows>> {
+    pub async fn rest(&mut self) -> anyhow::Result<Option<Vec<Batch>>> {
         self.job_runs = None;
         let rows = tokio::time::timeout(TIMEOUT, self.receive()).await;
-        rows.context("the job manager does not hand on the last rows")?
+        rows.context("timed out waiting for the last rows from the job manager")?
     }
 
-    async fn receive(&mut self) -> anyhow::Result<Option<ResultRows>> {
+    async fn receive(&mut self) -> anyhow::Result<Option<Vec<Batch>>> {
         let received = self.parts.message().await;
         let part = received
-            .map_err(|status| anyhow::anyhow!("not all rows have come: {}", reason(&status)))?;
+            .map_err(|status| anyhow::anyhow!("the result is incomplete: {}", reason(&status)))?;
         match part.map(|response| response.part) {
             None => Ok(None),
             Some(Some(Part::Frame(frame))) => Ok(Some(decode(&frame)?)),
-            Some(_) => anyhow::bail!("the job manager handed on something that is no rows"),
+            Some(_) => anyhow::bail!("invalid result batch from the job manager"),
         }
     }
 }
 
-fn decode(frame: &v1::ResultFrame) -> anyhow::Result<ResultRows> {
+fn decode(frame: &v1::ResultFrame) -> anyhow::Result<Vec<Batch>> {
     let mut batches = Vec::new();
     let mut offset = 0;
     for data in StreamReader::try_new(Cursor::new(&frame.ipc_stream), None)? {
@@ -91,10 +85,10 @@ fn decode(frame: &v1::ResultFrame) -> anyhow::Result<ResultRows> {
             false => frame
                 .row_kinds
                 .get(offset..offset + rows)
-                .context("row kinds are missing")?,
+                .context("invalid result batch: row kinds are missing")?,
         };
         offset += rows;
         batches.push(Batch::from_wire(data, kinds)?);
     }
-    Ok(ResultRows { batches })
+    Ok(batches)
 }

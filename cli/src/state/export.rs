@@ -33,7 +33,7 @@ pub fn run(config: &Config, command: &StateExportCommand) -> anyhow::Result<()> 
     };
     let target = Target::new(&command.output, command.format, tables.len())?;
     for table in tables {
-        let file = tempfile::NamedTempFile::new().context("cannot make a temporary file")?;
+        let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
         let rows = write(reader, operator, table, command.format, file.path())?;
         let url = target.put(&config.s3, operator, table, file.path())?;
         println!(
@@ -67,7 +67,7 @@ impl Target {
         }
         if tables > 1 {
             bail!(
-                "the operator has {tables} tables: name one with --table, or a folder as --output"
+                "the operator has {tables} state tables; select one with --table, or pass a directory as --output"
             );
         }
         let (folder, file) = output.rsplit_once('/').unwrap_or((".", output));

@@ -9,7 +9,7 @@ use weir_state::SnapshotReader;
 use weir_state::reader::{OperatorContents, TableContents};
 
 use crate::args::{OutputFormat, StateLsCommand};
-use crate::commands::{table, time};
+use crate::listing::{table, time};
 
 pub fn run(config: &Config, command: &StateLsCommand) -> anyhow::Result<()> {
     let opened = super::open(config, &command.path)?;

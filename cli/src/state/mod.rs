@@ -24,7 +24,7 @@ fn open(config: &Config, path: &str) -> anyhow::Result<Opened> {
     let folder = tempfile::Builder::new()
         .prefix("weir-state-")
         .tempdir()
-        .context("cannot make a temporary folder")?;
+        .context("cannot create a temporary directory")?;
     let transfers = Transfers::new(tokio::runtime::Handle::current(), DOWNLOADS);
     let reader = SnapshotReader::open(path, &config.s3, folder.path().to_owned(), transfers)?;
     Ok(Opened {
@@ -42,5 +42,5 @@ pub async fn run(config: Config, command: StateCommand) -> anyhow::Result<()> {
     // Databases are read on a thread that may block.
     tokio::task::spawn_blocking(work)
         .await
-        .context("reading the snapshot failed")?
+        .context("failed to read the snapshot")?
 }

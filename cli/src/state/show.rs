@@ -3,12 +3,11 @@
 use arrow::array::RecordBatch;
 use weir_common::config::Config;
 use weir_dataflow::Batch;
-use weir_expr::Zone;
 use weir_state::SnapshotReader;
 use weir_state::reader::{OperatorContents, TableContents};
 
-use crate::args::{OutputFormat, ResultMode, StateShowCommand};
-use crate::sql::{Renderer, ResultRows};
+use crate::args::{OutputFormat, StateShowCommand};
+use crate::sql::{Display, Renderer};
 
 pub fn run(config: &Config, command: &StateShowCommand) -> anyhow::Result<()> {
     let opened = super::open(config, &command.path)?;
@@ -20,16 +19,8 @@ pub fn run(config: &Config, command: &StateShowCommand) -> anyhow::Result<()> {
                 operator.name, operator.uid, table.name
             );
         }
-        let mut renderer = Renderer::new(
-            &table.schema,
-            ResultMode::Table,
-            command.format,
-            false,
-            Zone::Utc,
-        )?;
-        renderer.add(&ResultRows {
-            batches: first_rows(reader, operator, table, command.limit)?,
-        })?;
+        let mut renderer = Renderer::new(&table.schema, Display::plain(command.format.into()))?;
+        renderer.add(&first_rows(reader, operator, table, command.limit)?)?;
         renderer.finish()?;
     }
     Ok(())

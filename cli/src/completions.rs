@@ -1,0 +1,19 @@
+//! `weir completions`: completion scripts for shells.
+
+use std::io::Write;
+
+use clap::CommandFactory;
+
+use crate::args::{Cli, Shell};
+
+pub fn print(shell: Shell) -> anyhow::Result<()> {
+    let shell = match shell {
+        Shell::Bash => clap_complete::Shell::Bash,
+        Shell::Zsh => clap_complete::Shell::Zsh,
+        Shell::Fish => clap_complete::Shell::Fish,
+    };
+    // The generator panics on a write error, so it must not write to a pipe itself.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Cli::command(), "weir", &mut script);
+    Ok(std::io::stdout().write_all(&script)?)
+}

@@ -1,0 +1,47 @@
+//! The `--set` flag.
+
+use weir_sql::SessionOptions;
+
+use crate::args::key_values;
+
+/// The keys and values, validated.
+pub fn parse(items: &[String]) -> anyhow::Result<Vec<(String, String)>> {
+    let settings = key_values("--set", items)?;
+    for (key, value) in &settings {
+        let checked = SessionOptions::default().set(key, value);
+        checked.map_err(|error| anyhow::anyhow!("--set: {error}"))?;
+    }
+    Ok(settings)
+}
+
+/// Settings as SET statements before a submitted script. Unlike a new field of the request, they
+/// cannot be ignored by an older job manager.
+pub struct Preamble(String);
+
+impl Preamble {
+    pub fn new(settings: &[(String, String)]) -> Self {
+        let literal = |text: &str| format!("'{}'", text.replace('\'', "''"));
+        let statements = settings
+            .iter()
+            .map(|(key, value)| format!("SET {} = {};\n", literal(key), literal(value)));
+        Self(statements.collect())
+    }
+
+    pub fn prepend_to(&self, script: &str) -> String {
+        format!("{}{script}", self.0)
+    }
+
+    /// Makes the line number at the start of a planner error refer to the user's file again.
+    pub fn relocate(&self, error: anyhow::Error) -> anyhow::Error {
+        let text = error.to_string();
+        let added = self.0.matches('\n').count();
+        let position = text.strip_prefix("line ").and_then(|rest| {
+            let (line, rest) = rest.split_once(", ")?;
+            Some((line.parse::<usize>().ok()?, rest))
+        });
+        match position {
+            Some((line, rest)) if line > added => anyhow::anyhow!("line {}, {rest}", line - added),
+            _ => error,
+        }
+    }
+}
