@@ -277,7 +277,7 @@ mod tests {
                 &fixed,
                 "uid-2",
                 2,
-                "'uid-2' cannot be rescaled: what it does needs all rows in one place",
+                "'uid-2' cannot be rescaled: it must process all rows in one subtask",
             ),
             (
                 &alike,

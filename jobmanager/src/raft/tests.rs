@@ -121,6 +121,7 @@ fn submission(name: &str) -> v1::MetaCommand {
         Command::SubmitJobs(v1::SubmitJobsCommand {
             request_id: name.to_owned(),
             jobs,
+            ..Default::default()
         }),
     )
 }
