@@ -22,6 +22,15 @@ impl Interrupts {
         })
     }
 
+    /// Forgets a Ctrl-C that nothing has waited for.
+    pub async fn discard_ctrl_c(&mut self) {
+        tokio::select! {
+            biased;
+            _ = self.interrupt.recv() => {}
+            () = std::future::ready(()) => {}
+        }
+    }
+
     pub async fn next(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}

@@ -74,6 +74,8 @@ pub async fn run(shell: &mut SqlShell) -> anyhow::Result<()> {
             (editor, signal)
         })
         .await?;
+        // A second Ctrl-C for the last query must not cancel the next statement or the exit.
+        shell.runner.interrupts.discard_ctrl_c().await;
         history::keep_private();
         if let Err(error) = editor.sync_history() {
             notice(&format!("warning: cannot save the history: {error}"));
