@@ -72,6 +72,28 @@ fn an_unknown_configuration_key_is_refused_with_the_nearest() {
 }
 
 #[test]
+fn a_mistake_in_job_defaults_fails_at_startup_and_names_its_source() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("weir.yaml").display().to_string();
+    std::fs::write(
+        &file,
+        "job_defaults:\n  execution.checkpointing.intervall: 10 s\n",
+    )
+    .unwrap();
+    for name in ["jobmanager", "taskmanager", "sql"] {
+        weir_says(&[name, "--config", &file]).refuses(&[
+            &format!("job_defaults in {file}"),
+            "did you mean 'execution.checkpointing.interval'?",
+        ]);
+    }
+    said(&mut role(
+        "jobmanager",
+        &["job_defaults.parallelism.default=many"],
+    ))
+    .refuses(&["job_defaults in --conf", "'many'"]);
+}
+
+#[test]
 fn a_port_in_use_is_named() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
@@ -99,7 +121,14 @@ fn a_data_folder_that_cannot_be_written_is_named() {
 fn a_job_manager_that_is_not_there_is_given_up_in_time() {
     let address = format!("127.0.0.1:{}", free_port());
     let started = Instant::now();
-    weir_says(&["list", "--jobmanager", &address]).refuses(&["no job manager", &address]);
+    let output = weir_says(&["list", "--jobmanager", &address]);
+    output.refuses(&["cannot reach a leading job manager", &address]);
+    let first = output.err.lines().next().unwrap();
+    assert!(
+        first.contains("retrying") && first.contains("refused"),
+        "{first}"
+    );
+    assert!(!output.err.contains("TLS"), "{output:?}");
     assert!(started.elapsed() < Duration::from_secs(40));
     weir_says(&["list", "--jobmanager", "localhost"]).refuses(&["localhost", "HOST:PORT"]);
 }
@@ -125,7 +154,7 @@ fn a_savepoint_folder_that_cannot_be_written_does_not_disturb_the_job() {
     let job = cluster.submit(&script, &[]).unwrap();
     cluster.wait_for_state(&job, "RUNNING", WAIT).unwrap();
     call(&cluster, "stop", &[&job, "--savepoint", "/proc/weir"])
-        .refuses(&["/proc/weir", "the job runs on"]);
+        .refuses(&["/proc/weir", "the job keeps running"]);
     cluster.wait_for_checkpoint_after_now(&job, WAIT).unwrap();
     assert_eq!(cluster.status(&job).unwrap()["attempt"], 1);
 }
@@ -294,15 +323,15 @@ struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// `None` where this process may not mount.
-    fn mount(path: PathBuf) -> Option<Self> {
+    fn mount(path: PathBuf) -> Self {
         std::fs::create_dir_all(&path).unwrap();
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=2m", "tmpfs"])
             .arg(&path)
             .output()
-            .is_ok_and(|output| output.status.success());
-        mounted.then_some(Self { path })
+            .unwrap();
+        assert!(mounted.status.success(), "mount failed: {mounted:?}");
+        Self { path }
     }
 
     fn fill(&self) -> PathBuf {
@@ -324,13 +353,38 @@ impl Drop for SmallDisk {
     }
 }
 
+/// Runs a test of this binary again in new user and mount namespaces, where any user may mount a
+/// tmpfs. Returns false in that second run.
+fn ran_in_mount_namespace(test: &str) -> bool {
+    const INSIDE: &str = "WEIR_TEST_IN_MOUNT_NAMESPACE";
+    if std::env::var_os(INSIDE).is_some() {
+        return false;
+    }
+    let output = Command::new("unshare")
+        .args(["--map-root-user", "--mount"])
+        .arg(std::env::current_exe().unwrap())
+        .arg(test)
+        .env(INSIDE, "1")
+        .output()
+        .expect("this test needs `unshare` from util-linux");
+    let output = Said::from(output);
+    assert!(
+        output.code == Some(0) && output.out.contains(" 1 passed"),
+        "{}{}\nIf unshare itself failed, allow unprivileged user namespaces (on Ubuntu: \
+         sysctl kernel.apparmor_restrict_unprivileged_userns=0).",
+        output.out,
+        output.err
+    );
+    true
+}
+
 #[test]
 fn a_full_disk_fails_checkpoints_and_not_the_job() {
-    let cluster = small_cluster();
-    let Some(disk) = SmallDisk::mount(cluster.dir.path().join("disk")) else {
-        println!("skipped: mounting a small file system needs root");
+    if ran_in_mount_namespace("a_full_disk_fails_checkpoints_and_not_the_job") {
         return;
-    };
+    }
+    let cluster = small_cluster();
+    let disk = SmallDisk::mount(cluster.dir.path().join("disk"));
     let script = with_checkpoints(&disk.path.join("checkpoints"), COUNTING);
     let job = cluster.submit(&script, &[]).unwrap();
     cluster.wait_for_checkpoint_after_now(&job, WAIT).unwrap();

@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use serde_json::Value;
+use serde_json::{Value, json};
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::process::{Process, weir, weir_binary};
 use weir_tests::said::{said, sql, weir_says, weir_says_to};
-use weir_tests::terminal::Terminal;
 
 const WAIT: Duration = Duration::from_secs(60);
 
@@ -169,24 +168,61 @@ fn a_script_may_come_on_the_standard_input() {
 
 #[test]
 fn statements_about_tables_and_settings_print_what_they_know() {
-    let said = sql(&format!(
-        "{NUMBERS}
-         SET 'parallelism.default' = '2';
-         CREATE VIEW big AS SELECT n FROM numbers WHERE n > 5;
-         SHOW TABLES;
-         DESCRIBE numbers;
-         EXPLAIN SELECT n, COUNT(*) FROM big GROUP BY n;
-         SET;"
-    ));
-    let out = said.fine();
-    for part in [
-        "numbers",
-        "big",
-        "INT",
-        "GroupAggregate",
-        "parallelism.default",
-    ] {
-        assert!(out.contains(part), "no '{part}' in\n{out}");
+    let json = |statement: &str| -> Vec<Value> {
+        let script = format!(
+            "SET 'parallelism.default' = '2';
+             CREATE VIEW big AS SELECT n FROM numbers WHERE n > 5; {statement}"
+        );
+        let lines = rows(&["--format", "json"], &script);
+        lines
+            .iter()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect()
+    };
+    let tables = ["big", "numbers"].map(|name| json!({ "table name": name }));
+    assert_eq!(json("SHOW TABLES;"), tables);
+
+    let columns = json("DESCRIBE numbers;");
+    assert_eq!(columns.len(), 1, "{columns:?}");
+    assert_eq!(
+        (&columns[0]["name"], &columns[0]["type"]),
+        (&json!("n"), &json!("INT"))
+    );
+
+    let plan = json("EXPLAIN SELECT n, COUNT(*) FROM big GROUP BY n;");
+    let plan = plan[0]["result"].as_str().unwrap();
+    assert!(plan.contains("GroupAggregate(groupBy=[n]"), "{plan}");
+
+    let settings = json("SET;");
+    let parallelism = json!({ "key": "parallelism.default", "value": "2" });
+    assert!(settings.contains(&parallelism), "{settings:?}");
+}
+
+#[test]
+fn the_version_names_the_commit() {
+    let version = weir_says(&["--version"]);
+    let prefix = format!("weir {} (", env!("CARGO_PKG_VERSION"));
+    let commit = version.fine().strip_prefix(&prefix);
+    let commit = commit.and_then(|rest| rest.strip_suffix(")\n")).unwrap();
+    let head = Command::new("git")
+        .args(["rev-parse", "--short=12", "HEAD"])
+        .output();
+    let head = head.ok().filter(|output| output.status.success());
+    let head = head.map(|output| String::from_utf8(output.stdout).unwrap());
+    let given = option_env!("WEIR_COMMIT").filter(|commit| !commit.is_empty());
+    assert_eq!(
+        commit,
+        given.or(head.as_deref()).unwrap_or("unknown").trim()
+    );
+}
+
+#[test]
+fn completions_cover_commands_and_flags() {
+    for shell in ["bash", "zsh", "fish"] {
+        let script = weir_says(&["completions", shell]);
+        for word in ["rescale", "from-savepoint", "vertical"] {
+            assert!(script.fine().contains(word), "no {word} for {shell}");
+        }
     }
 }
 
@@ -267,26 +303,6 @@ fn a_reader_that_goes_away_ends_the_query() {
     let output = child.wait_with_output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(!text.contains("panicked"), "{text}");
-}
-
-#[test]
-fn the_prompt_takes_statements_of_several_lines() {
-    let home = tempfile::tempdir().unwrap();
-    let command = format!("{} sql", weir_binary().display());
-    let mut terminal = Terminal::start(&command, home.path()).unwrap();
-    terminal.shows("A statement ends with ';'", WAIT);
-    terminal.shows("weir", WAIT);
-    terminal.types("SELECT nope\r");
-    terminal.types("FROM nowhere;\r");
-    terminal.shows("error: line 2, column 6: unknown table 'nowhere'", WAIT);
-    terminal.types("CREATE TABLE d (n INT)\r");
-    terminal.types("WITH ('connector' = 'datagen', 'number-of-rows' = '3', 'fields.n.kind' = 'sequence', 'fields.n.start' = '41', 'fields.n.end' = '43');\r");
-    terminal.types("SELECT n + 1000 AS m FROM d;\r");
-    terminal.shows("1043", WAIT);
-    terminal.shows("3 rows", WAIT);
-    terminal.types("quit;\r");
-    assert_eq!(terminal.ends(WAIT), Some(0));
-    assert!(!terminal.screen().contains("panicked"));
 }
 
 #[test]

@@ -48,8 +48,18 @@ fn only_processes_with_certificates_of_the_authority_take_part() {
 
     let address = &cluster.addresses[0];
     list(address, Some(&own)).fine();
-    list(address, None).refuses(&["error"]);
-    list(address, Some(&strange)).refuses(&["error"]);
+    let plain_cluster = Cluster::start(ClusterOptions {
+        job_managers: 1,
+        ..ClusterOptions::default()
+    });
+    let plain_cluster = plain_cluster.unwrap();
+    let plain_address = &plain_cluster.addresses[0];
+    // A client may retry for 20 s.
+    std::thread::scope(|scope| {
+        scope.spawn(|| list(address, None).refuses(&["if the cluster uses TLS"]));
+        scope.spawn(|| list(address, Some(&strange)).refuses(&["TLS certificates"]));
+        scope.spawn(|| list(plain_address, Some(&own)).refuses(&["the cluster uses TLS"]));
+    });
     // Its own certificate, but the server's authority is not known to it.
     list(address, Some(&folder.path().join("nothing"))).refuses(&["nothing/ca.pem"]);
 
@@ -69,7 +79,7 @@ fn only_processes_with_certificates_of_the_authority_take_part() {
         || {
             stranger
                 .log_text()
-                .contains("no leading job manager found")
+                .contains("failed to register with a job manager")
                 .then_some(())
         },
     )
