@@ -1,0 +1,5 @@
+CREATE TABLE bids (auction BIGINT, bidder STRING, price BIGINT) WITH ('connector' = 'filesystem', 'path' = 'input/bids', 'format' = 'json');
+CREATE TABLE changes (`bidder` STRING, `auction` BIGINT, `price` BIGINT)
+WITH ('connector' = 'filesystem', 'path' = '/proc/self/cwd/output', 'format' = 'debezium-json');
+INSERT INTO changes
+SELECT bidder, auction, price FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder ORDER BY PROCTIME() DESC) AS n FROM bids) WHERE n = 1;

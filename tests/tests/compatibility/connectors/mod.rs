@@ -1,0 +1,50 @@
+//! Savepoints of connectors. Each fixture has a function that records it and one that resumes it.
+
+mod bounded;
+mod file_sink;
+mod kafka;
+mod kinesis;
+
+use std::path::Path;
+
+use crate::release::fixtures;
+
+type Step = fn(&Path);
+
+macro_rules! connectors {
+    ($($name:ident: $record:expr, $resume:expr;)*) => {
+        pub const FIXTURES: &[(&str, Step, Step)] = &[$((stringify!($name), $record, $resume),)*];
+
+        $(#[test] fn $name() {
+            let resume: Step = $resume;
+            fixtures(concat!("connectors/", stringify!($name))).iter().for_each(|it| resume(it));
+        })*
+    };
+}
+
+connectors! {
+    datagen: |it| bounded::DATAGEN.record(it), |it| bounded::DATAGEN.resume(it);
+    nexmark: |it| bounded::NEXMARK.record(it), |it| bounded::NEXMARK.resume(it);
+    csv_source: |it| bounded::CSV.record(it), |it| bounded::CSV.resume(it);
+    parquet_source: bounded::record_parquet, |it| bounded::PARQUET.resume(it);
+    savepoint_source: bounded::record_state, |it| bounded::STATE.resume(it);
+    unaligned_checkpoint: bounded::record_unaligned, bounded::resume_unaligned;
+    file_sink: file_sink::record_local, file_sink::resume_local;
+    kinesis: kinesis::record, kinesis::resume;
+    kafka: kafka::record, kafka::resume;
+    jdbc_source: bounded::record_jdbc, bounded::resume_jdbc;
+    s3_sink: file_sink::record_s3, file_sink::resume_s3;
+}
+
+/// Asserts that the lines are the expected numbers, each exactly once, in any order.
+#[track_caller]
+fn assert_numbers(lines: &[String], expected: std::ops::Range<u64>) {
+    let mut numbers: Vec<u64> = lines.iter().map(|line| line.parse().unwrap()).collect();
+    numbers.sort_unstable();
+    let wrong = numbers
+        .iter()
+        .zip(expected.clone())
+        .find(|(a, b)| **a != *b);
+    assert_eq!(wrong, None, "the first wrong number and the expected one");
+    assert_eq!(numbers.len(), expected.count());
+}

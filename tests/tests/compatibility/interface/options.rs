@@ -1,0 +1,195 @@
+//! Configuration keys, SET keys, connector options and function names.
+
+use std::path::Path;
+
+use serde_json::Value;
+use weir_common::config::Config;
+use weir_tests::resume::parsed_text;
+
+use super::Items;
+use super::source::{leaves, literals};
+use crate::site::Site;
+
+/// Values for the keys that have no default.
+const CONFIGURATION_SAMPLES: [&str; 15] = [
+    "job_defaults.parallelism.default=2",
+    "jobmanager.advertise=127.0.0.1:6123",
+    "metrics_address=127.0.0.1:9249",
+    "s3.access_key_id=test",
+    "s3.encryption_algorithm=SSE-KMS",
+    "s3.encryption_bucket_key=true",
+    "s3.encryption_key=test",
+    "s3.endpoint=http://127.0.0.1:1",
+    "s3.region=us-east-1",
+    "s3.secret_access_key=test",
+    "taskmanager.advertise=127.0.0.1",
+    "tls.ca=ca.pem",
+    "tls.certificate=cert.pem",
+    "tls.key=key.pem",
+    "tls.server_name=localhost",
+];
+
+/// Loads the configuration with a command that opens no connection.
+fn loads<'a>(site: &Site, items: impl IntoIterator<Item = &'a str>) -> Result<(), String> {
+    let savepoint = weir_tests::resume::newest("sink");
+    let mut arguments = vec!["state", "ls", savepoint.to_str().unwrap(), "--no-count"];
+    for item in items {
+        arguments.extend(["--conf", item]);
+    }
+    let said = site.run(&arguments);
+    (said.code == Some(0)).then_some(()).ok_or(said.err)
+}
+
+fn configuration_site() -> Site {
+    let site = Site::new();
+    weir_tests::tls::write_certificates(&site.path("")).unwrap();
+    site
+}
+
+/// `KEY=VALUE` for every key of this checkout that the binary knows.
+pub fn configuration(_: &Path) -> Items {
+    let site = configuration_site();
+    let mut items: Items = CONFIGURATION_SAMPLES.map(str::to_owned).into();
+    let defaults = serde_json::to_value(Config::default()).unwrap();
+    for (key, default) in leaves(&defaults) {
+        let item = match default {
+            Value::Null | Value::Object(_) => {
+                let has_sample = items.iter().any(|item| item.starts_with(&key));
+                assert!(has_sample, "add a sample value for {key}");
+                continue;
+            }
+            Value::String(text) => format!("{key}={text}"),
+            other => format!("{key}={other}"),
+        };
+        match loads(&site, [item.as_str()]) {
+            Ok(()) => drop(items.insert(item)),
+            Err(error) => eprintln!("{key} is not part of the release: {error}"),
+        }
+    }
+    items
+}
+
+/// Some keys are only valid together, so they are loaded at once.
+pub fn rejected_configuration(released: &Items, _: &Path) -> Items {
+    let site = configuration_site();
+    assert!(loads(&site, ["taskmanager.no_such_key=1"]).is_err());
+    let loaded = loads(&site, released.iter().map(String::as_str));
+    loaded.err().into_iter().collect()
+}
+
+/// A SET statement for every key in the planner's tables that accepts a value, and for every
+/// enumerated value.
+pub fn settings(source: &Path) -> Items {
+    const SAMPLES: [&str; 6] = ["true", "false", "1", "10 s", "UTC", ""];
+    let site = Site::new();
+    let accepts = |statement: &String| site.sql(statement).code == Some(0);
+    let files = ["keys.rs", "tuning.rs"].map(|it| source.join("sql/src/options").join(it));
+    let mut literals: Vec<String> = files.iter().flat_map(|file| literals(file)).collect();
+    literals.retain(|text| !text.contains([' ', '{', '\'']));
+    let is_key =
+        |text: &str| text.contains('.') || text.contains("-strategy") || text == "scheduler-mode";
+    let mut items = Items::new();
+    for chunk in literals.chunk_by(|_, next| !is_key(next)) {
+        // A trailing dot marks a prefix under which every key is accepted.
+        let suffix = if chunk[0].ends_with('.') { "any" } else { "" };
+        let set = |value: &str| format!("SET '{}{suffix}' = '{value}';", chunk[0]);
+        let values = chunk[1..].iter().map(|value| set(value));
+        let mut accepted: Vec<String> = values.filter(accepts).collect();
+        if accepted.is_empty() {
+            accepted.extend(SAMPLES.map(set).into_iter().find(accepts));
+        }
+        items.extend(accepted);
+    }
+    items
+}
+
+pub fn rejected_settings(released: &Items, _: &Path) -> Items {
+    let site = Site::new();
+    assert_eq!(site.sql("SET 'no.such.key' = '1';").code, Some(1));
+    let script: Vec<String> = released.iter().map(|set| format!("{set} RESET;")).collect();
+    let said = site.sql(&script.join("\n"));
+    (said.code != Some(0))
+        .then_some(said.err)
+        .into_iter()
+        .collect()
+}
+
+pub fn functions(_: &Path) -> Items {
+    let rows = parsed_text(Site::new().sql("SHOW FUNCTIONS;").fine());
+    let cells = rows
+        .iter()
+        .flat_map(|row| row.as_object().unwrap().values());
+    cells.map(|it| it.as_str().unwrap().to_owned()).collect()
+}
+
+const AWS: &str = "aws.region=us-east-1 aws.endpoint=http://127.0.0.1:1";
+const KAFKA: &str = "topic=t properties.bootstrap.servers=127.0.0.1:1";
+
+/// Connector, its uses, and its required options.
+const TABLES: &[(&str, &str, &[&str])] = &[
+    ("blackhole", "sink", &[]),
+    ("datagen", "source", &[]),
+    ("dynamodb", "sink lookup", &[AWS, "table-name=t"]),
+    ("filesystem", "source sink lookup", &["path=t format=json"]),
+    ("filesystem", "source sink", &["path=t format=csv"]),
+    ("filesystem", "source sink", &["path=t format=avro"]),
+    ("filesystem", "source sink", &["path=t format=parquet"]),
+    ("firehose", "sink", &[AWS, "delivery-stream=t format=json"]),
+    ("http", "lookup", &["url=http://127.0.0.1:1 format=json"]),
+    (
+        "jdbc",
+        "source sink lookup",
+        &["url=jdbc:postgresql://127.0.0.1:1/d table-name=t"],
+    ),
+    (
+        "kafka",
+        "source sink",
+        &[KAFKA, "properties.group.id=g format=debezium-json"],
+    ),
+    ("kinesis", "source sink", &[AWS, "stream=t format=raw"]),
+    ("lambda", "sink", &[AWS, "function-name=t format=json"]),
+    ("nexmark", "source", &[]),
+    ("print", "sink", &[]),
+    ("savepoint", "source", &["path=t operator=t"]),
+    (
+        "upsert-kafka",
+        "source sink",
+        &[KAFKA, "key.format=json value.format=json"],
+    ),
+];
+
+/// `CONNECTOR USE OPTION` for every option that the error for an unknown option lists.
+pub fn connector_options(_: &Path) -> Items {
+    const UNKNOWN: &str = "zzzzzzzz";
+    let site = Site::new();
+    let mut items = Items::new();
+    for (connector, uses, options) in TABLES {
+        let options = options.iter().flat_map(|text| text.split(' '));
+        let options = options.map(|option| format!(", '{}'", option.replace('=', "' = '")));
+        let options: Vec<String> = options.collect();
+        let key = match *connector {
+            "upsert-kafka" | "dynamodb" => " PRIMARY KEY NOT ENFORCED",
+            _ => "",
+        };
+        for usage in uses.split(' ') {
+            let query = match usage {
+                "source" => "SELECT * FROM t",
+                "sink" => "INSERT INTO t VALUES (1)",
+                _ => "SELECT * FROM p JOIN t FOR SYSTEM_TIME AS OF p.pt ON p.n = t.event_type",
+            };
+            let said = site.sql(&format!(
+                "CREATE TABLE p (n INT, pt AS PROCTIME()) WITH ('connector' = 'datagen');
+                 CREATE TABLE t (event_type INT{key})
+                 WITH ('connector' = '{connector}', '{UNKNOWN}' = '1'{});
+                 EXPLAIN {query};",
+                options.concat()
+            ));
+            let message = said.err.lines().find(|line| line.contains("error: "));
+            let listed = message.and_then(|it| it.split_once(&format!("'{UNKNOWN}'")));
+            let (_, listed) = listed.unwrap_or_else(|| panic!("{connector} {usage}: {said:?}"));
+            let listed = listed.split('\'').skip(1).step_by(2);
+            items.extend(listed.map(|option| format!("{connector} {usage} {option}")));
+        }
+    }
+    items
+}

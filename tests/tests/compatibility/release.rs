@@ -1,0 +1,64 @@
+//! Locates the fixtures under `tests/data/release-VERSION`.
+
+use std::path::{Path, PathBuf};
+
+pub fn data() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("data")
+}
+
+/// The root of this checkout.
+pub fn checkout() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+/// The directory of every release.
+pub fn releases() -> Vec<PathBuf> {
+    let mut releases = entries(&data());
+    releases.retain(|path| name(path).starts_with("release-"));
+    assert!(!releases.is_empty(), "no release has fixtures");
+    releases
+}
+
+/// One fixture, from every release that has it.
+pub fn fixtures(path: &str) -> Vec<PathBuf> {
+    let mut found: Vec<PathBuf> = releases().iter().map(|dir| dir.join(path)).collect();
+    found.retain(|path| path.exists());
+    assert!(!found.is_empty(), "no release has the fixture {path}");
+    found
+}
+
+/// The entries of a directory, sorted.
+pub fn entries(directory: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(directory);
+    let entries = entries.unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
+    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
+    paths.sort();
+    paths
+}
+
+pub fn name(path: &Path) -> &str {
+    path.file_name().unwrap().to_str().unwrap()
+}
+
+pub fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}
+
+pub fn lines(path: &Path) -> Vec<String> {
+    read(path).lines().map(str::to_owned).collect()
+}
+
+/// Writes a file and creates its parent directories.
+pub fn write(path: &Path, content: impl AsRef<[u8]>) {
+    std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+    std::fs::write(path, content).unwrap();
+}
+
+pub fn write_lines(path: &Path, lines: impl IntoIterator<Item = impl std::fmt::Display>) {
+    let lines = lines.into_iter().map(|line| format!("{line}\n"));
+    write(path, lines.collect::<String>());
+}
+
+pub fn copy(from: &Path, to: &Path) {
+    weir_tests::savepoints::copy(from, to).unwrap();
+}

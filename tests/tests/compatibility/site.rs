@@ -1,0 +1,209 @@
+//! A temporary working directory, and a cluster whose processes run in it.
+//!
+//! Plans, snapshots and the Raft log store paths. Fixtures can be moved because those paths are
+//! relative or, where Weir makes them absolute, begin with `/proc/self/cwd`.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::Value;
+use weir_tests::cluster::free_port;
+use weir_tests::eventually::eventually;
+use weir_tests::process::{Process, weir};
+use weir_tests::rows::read_lines;
+use weir_tests::said::{Said, said};
+
+use crate::release::{copy, write};
+
+pub const WAIT: Duration = Duration::from_secs(120);
+
+/// The `output` directory of the site in which a process runs.
+pub const OUTPUT: &str = "/proc/self/cwd/output";
+
+/// Replaces input that a snapshot marks as read. A job that reads it again fails.
+pub const ALREADY_READ: &str = "already read before the snapshot";
+
+pub struct Site {
+    // Declared first, so that the processes end before their directory is removed.
+    processes: Vec<Process>,
+    directory: tempfile::TempDir,
+    /// Of the job manager.
+    pub address: String,
+    /// Of the job manager and the task manager.
+    pub metrics_addresses: [String; 2],
+}
+
+impl Site {
+    /// An empty directory without a cluster.
+    pub fn new() -> Self {
+        Self {
+            processes: Vec::new(),
+            directory: tempfile::tempdir().unwrap(),
+            address: String::new(),
+            metrics_addresses: Default::default(),
+        }
+    }
+
+    pub fn with_cluster() -> Self {
+        let mut site = Self::new();
+        site.start("127.0.0.1", "");
+        site
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// Copies the content of a fixture's directory into the site.
+    pub fn load(&self, fixture: &Path) {
+        copy(fixture, self.directory.path());
+    }
+
+    /// Copies directories of the site into a fixture's directory.
+    pub fn save(&self, names: &[&str], fixture: &Path) {
+        for name in names {
+            copy(&self.path(name), &fixture.join(name));
+        }
+    }
+
+    /// Starts a job manager and a task manager. `more` is appended to their configuration file.
+    pub fn start(&mut self, host: &str, more: &str) {
+        self.address = format!("{host}:{}", free_port());
+        self.metrics_addresses = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
+        let address = &self.address;
+        let configuration = format!(
+            "jobmanager: {{bind: '{address}', data_dir: jobmanager, heartbeat_interval_ms: 50, \
+               heartbeat_timeout_ms: 30000, reattach_timeout_ms: 1000}}\n\
+             taskmanager: {{bind: '{host}:0', jobmanagers: ['{address}'], slots: 8, \
+               data_dir: taskmanager}}\n{more}"
+        );
+        write(&self.path("weir.yaml"), configuration);
+        let roles = ["jobmanager", "taskmanager"];
+        for (role, metrics) in roles.into_iter().zip(&self.metrics_addresses) {
+            let mut command = self.command();
+            command.arg(role).env("WEIR_METRICS_ADDRESS", metrics);
+            let log = self.path(&format!("{role}.log"));
+            let process = Process::start(&mut command, &log).unwrap();
+            self.processes.push(process);
+        }
+        self.wait("the job manager answers", || {
+            (self.run(&["list"]).code == Some(0)).then_some(())
+        });
+    }
+
+    /// Kills the job manager first, so that its log does not record the loss of the task manager.
+    pub fn kill(&mut self) {
+        self.processes.clear();
+    }
+
+    fn command(&self) -> Command {
+        let mut command = weir();
+        command.current_dir(self.directory.path());
+        // AWS clients must never fall back to the machine's credentials or metadata service.
+        command
+            .env("AWS_ACCESS_KEY_ID", "test")
+            .env("AWS_SECRET_ACCESS_KEY", "test")
+            .env("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://127.0.0.1:1");
+        if !self.address.is_empty() {
+            command
+                .env("WEIR_CONFIG", "weir.yaml")
+                .env("WEIR_JOBMANAGER_ADDRESS", &self.address);
+        }
+        command
+    }
+
+    pub fn run(&self, arguments: &[&str]) -> Said {
+        said(self.command().args(arguments))
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    #[track_caller]
+    pub fn call(&self, arguments: &[&str]) -> String {
+        self.run(arguments).fine().trim().to_owned()
+    }
+
+    /// Runs a script with `weir sql`: on the site's cluster if it has one, else embedded.
+    pub fn sql(&self, script: &str) -> Said {
+        write(&self.path("script.sql"), script);
+        let mut arguments = vec!["sql", "--quiet", "--format", "json", "script.sql"];
+        if !self.address.is_empty() {
+            arguments.extend(["--jobmanager", &self.address]);
+        }
+        self.run(&arguments)
+    }
+
+    /// Submits a script with one job, and returns the job's id.
+    #[track_caller]
+    pub fn submit(&self, script: &str) -> String {
+        write(&self.path("script.sql"), script);
+        self.call(&["run", "script.sql"])
+    }
+
+    pub fn status(&self, job: &str) -> Value {
+        serde_json::from_str(&self.call(&["status", job, "--format", "json"])).unwrap()
+    }
+
+    /// Waits for a condition. A timeout reports the logs of the cluster.
+    #[track_caller]
+    pub fn wait<T>(&self, what: &str, ask: impl FnMut() -> Option<T>) -> T {
+        let found = eventually(what, WAIT, ask);
+        found.unwrap_or_else(|error| {
+            let logs: Vec<String> = self.processes.iter().map(Process::log_text).collect();
+            panic!("{error}\n{}", logs.concat())
+        })
+    }
+
+    /// Waits until the job runs and its status satisfies a condition.
+    #[track_caller]
+    pub fn wait_for_status(&self, job: &str, what: &str, holds: impl Fn(&Value) -> bool) {
+        self.wait(what, || {
+            let status = self.status(job);
+            let state = status["state"].as_str().unwrap();
+            assert!(!["FAILED", "FINISHED"].contains(&state), "{status}");
+            (state == "RUNNING" && holds(&status)).then_some(())
+        });
+    }
+
+    /// Waits until every scan of a table has read at least this many rows.
+    #[track_caller]
+    pub fn wait_until_read(&self, job: &str, table: &str, rows: u64) {
+        self.wait_for_status(job, &format!("{rows} rows of {table} are read"), |status| {
+            let (mut scans, mut read) = (0, 0);
+            for subtask in status["subtasks"].as_array().unwrap() {
+                let vertex = subtask["vertex"].as_str().unwrap();
+                if vertex.split(' ').take(2).eq(["Source:", table]) {
+                    scans += u64::from(subtask["subtask"] == 0);
+                    read += subtask["records_in"].as_u64().unwrap();
+                }
+            }
+            scans > 0 && read >= scans * rows
+        });
+    }
+
+    /// Stops a job with a savepoint, and returns the savepoint's directory.
+    #[track_caller]
+    pub fn stop(&self, job: &str) -> PathBuf {
+        let url = self.call(&["stop", job, "--savepoint", "savepoints"]);
+        url.trim_start_matches("file://").into()
+    }
+
+    /// The committed lines in `output`.
+    pub fn output(&self) -> Vec<String> {
+        match self.path("output").exists() {
+            true => read_lines(&self.path("output")).unwrap(),
+            false => Vec::new(),
+        }
+    }
+}
+
+/// Prefixes a script with its parallelism.
+pub fn parallel(parallelism: u32, script: &str) -> String {
+    format!("SET 'parallelism.default' = '{parallelism}';\n{script}")
+}
+
+/// Makes a script start from the site's `savepoint` directory.
+pub fn resumed(parallelism: u32, script: &str) -> String {
+    let restore = "SET 'execution.state-recovery.path' = '/proc/self/cwd/savepoint';\n";
+    parallel(parallelism, &format!("{restore}{script}"))
+}

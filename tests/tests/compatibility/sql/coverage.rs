@@ -1,0 +1,111 @@
+//! Checks that the SQL fixtures of a release cover all of its operators and functions.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+use weir_proto::v1::OperatorSnapshot;
+
+use super::GROUPS;
+use crate::release::{entries, lines, name, read, releases};
+
+const STATELESS: [&str; 5] = [
+    "calc",
+    "changelog_conversion",
+    "lookup_join",
+    "unnest",
+    "window_assign",
+];
+
+fn sql_fixtures(release: &Path) -> Vec<PathBuf> {
+    let groups = entries(&release.join("sql"));
+    groups.iter().flat_map(|group| entries(group)).collect()
+}
+
+/// The fields of `Operator.kind` in the release's descriptors.
+fn operator_kinds(release: &Path) -> BTreeSet<String> {
+    let kind = |line: &String| {
+        let field = line.strip_prefix("field weir.v1.Operator.")?;
+        let (name, _) = field.strip_suffix(" oneof kind")?.split_once(' ')?;
+        Some(name.to_owned())
+    };
+    let descriptors = lines(&release.join("interface/grpc.txt"));
+    let kinds: BTreeSet<String> = descriptors.iter().filter_map(kind).collect();
+    assert!(kinds.contains("group_aggregate"), "{kinds:?}");
+    kinds
+}
+
+fn operators(fixture: &Path) -> Vec<Value> {
+    let plan: Value = serde_json::from_str(&read(&fixture.join("plan.json"))).unwrap();
+    let vertices = plan["graph"]["vertices"].as_array().unwrap().iter();
+    vertices
+        .flat_map(|vertex| vertex["chain"].as_array().unwrap().clone())
+        .collect()
+}
+
+fn has_state(snapshot: &OperatorSnapshot) -> bool {
+    let mut files = snapshot.keyed.iter().flat_map(|keyed| &keyed.files);
+    // Event-time operators store their progress even if they hold no row.
+    let mut lists = snapshot.states.iter();
+    files.any(|file| file.local_name.ends_with(".sst"))
+        || lists.any(|list| list.name != "progress" && !list.items.is_empty())
+}
+
+fn operators_with_state(fixture: &Path) -> Vec<Value> {
+    let Ok(bytes) = std::fs::read(fixture.join("savepoint/_metadata")) else {
+        return Vec::new();
+    };
+    let snapshots = weir_snapshot::manifest::decode(&bytes).unwrap().operators;
+    let mut operators = operators(fixture);
+    operators.retain(|operator| {
+        let mut snapshots = snapshots.iter();
+        snapshots.any(|it| operator["uid"] == it.operator_uid && has_state(it))
+    });
+    operators
+}
+
+fn missing_kinds(release: &Path, of: fn(&Path) -> Vec<Value>) -> Vec<String> {
+    let operators: Vec<Value> = sql_fixtures(release).iter().flat_map(|it| of(it)).collect();
+    let is_missing = |kind: &String| operators.iter().all(|it| it.get(kind).is_none());
+    let kinds = operator_kinds(release).into_iter();
+    kinds.filter(is_missing).collect()
+}
+
+#[test]
+fn every_operator_kind_is_in_a_plan() {
+    for release in releases() {
+        assert_eq!(missing_kinds(&release, operators), [""; 0]);
+    }
+}
+
+#[test]
+fn every_stateful_operator_kind_has_state_in_a_savepoint() {
+    for release in releases() {
+        assert_eq!(missing_kinds(&release, operators_with_state), STATELESS);
+    }
+}
+
+#[test]
+fn every_function_is_in_a_compiled_query() {
+    for release in releases() {
+        let scripts = sql_fixtures(&release).into_iter();
+        let text: String = scripts.map(|it| read(&it.join("job.sql"))).collect();
+        let text = text.to_lowercase();
+        let words: BTreeSet<&str> = text
+            .split(|letter: char| !letter.is_alphanumeric() && letter != '_')
+            .collect();
+        let mut missing = lines(&release.join("interface/functions.txt"));
+        // LEAD is listed but always rejected.
+        missing.retain(|name| name != "lead" && !words.contains(name.as_str()));
+        assert_eq!(missing, [""; 0]);
+    }
+}
+
+#[test]
+fn every_group_has_a_test() {
+    for release in releases() {
+        for group in entries(&release.join("sql")) {
+            assert!(GROUPS.contains(&name(&group)), "{}", group.display());
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! SQL fixtures: the compiled plan of a query and, if it has state, a savepoint.
+
+mod coverage;
+pub mod fixture;
+
+use crate::release::{entries, fixtures};
+use fixture::{Fixture, Program};
+
+fn group(name: &str) -> Vec<Fixture> {
+    let groups = fixtures(&format!("sql/{name}"));
+    let directories = groups.iter().flat_map(|group| entries(group));
+    directories.map(|path| Fixture::read(&path)).collect()
+}
+
+/// Checks all fixtures before it fails, so that one run reports every regression.
+fn check(fixtures: Vec<Fixture>, run: impl Fn(&Fixture) -> Result<(), String>) {
+    assert!(!fixtures.is_empty());
+    let failure = |fixture: &Fixture| {
+        let error = run(fixture).err()?;
+        Some(format!("{}:\n{error}\n", fixture.directory.display()))
+    };
+    let failures: Vec<String> = fixtures.iter().filter_map(failure).collect();
+    assert!(failures.is_empty(), "{}", failures.concat());
+}
+
+fn with_savepoint(name: &str) -> Vec<Fixture> {
+    let mut fixtures = group(name);
+    fixtures.retain(Fixture::has_savepoint);
+    fixtures
+}
+
+macro_rules! groups {
+    (stateless: $($stateless:ident)*; stateful: $($stateful:ident)*;) => {
+        const GROUPS: &[&str] = &[$(stringify!($stateless),)* $(stringify!($stateful),)*];
+
+        /// `EXECUTE PLAN` of the released plan over the whole input.
+        mod plans {
+            use super::*;
+            $(#[test] fn $stateless() { check(group(stringify!($stateless)), Fixture::run_plan) })*
+            $(#[test] fn $stateful() { check(group(stringify!($stateful)), Fixture::run_plan) })*
+        }
+
+        /// The script is planned again and resumes from the released savepoint.
+        mod savepoints {
+            use super::*;
+            $(#[test] fn $stateful() {
+                check(with_savepoint(stringify!($stateful)), |it| it.resume(Program::Script))
+            })*
+        }
+    };
+}
+
+groups! {
+    stateless: batch changelog_functions expressions functions lookup_joins unnest;
+    stateful: aggregates changelog_modes changelog_normalize deduplication interval_joins joins
+        match_recognize multi_joins over queries ranks set_operations state temporal_joins windows;
+}
+
+#[test]
+fn released_plans_resume_from_released_savepoints() {
+    let fixtures = GROUPS.iter().filter_map(|name| with_savepoint(name).pop());
+    check(fixtures.collect(), |fixture| fixture.resume(Program::Plan));
+}
