@@ -335,6 +335,6 @@ mod tests {
         assert!(error_of(damaged.reader()).await.contains("corrupt"));
 
         let of_dropped = journal().reader();
-        assert!(error_of(of_dropped).await.contains("aborted"));
+        assert!(error_of(of_dropped).await.contains("discarded"));
     }
 }
