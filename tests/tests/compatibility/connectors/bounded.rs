@@ -28,7 +28,8 @@ pub struct Source<'a> {
 }
 
 pub const CSV: Source<'_> = Source {
-    table: "(n BIGINT) WITH ('connector' = 'filesystem', 'path' = './numbers.csv', 'format' = 'csv')",
+    table: "(n BIGINT)
+        WITH ('connector' = 'filesystem', 'path' = './numbers.csv', 'format' = 'csv')",
     query: "SELECT n FROM numbers",
     numbers: 0..ROWS,
     rows_per_second: 1000,
@@ -103,7 +104,8 @@ fn with_input(site: Site, fixture: &Path) -> Site {
 pub fn record_parquet(fixture: &Path) {
     let site = with_input(Site::new(), fixture);
     site.sql(&format!(
-        "CREATE TABLE numbers {}; CREATE TABLE copies {}; INSERT INTO copies SELECT n FROM numbers;",
+        "CREATE TABLE numbers {}; CREATE TABLE copies {};
+         INSERT INTO copies SELECT n FROM numbers;",
         CSV.table, PARQUET.table
     ))
     .fine();

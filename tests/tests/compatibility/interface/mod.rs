@@ -31,7 +31,8 @@ macro_rules! lists {
 
         $(#[test] fn $name() {
             for fixture in fixtures("interface") {
-                check(&fixture, stringify!($name), lists!(@missing $list $(, $missing)?), &checkout());
+                let missing: Missing = lists!(@missing $list $(, $missing)?);
+                check(&fixture, stringify!($name), missing, &checkout());
             }
         })*
     };
