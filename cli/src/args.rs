@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use clap::ValueHint::FilePath;
 use anyhow::Context;
 use clap::builder::RangedI64ValueParser;
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -30,7 +31,7 @@ pub struct Cli {
 #[command(next_help_heading = "Global options")]
 pub struct Shared {
     /// YAML configuration file.
-    #[arg(long, value_name = "FILE", global = true, env = "WEIR_CONFIG")]
+    #[arg(long, value_name = "FILE", value_hint = FilePath, global = true, env = "WEIR_CONFIG")]
     pub config: Option<PathBuf>,
     /// Override a configuration key, for example taskmanager.slots=4. Can be repeated.
     #[arg(long = "conf", value_name = "KEY=VALUE", global = true)]
@@ -183,7 +184,7 @@ pub struct SqlCommand {
     )]
     pub execute: Option<String>,
     /// Run this file first, for example to create tables. Can be repeated.
-    #[arg(short = 'i', long, value_name = "FILE")]
+    #[arg(short = 'i', long, value_name = "FILE", value_hint = FilePath)]
     pub init: Vec<PathBuf>,
     /// How to show the result of a query.
     #[arg(long, value_enum, default_value_t = ResultMode::Table)]
@@ -268,7 +269,7 @@ pub struct RunCommand {
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
     /// Restore state from this savepoint or checkpoint (path or URL).
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, value_name = "PATH", value_hint = FilePath)]
     pub from_savepoint: Option<String>,
     /// Drop saved state that matches no operator, instead of failing.
     #[arg(long)]
@@ -333,7 +334,7 @@ pub struct StopCommand {
     /// Job ID, unique ID prefix or job name.
     pub job: String,
     /// Parent directory of the savepoint. Default: 'execution.checkpointing.savepoint-dir'.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_hint = FilePath)]
     pub savepoint: Option<String>,
     #[command(flatten)]
     pub cluster: ClusterCommand,
@@ -344,7 +345,7 @@ pub struct PlanCommand {
     /// SQL script.
     pub file: PathBuf,
     /// Savepoint or checkpoint to compare the script with (path or URL).
-    #[arg(long, value_name = "SAVEPOINT")]
+    #[arg(long, value_name = "SAVEPOINT", value_hint = FilePath)]
     pub diff: String,
     /// Accept saved state that matches no operator.
     #[arg(long)]
@@ -414,7 +415,7 @@ pub struct StateExportCommand {
     #[arg(long, value_enum, default_value_t = ExportFormat::Json)]
     pub format: ExportFormat,
     /// Output directory (path or URL), or a file name that ends in .json or .parquet.
-    #[arg(long, value_name = "DIR|FILE")]
+    #[arg(long, value_name = "DIR|FILE", value_hint = FilePath)]
     pub output: String,
 }
 

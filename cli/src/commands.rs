@@ -14,7 +14,7 @@ use crate::args::{
 use crate::client::JobClient;
 use crate::job_lookup::resolve;
 use crate::jobs::{
-    SAVEPOINT_TIMEOUT, cancel_job, get_job, list_jobs, state_name, stop_job, submit_job,
+    SAVEPOINT_TIMEOUT, cancel_job, get_job, has_ended, list_jobs, state_name, stop_job, submit_job,
 };
 use crate::listing::{table, time};
 use crate::settings::{self, Preamble};
@@ -28,6 +28,7 @@ pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
     let preamble = Preamble::new(&settings::parse(&command.settings)?);
     let script = preamble.prepend_to(&script);
     let mut client = JobClient::new(config, &command.cluster.jobmanager)?;
+    let may_be_retry = command.request_id.is_some();
     let request = v1::SubmitJobRequest {
         request_id: command
             .request_id
@@ -55,12 +56,26 @@ pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
             OutputFormat::Json => writeln!(stdout(), "{}", serde_json::json!({ "job_id": job }))?,
         }
     }
-    if command.wait {
-        for job in &answer.job_ids {
+    for job in &answer.job_ids {
+        if command.wait {
             wait_for_end(&mut client, job).await?;
+        } else if may_be_retry {
+            warn_if_ended(&mut client, job).await;
         }
     }
     Ok(())
+}
+
+/// A repeated request returns its original job, which may have ended since.
+async fn warn_if_ended(client: &mut JobClient, job: &str) {
+    let summary = get_job(client, job).await.ok().and_then(|found| found.job);
+    if let Some(summary) = summary.filter(has_ended) {
+        notice(&format!(
+            "warning: job {job} of this request ID is already {}; use a new request ID to run the \
+             script again",
+            state_name(summary.state())
+        ));
+    }
 }
 
 /// Waits until a job is in a final state; an error if that is not FINISHED.

@@ -18,10 +18,12 @@ pub async fn resolve(client: &mut JobClient, wanted: &str) -> anyhow::Result<Str
 fn select<'a>(jobs: &'a [JobSummary], wanted: &str) -> anyhow::Result<&'a JobSummary> {
     // An unset shell variable must not match every job.
     anyhow::ensure!(!wanted.is_empty(), "the job ID or name is empty");
-    // An upgrade leaves ended jobs with the same name behind.
-    let name_runs = jobs.iter().any(|job| job.name == wanted && !has_ended(job));
+    // An upgrade leaves ended jobs with the same name behind. Only the newest one can be meant.
+    let named = || jobs.iter().filter(|job| job.name == wanted);
+    let newest_ended = named().next_back().filter(|_| named().all(has_ended));
     let matches = |job: &&JobSummary| {
-        job.job_id.starts_with(wanted) || (job.name == wanted && !(name_runs && has_ended(job)))
+        let is_current = !has_ended(job) || newest_ended == Some(job);
+        job.job_id.starts_with(wanted) || (job.name == wanted && is_current)
     };
     let candidates: Vec<_> = jobs.iter().filter(matches).collect();
     match candidates[..] {
@@ -51,6 +53,7 @@ mod tests {
             ("a2", "orders", Restarting),
             ("b1", "twice", Running),
             ("b2", "twice", Running),
+            ("e1", "old", Finished),
             ("c1", "old", Canceled),
             ("d1", "c", Running),
         ];

@@ -74,7 +74,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
     let quiet = matches!(cli.command, Command::Sql(_)) && cli.shared.log.is_none();
     let filter = if quiet {
         // Of a job that fails, the command says why.
-        "error,weir_jobmanager::job::driver=off"
+        "error,weir_jobmanager::job=off"
     } else {
         config.log.filter.as_str()
     };

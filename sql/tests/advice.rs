@@ -84,9 +84,10 @@ fn partitions_that_may_be_silent_are_told() {
     let query = "SELECT COUNT(*) FROM TABLE(TUMBLE(TABLE partitions, DESCRIPTOR(ts), INTERVAL '1' HOUR)) GROUP BY window_start, window_end";
     let silent = one(query);
     assert!(
-        silent.starts_with("an idle partition of 'partitions' holds back the watermark"),
+        silent.starts_with("if a partition of 'partitions' is idle, it holds back the watermark"),
         "{silent}"
     );
+    assert_eq!(warnings("SELECT * FROM partitions"), [""; 0]);
     assert_eq!(
         warnings(&format!(
             "SET 'table.exec.source.idle-timeout' = '10 s'; {query}"

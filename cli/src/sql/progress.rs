@@ -10,6 +10,15 @@ use crate::terminal::notice;
 /// Counters arrive with heartbeats, so a rate between two polls would often be zero.
 const RATE_WINDOW: Duration = Duration::from_secs(3);
 
+/// In the largest unit that fits: historical data lags by days.
+fn duration(ms: i64) -> String {
+    let seconds = ms as f64 / 1000.0;
+    let units = [(86_400.0, "d"), (3600.0, "h"), (60.0, "min")];
+    let fitting = units.into_iter().find(|(size, _)| seconds.abs() >= *size);
+    let (size, unit) = fitting.unwrap_or((1.0, "s"));
+    format!("{:.1} {unit}", seconds / size)
+}
+
 /// Of one job.
 pub struct Progress {
     sources: HashSet<u32>,
@@ -54,12 +63,7 @@ impl Progress {
         let rate = |new: u64, old: u64| (new.saturating_sub(old) as f64 / seconds) as u64;
         let lag = watermark.map_or_else(
             || "-".to_owned(),
-            |ms| {
-                format!(
-                    "{:.1} s",
-                    (weir_common::clock::Clock::System.now_ms() - ms) as f64 / 1000.0
-                )
-            },
+            |ms| duration(weir_common::clock::Clock::System.now_ms().saturating_sub(ms)),
         );
         let checkpoint = answer
             .checkpoints

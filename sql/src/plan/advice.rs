@@ -16,11 +16,13 @@ const PARTITIONED: [&str; 4] = ["kafka", "kinesis", "kinesis-legacy", "upsert-ka
 
 /// One sentence or two for each thing, in the order of the operators.
 pub(super) fn advice(lowering: &Lowering, sinks: &[SinkPlan]) -> Vec<String> {
+    let waits_for_watermarks = lowering.nodes.iter().any(can_wait_for_watermarks);
+    let idle_partitions = |node| silent_partitions(node).filter(|_| waits_for_watermarks);
     let mut found: Vec<String> = lowering
         .nodes
         .iter()
         .filter(|node| !node.bounded)
-        .filter_map(|node| growing_state(node).or_else(|| silent_partitions(node)))
+        .filter_map(|node| growing_state(node).or_else(|| idle_partitions(node)))
         .collect();
     for sink in sinks {
         changing_values(&sink.rel, !needs_update_before(sink), &mut found);
@@ -78,6 +80,21 @@ fn growing_state(node: &Node) -> Option<String> {
     ))
 }
 
+fn can_wait_for_watermarks(node: &Node) -> bool {
+    matches!(
+        node.kind,
+        Kind::WindowAggregate(_)
+            | Kind::WindowJoin(_)
+            | Kind::WindowRank(_)
+            | Kind::IntervalJoin(_)
+            | Kind::TemporalJoin(_)
+            | Kind::OverAggregate(_)
+            | Kind::Deduplicate(_)
+            | Kind::MatchRecognize(_)
+            | Kind::Sort(_)
+    )
+}
+
 fn silent_partitions(node: &Node) -> Option<String> {
     let Kind::Source(source) = &node.kind else {
         return None;
@@ -85,7 +102,7 @@ fn silent_partitions(node: &Node) -> Option<String> {
     let waits = source.watermark.as_ref()?.idle_timeout_ms == 0;
     (waits && PARTITIONED.contains(&source.connector.as_str())).then(|| {
         format!(
-            "an idle partition of '{}' holds back the watermark, so windows do not fire; \
+            "if a partition of '{}' is idle, it holds back the watermark and windows do not fire; \
              SET 'table.exec.source.idle-timeout' = '30 s' ignores partitions that are idle for that long",
             source.table
         )
