@@ -19,7 +19,11 @@ fn add_directory(directory: &Path, code: &mut String) -> Result<()> {
     paths.sort();
     for path in paths {
         let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-        let name = stem.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+        let mut name = stem.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+        // These keywords cannot be raw identifiers.
+        if ["self", "super", "crate"].contains(&name.as_str()) {
+            name.push('_');
+        }
         if path.is_dir() {
             writeln!(code, "mod r#{name} {{")?;
             add_directory(&path, code)?;

@@ -15,13 +15,13 @@ done
 tests/services/helm.sh >/dev/null
 tests/services/kubernetes-validate.sh >/dev/null
 
-read -r port controller_port < <(python3 -c '
-import socket
-servers = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
-print(*(server.getsockname()[1] for server in servers))')
+# Above the ports that tests choose, and below the kernel's ephemeral ports.
+is_used() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
+for port in $(shuf -i 30000-32700 -n 20); do
+  is_used "$port" || is_used $((port + 1)) || break
+done
 broker() {
-  WEIR_INSTANCE=shared-$port WEIR_FRESH=1 KAFKA_PORT=$port KAFKA_CONTROLLER_PORT=$controller_port \
-    KAFKA_HEAP=1g tests/services/kafka.sh "$1"
+  WEIR_INSTANCE=shared-$port WEIR_FRESH=1 KAFKA_PORT=$port KAFKA_HEAP=1g tests/services/kafka.sh "$1"
 }
 trap 'broker remove >/dev/null' EXIT
 broker start

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use clap::ValueHint::FilePath;
 use anyhow::Context;
+use clap::ValueHint::FilePath;
 use clap::builder::RangedI64ValueParser;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use weir_common::config::Config;

@@ -505,9 +505,10 @@ pub fn plan_script(text: &str, defaults: SessionDefaults) -> Result<Vec<JobGraph
             return Err(error.at_location(statement.start));
         }
         if let Statement::CompilePlan(_) | Statement::ExecutePlan(_) = statement.statement {
-            let error =
-                SqlError::new("a submitted script cannot contain COMPILE PLAN or EXECUTE PLAN")
-                    .hint("only `weir sql` reads plan files; with `--config` it runs the job on a cluster");
+            let error = SqlError::new(
+                "a submitted script cannot contain COMPILE PLAN or EXECUTE PLAN",
+            )
+            .hint("only `weir sql` reads plan files; with `--config` it runs the job on a cluster");
             return Err(error.at_location(statement.start));
         }
         match session.execute(statement)? {

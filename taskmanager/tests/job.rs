@@ -1,18 +1,14 @@
 //! Whole jobs on task managers of this process, driven as a job manager would: source → exchange → GROUP BY → exactly-once sink.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-mod support;
-
 use std::sync::atomic::Ordering;
 
 use tonic::Code;
 use weir_proto::v1;
 use weir_proto::v1::{SnapshotKind, SubtaskState};
 
-use support::cluster::{Cluster, expected, failures};
-use support::master::{Heard, Master, fence, until};
-use support::world::SPLITS;
+use crate::support::cluster::{Cluster, expected, failures};
+use crate::support::master::{Heard, Master, fence, until};
+use crate::support::world::SPLITS;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_job_is_restored_at_another_parallelism_and_every_row_counts_once() {
@@ -137,7 +133,7 @@ async fn a_stale_attempt_is_torn_down_and_its_checkpoints_end() {
     .await;
     cluster.master.heard(|heard| {
         heard.stale.push(v1::RunningAttempt {
-            job_id: support::master::JOB.to_owned(),
+            job_id: crate::support::master::JOB.to_owned(),
             attempt: 1,
             subtasks: Vec::new(),
         });

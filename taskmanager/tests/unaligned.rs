@@ -1,9 +1,5 @@
 //! Unaligned checkpoints of jobs whose sink takes nothing: they complete, and hold every row once.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-mod support;
-
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -11,9 +7,9 @@ use std::time::{Duration, Instant};
 use weir_proto::v1;
 use weir_proto::v1::{SnapshotKind, SubtaskState};
 
-use support::cluster::{Cluster, expected, failures};
-use support::master::{fence, until};
-use support::world::SPLITS;
+use crate::support::cluster::{Cluster, expected, failures};
+use crate::support::master::{fence, until};
+use crate::support::world::SPLITS;
 
 const ROWS: i64 = 1000;
 

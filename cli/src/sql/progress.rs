@@ -63,7 +63,13 @@ impl Progress {
         let rate = |new: u64, old: u64| (new.saturating_sub(old) as f64 / seconds) as u64;
         let lag = watermark.map_or_else(
             || "-".to_owned(),
-            |ms| duration(weir_common::clock::Clock::System.now_ms().saturating_sub(ms)),
+            |ms| {
+                duration(
+                    weir_common::clock::Clock::System
+                        .now_ms()
+                        .saturating_sub(ms),
+                )
+            },
         );
         let checkpoint = answer
             .checkpoints

@@ -83,9 +83,9 @@ impl Fetcher {
         match self.fetched.try_recv() {
             Ok(part) => part.map(Some),
             Err(mpsc::error::TryRecvError::Empty) => Ok(None),
-            Err(mpsc::error::TryRecvError::Disconnected) => {
-                Err(Error::Internal("the Kinesis fetcher stopped unexpectedly".to_owned()))
-            }
+            Err(mpsc::error::TryRecvError::Disconnected) => Err(Error::Internal(
+                "the Kinesis fetcher stopped unexpectedly".to_owned(),
+            )),
         }
     }
 

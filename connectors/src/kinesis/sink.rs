@@ -68,7 +68,8 @@ impl SinkOptions {
         let (streams, aws) = streams(reader)?;
         let [stream] = streams.as_slice() else {
             return Err(Error::Config(
-                "connector 'kinesis' can write to only one stream, but the table lists several".to_owned(),
+                "connector 'kinesis' can write to only one stream, but the table lists several"
+                    .to_owned(),
             ));
         };
         let record = reader.memory("sink.record.max-size")?;
@@ -424,7 +425,10 @@ mod tests {
         let numbered = keys(false, &[]).unwrap();
         assert!(numbered[0].ends_with("-4.3-0") && numbered[1].ends_with("-4.3-1"));
         let error = keys(true, &fixed).unwrap_err().to_string();
-        assert!(error.contains("'sink.partitioner' cannot be combined"), "{error}");
+        assert!(
+            error.contains("'sink.partitioner' cannot be combined"),
+            "{error}"
+        );
     }
 
     /// An endpoint that answers each call with an error.

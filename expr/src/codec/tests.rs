@@ -126,7 +126,8 @@ fn malformed_expressions_are_refused() {
         vec![binary(a(), Operator::Plus, lit(1))],
         DataType::Int32,
     );
-    let cases: [(fn(&mut v1::Expression), &str); 7] = [
+    type Damage = fn(&mut v1::Expression);
+    let cases: [(Damage, &str); 7] = [
         (|stored| stored.nodes.clear(), "exactly one root"),
         (|stored| stored.nodes.truncate(2), "exactly one root"),
         (|stored| stored.nodes[2].operands = 3, "lacks operands"),

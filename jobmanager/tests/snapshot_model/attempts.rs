@@ -11,12 +11,12 @@ use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_snapshot::paths;
 
-use crate::deletion::sweep_after;
-use crate::invariants::split;
-use crate::leader::{Choice, Leader, Stage, fence};
-use crate::part::Part;
-use crate::subtask::{Subtask, TaskManager, committables, positions};
-use crate::world::{CLUSTER, JOB, Violation, World};
+use crate::snapshot_model::deletion::sweep_after;
+use crate::snapshot_model::invariants::split;
+use crate::snapshot_model::leader::{Choice, Leader, Stage, fence};
+use crate::snapshot_model::part::Part;
+use crate::snapshot_model::subtask::{Subtask, TaskManager, committables, positions};
+use crate::snapshot_model::world::{CLUSTER, JOB, Violation, World};
 
 impl World {
     /// The attempt is torn down where it can be; then the next one follows.

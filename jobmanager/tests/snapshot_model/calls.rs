@@ -8,10 +8,10 @@ use weir_proto::v1::meta_command::Command;
 use weir_snapshot::publish::whose;
 use weir_snapshot::{Created, Publication, paths};
 
-use crate::leader::{Message, Op, Stage, fence, subtask_id};
-use crate::part::Part;
-use crate::subtask::{Change, Done, TaskManager, positions};
-use crate::world::{JOB, Violation, World};
+use crate::snapshot_model::leader::{Message, Op, Stage, fence, subtask_id};
+use crate::snapshot_model::part::Part;
+use crate::snapshot_model::subtask::{Change, Done, TaskManager, positions};
+use crate::snapshot_model::world::{JOB, Violation, World};
 
 impl World {
     pub fn carry_out(&mut self, leader: usize, op: usize, change: Change) -> Result<(), Violation> {

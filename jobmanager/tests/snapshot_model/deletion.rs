@@ -6,9 +6,9 @@ use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_snapshot::{gc, manifest, paths};
 
-use crate::invariants::split;
-use crate::leader::{Op, Then};
-use crate::world::{JOB, World};
+use crate::snapshot_model::invariants::split;
+use crate::snapshot_model::leader::{Op, Then};
+use crate::snapshot_model::world::{JOB, World};
 
 impl World {
     pub fn manifest(&self, base: &str, path: &str) -> Option<v1::Manifest> {

@@ -5,7 +5,7 @@
 
 use std::collections::{HashSet, VecDeque};
 
-use crate::world::{Step, Violation, World};
+use crate::snapshot_model::world::{Step, Violation, World};
 
 /// What was seen.
 #[derive(Debug)]

@@ -9,9 +9,9 @@ use weir_proto::v1;
 use weir_snapshot::manifest::files;
 use weir_snapshot::paths;
 
-use crate::leader::Stage;
-use crate::subtask::positions;
-use crate::world::{OTHER, Violation, World};
+use crate::snapshot_model::leader::Stage;
+use crate::snapshot_model::subtask::positions;
+use crate::snapshot_model::world::{OTHER, Violation, World};
 
 impl World {
     /// What the log retains is whole on the store, and so is what users have.
@@ -60,7 +60,7 @@ impl World {
     }
 
     fn nothing_is_on_its_way(&self) -> bool {
-        let busy = |of: &crate::subtask::TaskManager| {
+        let busy = |of: &crate::snapshot_model::subtask::TaskManager| {
             of.subtask
                 .as_ref()
                 .is_some_and(|subtask| !subtask.cuts.is_empty())

@@ -12,9 +12,9 @@ use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_snapshot::{gc, manifest};
 
-use crate::part::{Part, Print, printed};
-use crate::subtask::{Change, Target};
-use crate::world::{CLUSTER, JOB, TIMEOUT_MS, Violation, World};
+use crate::snapshot_model::part::{Part, Print, printed};
+use crate::snapshot_model::subtask::{Change, Target};
+use crate::snapshot_model::world::{CLUSTER, JOB, TIMEOUT_MS, Violation, World};
 
 #[derive(Debug, Clone, Hash)]
 pub struct Leader {

@@ -7,8 +7,8 @@ use weir_snapshot::manifest;
 use weir_snapshot::recovery::missing_or_cut;
 use weir_snapshot::{Created, Listed};
 
-use crate::part::{Print, hashed};
-use crate::world::Violation;
+use crate::snapshot_model::part::{Print, hashed};
+use crate::snapshot_model::world::Violation;
 
 /// Objects by URL.
 #[derive(Debug, Clone, Default, Hash)]

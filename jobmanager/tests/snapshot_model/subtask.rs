@@ -14,8 +14,8 @@ use weir_snapshot::SharedFiles;
 use weir_snapshot::shared::may_be_shared;
 use weir_taskmanager::fence::Fences;
 
-use crate::outside::{Store, Transactions, encoded};
-use crate::part::{Print, hashed, printed};
+use crate::snapshot_model::outside::{Store, Transactions, encoded};
+use crate::snapshot_model::part::{Print, hashed, printed};
 
 /// How a restored checkpoint is called among those of the attempt, as in weir-state.
 const RESTORED: CheckpointId = CheckpointId(0);

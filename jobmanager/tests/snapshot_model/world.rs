@@ -12,10 +12,10 @@ use weir_jobmanager::meta::{MetaState, Outcome, command};
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 
-use crate::leader::{Leader, Op, Stage};
-use crate::outside::{Store, Transactions};
-use crate::part::{Part, Print, hashed, printed};
-use crate::subtask::{Change, Done, TaskManager};
+use crate::snapshot_model::leader::{Leader, Op, Stage};
+use crate::snapshot_model::outside::{Store, Transactions};
+use crate::snapshot_model::part::{Part, Print, hashed, printed};
+use crate::snapshot_model::subtask::{Change, Done, TaskManager};
 
 pub const CLUSTER: &str = "c";
 pub const JOB: &str = "0123456789abcdef0123456789abcdef";
@@ -495,7 +495,9 @@ impl World {
             unaligned_after_ms: None,
             rescales_unaligned: false,
         };
-        let subtasks = (0..2).map(crate::leader::subtask_id).collect();
+        let subtasks = (0..2)
+            .map(crate::snapshot_model::leader::subtask_id)
+            .collect();
         Part::new(Coordinator::new(settings, subtasks, 0))
     }
 }

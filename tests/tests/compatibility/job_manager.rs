@@ -5,8 +5,8 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::release::{fixtures, write, write_lines};
-use crate::site::{ALREADY_READ, OUTPUT, Site};
+use crate::compatibility::release::{fixtures, write, write_lines};
+use crate::compatibility::site::{ALREADY_READ, OUTPUT, Site};
 
 /// Each fixture with the number of checkpoints before the kill. A checkpoint adds two entries to
 /// the Raft log, which is compacted into a snapshot after 2000 entries.

@@ -14,7 +14,7 @@ use weir_tests::process::{Process, weir};
 use weir_tests::rows::read_lines;
 use weir_tests::said::{Said, said};
 
-use crate::release::{copy, write};
+use crate::compatibility::release::{copy, write};
 
 pub const WAIT: Duration = Duration::from_secs(120);
 

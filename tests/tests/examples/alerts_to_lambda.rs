@@ -10,7 +10,7 @@ use weir_tests::eventually::eventually;
 use weir_tests::kafka::{create_topic, produce};
 use weir_tests::services::{Service, SharedKafka};
 
-use crate::example::Example;
+use crate::examples::example::Example;
 
 const PARTITIONS: i32 = 3;
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -12,8 +12,8 @@ use weir_sql::{
     Session, SessionDefaults, Spanned, SqlError, Statement, StatementResult, parse_script,
 };
 
-use crate::page::{self, CodeBlock, Page, repository};
-use crate::{assert_no_problems, output};
+use crate::manual::page::{self, CodeBlock, Page, repository};
+use crate::manual::{assert_no_problems, output};
 
 /// Pages checked at the same time. A run of the binary mostly waits for its cluster.
 const THREADS: usize = 4;

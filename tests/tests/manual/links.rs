@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::assert_no_problems;
-use crate::page::{self, Page, repository};
+use crate::manual::assert_no_problems;
+use crate::manual::page::{self, Page, repository};
 
 /// The file and anchor of a relative link; `None` for a URL.
 fn resolve<'a>(page: &Page, target: &'a str) -> Option<(PathBuf, Option<&'a str>)> {

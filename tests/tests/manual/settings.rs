@@ -2,8 +2,8 @@
 
 use weir_sql::SessionOptions;
 
-use crate::assert_no_problems;
-use crate::page::repository;
+use crate::manual::assert_no_problems;
+use crate::manual::page::repository;
 
 const PAGE: &str = "docs/reference/settings.md";
 

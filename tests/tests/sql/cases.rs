@@ -22,7 +22,7 @@ fn check(name: &str) {
 // Unlike a function, a macro is in scope in all generated modules.
 macro_rules! check {
     ($name:literal) => {
-        crate::cases::check($name)
+        crate::sql::cases::check($name)
     };
 }
 

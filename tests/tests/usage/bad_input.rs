@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use weir_tests::kafka::{create_topic, produce};
 use weir_tests::said::{Said, sql, weir_says};
-use weir_tests::services::Service;
+use weir_tests::services::SharedKafka;
 
 const TABLE: &str = "CREATE TABLE t (a INT, b STRING, ts TIMESTAMP(3)) \
                      WITH ('connector' = 'datagen', 'number-of-rows' = '5');\n";
@@ -222,7 +222,7 @@ fn an_unreachable_broker_fails_the_job_in_time() {
 
 #[test]
 fn kafkas_missing_topics_and_broken_records_are_named() {
-    let kafka = Service::kafka("badinput").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
     let brokers = kafka.address();
     sql(&kafka_table(&brokers, "no-such-topic", "")).refuses(&["kafka", "no-such-topic"]);
 

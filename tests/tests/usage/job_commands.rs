@@ -91,10 +91,18 @@ fn a_job_is_upgraded_by_its_name() {
 fn a_repeated_request_warns_that_its_job_has_ended() {
     let cluster = cluster();
     let script = cluster.dir.path().join("job.sql");
-    let statements = "CREATE TABLE i (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '1');
+    let statements =
+        "CREATE TABLE i (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '1');
         CREATE TABLE o (n INT) WITH ('connector' = 'blackhole'); INSERT INTO o SELECT n FROM i;";
     std::fs::write(&script, statements).unwrap();
-    let run = || said(cluster.command("run").arg(&script).args(["--request-id", "r1"]));
+    let run = || {
+        said(
+            cluster
+                .command("run")
+                .arg(&script)
+                .args(["--request-id", "r1"]),
+        )
+    };
     let first = run();
     assert_eq!(first.err, "");
     cluster.call("cancel", &[first.fine().trim()]).unwrap();

@@ -12,8 +12,8 @@ use weir_tests::said::said;
 use weir_tests::services::Service;
 
 use super::assert_numbers;
-use crate::release::{copy, entries, write_lines};
-use crate::site::{OUTPUT, Site, resumed};
+use crate::compatibility::release::{copy, entries, write_lines};
+use crate::compatibility::site::{OUTPUT, Site, resumed};
 
 const ROWS: u64 = 30_000;
 

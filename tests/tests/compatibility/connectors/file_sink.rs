@@ -7,8 +7,8 @@ use weir_tests::said::said;
 use weir_tests::services::Service;
 
 use super::assert_numbers;
-use crate::release::{copy, entries, name, write, write_lines};
-use crate::site::{ALREADY_READ, OUTPUT, Site, parallel, resumed};
+use crate::compatibility::release::{copy, entries, name, write, write_lines};
+use crate::compatibility::site::{ALREADY_READ, OUTPUT, Site, parallel, resumed};
 
 const WATCH: &str = ", 'source.monitor-interval' = '1 h'";
 

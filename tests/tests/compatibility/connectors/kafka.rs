@@ -13,8 +13,8 @@ use weir_tests::kafka::{create_topic, read_records};
 use weir_tests::services::Service;
 
 use super::assert_numbers;
-use crate::release::{copy, lines, write_lines};
-use crate::site::{ALREADY_READ, Site, WAIT, parallel, resumed};
+use crate::compatibility::release::{copy, lines, write_lines};
+use crate::compatibility::site::{ALREADY_READ, Site, WAIT, parallel, resumed};
 
 type Client = ThreadedProducer<DefaultProducerContext>;
 

@@ -14,8 +14,8 @@ use weir_tests::aws::access;
 use weir_tests::aws::kinesis::{Kinesis, Limits, Settings};
 
 use super::assert_numbers;
-use crate::release::copy;
-use crate::site::{Site, parallel, resumed};
+use crate::compatibility::release::copy;
+use crate::compatibility::site::{Site, parallel, resumed};
 
 const RECORDS_BEFORE: u64 = 80;
 const RECORDS: u64 = 160;

@@ -7,7 +7,7 @@ mod kinesis;
 
 use std::path::Path;
 
-use crate::release::fixtures;
+use crate::compatibility::release::fixtures;
 
 type Step = fn(&Path);
 

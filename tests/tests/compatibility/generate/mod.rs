@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use weir_tests::said::weir_says;
 
-use crate::release::{copy, data};
-use crate::{connectors, interface, job_manager};
+use crate::compatibility::release::{copy, data};
+use crate::compatibility::{connectors, interface, job_manager};
 
 fn variable(name: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| panic!("set {name}; see tests/data/README.md"))

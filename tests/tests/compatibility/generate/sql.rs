@@ -8,9 +8,9 @@ use weir_tests::sql::case::Expected;
 use weir_tests::sql::feed::{self, Portion};
 
 use super::{released_source, store};
-use crate::release::{checkout, copy, entries, read, write, write_lines};
-use crate::site::{OUTPUT, Site, parallel};
-use crate::sql::fixture::{Change, Fixture, Program};
+use crate::compatibility::release::{checkout, copy, entries, read, write, write_lines};
+use crate::compatibility::site::{OUTPUT, Site, parallel};
+use crate::compatibility::sql::fixture::{Change, Fixture, Program};
 
 /// Cases that get a plan, by group.
 const STATELESS: &[(&str, &str)] = &[

@@ -7,8 +7,8 @@ use weir_tests::eventually::eventually;
 use weir_tests::resume::parsed_text;
 
 use super::Items;
-use crate::release::write;
-use crate::site::{Site, WAIT};
+use crate::compatibility::release::write;
+use crate::compatibility::site::{Site, WAIT};
 
 const SCRIPT: &str = "
     SET 'execution.checkpointing.dir' = '/proc/self/cwd/checkpoints';

@@ -11,8 +11,8 @@ use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 use weir_proto::transport::connect;
 
 use super::Items;
-use crate::release::{entries, name};
-use crate::site::Site;
+use crate::compatibility::release::{entries, name};
+use crate::compatibility::site::Site;
 
 pub fn list(source: &Path) -> Items {
     let site = Site::with_cluster();

@@ -10,7 +10,7 @@ mod source;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::release::{checkout, fixtures, lines, write_lines};
+use crate::compatibility::release::{checkout, fixtures, lines, write_lines};
 
 type Items = BTreeSet<String>;
 

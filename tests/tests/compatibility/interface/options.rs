@@ -8,7 +8,7 @@ use weir_tests::resume::parsed_text;
 
 use super::Items;
 use super::source::{leaves, literals};
-use crate::site::Site;
+use crate::compatibility::site::Site;
 
 /// Values for the keys that have no default.
 const CONFIGURATION_SAMPLES: [&str; 15] = [

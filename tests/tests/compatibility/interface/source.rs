@@ -6,7 +6,7 @@ use figment::providers::{Format, Yaml};
 use serde_json::Value;
 
 use super::Items;
-use crate::release::read;
+use crate::compatibility::release::read;
 
 /// The dotted path and value of every leaf. Lists and empty maps are leaves.
 pub fn leaves(value: &Value) -> Vec<(String, &Value)> {

@@ -7,7 +7,7 @@ use serde_json::Value;
 use weir_proto::v1::OperatorSnapshot;
 
 use super::GROUPS;
-use crate::release::{entries, lines, name, read, releases};
+use crate::compatibility::release::{entries, lines, name, read, releases};
 
 const STATELESS: [&str; 5] = [
     "calc",

@@ -8,8 +8,8 @@ use weir_tests::sql::case::{Case, Expected, parse};
 use weir_tests::sql::feed::{self, Portion};
 use weir_tests::sql::fold::Rows;
 
-use crate::release::{name, read, write};
-use crate::site::{ALREADY_READ, Site, parallel, resumed};
+use crate::compatibility::release::{name, read, write};
+use crate::compatibility::site::{ALREADY_READ, Site, parallel, resumed};
 
 #[derive(Debug, Clone, Copy)]
 pub enum Program {

@@ -3,7 +3,7 @@
 mod coverage;
 pub mod fixture;
 
-use crate::release::{entries, fixtures};
+use crate::compatibility::release::{entries, fixtures};
 use fixture::{Fixture, Program};
 
 fn group(name: &str) -> Vec<Fixture> {

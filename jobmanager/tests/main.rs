@@ -1,0 +1,4 @@
+//! The job manager's integration tests, in one binary to save link time.
+
+mod cluster;
+mod snapshot_model;

@@ -1,0 +1,11 @@
+//! End-to-end tests, in one binary to save link time.
+
+mod availability;
+mod compatibility;
+mod connectors;
+mod examples;
+mod manual;
+mod savepoints;
+mod sql;
+mod unaligned;
+mod usage;
