@@ -19,9 +19,12 @@ pub fn releases() -> Vec<PathBuf> {
     releases
 }
 
-/// One fixture, from every release that has it.
+/// One fixture, from every release and every `format-VERSION` directory that has it.
 pub fn fixtures(path: &str) -> Vec<PathBuf> {
-    let mut found: Vec<PathBuf> = releases().iter().map(|dir| dir.join(path)).collect();
+    let mut directories = entries(&data());
+    directories.retain(|path| name(path).starts_with("format-"));
+    directories.extend(releases());
+    let mut found: Vec<PathBuf> = directories.iter().map(|dir| dir.join(path)).collect();
     found.retain(|path| path.exists());
     assert!(!found.is_empty(), "no release has the fixture {path}");
     found

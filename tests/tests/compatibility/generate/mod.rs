@@ -21,10 +21,13 @@ fn released_source() -> PathBuf {
     variable("WEIR_RELEASED_SOURCE").into()
 }
 
-/// The directory of the release that `WEIR_BIN` reports.
+/// `WEIR_FIXTURE_DIR`, or the directory of the release that `WEIR_BIN` reports.
 fn release() -> PathBuf {
     // Without it the harness would use the binary of the working tree.
     variable("WEIR_BIN");
+    if let Ok(name) = std::env::var("WEIR_FIXTURE_DIR") {
+        return data().join(name);
+    }
     let said = weir_says(&["--version"]);
     let version = said.fine().split_whitespace().nth(1).unwrap();
     data().join(format!("release-{version}"))
