@@ -160,6 +160,7 @@ fn killed_and_restored(kafka: &SharedKafka, folder: &Path) -> anyhow::Result<()>
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn unaligned_checkpoints_complete_under_backpressure_and_are_exact_at_any_parallelism() {
     let kafka = SharedKafka::connect().unwrap();
     let folder = tempfile::tempdir().unwrap();

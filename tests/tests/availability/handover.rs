@@ -153,6 +153,7 @@ fn begin_switch(cluster: &Cluster, job: &str, parallelism: &str) -> (Process, u6
 
 /// In front of a sink that takes next to nothing the last barrier is stuck, while other subtasks have taken over already.
 #[test]
+#[ignore = "long: make test-full"]
 fn a_handover_that_is_broken_off_half_way_loses_nothing() {
     let kafka = SharedKafka::connect().unwrap();
     let stream = stream(&kafka, "handover-faults", 200_000, 50_000);

@@ -223,6 +223,7 @@ fn run_all(cluster: &mut Cluster, job: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn job_managers_are_never_the_reason_for_a_restart() {
     let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {

@@ -67,6 +67,7 @@ fn arrives(brokers: &str, count: u64) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_broker_that_dies_five_times_changes_no_result() {
     let mut kafka = Service::kafka("brokerkill").unwrap();
     let stream = Stream {

@@ -255,6 +255,7 @@ fn a_job_that_fails_before_its_first_checkpoint_misses_nothing_since_its_start()
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_stream_that_takes_no_more_consumers_is_not_waited_for_without_end() {
     let kinesis = Kinesis::start(Settings::default(), None).unwrap();
     let caller = Caller::kinesis(&kinesis.endpoint).unwrap();

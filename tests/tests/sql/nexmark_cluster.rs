@@ -42,6 +42,7 @@ fn run(
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn three_job_managers_and_two_task_managers_give_flinks_rows() {
     let options = ClusterOptions {
         job_managers: 3,

@@ -13,6 +13,7 @@ const PARALLELISMS: [&str; 3] = ["3", "1", "2"];
 const PAUSE: Duration = Duration::from_millis(5);
 
 #[test]
+#[ignore = "long: make test-full"]
 fn every_kind_of_state_is_handed_over() {
     let kafka = SharedKafka::connect().unwrap();
     let brokers = kafka.address();

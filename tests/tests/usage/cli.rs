@@ -405,7 +405,7 @@ fn rows_come_through_any_job_manager_and_nobody_has_to_reach_the_client() {
     let cluster = Cluster::start(options).unwrap();
     let many =
         "CREATE TABLE many (n INT) WITH ('connector' = 'datagen', 'number-of-rows' = '200000',
-        'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '200000');
+        'rows-per-second' = '1000000', 'fields.n.kind' = 'sequence', 'fields.n.start' = '1', 'fields.n.end' = '200000');
         SELECT n FROM many;";
     for address in &cluster.addresses {
         let arguments = ["--quiet", "--format", "json", "--parallelism", "2"];
