@@ -55,8 +55,8 @@ bench-nexmark: MODE ?= generator
 bench-nexmark: OUTPUT ?= bench-nexmark.json
 bench-nexmark: build
 	tools/setup.sh bench
-	cargo build --release --workspace --bin bench-nexmark
-	$(CARGO_TARGET_DIR)/release/bench-nexmark $(if $(QUERIES),--queries $(QUERIES)) --engines $(ENGINES) --events $(EVENTS) --mode $(MODE) \
+	cargo build --release --workspace --example bench-nexmark
+	$(CARGO_TARGET_DIR)/release/examples/bench-nexmark $(if $(QUERIES),--queries $(QUERIES)) --engines $(ENGINES) --events $(EVENTS) --mode $(MODE) \
 		--output $(OUTPUT) $(if $(CHECK),--check $(CHECK))
 
 # kill -9 of a task manager beside Flink: docs/benchmarks.md. STATE_MB is that of each of three task managers.
@@ -66,8 +66,8 @@ bench-recovery: KILLS ?= 2
 bench-recovery: OUTPUT ?= bench-recovery.json
 bench-recovery: build
 	tools/setup.sh bench
-	cargo build --release --workspace --bin bench-recovery
-	$(CARGO_TARGET_DIR)/release/bench-recovery --engines $(ENGINES) --state-mb $(STATE_MB) --kills $(KILLS) --output $(OUTPUT)
+	cargo build --release --workspace --example bench-recovery
+	$(CARGO_TARGET_DIR)/release/examples/bench-recovery --engines $(ENGINES) --state-mb $(STATE_MB) --kills $(KILLS) --output $(OUTPUT)
 
 # A running job from 2 to 4 subtasks and back, beside Flink: docs/benchmarks.md. STATE_MB is a quarter of the state.
 bench-rescale: ENGINES ?= weir,flink-tuned
@@ -76,8 +76,8 @@ bench-rescale: RESCALE ?= 4,2
 bench-rescale: OUTPUT ?= bench-rescale.json
 bench-rescale: build
 	tools/setup.sh bench
-	cargo build --release --workspace --bin bench-recovery
-	$(CARGO_TARGET_DIR)/release/bench-recovery --engines $(ENGINES) --state-mb $(STATE_MB) --rescale $(RESCALE) --output $(OUTPUT)
+	cargo build --release --workspace --example bench-recovery
+	$(CARGO_TARGET_DIR)/release/examples/bench-recovery --engines $(ENGINES) --state-mb $(STATE_MB) --rescale $(RESCALE) --output $(OUTPUT)
 
 # State far larger than memory, beside Flink: docs/benchmarks.md. MEMORY_MB limits the task manager, page cache included.
 bench-large-state: RUNS ?= weir-in-memory,weir,flink
@@ -87,8 +87,8 @@ bench-large-state: SECONDS ?= 120
 bench-large-state: OUTPUT ?= bench-large-state.json
 bench-large-state: build
 	tools/setup.sh bench
-	cargo build --release --workspace --bin bench-large-state
-	$(CARGO_TARGET_DIR)/release/bench-large-state --runs $(RUNS) --state-gb $(STATE_GB) --memory-mb $(MEMORY_MB) --seconds $(SECONDS) \
+	cargo build --release --workspace --example bench-large-state
+	$(CARGO_TARGET_DIR)/release/examples/bench-large-state --runs $(RUNS) --state-gb $(STATE_GB) --memory-mb $(MEMORY_MB) --seconds $(SECONDS) \
 		--output $(OUTPUT)
 
 # How long a barrier holds an aggregation up, and what a checkpoint uploads when CHANGED of KEYS keys have changed.
@@ -103,15 +103,15 @@ bench-barrier: setup
 bench-scaling: TASK_MANAGERS ?= 10,100,300,1000
 bench-scaling:
 	tools/setup.sh workspace
-	cargo build --release --workspace --bin bench-scaling
-	ulimit -n 20000 && $(CARGO_TARGET_DIR)/release/bench-scaling --task-managers $(TASK_MANAGERS)
+	cargo build --release --workspace --example bench-scaling
+	ulimit -n 20000 && $(CARGO_TARGET_DIR)/release/examples/bench-scaling --task-managers $(TASK_MANAGERS)
 
 # Whether memory and state on disk of an updating join stay as they are when state lives for ten seconds. DURATION is in seconds.
 bench-ttl: DURATION ?= 600
 bench-ttl: build
 	tools/setup.sh workspace
-	cargo build --release --workspace --bin bench-ttl
-	$(CARGO_TARGET_DIR)/release/bench-ttl --weir bin/weir --seconds $(DURATION)
+	cargo build --release --workspace --example bench-ttl
+	$(CARGO_TARGET_DIR)/release/examples/bench-ttl --weir bin/weir --seconds $(DURATION)
 
 chart-install-test:
 	tests/chart-install.sh
