@@ -112,6 +112,7 @@ pub fn summary_json(job: &v1::JobSummary) -> serde_json::Value {
         "submitted_ms": job.submitted_ms,
         "ended_ms": job.ended_ms,
         "error": job.error,
+        "application": job.application,
     })
 }
 
@@ -124,15 +125,21 @@ pub async fn list(config: &Config, command: ClusterCommand) -> anyhow::Result<()
         }
         return Ok(());
     }
-    let mut table = table(&["JOB", "STATE", "RESTARTS", "SUBMITTED", "NAME"]);
+    // The column appears only with applications, so the output for plain jobs stays as it is.
+    let has_applications = jobs.iter().any(|job| !job.application.is_empty());
+    let mut header = vec!["JOB", "STATE", "RESTARTS", "SUBMITTED", "NAME"];
+    header.extend(has_applications.then_some("APPLICATION"));
+    let mut table = table(&header);
     for job in &jobs {
-        table.add_row([
+        let mut row = vec![
             job.job_id.clone(),
             state_name(job.state()).to_owned(),
             job.restarts.to_string(),
             time(job.submitted_ms),
             job.name.clone(),
-        ]);
+        ];
+        row.extend(has_applications.then(|| job.application.clone()));
+        table.add_row(row);
     }
     writeln!(stdout(), "{table}")?;
     Ok(())

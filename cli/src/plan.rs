@@ -6,11 +6,13 @@ use anyhow::Context;
 use weir_common::config::Config;
 use weir_layout::{Fate, Verdict, fates, fit};
 use weir_proto::v1;
-use weir_sql::{SessionDefaults, plan_script};
+use weir_sql::{Environment, SessionDefaults, plan_script_in};
 
 use crate::args::{OutputFormat, PlanCommand};
+use crate::client::CatalogClient;
 use crate::listing::table;
 use crate::settings;
+use crate::sql::RemoteCatalog;
 
 /// The command. Fails if a job could not start from the savepoint.
 pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
@@ -23,7 +25,13 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
         ),
         ..SessionDefaults::default()
     };
-    let graphs = tokio::task::spawn_blocking(move || plan_script(&script, defaults));
+    let mut environment = Environment::default();
+    if !command.jobmanager.is_empty() {
+        let client = CatalogClient::new(&config, &command.jobmanager)?;
+        environment.catalog = RemoteCatalog::new(client).read().await?;
+    }
+    let graphs =
+        tokio::task::spawn_blocking(move || plan_script_in(&script, defaults, environment));
     let graphs = graphs.await.context("the planner failed")??;
     let located = weir_snapshot::locate(&command.diff, &config.s3).await?;
     let mut refusals = Vec::new();

@@ -27,7 +27,7 @@ pub fn claim(config: &mut Config) -> anyhow::Result<File> {
 
 /// The lowest number lets a restarted task manager find its predecessor's local copies.
 fn lock_lowest_free(directory: &Path) -> anyhow::Result<(u16, File)> {
-    std::fs::create_dir_all(directory)?;
+    weir_common::local_paths::create_data_directory(directory)?;
     for number in 1..=TASK_MANAGERS_MAX {
         let lock = File::create(directory.join(format!("{number}.lock")))?;
         match lock.try_lock() {

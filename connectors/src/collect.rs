@@ -12,9 +12,9 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::Channel;
 use weir_common::limits;
 use weir_dataflow::{Batch, Deferred, Error, Result, SinkWriter, SlotWaker};
+use weir_proto::transport::Channel;
 use weir_proto::v1;
 use weir_proto::v1::result_service_client::ResultServiceClient;
 
@@ -60,7 +60,10 @@ pub(crate) fn open(
         address.ok_or_else(|| external("no job manager address is available".to_owned()))?;
     // A channel starts a task.
     let _inside = context.runtime.enter();
-    let channel = weir_proto::transport::connect(address, managers.tls.as_ref())
+    let channel = managers
+        .credentials
+        .for_results()
+        .connect(address)
         .map_err(|error| external(error.to_string()))?;
     let client =
         ResultServiceClient::new(channel).max_encoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);

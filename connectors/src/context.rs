@@ -9,8 +9,10 @@ use tokio::runtime::Handle;
 use weir_common::clock::Clock;
 use weir_common::config::S3Config;
 use weir_dataflow::{OpenContext, OperatorInfo, SlotWaker};
-use weir_proto::transport::TlsMaterial;
+use weir_proto::transport::Credentials;
 use weir_proto::v1;
+
+use crate::job_access::JobAccess;
 
 /// For [`crate::open_source`].
 #[derive(Clone)]
@@ -29,6 +31,8 @@ pub struct SourceContext {
     pub clock: Clock,
     /// Access to object stores.
     pub s3: S3Config,
+    /// The secrets and local paths of this process.
+    pub access: JobAccess,
     /// Flink configuration keys of the job (SET).
     pub job_options: Arc<BTreeMap<String, String>>,
     /// Where asynchronous I/O runs. Never the slot's thread.
@@ -40,8 +44,8 @@ pub struct SourceContext {
 pub struct JobManagers {
     /// HOST:PORT, as configured.
     pub addresses: Vec<String>,
-    /// Certificates, if the cluster has any.
-    pub tls: Option<TlsMaterial>,
+    /// The certificates and token of this task manager.
+    pub credentials: Credentials,
 }
 
 /// For [`crate::open_sink`].
@@ -57,6 +61,8 @@ pub struct SinkContext {
     pub clock: Clock,
     /// Access to object stores.
     pub s3: S3Config,
+    /// The secrets and local paths of this process.
+    pub access: JobAccess,
     /// Flink configuration keys of the job (SET).
     pub job_options: Arc<BTreeMap<String, String>>,
     /// They hand on the rows of queries.
@@ -81,6 +87,7 @@ impl SourceContext {
         schema: SchemaRef,
         restored: Vec<Bytes>,
         graph: &v1::JobGraph,
+        access: JobAccess,
         runtime: Handle,
     ) -> Self {
         Self {
@@ -91,6 +98,7 @@ impl SourceContext {
             waker: open.waker.clone(),
             clock: open.clock.clone(),
             s3: open.s3.clone(),
+            access,
             job_options: Arc::clone(&open.job_options),
             runtime,
         }
@@ -110,6 +118,7 @@ impl SinkContext {
         open: &OpenContext,
         schema: SchemaRef,
         job_managers: JobManagers,
+        access: JobAccess,
         runtime: Handle,
     ) -> Self {
         Self {
@@ -118,6 +127,7 @@ impl SinkContext {
             waker: open.waker.clone(),
             clock: open.clock.clone(),
             s3: open.s3.clone(),
+            access,
             job_options: Arc::clone(&open.job_options),
             job_managers,
             runtime,

@@ -11,9 +11,10 @@ use weir_dataflow::guard::guarded;
 use weir_dataflow::{Error, Result, SlotWaker};
 
 fn start(name: &str, run: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>> {
+    let span = tracing::Span::current();
     std::thread::Builder::new()
         .name(name.to_owned())
-        .spawn(run)
+        .spawn(move || span.in_scope(run))
         .map_err(|error| Error::io(format!("cannot start the thread '{name}'"), error))
 }
 

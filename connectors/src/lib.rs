@@ -20,6 +20,7 @@ pub mod format;
 mod http;
 mod io_thread;
 mod jdbc;
+mod job_access;
 mod kafka;
 mod key_stores;
 mod kinesis;
@@ -46,6 +47,7 @@ mod watermark_options;
 
 pub use context::{JobManagers, SinkContext, SourceContext};
 pub use filesystem::{OVERWRITE_OPTION, paths_overlap};
+pub use job_access::{JobAccess, check_table_paths};
 pub use kafka::ignored_kafka_properties;
 pub use layout::{Layout, PARTITION_KEY, keeps_partitions_apart};
 pub use lookup::{CacheKind, LookupContext, LookupOptions, PartialCache};

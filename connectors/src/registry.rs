@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use arrow::datatypes::Schema;
 use weir_dataflow::types::LogicalType;
-use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
+use weir_dataflow::{Error, LookupTable, OperatorInfo, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
 use crate::context::{SinkContext, SourceContext};
+use crate::job_access::{Direction, JobAccess, for_validation};
 use crate::layout::refuse_partitions;
 use crate::lookup::{self, LookupContext};
 use crate::options::{OptionReader, nearest, quoted};
@@ -139,6 +140,17 @@ pub fn describe_source(
     primary_key: &[u32],
 ) -> Result<SourceDescription> {
     refuse_unbuilt(connector)?;
+    for_validation(options, Direction::Read, |options| {
+        source_description(connector, options, schema, primary_key)
+    })
+}
+
+fn source_description(
+    connector: &str,
+    options: &BTreeMap<String, String>,
+    schema: &Schema,
+    primary_key: &[u32],
+) -> Result<SourceDescription> {
     let reader = OptionReader::new(connector, options);
     watermark_alignment(&reader)?;
     watermark_idle_timeout(&reader)?;
@@ -179,6 +191,17 @@ pub fn describe_sink(
     primary_key: &[u32],
 ) -> Result<SinkDescription> {
     refuse_unbuilt(connector)?;
+    for_validation(options, Direction::Write, |options| {
+        sink_description(connector, options, schema, primary_key)
+    })
+}
+
+fn sink_description(
+    connector: &str,
+    options: &BTreeMap<String, String>,
+    schema: &Schema,
+    primary_key: &[u32],
+) -> Result<SinkDescription> {
     let reader = OptionReader::new(connector, options);
     throttle::rows_per_second(&reader)?;
     if !["dynamodb", "filesystem", "kinesis", "kinesis-legacy"].contains(&connector) {
@@ -204,6 +227,7 @@ pub fn describe_sink(
 /// # Errors
 /// [`Error::Config`] as [`describe_source`], [`Error::Restore`] for states that do not fit, [`Error::External`] where the system can't be reached.
 pub fn open_source(spec: &v1::Source, context: SourceContext) -> Result<Box<dyn SourceReader>> {
+    let spec = &resolved(spec, &context.access, &context.info)?;
     let reader = OptionReader::new(&spec.connector, &spec.options);
     match spec.connector.as_str() {
         "datagen" | "faker" => datagen::open(spec, context),
@@ -223,11 +247,13 @@ pub fn open_source(spec: &v1::Source, context: SourceContext) -> Result<Box<dyn 
 /// # Errors
 /// As [`open_source`].
 pub fn open_sink(spec: &v1::Sink, context: SinkContext) -> Result<Box<dyn SinkWriter>> {
-    let reader = OptionReader::new(&spec.connector, &spec.options);
-    match throttle::rows_per_second(&reader)? {
-        None => open_unlimited(spec, context),
+    let (access, info) = (&context.access, &context.info);
+    let mut spec = spec.clone();
+    spec.options = access.resolve(&spec.connector, &spec.options, Direction::Write, info)?;
+    let limit = throttle::rows_per_second(&OptionReader::new(&spec.connector, &spec.options))?;
+    match limit {
+        None => open_unlimited(&spec, context),
         Some(limit) => {
-            let mut spec = spec.clone();
             spec.options.remove(throttle::ROWS_PER_SECOND);
             let writer = open_unlimited(&spec, context.clone())?;
             Ok(Box::new(Throttle::new(writer, limit, &context)))
@@ -247,6 +273,17 @@ pub fn describe_lookup(
     keys: &[usize],
 ) -> Result<()> {
     refuse_unbuilt(connector)?;
+    for_validation(options, Direction::Read, |options| {
+        check_lookup(connector, options, schema, keys)
+    })
+}
+
+fn check_lookup(
+    connector: &str,
+    options: &BTreeMap<String, String>,
+    schema: &Schema,
+    keys: &[usize],
+) -> Result<()> {
     let reader = OptionReader::new(connector, options);
     match connector {
         "dynamodb" => dynamodb::describe_lookup(reader, schema),
@@ -270,6 +307,7 @@ pub fn describe_lookup(
 pub fn open_lookup(spec: &v1::LookupJoin, context: &LookupContext) -> Result<Arc<dyn LookupTable>> {
     let missing = || Error::Config("the job graph has a lookup join without a table".to_owned());
     let source = spec.table.as_ref().ok_or_else(missing)?;
+    let source = &resolved(source, &context.access, &context.info)?;
     let reader = OptionReader::new(&source.connector, &source.options);
     let (table, options) = match source.connector.as_str() {
         "dynamodb" => dynamodb::open_lookup(reader, source, context)?,
@@ -280,6 +318,13 @@ pub fn open_lookup(spec: &v1::LookupJoin, context: &LookupContext) -> Result<Arc
         other => return Err(unknown(other, "used in a lookup join", LOOKUPS, SOURCES)),
     };
     lookup::with_options(table, &options, spec, context)
+}
+
+fn resolved(spec: &v1::Source, access: &JobAccess, info: &OperatorInfo) -> Result<v1::Source> {
+    Ok(v1::Source {
+        options: access.resolve(&spec.connector, &spec.options, Direction::Read, info)?,
+        ..spec.clone()
+    })
 }
 
 /// The secret options of a connector and of all formats. For an unknown connector, those of all connectors.

@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use weir_common::secrets::is_reference;
+
 use crate::registry::secrets_of;
 
 const MASK: &str = "******";
@@ -65,7 +67,7 @@ pub fn redact_options(options: &BTreeMap<String, String>) -> BTreeMap<String, St
 
 /// The value of one option with its secrets masked. If `connector` is empty or unknown, the declarations of all connectors apply.
 pub fn redact_option(connector: &str, key: &str, value: &str) -> String {
-    match is_sensitive(key) {
+    match is_sensitive(key) && !is_reference(value) {
         true => MASK.to_owned(),
         false => redact_declared(connector, key, value),
     }
@@ -73,6 +75,9 @@ pub fn redact_option(connector: &str, key: &str, value: &str) -> String {
 
 /// As [`redact_option`], without guessing from the words in the key.
 pub(crate) fn redact_declared(connector: &str, key: &str, value: &str) -> String {
+    if is_reference(value) {
+        return value.to_owned();
+    }
     let key = key.to_lowercase();
     // Any option can hold a URL with a login, for example an endpoint.
     let value = mask_logins(value);
@@ -107,7 +112,9 @@ pub(crate) fn redact_url(url: &str, is_secret: fn(&str, &str) -> bool) -> String
         return address;
     };
     let redact = |parameter: &str| match parameter.split_once('=') {
-        Some((name, value)) if is_secret(name, value) => format!("{name}={MASK}"),
+        Some((name, value)) if is_secret(name, value) && !is_reference(value) => {
+            format!("{name}={MASK}")
+        }
         None if !parameter.is_empty() && is_secret("", parameter) => MASK.to_owned(),
         _ => parameter.to_owned(),
     };
@@ -216,6 +223,8 @@ mod tests {
         for (connector, key, value) in [
             ("kafka", "properties.ssl.keystore.location", "/etc/own.pem"),
             ("kafka", "key.fields", "id"),
+            ("jdbc", "password", "${secret:db}"),
+            ("jdbc", "url", "jdbc:mysql://db/x?password=${secret:db}"),
             ("http", "http.source.lookup.header.Accept", "text/json"),
             ("http", "url", "http://[::1]/users/@{id}"),
             ("filesystem", "path", "file:///data/a@b?"),

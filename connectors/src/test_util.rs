@@ -47,6 +47,7 @@ pub(crate) fn source_context(
         waker: SlotWaker::none(),
         clock: Clock::System,
         s3: S3Config::default(),
+        access: crate::JobAccess::default(),
         job_options: Arc::default(),
         runtime: runtime(),
     }
@@ -59,6 +60,7 @@ pub(crate) fn sink_context(schema: SchemaRef, subtask: u32, parallelism: u32) ->
         waker: SlotWaker::none(),
         clock: Clock::System,
         s3: S3Config::default(),
+        access: crate::JobAccess::default(),
         job_options: Arc::default(),
         job_managers: JobManagers::default(),
         runtime: runtime(),

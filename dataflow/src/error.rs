@@ -1,20 +1,22 @@
 //! What can go wrong on the way of a record, and what the job does about it.
 
+use weir_common::secrets::redact;
+
 /// Result of everything in the data path.
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// An error of an operator, source, sink or state backend. It fails the subtask; [`Error::is_fatal`] decides whether the job is
-/// restarted or fails at once.
+/// restarted or fails at once. Its text has no secrets, even if a client library has quoted one.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// An option or a graph that can't work: a restart won't help.
-    #[error("{0}")]
+    #[error("{}", redact(.0))]
     Config(String),
     /// A record that can't be decoded or computed with. Names the split, the offset and the reason. A restart meets it again.
-    #[error("{0}")]
+    #[error("{}", redact(.0))]
     Data(String),
     /// A system outside failed or can't be reached: worth another try.
-    #[error("{system}: {message}")]
+    #[error("{system}: {}", redact(.message))]
     External {
         /// "kafka", "s3", "filesystem" ...
         system: &'static str,
@@ -25,10 +27,10 @@ pub enum Error {
     #[error("state backend: {0}")]
     State(String),
     /// A snapshot can't be restored into this operator: a restart won't help.
-    #[error("failed to restore state: {0}")]
+    #[error("failed to restore state: {}", redact(.0))]
     Restore(String),
     /// Local files.
-    #[error("{context}: {source}")]
+    #[error("{}", redact(&format!("{}: {}", .context, .source)))]
     Io {
         /// What was attempted, with the path.
         context: String,
@@ -42,7 +44,7 @@ pub enum Error {
     #[error("{0}")]
     Expression(String),
     /// A broken invariant of Weir itself.
-    #[error("internal error: {0}")]
+    #[error("internal error: {}", redact(.0))]
     Internal(String),
 }
 

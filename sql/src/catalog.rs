@@ -1,4 +1,11 @@
-//! The tables and views of a session, in catalogs and databases that live as long as it does, as Flink's `generic_in_memory` ones.
+//! The catalogs, databases, tables and views of a session: its own, in front of a cluster's shared catalog.
+
+mod changes;
+mod entry;
+mod overlay;
+mod shared;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +15,11 @@ use sqlparser::ast::{self, Ident, ObjectName};
 use weir_dataflow::types::LogicalField;
 
 use crate::error::{Result, SqlError};
-use crate::statement::{CATALOG, DATABASE, parts};
+use crate::statement::{CATALOG, DATABASE, parts, relation_name};
+pub use entry::redacted;
+use overlay::Overlay;
+pub use shared::SharedCatalog;
+use shared::{Name, Stored};
 
 /// A table or a view under its name.
 #[derive(Debug, Clone)]
@@ -137,7 +148,7 @@ pub struct Database {
     pub comment: Option<String>,
     /// WITH (...)
     pub options: BTreeMap<String, String>,
-    relations: BTreeMap<String, Relation>,
+    relations: BTreeMap<String, Arc<Relation>>,
 }
 
 /// All catalogs of a session and the database in use. A clone costs nothing until it is changed.
@@ -147,6 +158,8 @@ pub struct Catalog {
     /// They hide others of the same name.
     temporary: Arc<BTreeMap<Path, Relation>>,
     space: Space,
+    /// Absent if the session has no shared catalog.
+    overlay: Option<Arc<Overlay>>,
 }
 
 impl Default for Catalog {
@@ -161,6 +174,7 @@ impl Default for Catalog {
         Self {
             catalogs: Arc::new([(CATALOG.to_owned(), own)].into()),
             temporary: Arc::default(),
+            overlay: None,
             space: Space {
                 catalog: CATALOG.to_owned(),
                 database: DATABASE.to_owned(),
@@ -262,11 +276,35 @@ impl Catalog {
         temporary.or_else(|| self.get_kept(path))
     }
 
-    /// One that is not temporary.
+    /// One that is not temporary. An unusable entry of the shared catalog counts as absent.
     pub(crate) fn get_kept(&self, path: &Path) -> Option<&Relation> {
-        let catalog = self.catalogs.get(&path.space.catalog)?;
-        let database = catalog.databases.get(&path.space.database)?;
-        database.relations.get(&path.name)
+        let name = path.full_name();
+        let shared = || self.shared(&name)?.relation().ok();
+        self.own_relation(&name).or_else(shared)
+    }
+
+    /// "table" or "view", also for an unusable entry of the shared catalog.
+    pub(crate) fn kept_kind(&self, path: &Path) -> Option<&'static str> {
+        let name = path.full_name();
+        let own = self.own_relation(&name).map(Relation::kind);
+        own.or_else(|| self.shared(&name).map(Stored::kind))
+    }
+
+    fn own_relation(&self, name: &[String]) -> Option<&Relation> {
+        let [catalog, database, name] = name else {
+            return None;
+        };
+        let relations = &self.database_at(catalog, database)?.relations;
+        relations.get(name).map(Arc::as_ref)
+    }
+
+    fn database_at(&self, catalog: &str, database: &str) -> Option<&Database> {
+        self.catalogs.get(catalog)?.databases.get(database)
+    }
+
+    fn database_mut(&mut self, catalog: &str, database: &str) -> Option<&mut Database> {
+        let catalog = self.catalogs_mut().get_mut(catalog)?;
+        catalog.databases.get_mut(database)
     }
 
     /// One that is temporary.
@@ -280,36 +318,45 @@ impl Catalog {
     /// An unknown table, with the nearest known one of its database.
     pub fn resolve(&self, name: &ObjectName) -> Result<&Relation> {
         let path = self.path(name)?;
-        match (self.get(&path), parts(name)?.last()) {
-            (Some(relation), _) => Ok(relation),
-            (None, Some(last)) => {
-                let known = self.relations(&path.space);
-                Err(SqlError::unknown(
-                    "table",
-                    last,
-                    known.iter().map(|other| other.name()),
-                ))
-            }
-            (None, None) => Err(SqlError::new("the table name is empty")),
+        if let Some(relation) = self.get(&path) {
+            return Ok(relation);
         }
+        let Some(stored) = self.shared(&path.full_name()) else {
+            let known = self.relations(&path.space).into_keys();
+            return Err(SqlError::unknown("table", relation_name(name)?, known));
+        };
+        stored.relation().map_err(|error| {
+            let (kind, reason) = (stored.kind(), error.message);
+            SqlError::new(format!(
+                "cannot use {kind} '{path}' of the shared catalog: {reason}"
+            ))
+            .hint("drop it and create it again")
+            .at(name)
+        })
     }
 
-    /// What a database shows, in the order of the names.
-    pub fn relations(&self, space: &Space) -> Vec<&Relation> {
-        let kept = self
-            .catalogs
-            .get(&space.catalog)
-            .and_then(|catalog| catalog.databases.get(&space.database))
-            .into_iter()
-            .flat_map(|database| &database.relations);
-        let mut all: BTreeMap<&String, &Relation> = kept.collect();
+    /// The names in a database, each with its [`Relation::kind`].
+    pub fn relations(&self, space: &Space) -> BTreeMap<&str, &'static str> {
+        let shared = self.shared_in(space.name()).into_iter();
+        let shared = shared.filter_map(|it| Some((it.entry.name.last()?.as_str(), it.kind())));
+        let database = self.database_at(&space.catalog, &space.database);
+        let kept = database.into_iter().flat_map(|it| it.relations.values());
         let temporary = self.temporary.iter();
-        all.extend(
-            temporary
-                .filter(|(path, _)| path.space == *space)
-                .map(|(path, relation)| (&path.name, relation)),
-        );
-        all.into_values().collect()
+        let temporary = temporary.filter_map(|(path, it)| (path.space == *space).then_some(it));
+        let own = kept.map(Arc::as_ref).chain(temporary);
+        let mut all: BTreeMap<_, _> = shared.collect();
+        all.extend(own.map(|relation| (relation.name(), relation.kind())));
+        all
+    }
+
+    /// Whether a database can be dropped without CASCADE. What other sessions have put into a
+    /// database that this session has created must not make its script fail.
+    pub(crate) fn is_empty(&self, space: &Space) -> bool {
+        let is_own = !self.is_foreign(&space.name());
+        let mut shared = self.shared_in(space.name()).into_iter();
+        let database = self.database_at(&space.catalog, &space.database);
+        database.is_none_or(|database| database.relations.is_empty())
+            && shared.all(|stored| is_own && self.is_foreign(&stored.entry.name))
     }
 
     /// Adds one, or puts it in the place of the one there was.
@@ -323,30 +370,37 @@ impl Catalog {
             Arc::make_mut(&mut self.temporary).insert(path, relation);
             return;
         }
-        let database = self
-            .catalogs_mut()
-            .get_mut(&space.catalog)
-            .and_then(|catalog| catalog.databases.get_mut(&space.database));
-        if let Some(database) = database {
-            database.relations.insert(name, relation);
+        if let Some(database) = self.database_mut(&space.catalog, &space.database) {
+            database.relations.insert(name, Arc::new(relation));
         }
     }
 
     /// Takes one away.
-    pub(crate) fn remove(&mut self, path: &Path, temporary: bool) -> Option<Relation> {
+    pub(crate) fn remove(&mut self, path: &Path, temporary: bool) {
         if temporary {
-            return Arc::make_mut(&mut self.temporary).remove(path);
+            Arc::make_mut(&mut self.temporary).remove(path);
+            return;
         }
-        let catalog = self.catalogs_mut().get_mut(&path.space.catalog)?;
-        let database = catalog.databases.get_mut(&path.space.database)?;
-        database.relations.remove(&path.name)
+        if let Some(database) = self.database_mut(&path.space.catalog, &path.space.database) {
+            database.relations.remove(&path.name);
+        }
+        if let Some(overlay) = &mut self.overlay {
+            Arc::make_mut(overlay).hidden.insert(path.full_name());
+        }
     }
 }
 
-impl Database {
-    /// It holds no table and no view.
-    pub(crate) fn is_empty(&self) -> bool {
-        self.relations.is_empty()
+impl Space {
+    pub(crate) fn name(&self) -> Name {
+        vec![self.catalog.clone(), self.database.clone()]
+    }
+}
+
+impl Path {
+    pub(crate) fn full_name(&self) -> Name {
+        let mut name = self.space.name();
+        name.push(self.name.clone());
+        name
     }
 }
 

@@ -70,16 +70,14 @@ pub(crate) fn is_taken(
     if_not_exists: bool,
 ) -> Result<bool> {
     let existing = match temporary {
-        true => catalog.get_temporary(path),
-        false => catalog.get_kept(path),
+        true => catalog.get_temporary(path).map(Relation::kind),
+        false if catalog.is_foreign(&path.full_name()) => None,
+        false => catalog.kept_kind(path),
     };
     match existing {
         None => Ok(false),
         Some(_) if if_not_exists => Ok(true),
-        Some(existing) => {
-            let kind = existing.kind();
-            Err(SqlError::new(format!("{kind} '{}' already exists", path.name)).at(name))
-        }
+        Some(kind) => Err(SqlError::new(format!("{kind} '{}' already exists", path.name)).at(name)),
     }
 }
 

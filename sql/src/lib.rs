@@ -5,6 +5,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod alter;
+mod application;
 pub mod budget;
 pub mod catalog;
 mod ctas;
@@ -13,10 +14,12 @@ pub mod dialect;
 pub mod error;
 pub mod guarantee;
 mod jars;
+mod local_paths;
 pub mod options;
 pub mod parse;
 pub mod plan;
 mod plan_file;
+mod properties;
 pub mod session;
 #[cfg(test)]
 mod session_tests;
@@ -32,10 +35,15 @@ mod table_tests;
 pub mod tvf;
 pub mod types;
 
+pub use application::plan_application;
+pub use catalog::SharedCatalog;
 pub use error::{Result, SqlError};
+pub use local_paths::check_table_paths;
 pub use options::SessionOptions;
 pub use parse::{is_complete, parse_script};
 pub use plan::PlannedQuery;
+pub use properties::Properties;
 pub use session::{JobKind, PlannedJob, Session, SessionDefaults, SessionNames, StatementResult};
+pub use show::redact_option;
 pub use statement::{JobStatement, Spanned, Statement};
-pub use submitted::{plan_cancellable_script, plan_script};
+pub use submitted::{Environment, plan_script, plan_script_in};

@@ -4,7 +4,7 @@ mod keys;
 mod tuning;
 mod values;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use weir_common::key_group::{DEFAULT_KEY_GROUPS, MAX_KEY_GROUPS};
 use weir_common::limits::PARALLELISM_MAX;
@@ -110,6 +110,14 @@ impl SessionOptions {
             interval.or_insert_with(|| format!("{interval_ms} ms"));
         }
         options
+    }
+
+    /// The keys whose values differ, without those that only the SQL client reads.
+    pub(crate) fn job_differences(&self, other: &Self) -> BTreeSet<String> {
+        let is_of_client = |key: &str| key == "table.dml-sync" || key.starts_with("sql-client.");
+        let keys = self.values.keys().chain(other.values.keys());
+        let differing = keys.filter(|key| !is_of_client(key) && self.get(key) != other.get(key));
+        differing.cloned().collect()
     }
 
     /// For a SELECT, which has no output to commit and should report a failure instead of restarting.

@@ -1,21 +1,20 @@
 //! One user's session: tables, views and settings, and what each statement does to them.
 
+mod relations;
+
 use std::collections::BTreeMap;
 
-use sqlparser::ast::ObjectName;
 use sqlparser::tokenizer::Location;
-use weir_proto::v1::JobGraph;
+use weir_common::local_paths::LocalPaths;
+use weir_proto::v1::{CatalogChange, JobGraph};
 
 use crate::budget::{self, Budget};
-use crate::catalog::{Catalog, Path, Relation, View};
+use crate::catalog::{Catalog, Path, Relation, SharedCatalog};
 use crate::error::{Result, SqlError};
 use crate::options::{PARALLELISM, SessionOptions, unknown_key};
 use crate::plan::{self, PlannedQuery};
-use crate::statement::{
-    AlterTable, AlterView, CompilePlan, CreateTable, CreateView, Drop, Insert, JobStatement,
-    PlanFile, Spanned, Statement, TableChange, relation_name,
-};
-use crate::{alter, ctas, ddl, plan_file, show, spaces, stack};
+use crate::statement::{CompilePlan, Insert, JobStatement, PlanFile, Spanned, Statement};
+use crate::{ctas, plan_file, show, spaces, stack};
 
 /// What a session starts with.
 #[derive(Debug, Clone, Default)]
@@ -86,7 +85,9 @@ pub struct Session {
     /// `--parallelism`, to report a setting that overrides it; 0 if it was not given.
     requested_parallelism: u32,
     budget: Budget,
+    local_paths: LocalPaths,
     warnings: Vec<String>,
+    catalog_changes: Vec<CatalogChange>,
 }
 
 impl Session {
@@ -106,18 +107,29 @@ impl Session {
             options: SessionOptions::with_defaults(&options)?,
             requested_parallelism: defaults.default_parallelism,
             budget: Budget::interactive(),
+            local_paths: LocalPaths::default(),
             warnings: Vec::new(),
+            catalog_changes: Vec::new(),
         })
     }
 
-    /// Plans all further statements within this budget.
-    pub(crate) fn limited_by(self, budget: Budget) -> Self {
-        Self { budget, ..self }
+    /// Plans all further statements within this budget, and reads schema files only from these paths.
+    pub(crate) fn limited_by(self, budget: Budget, local_paths: LocalPaths) -> Self {
+        Self {
+            budget,
+            local_paths,
+            ..self
+        }
     }
 
     /// What the statements since the last call have ignored. Warnings about a job are in its graph.
     pub fn take_warnings(&mut self) -> Vec<String> {
         std::mem::take(&mut self.warnings)
+    }
+
+    /// Adds a warning for [`Self::take_warnings`].
+    pub fn warn(&mut self, warning: String) {
+        self.warnings.push(warning);
     }
 
     /// The tables and views.
@@ -132,26 +144,54 @@ impl Session {
 
     /// The names that a statement can refer to in the current database, for completion.
     pub fn names(&self) -> SessionNames {
-        let columns = |relation: &Relation| -> Vec<String> {
-            match relation {
-                Relation::Table(table) => table.columns.iter().map(|c| c.name.clone()).collect(),
-                Relation::View(view) if !view.columns.is_empty() => view.columns.clone(),
-                Relation::View(view) => {
-                    let schema = || plan::query_schema(&self.catalog, &self.options, &view.query);
-                    // A view over a dropped table has no columns to offer.
-                    let schema = stack::with_large(|| Budget::interactive().apply(schema));
-                    let schema = schema.flatten().unwrap_or_default();
+        let space = self.catalog.space();
+        let columns = |name: &str| {
+            let (space, name) = (space.clone(), name.to_owned());
+            Ok(match self.catalog.get(&Path { space, name }) {
+                None => Vec::new(),
+                Some(Relation::Table(table)) => {
+                    table.columns.iter().map(|c| c.name.clone()).collect()
+                }
+                Some(Relation::View(view)) if !view.columns.is_empty() => view.columns.clone(),
+                Some(Relation::View(view)) => {
+                    let schema = plan::query_schema(&self.catalog, &self.options, &view.query)?;
                     schema.into_iter().map(|column| column.name).collect()
                 }
-            }
+            })
         };
-        let relations = self.catalog.relations(self.catalog.space()).into_iter();
+        let table = |name: &str| {
+            // A view over a dropped table has no columns to offer.
+            let columns = Budget::interactive().apply(|| columns(name));
+            (name.to_owned(), columns.unwrap_or_default())
+        };
+        let tables = || {
+            self.catalog
+                .relations(space)
+                .into_keys()
+                .map(table)
+                .collect()
+        };
         SessionNames {
-            tables: relations
-                .map(|relation| (relation.name().to_owned(), columns(relation)))
-                .collect(),
+            tables: stack::with_large(tables).unwrap_or_default(),
             functions: plan::function_names(),
         }
+    }
+
+    /// Makes a revision of the shared catalog visible. The first call must precede all definitions.
+    pub fn use_shared_catalog(&mut self, shared: SharedCatalog) {
+        self.catalog.rebase(shared);
+    }
+
+    /// What the last statement asks to change in the shared catalog. Unless a later revision has
+    /// these changes, they apply only to this session.
+    pub fn take_catalog_changes(&mut self) -> Vec<CatalogChange> {
+        std::mem::take(&mut self.catalog_changes)
+    }
+
+    /// Ends a script: from now on, the session sees other clients' changes even to the shared
+    /// definitions that it has created itself.
+    pub fn follow_shared_catalog(&mut self) {
+        self.catalog.release_created();
     }
 
     /// Does what a statement says, up to running its job.
@@ -159,29 +199,92 @@ impl Session {
     /// # Errors
     /// What is wrong with it, with its place in the script. The session is then as before.
     pub fn execute(&mut self, statement: &Spanned) -> Result<StatementResult> {
-        let zone = self.options.time_zone().map(str::to_owned);
-        let database = self.catalog.space().database.clone();
-        let mut budget = self.budget.clone();
-        let result = stack::with_large(|| {
-            plan::zone::with(zone.as_deref(), &database, || {
-                plan::zone::set_legacy_cast(self.options.has_legacy_casts());
-                budget.apply(|| self.execute_here(&statement.statement))
-            })
-        });
-        self.budget = budget;
-        let mut result = result?.map_err(|error| error.at_location(statement.start))?;
-        self.warnings.extend(statement.warnings.iter().cloned());
+        let mut result = self.run(statement, |session| {
+            session.execute_here(&statement.statement)
+        })?;
         if let StatementResult::Job(PlannedJob { graph, .. })
         | StatementResult::Query(PlannedQuery { graph, .. }) = &mut result
         {
-            let overridden = self
-                .options
-                .overrides_parallelism(self.requested_parallelism);
-            graph.warnings.extend(overridden);
-            let ignored = weir_connectors::ignored_kafka_properties(graph);
-            graph.warnings.extend(ignored);
+            self.add_warnings(graph);
         }
         Ok(result)
+    }
+
+    /// Like [`Self::execute`], but returns the INSERTs of the statement instead of planning them.
+    pub(crate) fn execute_or_defer(&mut self, statement: &Spanned) -> Result<Vec<Insert>> {
+        self.run(statement, |session| match &statement.statement {
+            Statement::Insert(insert) => Ok(vec![insert.clone()]),
+            Statement::StatementSet(inserts) => Ok(inserts.clone()),
+            Statement::CreateTable(create) if create.query.is_some() => {
+                let (catalog, insert) = ctas::plan(&session.catalog, &session.options, create)?;
+                session.catalog = catalog;
+                Ok(vec![insert])
+            }
+            other => session.execute_here(other).map(|_| Vec::new()),
+        })
+    }
+
+    /// Plans deferred INSERTs as one job with these settings.
+    pub(crate) fn plan_together(
+        &mut self,
+        options: SessionOptions,
+        statements: &[(Catalog, Vec<Insert>)],
+    ) -> Result<JobGraph> {
+        self.options = options;
+        let name = self.job_name(
+            statements
+                .iter()
+                .map(|(catalog, inserts)| (catalog, &inserts[..])),
+        );
+        let mut graph = self.on_planner_thread(|session| {
+            let mut budget = session.budget.clone();
+            budget.apply(|| plan::plan_merged(&session.options, statements, &name))
+        })?;
+        self.add_warnings(&mut graph);
+        Ok(graph)
+    }
+
+    fn run<T: Send>(
+        &mut self,
+        statement: &Spanned,
+        work: impl FnOnce(&mut Self) -> Result<T> + Send,
+    ) -> Result<T> {
+        let result = self.on_planner_thread(|session| {
+            let targets = session.catalog.targets(&statement.statement);
+            let mut budget = session.budget.clone();
+            let result = budget.apply(|| work(session));
+            session.budget = budget;
+            let result = result?;
+            let effect = session.catalog.record(targets);
+            session.catalog_changes = effect.changes;
+            session.warnings.extend(effect.warning);
+            Ok(result)
+        });
+        let result = result.map_err(|error| error.at_location(statement.start))?;
+        self.warnings.extend(statement.warnings.iter().cloned());
+        Ok(result)
+    }
+
+    fn on_planner_thread<T: Send>(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> Result<T> + Send,
+    ) -> Result<T> {
+        let zone = self.options.time_zone().map(str::to_owned);
+        let database = self.catalog.space().database.clone();
+        stack::with_large(|| {
+            plan::zone::set_legacy_cast(self.options.has_legacy_casts());
+            plan::zone::set_local_paths(self.local_paths.clone());
+            plan::zone::with(zone.as_deref(), &database, || work(self))
+        })?
+    }
+
+    fn add_warnings(&self, graph: &mut JobGraph) {
+        let overridden = self
+            .options
+            .overrides_parallelism(self.requested_parallelism);
+        graph.warnings.extend(overridden);
+        let ignored = weir_connectors::ignored_kafka_properties(graph);
+        graph.warnings.extend(ignored);
     }
 
     fn execute_here(&mut self, statement: &Statement) -> Result<StatementResult> {
@@ -251,178 +354,6 @@ impl Session {
         Ok(ok(format!("'{key}' is set")))
     }
 
-    fn create_table(&mut self, create: &CreateTable) -> Result<StatementResult> {
-        if create.query.is_some() {
-            let (catalog, insert) = ctas::plan(&self.catalog, &self.options, create)?;
-            let job = self.job_in(&catalog, &[insert], JobKind::Insert)?;
-            self.catalog = catalog;
-            return Ok(job);
-        }
-        let path = self.catalog.path(&create.name)?;
-        let table = ddl::resolve(create, &self.catalog)?;
-        if ddl::is_taken(
-            &self.catalog,
-            &path,
-            create.temporary,
-            &create.name,
-            create.if_not_exists,
-        )? {
-            return Ok(ok(format!("'{path}' exists already")));
-        }
-        plan::table_schema(&self.catalog, &self.options, &table)
-            .map_err(|error| error.at(&create.name))?;
-        let table = Relation::Table(Box::new(table));
-        self.catalog.insert(&path.space, table);
-        Ok(ok(format!("table '{path}' is created")))
-    }
-
-    fn create_view(&mut self, create: &CreateView) -> Result<StatementResult> {
-        let path = self.catalog.path(&create.name)?;
-        if ddl::is_taken(
-            &self.catalog,
-            &path,
-            create.temporary,
-            &create.name,
-            create.if_not_exists,
-        )? {
-            return Ok(ok(format!("'{path}' exists already")));
-        }
-        let columns = plan::query_schema(&self.catalog, &self.options, &create.query)?;
-        if !create.columns.is_empty() && create.columns.len() != columns.len() {
-            let error = SqlError::new(format!(
-                "view '{}' declares {} columns, but its query returns {}",
-                path.name,
-                create.columns.len(),
-                columns.len()
-            ));
-            return Err(error.at(&create.name));
-        }
-        let names = create.columns.iter().map(|column| column.value.clone());
-        let view = View {
-            name: path.name.clone(),
-            temporary: create.temporary,
-            columns: names.collect(),
-            query: create.query.clone(),
-            text: create.text.clone(),
-            comment: create.comment.clone(),
-            space: self.catalog.space().clone(),
-        };
-        self.catalog.insert(&path.space, Relation::View(view));
-        Ok(ok(format!("view '{path}' is created")))
-    }
-
-    fn drop_relation(&mut self, drop: &Drop) -> Result<StatementResult> {
-        let path = self.catalog.path(&drop.name)?;
-        let kind = match (drop.temporary, drop.view) {
-            (true, true) => "temporary view",
-            (true, false) => "temporary table",
-            (false, true) => "view",
-            (false, false) => "table",
-        };
-        match self.catalog.get(&path) {
-            Some(existing) if existing.kind() == kind => {
-                self.catalog.remove(&path, drop.temporary);
-                Ok(ok(format!("{kind} '{path}' is dropped")))
-            }
-            Some(existing) if drop.if_exists && !hides(existing, drop) => {
-                Ok(ok(format!("there is no {kind} '{path}'")))
-            }
-            Some(existing) => {
-                let (actual, name) = (existing.kind(), &path.name);
-                Err(SqlError::new(format!("'{name}' is a {actual}"))
-                    .hint(format!("use DROP {} {name}", actual.to_uppercase()))
-                    .at(&drop.name))
-            }
-            None if drop.if_exists => Ok(ok(format!("there is no {kind} '{path}'"))),
-            None => {
-                let all = self.catalog.relations(&path.space);
-                let known = all.into_iter().filter(|other| other.kind() == kind);
-                let name = relation_name(&drop.name)?;
-                Err(SqlError::unknown(kind, name, known.map(Relation::name)))
-            }
-        }
-    }
-
-    fn alter_table(&mut self, alter: &AlterTable) -> Result<StatementResult> {
-        let path = self.catalog.path(&alter.name)?;
-        let table = match self.catalog.get_kept(&path) {
-            Some(Relation::Table(table)) => table,
-            Some(Relation::View(_)) => {
-                let error = SqlError::new(format!("'{path}' is a view"));
-                return Err(error.hint("use ALTER VIEW").at(&alter.name));
-            }
-            None if alter.if_exists => return Ok(ok(format!("there is no table '{path}'"))),
-            None if self.catalog.get_temporary(&path).is_some() => {
-                let error = SqlError::new(format!("cannot alter '{path}' because it is temporary"));
-                return Err(error.hint("drop it and create it again").at(&alter.name));
-            }
-            None => {
-                self.catalog.resolve(&alter.name)?;
-                return Err(SqlError::new(format!("table '{path}' does not exist")).at(&alter.name));
-            }
-        };
-        let altered = alter::altered(table, &alter.change).map_err(|e| e.at(&alter.name))?;
-        plan::table_schema(&self.catalog, &self.options, &altered)
-            .map_err(|error| error.at(&alter.name))?;
-        let table = Relation::Table(Box::new(altered));
-        if let TableChange::Rename(to) = &alter.change {
-            return self.rename(&path, to, table);
-        }
-        self.catalog.insert(&path.space, table);
-        Ok(ok(format!("table '{path}' is altered")))
-    }
-
-    /// Within its database, as in Flink.
-    fn rename(
-        &mut self,
-        path: &Path,
-        to: &ObjectName,
-        mut relation: Relation,
-    ) -> Result<StatementResult> {
-        let new = self.catalog.path(to)?;
-        if new.space != path.space {
-            let error = SqlError::new("RENAME cannot move a table or view to another database");
-            return Err(error.at(to));
-        }
-        ddl::is_taken(&self.catalog, &new, false, to, false)?;
-        match &mut relation {
-            Relation::Table(table) => table.name.clone_from(&new.name),
-            Relation::View(view) => view.name.clone_from(&new.name),
-        }
-        self.catalog.remove(path, false);
-        self.catalog.insert(&new.space, relation);
-        Ok(ok(format!("'{path}' is now '{new}'")))
-    }
-
-    fn alter_view(&mut self, alter: &AlterView) -> Result<StatementResult> {
-        let path = self.catalog.path(&alter.name)?;
-        let mut view = match self.catalog.get_kept(&path) {
-            Some(Relation::View(view)) => view.clone(),
-            Some(Relation::Table(_)) => {
-                let error = SqlError::new(format!("'{path}' is a table"));
-                return Err(error.hint("use ALTER TABLE").at(&alter.name));
-            }
-            None => {
-                let all = self.catalog.relations(&path.space);
-                let views = all.into_iter().filter(|other| other.kind() == "view");
-                let name = relation_name(&alter.name)?;
-                return Err(SqlError::unknown("view", name, views.map(Relation::name)));
-            }
-        };
-        if let Some(to) = &alter.rename {
-            return self.rename(&path, to, Relation::View(view));
-        }
-        if let Some((query, text)) = &alter.query {
-            plan::query_schema(&self.catalog, &self.options, query)?;
-            view.query.clone_from(query);
-            view.text.clone_from(text);
-            view.columns.clear();
-            view.space = self.catalog.space().clone();
-        }
-        self.catalog.insert(&path.space, Relation::View(view));
-        Ok(ok(format!("view '{path}' is altered")))
-    }
-
     fn job(&self, inserts: &[Insert], kind: JobKind) -> Result<StatementResult> {
         self.job_in(&self.catalog, inserts, kind)
     }
@@ -433,7 +364,7 @@ impl Session {
         inserts: &[Insert],
         kind: JobKind,
     ) -> Result<StatementResult> {
-        let name = self.job_name(inserts);
+        let name = self.job_name([(catalog, inserts)]);
         let graph = plan::plan_insert(catalog, &self.options, inserts, &name)?;
         Ok(StatementResult::Job(PlannedJob { graph, name, kind }))
     }
@@ -453,7 +384,7 @@ impl Session {
                 .hint("add IF NOT EXISTS, remove the file, or SET 'table.plan.force-recompile' = 'true'")
                 .at_location(file.location));
         }
-        let name = self.job_name(&compile.inserts);
+        let name = self.job_name([(&self.catalog, &compile.inserts[..])]);
         let graph = plan::plan_insert(&self.catalog, &self.options, &compile.inserts, &name)?;
         budget::check()?;
         plan_file::write(file, graph)?;
@@ -478,22 +409,21 @@ impl Session {
     }
 
     /// 'pipeline.name', or Flink's: "insert-into_default_catalog.default_database.t".
-    fn job_name(&self, inserts: &[Insert]) -> String {
+    fn job_name<'a>(
+        &self,
+        statements: impl IntoIterator<Item = (&'a Catalog, &'a [Insert])>,
+    ) -> String {
         if let Some(name) = self.options.pipeline_name() {
             return name.to_owned();
         }
-        let targets = inserts.iter().map(|insert| {
-            let target = self.catalog.path(&insert.target);
-            target.map_or_else(|_| String::new(), |path| path.to_string())
+        let targets = statements.into_iter().flat_map(|(catalog, inserts)| {
+            inserts.iter().map(move |insert| {
+                let target = catalog.path(&insert.target);
+                target.map_or_else(|_| String::new(), |path| path.to_string())
+            })
         });
         format!("insert-into_{}", targets.collect::<Vec<_>>().join(","))
     }
-}
-
-/// Whether a temporary relation is in front of the one that a DROP means.
-fn hides(relation: &Relation, drop: &Drop) -> bool {
-    let is_view = matches!(relation, Relation::View(_));
-    relation.is_temporary() && !drop.temporary && is_view == drop.view
 }
 
 fn ok(message: impl Into<String>) -> StatementResult {

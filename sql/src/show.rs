@@ -24,17 +24,13 @@ pub(crate) fn show(
     match what {
         Show::Tables(database, pattern) => {
             let space = space_of(catalog, database.as_ref())?;
-            let all = catalog.relations(&space);
-            let names = all.into_iter().map(Relation::name);
+            let names = catalog.relations(&space).into_keys();
             Ok(list("table name", matching(names, pattern.as_ref())))
         }
         Show::Views(database, pattern) => {
             let space = space_of(catalog, database.as_ref())?;
-            let all = catalog.relations(&space);
-            let views = all
-                .into_iter()
-                .filter(|relation| matches!(relation, Relation::View(_)));
-            let names = views.map(Relation::name);
+            let all = catalog.relations(&space).into_iter();
+            let names = all.filter_map(|(name, kind)| kind.ends_with("view").then_some(name));
             Ok(list("view name", matching(names, pattern.as_ref())))
         }
         Show::Partitions(name) => match catalog.resolve(name)? {
@@ -224,7 +220,13 @@ fn view_columns(
     view: &View,
 ) -> Result<Vec<ResolvedColumn>> {
     let catalog = catalog.within(&view.space);
-    let mut columns = plan::query_schema(&catalog, options, &view.query)?;
+    let mut columns =
+        plan::query_schema(&catalog, options, &view.query).map_err(|error| SqlError {
+            message: format!("view '{}': {}", view.name, error.message),
+            // The position is in the view's own statement.
+            position: None,
+            ..error
+        })?;
     for (column, name) in columns.iter_mut().zip(&view.columns) {
         column.name.clone_from(name);
     }
@@ -281,17 +283,22 @@ fn metadata_clause(name: &str, key: &str, is_virtual: bool) -> String {
     text
 }
 
+/// The value of an option or property, with anything masked that may be a secret.
+pub fn redact_option(key: &str, value: &str) -> String {
+    weir_connectors::redact_option("", key, value)
+}
+
 /// As a literal.
-fn string(text: &str) -> String {
+pub(crate) fn string(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
 /// As a name.
-fn quoted(name: &str) -> String {
+pub(crate) fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-fn quoted_list(names: &[String]) -> String {
+pub(crate) fn quoted_list(names: &[String]) -> String {
     names
         .iter()
         .map(|name| quoted(name))
@@ -310,8 +317,8 @@ fn whole_name(path: &Path) -> String {
         .join(".")
 }
 
-/// A statement that makes the table again, laid out as Flink's.
-fn create_table(table: &Table, path: &Path) -> String {
+/// The columns, watermark and primary key of a CREATE TABLE statement.
+pub(crate) fn table_elements(table: &Table, key_name: Option<&str>) -> Vec<String> {
     let mut elements: Vec<String> = table.columns.iter().map(column_clause).collect();
     if let Some(watermark) = &table.watermark {
         elements.push(format!(
@@ -321,12 +328,19 @@ fn create_table(table: &Table, path: &Path) -> String {
         ));
     }
     if !table.primary_key.is_empty() {
+        let constraint = key_name.map(|name| format!("CONSTRAINT {} ", quoted(name)));
         elements.push(format!(
-            "CONSTRAINT {} PRIMARY KEY ({}) NOT ENFORCED",
-            quoted(&alter::key_name(table)),
+            "{}PRIMARY KEY ({}) NOT ENFORCED",
+            constraint.unwrap_or_default(),
             quoted_list(&table.primary_key)
         ));
     }
+    elements
+}
+
+/// A statement that makes the table again, laid out as Flink's.
+fn create_table(table: &Table, path: &Path) -> String {
+    let elements = table_elements(table, Some(&alter::key_name(table)));
     let mut text = format!(
         "CREATE {}TABLE {} (\n  {}\n)\n",
         temporary(table.temporary),

@@ -1,5 +1,7 @@
 //! What CREATE, ALTER, DROP and USE do to catalogs and databases.
 
+use std::collections::BTreeMap;
+
 use sqlparser::ast::{Ident, ObjectName};
 
 use crate::catalog::{Catalog, Database, IN_MEMORY, NamedCatalog, Space};
@@ -18,10 +20,14 @@ pub(crate) fn change(catalog: &mut Catalog, change: &SpaceChange) -> Result<Stri
             comment,
             options,
         } => {
-            if catalog.catalogs().contains_key(&name.value) {
+            let full_name = [name.value.clone()];
+            if catalog.exists(&full_name) && !catalog.is_foreign(&full_name) {
                 return exists("catalog", name, *if_not_exists);
             }
-            let made = new_catalog(name, comment.clone(), options)?;
+            let mut made = new_catalog(name, comment.clone(), options)?;
+            if let Some(shared) = catalog.catalogs_mut().remove(&name.value) {
+                made.databases.extend(shared.databases);
+            }
             catalog.catalogs_mut().insert(name.value.clone(), made);
             Ok(format!("catalog '{}' is created", name.value))
         }
@@ -43,14 +49,13 @@ pub(crate) fn change(catalog: &mut Catalog, change: &SpaceChange) -> Result<Stri
             options,
         } => {
             let (space, ident) = new_space(catalog, name)?;
-            let mut database = Database::default();
-            database.comment.clone_from(comment);
-            database.options = options.iter().cloned().collect();
-            let databases = databases(catalog, &space)?;
-            if databases.contains_key(&space.database) {
+            if catalog.exists(&space.name()) && !catalog.is_foreign(&space.name()) {
                 return exists("database", &ident, *if_not_exists);
             }
-            databases.insert(space.database.clone(), database);
+            let database = databases(catalog, &space)?.entry(space.database.clone());
+            let database = database.or_default();
+            database.comment.clone_from(comment);
+            database.options = options.iter().cloned().collect();
             Ok(format!("database '{space}' is created"))
         }
         SpaceChange::AlterDatabase { name, options } => {
@@ -121,14 +126,19 @@ fn new_catalog(
         let error = SqlError::new(format!("unknown catalog option '{key}'"));
         return refused(error.did_you_mean(key, ["type", DEFAULT_DATABASE]));
     }
-    let database = made.options.get(DEFAULT_DATABASE);
-    let database = database.map_or("default", String::as_str).to_owned();
+    let database = default_database(&made.options);
     made.databases.insert(database, Database::default());
     Ok(made)
 }
 
+/// The first database of a catalog with these options.
+pub(crate) fn default_database(options: &BTreeMap<String, String>) -> String {
+    let database = options.get(DEFAULT_DATABASE);
+    database.map_or("default", String::as_str).to_owned()
+}
+
 /// `[catalog.]database` of which the catalog is there.
-fn new_space(catalog: &Catalog, name: &ObjectName) -> Result<(Space, Ident)> {
+pub(crate) fn new_space(catalog: &Catalog, name: &ObjectName) -> Result<(Space, Ident)> {
     let (in_catalog, ident) = match parts(name)?.as_slice() {
         [database] => (catalog.space().catalog.clone(), (*database).clone()),
         [in_catalog, database] => {
@@ -149,7 +159,7 @@ fn new_space(catalog: &Catalog, name: &ObjectName) -> Result<(Space, Ident)> {
 fn databases<'a>(
     catalog: &'a mut Catalog,
     space: &Space,
-) -> Result<&'a mut std::collections::BTreeMap<String, Database>> {
+) -> Result<&'a mut BTreeMap<String, Database>> {
     match catalog.catalogs_mut().get_mut(&space.catalog) {
         Some(found) => Ok(&mut found.databases),
         None => Err(SqlError::new(format!(
@@ -173,15 +183,11 @@ fn drop_database(
     if *catalog.space() == space {
         return Err(in_use("database", &Ident::new(&space.database)).at(name));
     }
-    let databases = databases(catalog, &space)?;
-    let is_empty = databases
-        .get(&space.database)
-        .is_none_or(Database::is_empty);
-    if !is_empty && !cascade {
+    if !catalog.is_empty(&space) && !cascade {
         let error = SqlError::new(format!("the database '{space}' is not empty"));
         return Err(error.hint("use DROP DATABASE ... CASCADE").at(name));
     }
-    databases.remove(&space.database);
+    databases(catalog, &space)?.remove(&space.database);
     Ok(format!("database '{space}' is dropped"))
 }
 

@@ -73,6 +73,21 @@ pub enum Statement {
     Query(Box<ast::Query>),
 }
 
+impl Statement {
+    /// Whether it can read or change a catalog.
+    pub fn uses_catalog(&self) -> bool {
+        !matches!(
+            self,
+            Self::Set { .. }
+                | Self::Reset(_)
+                | Self::ShowSettings
+                | Self::Jobs(_)
+                | Self::Jar(_)
+                | Self::ExecutePlan(_)
+        )
+    }
+}
+
 /// COMPILE [AND EXECUTE] PLAN 'file' [IF NOT EXISTS] FOR inserts
 #[derive(Debug, Clone)]
 pub struct CompilePlan {

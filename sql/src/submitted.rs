@@ -1,12 +1,36 @@
 //! Plans a whole script that was submitted to a cluster.
 
+use weir_common::local_paths::LocalPaths;
 use weir_proto::v1::JobGraph;
 
 use crate::budget::{Budget, Cancellation};
+use crate::catalog::SharedCatalog;
 use crate::error::{Result, SqlError};
 use crate::session::{Session, SessionDefaults, StatementResult};
 use crate::statement::{Spanned, Statement};
 use crate::{parse, stack};
+
+/// What a cluster provides for planning a script.
+#[derive(Debug, Clone, Default)]
+pub struct Environment {
+    /// Lets another thread stop the planner.
+    pub cancellation: Cancellation,
+    /// The script can read it. Its own definitions stay local.
+    pub catalog: SharedCatalog,
+    /// Restricts the schema files that the planner reads.
+    pub local_paths: LocalPaths,
+}
+
+impl Environment {
+    pub(crate) fn session(self, defaults: SessionDefaults, budget: Budget) -> Result<Session> {
+        let mut session = Session::new(defaults)?.limited_by(budget, self.local_paths);
+        if !self.catalog.is_empty() {
+            let reason = "only `weir sql --jobmanager` changes the shared catalog";
+            session.use_shared_catalog(self.catalog.read_only(reason));
+        }
+        Ok(session)
+    }
+}
 
 /// The jobs of a script: one for each INSERT and each STATEMENT SET. The output of other
 /// statements is discarded, and their warnings are added to a job's.
@@ -14,23 +38,23 @@ use crate::{parse, stack};
 /// # Errors
 /// The first mistake; a bare query, because nobody would receive its rows.
 pub fn plan_script(text: &str, defaults: SessionDefaults) -> Result<Vec<JobGraph>> {
-    plan_cancellable_script(text, defaults, Cancellation::default())
+    plan_script_in(text, defaults, Environment::default())
 }
 
-/// Like [`plan_script`], but another thread can stop it.
+/// Like [`plan_script`], on a cluster.
 ///
 /// # Errors
 /// As [`plan_script`], or if it was cancelled.
-pub fn plan_cancellable_script(
+pub fn plan_script_in(
     text: &str,
     defaults: SessionDefaults,
-    cancellation: Cancellation,
+    environment: Environment,
 ) -> Result<Vec<JobGraph>> {
     // Dropping the syntax trees needs the large stack too.
     stack::with_large(|| {
-        let mut budget = Budget::script(cancellation);
-        let statements = parse::parse_within(text, &mut budget)?;
-        jobs(Session::new(defaults)?.limited_by(budget), &statements)
+        let mut budget = Budget::script(environment.cancellation.clone());
+        let statements = parse::parse_within(text, None, &mut budget)?;
+        jobs(environment.session(defaults, budget)?, &statements)
     })?
 }
 
@@ -52,7 +76,7 @@ fn jobs(mut session: Session, statements: &[Spanned]) -> Result<Vec<JobGraph>> {
     Ok(graphs)
 }
 
-fn refusal(statement: &Statement) -> Option<SqlError> {
+pub(crate) fn refusal(statement: &Statement) -> Option<SqlError> {
     let (message, hint) = match statement {
         Statement::Query(_) => (
             "cannot submit a SELECT without a sink",

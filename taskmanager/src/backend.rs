@@ -7,6 +7,7 @@ use bytes::Bytes;
 use weir_common::config::S3Config;
 use weir_common::ids::{AttemptId, CheckpointId};
 use weir_common::key_group::{KeyGroup, KeyGroupRange};
+use weir_common::local_paths::LocalPaths;
 use weir_dataflow::state::Visit;
 use weir_dataflow::{Deferred, Error, KeyedState, Result, SnapshotTarget, StateTable, StateWrites};
 use weir_proto::v1;
@@ -137,6 +138,8 @@ pub struct SnapshotTargets {
     pub checkpoints: Option<Store>,
     /// Access to the folders of savepoints.
     pub s3: S3Config,
+    /// Restricts the directories of savepoints.
+    pub local_paths: LocalPaths,
     /// The right to use the network.
     pub transfers: Transfers,
     /// Small files of up to so many bytes together, of one operator instance, go into the manifest.
@@ -154,14 +157,23 @@ pub fn inline_bytes(options: &BTreeMap<String, String>) -> u64 {
     set.unwrap_or(INLINE_BYTES_DEFAULT).min(INLINE_BYTES_MOST)
 }
 
+/// Opens a checkpoint or savepoint directory, if jobs may use it.
+pub fn open_snapshots(url: &str, s3: &S3Config, paths: &LocalPaths) -> Result<Store> {
+    let store = Store::open(url, s3).map_err(|error| Error::Config(error.to_string()))?;
+    if let Some(path) = store.local_folder() {
+        let checked = paths.check_snapshot(path);
+        checked.map_err(|error| Error::Config(format!("checkpoint storage: {error}")))?;
+    }
+    Ok(store)
+}
+
 impl SnapshotTargets {
     /// Writes to where snapshots of this kind go; `None`: the job takes no checkpoints.
     pub fn uploader(&self, target: &SnapshotTarget) -> Result<Option<Uploader>> {
         let store = match target {
             SnapshotTarget::Checkpoint => self.checkpoints.clone(),
             SnapshotTarget::Savepoint(folder) => {
-                let store = Store::open(folder, &self.s3);
-                Some(store.map_err(|error| Error::Config(error.to_string()))?)
+                Some(open_snapshots(folder, &self.s3, &self.local_paths)?)
             }
         };
         Ok(store.map(|store| {

@@ -1,6 +1,7 @@
 //! `weir sql`: sets up the cluster and the session, then runs a script or the prompt.
 
 mod background;
+mod catalog;
 mod cells;
 mod completion;
 mod history;
@@ -28,6 +29,7 @@ use crate::embedded::EmbeddedCluster;
 use crate::roles::Interrupts;
 use crate::settings;
 use background::BackgroundJobs;
+pub use catalog::RemoteCatalog;
 pub use job::Interrupted;
 use job::JobRunner;
 pub use render::{Display, Renderer};
@@ -41,9 +43,13 @@ struct Input<'a> {
 }
 
 /// The command.
-pub async fn run(config: Config, command: SqlCommand) -> anyhow::Result<()> {
+pub async fn run(mut config: Config, command: SqlCommand) -> anyhow::Result<()> {
     let input = read_input(&command)?;
     let interrupts = Interrupts::catch()?;
+    if command.jobmanager.is_empty() {
+        // The embedded cluster runs for one user with that user's rights.
+        config.local_paths.allowed = None;
+    }
     let embedded = match command.jobmanager.is_empty() {
         true => Some(
             EmbeddedCluster::start(&config, command.parallelism.unwrap_or(1))
@@ -102,6 +108,7 @@ async fn open_shell(
     let addresses = match embedded {
         Some(cluster) => {
             config.tls = None;
+            config.auth = Default::default();
             vec![cluster.address()]
         }
         None => command.jobmanager.clone(),
@@ -129,6 +136,7 @@ async fn open_shell(
             default_parallelism: command.parallelism.unwrap_or(0),
             options: settings::merged(options, flags),
         })?,
+        catalog: (embedded.is_none()).then(|| RemoteCatalog::new(runner.client.for_service())),
         runner,
         format: command.format,
         result: command.result,
@@ -144,6 +152,7 @@ async fn run_input(shell: &mut SqlShell, input: &Input<'_>) -> anyhow::Result<()
         ran.with_context(|| format!("init file {}", path.display()))?;
     }
     let Some(script) = &input.script else {
+        shell.load_catalog().await?;
         return prompt::run(shell).await;
     };
     shell.run_statements(script).await?;

@@ -62,6 +62,7 @@ pub async fn run(shell: &mut SqlShell) -> anyhow::Result<()> {
     let mut editor = editor();
     loop {
         shell.detached.report_ended(&mut shell.runner).await;
+        shell.session.follow_shared_catalog();
         editor = editor.with_completer(Box::new(SqlCompleter::new(shell.session.names())));
         let signal;
         // The editor blocks; the cluster needs this thread.

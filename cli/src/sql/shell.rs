@@ -4,11 +4,12 @@ use std::io::Write;
 
 use weir_expr::Zone;
 use weir_proto::v1;
-use weir_sql::{JobStatement, PlannedQuery, Session, StatementResult};
+use weir_sql::{JobStatement, PlannedQuery, Session, Spanned, StatementResult};
 
 use super::background::BackgroundJobs;
+use super::catalog::RemoteCatalog;
 use super::cells::Row;
-use super::job::JobRunner;
+use super::job::{Interrupted, JobRunner};
 use super::render::{Display, print_rows};
 use crate::args::{ResultMode, RowFormat};
 use crate::job_lookup::resolve;
@@ -23,6 +24,8 @@ const TABLE_ROWS: usize = 1000;
 /// A session with the cluster that its jobs run on.
 pub struct SqlShell {
     pub session: Session,
+    /// Absent with an embedded cluster.
+    pub catalog: Option<RemoteCatalog>,
     pub runner: JobRunner,
     pub format: RowFormat,
     pub result: ResultMode,
@@ -37,7 +40,7 @@ impl SqlShell {
     /// Runs statements until one fails. Nothing runs if one of them cannot be parsed.
     pub async fn run_statements(&mut self, script: &str) -> anyhow::Result<()> {
         for statement in weir_sql::parse_script(script)? {
-            let result = self.session.execute(&statement)?;
+            let result = self.execute(&statement).await?;
             self.runner.warn(&self.session.take_warnings());
             match result {
                 StatementResult::Ok(_) => {}
@@ -57,6 +60,27 @@ impl SqlShell {
                     print_rows(self.format, &columns, None, &rows)?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    async fn execute(&mut self, statement: &Spanned) -> anyhow::Result<StatementResult> {
+        let catalog = self.catalog.as_mut();
+        let Some(catalog) = catalog.filter(|_| statement.statement.uses_catalog()) else {
+            return Ok(self.session.execute(statement)?);
+        };
+        tokio::select! {
+            result = catalog.execute(&mut self.session, statement) => result,
+            () = self.runner.interrupts.next() => {
+                Err(Interrupted("interrupted while waiting for the shared catalog").into())
+            }
+        }
+    }
+
+    /// Makes the shared catalog's names available for completion before the first statement.
+    pub async fn load_catalog(&mut self) -> anyhow::Result<()> {
+        if let Some(catalog) = &mut self.catalog {
+            self.session.use_shared_catalog(catalog.read().await?);
         }
         Ok(())
     }

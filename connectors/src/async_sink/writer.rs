@@ -8,6 +8,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
+use tracing::Instrument as _;
 use weir_dataflow::{Batch, Committer, Deferred, Error, Result, SinkWriter};
 
 use super::driver::{Command, Metrics, Shared, Start, run};
@@ -95,7 +96,7 @@ impl<E: Encode + 'static> AsyncSink<E> {
             encode,
             commands: Some(commands),
             shared,
-            task: context.runtime.spawn(run(connect, start)),
+            task: context.runtime.spawn(run(connect, start).in_current_span()),
             registration: Registration::default(),
             max_buffered,
             max_bytes,

@@ -7,6 +7,7 @@ use std::ops::Range;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use tokio::runtime::Handle;
+use weir_common::local_paths::{LocalPaths, PathError};
 use weir_dataflow::{Error, Result};
 use weir_snapshot::{Listed, SnapshotError, Store};
 
@@ -103,6 +104,28 @@ impl Files {
             system: "filesystem",
             message,
         })
+    }
+
+    /// Skips Weir's own files, so that a directory above a data directory can be read.
+    ///
+    /// # Errors
+    /// For a symbolic link that leaves the allowed directories.
+    pub(super) fn permitted(&self, listed: Vec<Listed>, paths: &LocalPaths) -> Result<Vec<Listed>> {
+        let Some(root) = self.store.local_folder().filter(|_| !listed.is_empty()) else {
+            return Ok(listed);
+        };
+        let mut checker = paths.checker();
+        let permit = |file: Listed| match checker.check(&root.join(&file.path)) {
+            Ok(()) => Some(Ok(file)),
+            Err(error @ PathError::Protected { .. }) => {
+                tracing::debug!("skipping a file: {error}");
+                None
+            }
+            Err(error) => Some(Err(Error::Config(format!(
+                "connector 'filesystem': {error}"
+            )))),
+        };
+        listed.into_iter().filter_map(permit).collect()
     }
 
     pub(super) fn url_of(&self, path: &str) -> String {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, Int64Array, StringArray, TimestampMillisecondArray};
 use arrow::datatypes::{Field, SchemaRef};
 use weir_common::limits::BATCH_ROWS;
+use weir_common::local_paths::LocalPaths;
 use weir_common::metric_names::DECODE_ERRORS;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Batch, Error, OperatorInfo, Result};
@@ -100,6 +101,7 @@ pub(super) struct Scan {
     done: BTreeSet<String>,
     begun: BTreeMap<String, u64>,
     own_output: OwnOutput,
+    local_paths: LocalPaths,
     next_split: u32,
 }
 
@@ -143,6 +145,7 @@ impl Scan {
             done,
             begun,
             own_output,
+            local_paths: context.access.local_paths.clone(),
             next_split: 0,
         })
     }
@@ -163,7 +166,9 @@ impl Scan {
                 None => files.list_existing()?,
             };
             listed.retain(|it| !self.own_output.contains(&it.path));
-            listed.retain(|it| self.owner.owns(&it.path) && self.done.insert(it.path.clone()));
+            listed.retain(|it| self.owner.owns(&it.path) && !self.done.contains(&it.path));
+            listed = files.permitted(listed, &self.local_paths)?;
+            listed.retain(|it| self.done.insert(it.path.clone()));
             listed.sort_by(|left, right| left.path.cmp(&right.path));
             let pruned = self.pruned(files, &listed);
             if !pruned.is_empty() {

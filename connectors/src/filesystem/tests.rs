@@ -89,6 +89,7 @@ fn files_that_are_looked_up_in_are_read_for_as_long_as_it_takes() {
         keys: vec![0],
         clock: Clock::System,
         s3: S3Config::default(),
+        access: crate::JobAccess::default(),
         job_options: Arc::default(),
         runtime: runtime(),
     };

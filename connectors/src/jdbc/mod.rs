@@ -31,6 +31,7 @@ use crate::options::OptionReader;
 use crate::registry::{Accepts, SinkDescription, SourceDescription};
 use crate::secrets::{SecretOption, is_sensitive};
 use options::JdbcOptions;
+pub(crate) use tls::ca_files;
 
 pub(crate) const SECRETS: &[SecretOption] = &[
     SecretOption::Value("password"),

@@ -31,6 +31,9 @@ pub(super) struct Tls {
 
 type Mode = (Encryption, Verification);
 
+/// The parameters that name a file with trusted certificates.
+const CA_FILE: [&str; 2] = ["sslrootcert", "serverSslCert"];
+
 const DISABLE: Mode = (Encryption::Disabled, Verification::None);
 const PREFER: Mode = (Encryption::Preferred, Verification::None);
 const REQUIRE: Mode = (Encryption::Required, Verification::None);
@@ -55,7 +58,7 @@ impl TlsParameters {
         let is_postgresql = scheme == "postgresql";
         let lowercase = value.to_ascii_lowercase();
         match (is_postgresql, key, lowercase.as_str()) {
-            (_, "sslrootcert" | "serverSslCert", _) => self.ca_file = Some(value.to_owned()),
+            _ if CA_FILE.contains(&key) => self.ca_file = Some(value.to_owned()),
             (true, "sslmode", mode) | (false, "sslMode", mode) => {
                 self.mode = Some(match mode {
                     "disable" | "disabled" => DISABLE,
@@ -115,6 +118,19 @@ pub(super) fn with_advice(message: String) -> String {
         ),
         false => message,
     }
+}
+
+/// The certificate files that a JDBC URL names.
+pub(crate) fn ca_files(url: &str) -> Vec<String> {
+    let query = url.split_once('?').map_or("", |(_, query)| query);
+    // Parsed as a URL, like the one that is connected to, because that drops tabs and fragments.
+    let Ok(url) = url::Url::parse(&format!("jdbc://host/?{query}")) else {
+        return Vec::new();
+    };
+    let files = url
+        .query_pairs()
+        .filter(|(key, _)| CA_FILE.contains(&&**key));
+    files.map(|(_, file)| file.into_owned()).collect()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, bounded};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::{JoinHandle, JoinSet};
+use tracing::Instrument as _;
 use weir_common::clock::Clock;
 use weir_dataflow::{Error, OperatorInfo, Result};
 
@@ -73,13 +74,14 @@ impl Fetcher {
             unread,
         };
         let waker = context.waker.clone();
-        let task = context.runtime.spawn(async move {
+        let fetch = async move {
             let _end = end;
             if let Err(error) = work.run(&sender, &waker, resolver, requested).await {
                 drop(sender.send(Err(error)).await);
                 waker.wake();
             }
-        });
+        };
+        let task = context.runtime.spawn(fetch.in_current_span());
         Self {
             fetched,
             readings: Some(readings),
@@ -182,7 +184,7 @@ impl Work {
             tokio::select! {
                 reading = requested.recv() => match reading {
                     Some(reading) => {
-                        readers.spawn(ShardReader::new(Arc::clone(&shared), reading).run());
+                        readers.spawn(ShardReader::new(Arc::clone(&shared), reading).run().in_current_span());
                     }
                     None => break,
                 },

@@ -334,6 +334,11 @@ impl SourceReader for KinesisSource {
         ))
     }
 
+    fn split_count(&self) -> Option<usize> {
+        let open = self.splits.iter().filter(|split| split.behind.is_some());
+        self.is_discovered.then(|| open.count())
+    }
+
     fn behind_ms(&self) -> Option<u64> {
         let splits = self.splits.iter();
         splits

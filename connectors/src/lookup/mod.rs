@@ -16,6 +16,7 @@ use weir_common::config::S3Config;
 use weir_dataflow::{LookupTable, OpenContext, OperatorInfo, Result};
 use weir_proto::v1;
 
+use crate::job_access::JobAccess;
 pub use options::{CacheKind, LookupOptions, PartialCache};
 pub(crate) use whole::WholeTable;
 
@@ -32,6 +33,8 @@ pub struct LookupContext {
     pub clock: Clock,
     /// Access to object stores.
     pub s3: S3Config,
+    /// The secrets and local paths of this process.
+    pub access: JobAccess,
     /// Flink configuration keys of the job (SET).
     pub job_options: Arc<BTreeMap<String, String>>,
     /// Where the table's futures run. Never the slot's thread.
@@ -40,13 +43,20 @@ pub struct LookupContext {
 
 impl LookupContext {
     /// From what an operator is opened with.
-    pub fn new(open: &OpenContext, schema: SchemaRef, keys: Vec<usize>, runtime: Handle) -> Self {
+    pub fn new(
+        open: &OpenContext,
+        schema: SchemaRef,
+        keys: Vec<usize>,
+        access: JobAccess,
+        runtime: Handle,
+    ) -> Self {
         Self {
             info: open.info.clone(),
             schema,
             keys,
             clock: open.clock.clone(),
             s3: open.s3.clone(),
+            access,
             job_options: Arc::clone(&open.job_options),
             runtime,
         }

@@ -7,6 +7,7 @@ use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument as _;
 use weir_dataflow::{Error, LookupFuture, LookupRows, LookupTable, Result};
 use weir_proto::v1;
 
@@ -65,7 +66,7 @@ impl Requests {
 impl LookupTable for Requests {
     fn lookup(&self, keys: RecordBatch) -> LookupFuture {
         let (table, policy) = (Arc::clone(&self.table), self.policy.clone());
-        let task = self.runtime.spawn(async move {
+        let work = async move {
             let answer = policy.until_found(table.as_ref(), keys);
             match tokio::time::timeout(policy.timeout, answer).await {
                 Ok(answer) => answer,
@@ -74,7 +75,8 @@ impl LookupTable for Requests {
                     policy.timeout.as_millis()
                 ))),
             }
-        });
+        };
+        let task = self.runtime.spawn(work.in_current_span());
         let task = AbortOnDropHandle::new(task);
         Box::pin(async move {
             task.await

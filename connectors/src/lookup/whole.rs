@@ -127,6 +127,7 @@ impl Reading {
             schema,
             clock,
             s3,
+            access,
             job_options,
             runtime,
             ..
@@ -145,6 +146,7 @@ impl Reading {
             waker: SlotWaker::new(parker.unparker().clone()),
             clock,
             s3,
+            access,
             job_options,
             runtime,
         })?;
@@ -267,6 +269,7 @@ mod tests {
             keys: vec![1],
             clock: Clock::System,
             s3: S3Config::default(),
+            access: crate::JobAccess::default(),
             job_options: Arc::default(),
             runtime: runtime(),
         };

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use raft::prelude::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use rocksdb::{DB, IteratorMode, Options, WriteBatch, WriteOptions};
+use weir_common::local_paths::create_data_directory;
 
 use crate::meta::version::Unreadable;
 
@@ -127,7 +128,7 @@ impl LogStore {
             path: path.to_owned(),
             message,
         };
-        std::fs::create_dir_all(path).map_err(|error| fail(error.to_string()))?;
+        create_data_directory(path).map_err(|error| fail(error.to_string()))?;
         let db = DB::open(&options(), path).map_err(|error| match error.into_string() {
             taken if taken.contains("lock file") || taken.contains("lock hold by") => {
                 fail(format!(

@@ -454,6 +454,10 @@ fn entry(key: &str) -> Result<(&str, Kind)> {
 /// Key and value as they are kept.
 pub(super) fn check<'k>(key: &'k str, value: &str) -> Result<(&'k str, String)> {
     let (known, kind) = entry(key)?;
+    if weir_common::secrets::has_reference(value) {
+        let error = SqlError::new(format!("the setting '{known}' cannot refer to a secret"));
+        return Err(error.hint("secrets are resolved only in the options of tables"));
+    }
     let value = older_value(known, value);
     match kind.check(value) {
         Ok(value) => Ok((known, value)),

@@ -17,6 +17,8 @@ use super::{errors, words};
 use crate::dialect::FlinkDialect;
 use crate::error::{Result, SqlError};
 use crate::options::parse_duration_ms;
+use crate::properties::{self, Properties};
+use crate::show::string;
 use crate::statement::{CreateTable, ExplainTarget, Insert, Statement};
 
 /// Flink's hints of a SELECT that choose how a join of a batch job is done, or one of several plans that give the same rows.
@@ -66,6 +68,16 @@ impl Pending {
             }
         }
         pending
+    }
+
+    /// Replaces the properties in the option values of the hints before `end`.
+    pub(crate) fn substitute(&mut self, properties: &Properties, end: Location) -> Result<()> {
+        let hints = self.hints.values_mut();
+        let hints = hints.take_while(|(place, _)| end.line == 0 || *place < end);
+        for (place, text) in hints.filter(|(_, text)| text.contains("${")) {
+            *text = substituted(text, properties).map_err(|error| error.at_location(*place))?;
+        }
+        Ok(())
     }
 
     /// Puts the hints of a statement into its tree.
@@ -270,6 +282,23 @@ fn options(text: &str) -> Result<Vec<(String, String)>> {
         }
     }
     Ok(options)
+}
+
+/// The hints of a SELECT stay in the tree as text, so values are written back as literals.
+fn substituted(text: &str, properties: &Properties) -> Result<String> {
+    let item = |(key, value): &(String, Option<String>)| {
+        let Some(value) = value else {
+            return Ok(string(key));
+        };
+        let value = properties::substitute(value, properties)?;
+        Ok(format!("{} = {}", string(key), string(&value)))
+    };
+    let hint = |hint: &Hint| {
+        let items = hint.items.iter().map(item).collect::<Result<Vec<_>>>()?;
+        Ok(format!("{}({})", hint.name, items.join(", ")))
+    };
+    let hints = parse(text)?.iter().map(hint).collect::<Result<Vec<_>>>()?;
+    Ok(hints.join(", "))
 }
 
 /// SQL text with the secret option values in its hints masked.

@@ -31,5 +31,5 @@ mod tests;
 #[cfg(test)]
 mod window_tests;
 
-pub(crate) use script::parse_within;
 pub use script::{is_complete, parse_script};
+pub(crate) use script::{parse_stored, parse_within};

@@ -16,7 +16,8 @@ use super::{
 use crate::budget::{self, Budget};
 use crate::dialect::FlinkDialect;
 use crate::error::{Result, SqlError};
-use crate::statement::Spanned;
+use crate::properties::{self, Properties};
+use crate::statement::{Spanned, Statement};
 
 /// Operators that may stand in one list element; each makes the tree one deeper.
 const OPERATORS: usize = 1000;
@@ -32,11 +33,15 @@ const DOLLAR: &str = "\u{E024}";
 /// # Errors
 /// The first statement that is not Flink SQL, or is not built yet; positions are those of the whole script.
 pub fn parse_script(text: &str) -> Result<Vec<Spanned>> {
-    crate::stack::with_large(|| parse_within(text, &mut Budget::interactive()))?
+    crate::stack::with_large(|| parse_within(text, None, &mut Budget::interactive()))?
 }
 
 /// Parses on the current thread, which needs a large stack. The script has the budget of one statement.
-pub(crate) fn parse_within(text: &str, budget: &mut Budget) -> Result<Vec<Spanned>> {
+pub(crate) fn parse_within(
+    text: &str,
+    properties: Option<&Properties>,
+    budget: &mut Budget,
+) -> Result<Vec<Spanned>> {
     if text.len() > SQL_SCRIPT_BYTES {
         return Err(SqlError::new(format!(
             "the script is too large: {} bytes, but the limit is {SQL_SCRIPT_BYTES}",
@@ -44,7 +49,13 @@ pub(crate) fn parse_within(text: &str, budget: &mut Budget) -> Result<Vec<Spanne
         )));
     }
     let text = &*line_ends::normalized(text);
-    budget.apply(|| parse_tokens(text, tokenize(text)?))
+    budget.apply(|| parse_tokens(text, tokenize(text)?, properties))
+}
+
+/// Parses a definition of the shared catalog, within the budget of the statement that uses it.
+pub(crate) fn parse_stored(text: &str) -> Result<Vec<Spanned>> {
+    let text = &*line_ends::normalized(text);
+    parse_tokens(text, tokenize(text)?, None)
 }
 
 /// Whether a line-wise reader may stop: there is a statement and the last one ends with a semicolon (of its END, in a statement set).
@@ -177,7 +188,11 @@ fn is_end(parser: &Parser) -> bool {
     ends && (is_word_at(parser, 0, "QUIT") || is_word_at(parser, 0, "EXIT"))
 }
 
-fn parse_tokens(text: &str, tokens: Vec<TokenWithSpan>) -> Result<Vec<Spanned>> {
+fn parse_tokens(
+    text: &str,
+    tokens: Vec<TokenWithSpan>,
+    properties: Option<&Properties>,
+) -> Result<Vec<Spanned>> {
     let source = Source::new(text);
     let mut hints = Pending::collect(&tokens);
     let tokens = short_queries::expand(without_lateral(tokens));
@@ -207,6 +222,10 @@ fn parse_tokens(text: &str, tokens: Vec<TokenWithSpan>) -> Result<Vec<Spanned>> 
             misspelt::explain(deepest(error, &tokens, start).at_location(end), &tokens)
         })?;
         foreign::check_statement(&statement).map_err(|error| error.at_location(start))?;
+        if let Some(properties) = properties {
+            substitute(&mut statement, properties, &tokens, start)?;
+            hints.substitute(properties, parser.peek_token_ref().span.start)?;
+        }
         hints.attach(&mut statement, parser.peek_token_ref().span.start)?;
         let text = source.between(start, parser.peek_token_ref().span.start);
         statements.push(Spanned {
@@ -216,6 +235,25 @@ fn parse_tokens(text: &str, tokens: Vec<TokenWithSpan>) -> Result<Vec<Spanned>> 
             warnings: hints.take_warnings(),
         });
     }
+}
+
+/// Replaces the properties in the option values of the statement at `start`.
+fn substitute(
+    statement: &mut Statement,
+    properties: &Properties,
+    tokens: &[TokenWithSpan],
+    start: Location,
+) -> Result<()> {
+    for value in properties::option_values(statement) {
+        let substituted = properties::substitute(value, properties).map_err(|error| {
+            let literal = Token::SingleQuotedString(value.clone());
+            let mut later = tokens.iter().filter(|token| token.span.start >= start);
+            let found = later.find(|token| token.token == literal);
+            error.at_location(found.map_or(start, |token| token.span.start))
+        })?;
+        *value = substituted;
+    }
+    Ok(())
 }
 
 /// LATERAL in front of UNNEST says what is so anyway, and sqlparser would read UNNEST as the name of a function behind it.

@@ -43,6 +43,7 @@ mod match_recognize;
 mod match_values;
 mod match_watermark;
 mod materialize;
+mod merged;
 mod multi_join;
 mod nested;
 mod nested_enforcer;
@@ -91,6 +92,7 @@ use weir_proto::v1::sink::NestedEnforcer;
 use weir_proto::v1::{self, JobGraph};
 
 use self::lower::{Lowering, Settings};
+pub(crate) use self::merged::plan_merged;
 use self::query::Planner;
 use self::rel::{Column, RelOp, RelRef};
 use self::sink::SinkPlan;

@@ -10,7 +10,7 @@ use weir_dataflow::types::LogicalField;
 use super::call::implicit_cast;
 use super::expr::Analyzer;
 use super::fold::fold;
-use super::rel::{Column, RelOp, RelRef, expr_schema};
+use super::rel::{Column, RelOp, RelRef, Scan, expr_schema};
 use super::scope::Scope;
 use super::sink::SinkPlan;
 use crate::catalog::Table;
@@ -61,8 +61,12 @@ fn check(index: usize, sinks: &[SinkPlan]) -> Result<()> {
     };
     // The sink replaces its files when its own input has ended, while other queries may still be reading.
     let others = sinks.iter().enumerate().filter(|(at, _)| *at != index);
-    let read = tables_read(others.map(|(_, other)| &other.rel).collect());
-    match read.into_iter().find(is_replaced) {
+    let read = scans(others.map(|(_, other)| &other.rel).collect());
+    match read
+        .into_iter()
+        .map(|scan| scan.table.as_ref())
+        .find(is_replaced)
+    {
         None => Ok(()),
         Some(table) => Err(SqlError::new(format!(
             "INSERT OVERWRITE replaces the files of table '{}', which another INSERT of the \
@@ -137,16 +141,16 @@ fn static_value((insert, sink): (&Insert, &SinkPlan), column: &Column) -> Option
     Some(default.map_or(DEFAULT_PARTITION, String::as_str).to_owned())
 }
 
-fn tables_read(mut pending: Vec<&RelRef>) -> Vec<&Table> {
-    let (mut tables, mut seen) = (Vec::new(), HashSet::new());
+pub(super) fn scans(mut pending: Vec<&RelRef>) -> Vec<&Scan> {
+    let (mut found, mut seen) = (Vec::new(), HashSet::new());
     while let Some(rel) = pending.pop() {
         if !seen.insert(Arc::as_ptr(rel)) {
             continue;
         }
         if let RelOp::Scan(scan) = &rel.op {
-            tables.push(scan.table.as_ref());
+            found.push(scan);
         }
         pending.extend(rel.inputs());
     }
-    tables
+    found
 }

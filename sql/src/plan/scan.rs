@@ -40,7 +40,8 @@ impl Planner<'_> {
 
 /// The table with the content of its formats' schema files in its options, so that task managers do not need the files.
 pub(super) fn with_embedded_schemas(table: &Table) -> Result<Table> {
-    let options = weir_connectors::format::with_embedded_schemas(&table.options)
+    let paths = super::zone::local_paths();
+    let options = weir_connectors::format::with_embedded_schemas(&table.options, &paths)
         .map_err(|error| in_table(table, SqlError::new(error.to_string())))?;
     Ok(Table {
         options,

@@ -5,10 +5,22 @@
 
 use std::cell::{Cell, RefCell};
 
+use weir_common::local_paths::LocalPaths;
+
 thread_local! {
     static ZONE: RefCell<Option<String>> = const { RefCell::new(None) };
     static DATABASE: RefCell<String> = const { RefCell::new(String::new()) };
     static LEGACY_CAST: Cell<bool> = const { Cell::new(false) };
+    static LOCAL_PATHS: RefCell<LocalPaths> = RefCell::default();
+}
+
+/// Restricts the schema files of the statement that this thread plans.
+pub(crate) fn set_local_paths(paths: LocalPaths) {
+    LOCAL_PATHS.set(paths);
+}
+
+pub(super) fn local_paths() -> LocalPaths {
+    LOCAL_PATHS.with_borrow(Clone::clone)
 }
 
 /// Sets 'table.exec.legacy-cast-behaviour' for the statement that this thread plans.

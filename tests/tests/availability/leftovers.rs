@@ -36,10 +36,14 @@ fn the_data_directory_is_empty_after_jobs_are_cancelled_stopped_or_finished() {
     has_copies(&cluster, &job, true);
     cluster.wait_for_state(&job, "FINISHED", WAIT).unwrap();
     has_copies(&cluster, &job, false);
-    eventually("only `lock` and `copies` are left", WAIT, || {
-        let entries = std::fs::read_dir(cluster.dir.path().join("tm0")).ok()?;
-        (entries.count() == 2).then_some(())
-    })
+    eventually(
+        "only the marker, `lock` and `copies` are left",
+        WAIT,
+        || {
+            let entries = std::fs::read_dir(cluster.dir.path().join("tm0")).ok()?;
+            (entries.count() == 3).then_some(())
+        },
+    )
     .unwrap();
 }
 

@@ -72,6 +72,7 @@ impl Overwrite {
             pending: PendingFiles::new(store, context),
             partitioner,
             success_file,
+            local_paths: context.access.local_paths.clone(),
         };
         let state = Mutex::default();
         Self { replacement, state }

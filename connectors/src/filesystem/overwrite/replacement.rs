@@ -16,6 +16,7 @@ use std::path::Path;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
+use weir_common::local_paths::LocalPaths;
 use weir_dataflow::{Error, Result};
 use weir_snapshot::{Listed, SnapshotError, Store};
 
@@ -73,6 +74,7 @@ pub(super) struct Replacement {
     pub pending: PendingFiles,
     pub partitioner: Partitioner,
     pub success_file: Option<String>,
+    pub local_paths: LocalPaths,
 }
 
 impl Replacement {
@@ -156,6 +158,7 @@ impl Replacement {
         };
         if let Some(root) = self.store().local_folder() {
             refuse_links(root, &plan.old)?;
+            refuse_protected(root, &plan.old, &self.local_paths)?;
         }
         let content = split_state::encode(&plan)?;
         self.wait(self.store().create_new(&note(sink, PLAN), content))?;
@@ -241,6 +244,19 @@ fn old_files(listed: &[Listed], new: &[Committable], partitioner: &Partitioner) 
         }
     }
     old
+}
+
+fn refuse_protected(root: &Path, old: &[OldFile], paths: &LocalPaths) -> Result<()> {
+    let mut checker = paths.checker();
+    let mut files = old.iter().map(|file| root.join(&file.path));
+    files
+        .try_for_each(|file| checker.check(&file))
+        .map_err(|error| {
+            Error::Config(format!(
+                "INSERT OVERWRITE cannot replace the files in {}: {error}",
+                root.display()
+            ))
+        })
 }
 
 /// Listings follow symbolic links, so a file in a linked directory may belong to another table. A link to a file is harmless: deleting

@@ -12,6 +12,7 @@ use prost::Message as _;
 use prost_reflect::prost_types::{FileDescriptorProto, FileDescriptorSet};
 use prost_reflect::{DescriptorPool, FileDescriptor};
 use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver};
+use weir_common::local_paths::LocalPaths;
 use weir_dataflow::{Error, Result};
 
 use super::java::{INLINE_FILE, find_message};
@@ -30,20 +31,20 @@ type Options = BTreeMap<String, String>;
 ///
 /// # Errors
 /// If a file cannot be read or compiled, or lacks the table's message type.
-pub fn with_embedded_schemas(options: &Options) -> Result<Options> {
+pub fn with_embedded_schemas(options: &Options, paths: &LocalPaths) -> Result<Options> {
     let mut options = options.clone();
     for part in ["", "key.", "value."] {
         if options
             .get(&format!("{part}format"))
             .is_some_and(|name| name.trim() == "protobuf")
         {
-            embed(&mut options, &format!("{part}protobuf."))?;
+            embed(&mut options, &format!("{part}protobuf."), paths)?;
         }
     }
     Ok(options)
 }
 
-fn embed(options: &mut Options, prefix: &str) -> Result<()> {
+fn embed(options: &mut Options, prefix: &str, paths: &LocalPaths) -> Result<()> {
     let key = |name: &str| format!("{prefix}{name}");
     let sources = [PROTO_FILE, DESCRIPTOR_SET_FILE, SCHEMA, DESCRIPTOR_SET].into_iter();
     let given: Vec<&str> = sources
@@ -61,8 +62,8 @@ fn embed(options: &mut Options, prefix: &str) -> Result<()> {
     };
     let value = options.remove(&key(source)).unwrap_or_default();
     let import_paths = options.remove(&key(IMPORT_PATHS)).unwrap_or_default();
-    let pool =
-        load(source, &value, &import_paths).map_err(|reason| invalid(&key(source), &reason))?;
+    let pool = load(source, &value, &import_paths, paths)
+        .map_err(|reason| invalid(&key(source), &reason))?;
     let message = find_message(&pool, class_name.trim());
     let message = message.map_err(|reason| invalid(&key(MESSAGE_CLASS_NAME), &reason))?;
     let set = descriptor_set(message.parent_file()).encode_to_vec();
@@ -74,6 +75,7 @@ fn load(
     source: &str,
     value: &str,
     import_paths: &str,
+    paths: &LocalPaths,
 ) -> std::result::Result<DescriptorPool, String> {
     let roots = import_paths
         .split(';')
@@ -82,19 +84,19 @@ fn load(
         .map(local_path)
         .collect::<std::result::Result<Vec<_>, _>>()?;
     if source == SCHEMA {
-        return compile(INLINE_FILE, value.to_owned(), roots);
+        return compile(INLINE_FILE, value.to_owned(), roots, paths);
     }
     let path = local_path(value)?;
     if source == DESCRIPTOR_SET_FILE {
-        return pool_of(&read(&path)?);
+        return pool_of(&read(&path, paths)?);
     }
-    let text = read_text(&path)?;
+    let text = read_text(&path, paths)?;
     roots.extend(path.parent().map(Path::to_owned));
     let name = roots
         .iter()
         .find_map(|root| path.strip_prefix(root).ok())
         .unwrap_or(&path);
-    compile(&name.to_string_lossy(), text, roots)
+    compile(&name.to_string_lossy(), text, roots, paths)
 }
 
 fn local_path(text: &str) -> std::result::Result<PathBuf, String> {
@@ -108,7 +110,8 @@ fn local_path(text: &str) -> std::result::Result<PathBuf, String> {
     }
 }
 
-fn read(path: &Path) -> std::result::Result<Vec<u8>, String> {
+fn read(path: &Path, paths: &LocalPaths) -> std::result::Result<Vec<u8>, String> {
+    paths.check(path).map_err(|error| error.to_string())?;
     let mut bytes = Vec::new();
     let file = std::fs::File::open(path);
     match file.and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)) {
@@ -122,8 +125,8 @@ fn read(path: &Path) -> std::result::Result<Vec<u8>, String> {
     }
 }
 
-fn read_text(path: &Path) -> std::result::Result<String, String> {
-    let text = weir_common::text::decode(&read(path)?);
+fn read_text(path: &Path, paths: &LocalPaths) -> std::result::Result<String, String> {
+    let text = weir_common::text::decode(&read(path, paths)?);
     text.map_err(|error| format!("cannot read '{}': {error}", path.display()))
 }
 
@@ -131,12 +134,14 @@ fn compile(
     name: &str,
     text: String,
     roots: Vec<PathBuf>,
+    paths: &LocalPaths,
 ) -> std::result::Result<DescriptorPool, String> {
     let mut resolver = ChainFileResolver::new();
     resolver.add(GoogleFileResolver::new());
     resolver.add(Sources {
         main: (name.to_owned(), text),
         roots,
+        paths: paths.clone(),
     });
     let mut compiler = protox::Compiler::with_file_resolver(resolver);
     match compiler.open_file(name) {
@@ -153,6 +158,7 @@ fn compile(
 struct Sources {
     main: (String, String),
     roots: Vec<PathBuf>,
+    paths: LocalPaths,
 }
 
 impl FileResolver for Sources {
@@ -163,7 +169,7 @@ impl FileResolver for Sources {
             let mut paths = self.roots.iter().map(|root| root.join(name));
             let path = paths.find(|path| path.is_file());
             let path = path.ok_or_else(|| protox::Error::file_not_found(name))?;
-            read_text(&path).map_err(protox::Error::new)?
+            read_text(&path, &self.paths).map_err(protox::Error::new)?
         };
         if nesting(&text) > MAX_NESTING {
             let reason = format!("'{name}' is nested more than {MAX_NESTING} levels deep");

@@ -30,7 +30,7 @@ const PROTO2: &str = r#"syntax = "proto2";
     }"#;
 
 fn read_format(given: &BTreeMap<String, String>) -> Result<Format> {
-    let embedded = with_embedded_schemas(given)?;
+    let embedded = with_embedded_schemas(given, &Default::default())?;
     let reader = OptionReader::new("test", &embedded);
     let format = Format::required(&reader, "")?;
     reader.finish().map(|()| format)

@@ -65,6 +65,7 @@ impl Test {
             keys: vec![1],
             clock: clock.clone(),
             s3: S3Config::default(),
+            access: crate::JobAccess::default(),
             job_options: Arc::default(),
             runtime: runtime(),
         };

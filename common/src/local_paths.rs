@@ -1,0 +1,256 @@
+//! Decides which local files and directories a job may use.
+//!
+//! Paths are compared after resolving symbolic links, at the time of each check, because mounted
+//! secrets and certificates are rotated by replacing links.
+
+mod resolve;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::fs::{self, DirBuilder, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::config::Config;
+use resolve::resolve;
+
+/// Identifies a data directory to other processes on the host, whose configurations may differ.
+const DATA_MARKER: &str = ".weir-data-dir";
+/// The environment of a process, and the token of a pod's service account.
+const SYSTEM_CREDENTIALS: [&str; 2] = ["/proc", "/var/run/secrets/kubernetes.io"];
+const CHECKPOINT_SETTINGS: [&str; 2] = ["execution.checkpointing.dir", "state.checkpoints.dir"];
+const SAVEPOINT_SETTINGS: [&str; 2] = [
+    "execution.checkpointing.savepoint-dir",
+    "state.savepoints.dir",
+];
+/// The default storage of applications, in the checkpoint directory or a data directory.
+const APPLICATIONS: &str = "applications";
+const DATA_DIRECTORY: &str = "a data directory of Weir";
+
+/// Why a job cannot use a path.
+#[derive(Debug, thiserror::Error)]
+pub enum PathError {
+    /// It holds the cluster's own data or credentials.
+    #[error(
+        "the path {} is not allowed, because it is {}{reason}; use another location",
+        path.display(),
+        if *is_inside { "in " } else { "" }
+    )]
+    Protected {
+        /// As the job names it.
+        path: PathBuf,
+        /// What the protected location is.
+        reason: &'static str,
+        /// The path is below that location.
+        is_inside: bool,
+    },
+    /// It is outside of `local_paths.allowed`.
+    #[error(
+        "the path {} is not allowed, because it is outside of 'local_paths.allowed' ({allowed}); \
+         use an allowed directory, or ask the administrator to add this one",
+        path.display()
+    )]
+    NotListed {
+        /// As the job names it.
+        path: PathBuf,
+        /// The allowed directories.
+        allowed: String,
+    },
+    /// Its target is unknown, for example because of a loop of links.
+    #[error("cannot resolve the path {}: {error}", path.display())]
+    Unresolved {
+        /// As the job names it.
+        path: PathBuf,
+        /// The system's error.
+        error: io::Error,
+    },
+}
+
+/// The policy of a process. The default allows every path. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct LocalPaths(Option<Arc<Rules>>);
+
+#[derive(Debug, Clone)]
+struct Rules {
+    allowed: Option<Vec<PathBuf>>,
+    protected: Vec<(PathBuf, &'static str)>,
+    /// Directories that the administrator has chosen for checkpoints and savepoints.
+    snapshots: Vec<PathBuf>,
+}
+
+impl LocalPaths {
+    /// The policy of a job manager or task manager. Does no I/O.
+    pub fn new(config: &Config) -> Self {
+        let mut protected = Vec::new();
+        let mut protect = |paths: &[PathBuf], reason: &'static str| {
+            protected.extend(paths.iter().map(|path| (path.clone(), reason)));
+        };
+        let data = [&config.jobmanager.data_dir, &config.taskmanager.data_dir];
+        protect(&data.map(PathBuf::clone), DATA_DIRECTORY);
+        let key = config.tls.as_ref().and_then(|tls| tls.key.clone());
+        protect(key.as_slice(), "the cluster's TLS key");
+        protect(&config.auth.files(), "a file with credentials");
+        let file = &config.local_paths.config_file;
+        protect(file.as_slice(), "the configuration file of Weir");
+        protect(&config.secrets.directories, "a directory of secrets");
+        let system = SYSTEM_CREDENTIALS.map(PathBuf::from);
+        protect(&system, "a system directory with credentials");
+        let denied = &config.local_paths.denied;
+        protect(denied, "a location listed in 'local_paths.denied'");
+        let setting = |key: &&str| local(config.job_defaults.get(*key)?);
+        let checkpoints: Vec<_> = CHECKPOINT_SETTINGS.iter().filter_map(setting).collect();
+        let mut applications: Vec<_> = checkpoints.iter().map(|it| it.join(APPLICATIONS)).collect();
+        applications.extend(config.applications.storage.as_deref().and_then(local));
+        protect(&applications, "the storage of applications");
+        let savepoints = SAVEPOINT_SETTINGS.iter().filter_map(setting);
+        Self(Some(Arc::new(Rules {
+            allowed: config.local_paths.allowed.clone(),
+            protected,
+            snapshots: savepoints.chain(checkpoints).chain(applications).collect(),
+        })))
+    }
+
+    /// Also allows checkpoints and savepoints in `directory`.
+    pub fn with_snapshots_in(mut self, directory: &Path) -> Self {
+        if let Some(rules) = &mut self.0 {
+            Arc::make_mut(rules).snapshots.push(directory.to_owned());
+        }
+        self
+    }
+
+    /// Checks a path that a job reads or writes. It need not exist. Blocks.
+    ///
+    /// # Errors
+    /// If the job may not use it.
+    pub fn check(&self, path: &Path) -> Result<(), PathError> {
+        self.checker().check(path)
+    }
+
+    /// Like [`Self::check`], but also allows the configured checkpoint and savepoint directories.
+    ///
+    /// # Errors
+    /// If the job may not use it.
+    pub fn check_snapshot(&self, path: &Path) -> Result<(), PathError> {
+        self.checker().decide(path, true)
+    }
+
+    /// For checking many paths at once, such as a directory listing. Blocks.
+    pub fn checker(&self) -> Checker {
+        let real = |path: &PathBuf| resolve(path).unwrap_or_else(|_| path.clone());
+        let resolved = |rules: &Arc<Rules>| Rules {
+            allowed: (rules.allowed.as_ref()).map(|all| all.iter().map(real).collect()),
+            protected: (rules.protected.iter())
+                .map(|(path, reason)| (real(path), *reason))
+                .collect(),
+            snapshots: rules.snapshots.iter().map(real).collect(),
+        };
+        Checker {
+            rules: self.0.as_ref().map(resolved),
+            marked: HashMap::new(),
+        }
+    }
+}
+
+/// The policy with its symbolic links resolved once.
+pub struct Checker {
+    rules: Option<Rules>,
+    /// Whether a directory has the data marker.
+    marked: HashMap<PathBuf, bool>,
+}
+
+impl Checker {
+    /// See [`LocalPaths::check`].
+    ///
+    /// # Errors
+    /// If the job may not use the path.
+    pub fn check(&mut self, path: &Path) -> Result<(), PathError> {
+        self.decide(path, false)
+    }
+
+    fn decide(&mut self, given: &Path, is_snapshot: bool) -> Result<(), PathError> {
+        let Some(rules) = &self.rules else {
+            return Ok(());
+        };
+        let path = given.to_owned();
+        let real = match resolve(given) {
+            Ok(real) => real,
+            Err(error) => return Err(PathError::Unresolved { path, error }),
+        };
+        let mut is_snapshot_root = |directory: &Path| {
+            let is_data = |parent: &Path| is_marked(&mut self.marked, parent);
+            rules.snapshots.iter().any(|root| root == directory)
+                || (directory.ends_with(APPLICATIONS) && directory.parent().is_some_and(is_data))
+        };
+        let root = real
+            .ancestors()
+            .find(|it| is_snapshot && is_snapshot_root(it));
+        // A snapshot directory lifts the protection around it, but none inside of it.
+        for location in real.ancestors().take_while(|it| Some(*it) != root) {
+            let listed = rules.protected.iter().find(|(it, _)| it == location);
+            let reason = listed.map(|(_, reason)| *reason);
+            let marked = || is_marked(&mut self.marked, location).then_some(DATA_DIRECTORY);
+            if let Some(reason) = reason.or_else(marked) {
+                return Err(PathError::Protected {
+                    path,
+                    reason,
+                    is_inside: location != real,
+                });
+            }
+        }
+        match &rules.allowed {
+            Some(allowed) if root.is_none() && !allowed.iter().any(|it| real.starts_with(it)) => {
+                let allowed = describe(allowed);
+                Err(PathError::NotListed { path, allowed })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn is_marked(known: &mut HashMap<PathBuf, bool>, directory: &Path) -> bool {
+    if let Some(is_marked) = known.get(directory) {
+        return *is_marked;
+    }
+    let is_marked = directory.join(DATA_MARKER).exists();
+    known.insert(directory.to_owned(), is_marked);
+    is_marked
+}
+
+fn describe(directories: &[PathBuf]) -> String {
+    let names: Vec<_> = directories.iter().map(|it| it.to_string_lossy()).collect();
+    match names.is_empty() {
+        true => "which is empty".to_owned(),
+        false => names.join(", "),
+    }
+}
+
+/// The path of a configured storage URL, if it is local.
+fn local(url: &str) -> Option<PathBuf> {
+    let path = url.strip_prefix("file://").or(url.strip_prefix("file:"));
+    let path = path.unwrap_or(url);
+    (!path.is_empty() && !path.contains("://")).then(|| path.into())
+}
+
+/// Creates a data directory with mode 0700, and marks it so that no job on this host can use it.
+/// An existing directory keeps its mode unless it is empty.
+///
+/// # Errors
+/// If it cannot be created or written to.
+pub fn create_data_directory(directory: &Path) -> io::Result<()> {
+    // Parents keep the default mode, because other users' files may be placed beside the directory.
+    directory.parent().map_or(Ok(()), fs::create_dir_all)?;
+    let mut builder = DirBuilder::new();
+    builder.recursive(true).mode(0o700).create(directory)?;
+    if fs::read_dir(directory)?.next().is_none() {
+        // Fails for a volume that another user owns, which is then that user's decision.
+        let _ = fs::set_permissions(directory, Permissions::from_mode(0o700));
+    }
+    let marker = directory.join(DATA_MARKER);
+    match marker.exists() {
+        true => Ok(()),
+        false => fs::write(marker, ""),
+    }
+}

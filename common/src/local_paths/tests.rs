@@ -1,0 +1,79 @@
+use std::os::unix::fs::symlink;
+
+use super::*;
+
+/// Allows `in`, and keeps its own files there too.
+fn policy(root: &Path) -> LocalPaths {
+    let mut config = Config::default();
+    config.local_paths.allowed = Some(vec![root.join("in")]);
+    config.jobmanager.data_dir = root.join("in/jobmanager");
+    config.secrets.directories = vec![root.join("in/secrets")];
+    let url = format!("file://{}", root.display());
+    config.job_defaults = [("state.checkpoints.dir".to_owned(), url)].into();
+    fs::create_dir_all(root.join("in")).unwrap();
+    LocalPaths::new(&config)
+}
+
+fn verdict(result: Result<(), PathError>) -> &'static str {
+    match result {
+        Ok(()) => "allowed",
+        Err(PathError::Protected { .. }) => "protected",
+        Err(PathError::NotListed { .. }) => "not listed",
+        Err(PathError::Unresolved { .. }) => "unresolved",
+    }
+}
+
+#[test]
+fn paths_are_checked_after_resolving_links_and_parents() {
+    let root = tempfile::tempdir().unwrap();
+    let (paths, at) = (policy(root.path()), |path| root.path().join(path));
+    symlink("../out/new", at("in/dangling")).unwrap();
+    symlink(at("in/secrets"), at("in/hidden")).unwrap();
+    symlink("in", at("alias")).unwrap();
+    symlink("loop", at("in/loop")).unwrap();
+    create_data_directory(&at("in/other")).unwrap();
+    for (path, expected) in [
+        ("in", "allowed"),
+        ("alias/new/../file", "allowed"),
+        ("in/jobmanager2", "allowed"),
+        ("input", "not listed"),
+        ("in/new/../../out", "not listed"),
+        ("in/dangling/file", "not listed"),
+        ("in/dangling/../file", "not listed"),
+        ("in/jobmanager/000004.log", "protected"),
+        ("in/hidden/password", "protected"),
+        ("in/other/state", "protected"),
+        ("in/loop/file", "unresolved"),
+    ] {
+        assert_eq!(verdict(paths.check(&at(path))), expected, "{path}");
+    }
+    assert!(LocalPaths::default().check(&at("in/other")).is_ok());
+}
+
+#[test]
+fn configured_snapshot_directories_are_allowed_for_snapshots_only() {
+    let root = tempfile::tempdir().unwrap();
+    let at = |path| root.path().join(path);
+    let paths = policy(root.path()).with_snapshots_in(&at("in/jobmanager/checkpoints"));
+    for (path, as_snapshot, as_table) in [
+        ("out/chk-1", "allowed", "not listed"),
+        ("in/secrets", "protected", "protected"),
+        ("in/jobmanager/log", "protected", "protected"),
+        ("in/jobmanager/checkpoints/a", "allowed", "protected"),
+    ] {
+        assert_eq!(verdict(paths.check_snapshot(&at(path))), as_snapshot);
+        assert_eq!(verdict(paths.check(&at(path))), as_table);
+    }
+}
+
+#[test]
+fn a_data_directory_is_private_unless_it_holds_other_files() {
+    let root = tempfile::tempdir().unwrap();
+    let mode_of = |directory: &Path| {
+        create_data_directory(directory).unwrap();
+        fs::metadata(directory).unwrap().permissions().mode() & 0o777
+    };
+    assert_eq!(mode_of(&root.path().join("parent/data")), 0o700);
+    fs::set_permissions(root.path(), Permissions::from_mode(0o755)).unwrap();
+    assert_eq!(mode_of(root.path()), 0o755);
+}

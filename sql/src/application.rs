@@ -1,0 +1,115 @@
+//! Plans the script of an application, whose INSERT statements all run as one job.
+
+#[cfg(test)]
+mod tests;
+
+use sqlparser::tokenizer::Location;
+use weir_proto::v1::JobGraph;
+
+use crate::budget::Budget;
+use crate::catalog::Catalog;
+use crate::error::{Result, SqlError};
+use crate::options::{SessionOptions, current_key};
+use crate::properties::Properties;
+use crate::session::{Session, SessionDefaults};
+use crate::statement::{Insert, Spanned, Statement};
+use crate::submitted::{self, Environment};
+use crate::{parse, stack};
+
+const RESTORE_PATH: &str = "execution.state-recovery.path";
+
+/// The one job of an application. Settings of the script override `defaults`.
+///
+/// # Errors
+/// The first mistake in the script, an undefined property, or statements that cannot share a job.
+pub fn plan_application(
+    text: &str,
+    defaults: SessionDefaults,
+    properties: &Properties,
+    environment: Environment,
+) -> Result<JobGraph> {
+    // Dropping the syntax trees needs the large stack too.
+    stack::with_large(|| {
+        let mut budget = Budget::script(environment.cancellation.clone());
+        let statements = parse::parse_within(text, Some(properties), &mut budget)?;
+        merge(environment.session(defaults, budget)?, &statements)
+    })?
+}
+
+/// The INSERT statements so far.
+struct Job {
+    /// As at the first INSERT.
+    options: SessionOptions,
+    start: Location,
+    /// The INSERTs of each statement, with the tables and views that it sees.
+    statements: Vec<(Catalog, Vec<Insert>)>,
+}
+
+fn merge(mut session: Session, statements: &[Spanned]) -> Result<JobGraph> {
+    let mut job: Option<Job> = None;
+    // The statement since which each setting has differed from the job's.
+    let mut changed: Vec<(String, Location)> = Vec::new();
+    for statement in statements {
+        if let Some(error) = refusal(&statement.statement) {
+            return Err(error.at_location(statement.start));
+        }
+        let inserts = session.execute_or_defer(statement)?;
+        if let (Some(job), Statement::Set { .. } | Statement::Reset(_)) =
+            (&job, &statement.statement)
+        {
+            let since = |key: String| {
+                let earlier = changed.iter().find(|(known, _)| *known == key);
+                let start = earlier.map_or(statement.start, |(_, start)| *start);
+                (key, start)
+            };
+            let keys = job.options.job_differences(session.options());
+            changed = keys.into_iter().map(since).collect();
+        }
+        if inserts.is_empty() {
+            continue;
+        }
+        let job = job.get_or_insert_with(|| Job {
+            options: session.options().clone(),
+            start: statement.start,
+            statements: Vec::new(),
+        });
+        if let Some((key, start)) = changed.first() {
+            return Err(conflict(key, job.start, statement.start).at_location(*start));
+        }
+        job.statements.push((session.catalog().clone(), inserts));
+    }
+    let missing = || SqlError::new("the script has no INSERT or STATEMENT SET to run");
+    let job = job.ok_or_else(missing)?;
+    let planned = session.plan_together(job.options, &job.statements);
+    let mut graph = planned.map_err(|error| error.at_location(job.start))?;
+    graph.warnings.splice(..0, session.take_warnings());
+    graph.warnings.extend(changed.iter().map(|(key, start)| {
+        format!(
+            "line {}: changing '{key}' has no effect after the last INSERT",
+            start.line
+        )
+    }));
+    Ok(graph)
+}
+
+fn conflict(key: &str, first: Location, second: Location) -> SqlError {
+    SqlError::new(format!(
+        "'{key}' differs between the INSERT statements on lines {} and {}, but an application runs \
+         them as one job",
+        first.line, second.line
+    ))
+    .hint(match key {
+        "table.exec.state.ttl" => "set it once before the first INSERT, or use STATE_TTL hints",
+        _ => "set it once before the first INSERT, or deploy two applications",
+    })
+}
+
+fn refusal(statement: &Statement) -> Option<SqlError> {
+    match statement {
+        Statement::Set { key, .. } if current_key(key) == Some(RESTORE_PATH) => Some(
+            SqlError::new(format!("an application cannot set '{key}'"))
+                .hint("use `weir app deploy --from-savepoint`"),
+        ),
+        other => submitted::refusal(other),
+    }
+}

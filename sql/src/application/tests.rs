@@ -1,0 +1,187 @@
+use weir_proto::v1::operator::Kind;
+
+use super::*;
+use crate::plan_script;
+
+const TABLES: &str = "CREATE TABLE t (a INT) WITH ('connector' = 'datagen');
+CREATE TABLE s (a INT) WITH ('connector' = 'print');
+";
+
+fn plan(script: &str, values: &[(&str, &str, &str)]) -> Result<JobGraph> {
+    let mut properties = Properties::new();
+    for (group, key, value) in values {
+        let group = properties.entry((*group).to_owned()).or_default();
+        group.insert((*key).to_owned(), (*value).to_owned());
+    }
+    let (defaults, environment) = (SessionDefaults::default(), Environment::default());
+    plan_application(
+        &format!("{TABLES}{script}"),
+        defaults,
+        &properties,
+        environment,
+    )
+}
+
+fn plain(script: &str) -> JobGraph {
+    let graphs = plan_script(&format!("{TABLES}{script}"), SessionDefaults::default());
+    graphs.unwrap().remove(0)
+}
+
+fn options(graph: &JobGraph, key: &str) -> Vec<String> {
+    let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+    let values = operators.filter_map(|operator| match operator.kind.as_ref()? {
+        Kind::Source(source) => source.options.get(key),
+        Kind::Sink(sink) => sink.options.get(key),
+        _ => None,
+    });
+    let mut values: Vec<String> = values.cloned().collect();
+    values.sort();
+    values
+}
+
+#[test]
+fn separate_inserts_give_the_job_of_a_statement_set() {
+    let inserts = [
+        "INSERT INTO s SELECT a FROM t;",
+        "INSERT INTO s SELECT MAX(a) FROM t;",
+        "INSERT INTO s SELECT a + 1 FROM t;",
+    ];
+    let set = |inserts: &[&str]| format!("EXECUTE STATEMENT SET BEGIN {} END;", inserts.concat());
+    let mixed = format!("{}{}", inserts[0], set(&inserts[1..]));
+    assert_eq!(plan(&mixed, &[]).unwrap(), plain(&set(&inserts)));
+    assert_eq!(plan(inserts[1], &[]).unwrap(), plain(inserts[1]));
+}
+
+#[test]
+fn each_insert_sees_the_tables_at_its_place() {
+    let script = "ALTER TABLE s SET ('print-identifier' = 'first');
+        INSERT INTO s SELECT a FROM t;
+        DROP TABLE s;
+        CREATE DATABASE d; USE d;
+        CREATE TABLE s WITH ('connector' = 'print', 'print-identifier' = 'second')
+        AS SELECT a FROM default_database.t";
+    let graph = plan(script, &[]).unwrap();
+    assert_eq!(options(&graph, "print-identifier"), ["first", "second"]);
+}
+
+#[test]
+fn properties_are_substituted_in_option_values() {
+    let script = "SET 'pipeline.name' = '${my.app.name}';
+        CREATE TABLE u (a INT) WITH ('connector' = '${in.kind}', 'rows-per-second' = '1${in.rate.max}');
+        CREATE VIEW v AS SELECT a FROM t /*+ OPTIONS('rows-per-second' = '${in.rate.max}') */;
+        INSERT INTO s /*+ OPTIONS('print-identifier' = '${in.kind} $${in.kind} $1') */
+        SELECT /*+ STATE_TTL('u' = '${in.rate.max} h') */ MAX(a) FROM u GROUP BY a;
+        INSERT INTO s SELECT a FROM v";
+    let values = [
+        ("my.app", "name", "orders"),
+        ("in", "kind", "datagen"),
+        ("in", "rate.max", "5"),
+    ];
+    let graph = plan(script, &values).unwrap();
+    assert_eq!(graph.name, "orders");
+    assert_eq!(options(&graph, "rows-per-second"), ["15", "5"]);
+    assert_eq!(
+        options(&graph, "print-identifier"),
+        ["datagen ${in.kind} $1"]
+    );
+    assert!(format!("{graph:?}").contains("18000000"));
+}
+
+#[test]
+fn a_value_never_changes_the_statement() {
+    let value = "x') */ SELECT 1; DROP TABLE t; -- \\ ${g.k}\n'";
+    let script = "INSERT INTO s /*+ OPTIONS('print-identifier' = '${g.k}') */
+        SELECT a FROM t WHERE CAST(a AS STRING) <> '${not.substituted}'";
+    let graph = plan(script, &[("g", "k", value)]).unwrap();
+    assert_eq!(options(&graph, "print-identifier"), [value]);
+    assert_eq!(options(&plain(script), "print-identifier"), ["${g.k}"]);
+}
+
+#[test]
+fn secret_references_reach_the_graph_unresolved() {
+    let script = "CREATE TABLE j (a INT) WITH ('connector' = 'jdbc', 'table-name' = 'j',
+          'url' = 'jdbc:mysql://db/x?user=${secret:user}', 'password' = '${db.password}$${secret:no}');
+        INSERT INTO j SELECT a FROM t";
+    let graph = plan(script, &[("db", "password", "${secret:db}")]).unwrap();
+    assert_eq!(options(&graph, "password"), ["${secret:db}$${secret:no}"]);
+    assert_eq!(
+        options(&graph, "url"),
+        ["jdbc:mysql://db/x?user=${secret:user}"]
+    );
+}
+
+#[test]
+fn errors_name_their_line() {
+    let insert = "INSERT INTO s SELECT a FROM t;";
+    let files = "CREATE TABLE f (a INT) WITH ('connector' = 'filesystem', 'path' = '/f', 'format' = 'csv');";
+    let values = [
+        ("input", "topic", "x"),
+        ("a.b", "c", "1"),
+        ("a", "b.c", "2"),
+    ];
+    for (script, line, expected) in [
+        (
+            "ALTER TABLE s SET (\n'print-identifier' = '${input.topik}')".to_owned(),
+            4,
+            "undefined property 'input.topik'; did you mean 'input.topic'?",
+        ),
+        (
+            "INSERT INTO s SELECT a\nFROM t /*+ OPTIONS('k' = '${other}') */".to_owned(),
+            4,
+            "undefined property 'other'; define it under 'properties'",
+        ),
+        (
+            "SET 'pipeline.name' = '${a.b.c}'".to_owned(),
+            3,
+            "ambiguous",
+        ),
+        ("SET 'pipeline.name' = '${a'".to_owned(), 3, "closing '}'"),
+        (
+            "SET 'pipeline.name' = '${secret:a}'".to_owned(),
+            3,
+            "cannot refer to a secret",
+        ),
+        (
+            "SET 'execution.savepoint.path' = '/s'".to_owned(),
+            3,
+            "--from-savepoint",
+        ),
+        (
+            format!("{insert}\nSELECT a FROM t"),
+            4,
+            "SELECT without a sink",
+        ),
+        (format!("{insert}\nSHOW JOBS"), 4, "SHOW JOBS"),
+        (
+            format!("{insert}\nINSERT INTO s SELECT b FROM t"),
+            4,
+            "column 'b'",
+        ),
+        (
+            format!(
+                "{insert}\nSET 'parallelism.default' = '2';\nSET 'table.dml-sync' = 'true';\n{insert}"
+            ),
+            4,
+            "'parallelism.default' differs between the INSERT statements on lines 3 and 6",
+        ),
+        (
+            format!("{files}INSERT INTO f SELECT a FROM t;\nINSERT INTO s SELECT a FROM f"),
+            4,
+            "reads the bounded table 'f', which an earlier INSERT writes",
+        ),
+    ] {
+        let error = plan(&script, &values).unwrap_err();
+        assert_eq!(error.position.map(|(line, _)| line), Some(line), "{error}");
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+    assert!(plan("", &[]).unwrap_err().message.contains("no INSERT"));
+}
+
+#[test]
+fn a_setting_after_the_last_insert_is_reported() {
+    let script = "INSERT INTO s SELECT a FROM t;\nSET 'pipeline.name' = 'late'";
+    let graph = plan(script, &[]).unwrap();
+    assert_ne!(graph.name, "late");
+    let expected = "line 4: changing 'pipeline.name' has no effect after the last INSERT";
+    assert_eq!(graph.warnings, [expected]);
+}

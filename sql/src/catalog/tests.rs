@@ -1,0 +1,258 @@
+//! Sessions that share a catalog, with the cluster's part done in memory.
+
+use weir_proto::v1;
+
+use super::SharedCatalog;
+use crate::{
+    Environment, Result, Session, SessionDefaults, StatementResult, parse_script, plan_script_in,
+};
+
+const T: &str = "CREATE TABLE t (a INT) WITH ('connector' = 'datagen');";
+const OTHER_T: &str = "CREATE TABLE t (b STRING) WITH ('connector' = 'datagen');";
+
+#[derive(Default)]
+struct Cluster(SharedCatalog);
+
+/// The first column of all results, and the warnings.
+type Output = (Vec<String>, Vec<String>);
+
+fn session() -> Session {
+    Session::new(SessionDefaults::default()).unwrap()
+}
+
+impl Cluster {
+    fn run_in(&mut self, session: &mut Session, script: &str) -> Result<Output> {
+        let mut cells = Vec::new();
+        for statement in parse_script(script)? {
+            session.use_shared_catalog(self.0.clone());
+            if let StatementResult::Rows { rows, .. } = session.execute(&statement)? {
+                cells.extend(rows.into_iter().filter_map(|mut row| row.remove(0)));
+            }
+            let changes = session.take_catalog_changes();
+            if !changes.is_empty() && self.0.read_only_reason().is_none() {
+                self.0 = self.0.updated(&changes);
+                session.use_shared_catalog(self.0.clone());
+            }
+        }
+        Ok((cells, session.take_warnings()))
+    }
+
+    fn run(&mut self, script: &str) -> Output {
+        self.run_in(&mut session(), script).unwrap()
+    }
+
+    fn cells(&mut self, script: &str) -> Vec<String> {
+        self.run(script).0
+    }
+
+    fn error(&mut self, script: &str) -> String {
+        self.run_in(&mut session(), script).unwrap_err().to_string()
+    }
+}
+
+fn without_cluster(script: &str) -> Vec<String> {
+    let mut session = session();
+    let mut cells = Vec::new();
+    for statement in parse_script(script).unwrap() {
+        if let StatementResult::Rows { rows, .. } = session.execute(&statement).unwrap() {
+            cells.extend(rows.into_iter().filter_map(|mut row| row.remove(0)));
+        }
+    }
+    cells
+}
+
+#[test]
+fn another_session_sees_the_same_definitions() {
+    let script = r"
+        CREATE CATALOG c COMMENT 'it''s' WITH ('type' = 'generic_in_memory');
+        CREATE DATABASE c.d; USE c.d;
+        CREATE TABLE `a.``b` (
+          id BIGINT COMMENT 'k\', `select` ROW<`x y` ARRAY<DECIMAL(5, 2)> NOT NULL, m MAP<STRING, INT>>,
+          millis BIGINT, `$f` VARCHAR(3), at TIMESTAMP_LTZ(3) METADATA FROM 'timestamp' VIRTUAL,
+          ts AS TO_TIMESTAMP_LTZ(millis, 3), p AS PROCTIME(), q AS `$f` || 'it''s\' || '''''',
+          r AS CAST(id AS DECIMAL(10, 2)) - -1, j AS JSON_VALUE(`$f`, '$.a' RETURNING INT DEFAULT 1 ON ERROR),
+          k AS TRY_CAST(`$f` AS TIMESTAMP_LTZ(3)), l AS TIMESTAMPDIFF(DAY, at, at), n AS `select`.m['a'],
+          WATERMARK FOR ts AS ts - INTERVAL '5' SECOND, PRIMARY KEY (id) NOT ENFORCED
+        ) COMMENT 'c' PARTITIONED BY (millis) WITH ('connector' = 'datagen');
+        CREATE TABLE t (a INT) WITH ('connector' = 'datagen');
+        CREATE TABLE copy (z INT) LIKE t;
+        CREATE TABLE made WITH ('connector' = 'print') AS SELECT a, ARRAY[a] AS b, 'x' AS c FROM t;
+        CREATE TEMPORARY TABLE mine LIKE t;
+        ALTER TABLE copy ADD y AS z + 1;
+        ALTER TABLE copy RENAME TO renamed;
+        CREATE VIEW default_catalog.default_database.v (x) AS SELECT a FROM t -- end
+        ;";
+    let show = "USE c.d; SHOW CREATE CATALOG c; SHOW DATABASES; SHOW CREATE TABLE `a.``b`;
+        SHOW CREATE TABLE renamed; SHOW CREATE TABLE made;
+        SHOW CREATE VIEW default_catalog.default_database.v";
+    let mut cluster = Cluster::default();
+    assert_eq!(cluster.run(script).1, [""; 0]);
+    assert_eq!(
+        cluster.cells(show),
+        without_cluster(&format!("{script}{show}"))
+    );
+    assert_eq!(
+        cluster.cells("SHOW TABLES IN c.d"),
+        ["a.`b", "made", "renamed", "t"]
+    );
+    cluster.run("DROP CATALOG c");
+    assert_eq!(
+        cluster.cells("SHOW CATALOGS; SHOW TABLES"),
+        ["default_catalog", "v"]
+    );
+}
+
+#[test]
+fn scripts_give_the_same_results_whatever_ran_before() {
+    let scripts = [
+        format!("{T} DESCRIBE t"),
+        format!("{T} ALTER TABLE t ADD c INT; DESCRIBE t"),
+        format!("{OTHER_T} CREATE VIEW v AS SELECT * FROM t; DESCRIBE v"),
+        format!("{T} ALTER TABLE t RENAME TO u; ALTER TABLE u ADD d INT; DESCRIBE u"),
+        format!("DROP TABLE IF EXISTS t; {OTHER_T} DROP TABLE t; {T} DESCRIBE t"),
+        format!("{OTHER_T} ALTER TABLE t RENAME TO v; DESCRIBE v; DROP TABLE v"),
+        "CREATE VIEW IF NOT EXISTS t AS SELECT 1 AS one; DESCRIBE t".to_owned(),
+        format!(
+            "CREATE DATABASE d; DROP DATABASE d; CREATE DATABASE d COMMENT 'c'; USE d; {T} SHOW TABLES"
+        ),
+        format!(
+            "CREATE DATABASE d; USE d; {OTHER_T} DESCRIBE t; USE default_database; DROP DATABASE d CASCADE"
+        ),
+        format!(
+            "CREATE CATALOG c WITH ('type' = 'generic_in_memory'); USE CATALOG c; {T} SHOW TABLES"
+        ),
+        format!(
+            "{T} CREATE OR REPLACE TABLE u WITH ('connector' = 'print') AS SELECT a FROM t; DESCRIBE u"
+        ),
+    ];
+    for first in &scripts {
+        let mut cluster = Cluster::default();
+        cluster.run(first);
+        for script in [first].into_iter().chain(&scripts) {
+            let expected = without_cluster(script);
+            let mut viewer = Cluster(cluster.0.clone().read_only("no right"));
+            assert_eq!(viewer.cells(script), expected, "{script} after {first}");
+            assert_eq!(cluster.cells(script), expected, "{script} after {first}");
+        }
+    }
+}
+
+#[test]
+fn a_different_definition_shadows_the_shared_one() {
+    let mut cluster = Cluster::default();
+    cluster.run(T);
+    assert_eq!(cluster.run(&T.to_lowercase()), (vec![], vec![]));
+    let script =
+        format!("{OTHER_T} ALTER TABLE t ADD c INT; DESCRIBE t; DROP TABLE t; SHOW TABLES");
+    let (cells, warnings) = cluster.run(&script.replace("TABLE t (", "TABLE IF NOT EXISTS t ("));
+    assert_eq!(cells, ["b", "c"]);
+    assert_eq!(warnings.len(), 3);
+    let advice = "DROP TABLE `default_catalog`.`default_database`.`t`";
+    assert!(warnings[0].contains(advice), "{warnings:?}");
+    assert_eq!(cluster.0.revision(), 1);
+    assert!(cluster.error(&format!("{T}{T}")).contains("already exists"));
+    assert_eq!(cluster.run(&format!("{advice}; {OTHER_T}")).1, [""; 0]);
+    assert_eq!(cluster.cells("DESCRIBE t"), ["b"]);
+}
+
+#[test]
+fn only_a_running_script_keeps_its_own_definitions() {
+    let mut cluster = Cluster::default();
+    let (mut author, mut reader) = (session(), session());
+    cluster.run_in(&mut author, T).unwrap();
+    cluster
+        .run_in(&mut reader, "ALTER TABLE t ADD b INT")
+        .unwrap();
+    cluster.run("ALTER TABLE t ADD c INT");
+    let describe = |cluster: &mut Cluster, session: &mut Session, table: &str| {
+        cluster
+            .run_in(session, &format!("DESCRIBE {table}"))
+            .unwrap()
+            .0
+    };
+    assert_eq!(describe(&mut cluster, &mut reader, "t"), ["a", "b", "c"]);
+    assert_eq!(describe(&mut cluster, &mut author, "t"), ["a"]);
+    cluster
+        .run_in(&mut author, "CREATE TABLE u LIKE t")
+        .unwrap();
+    author.follow_shared_catalog();
+    cluster.run("ALTER TABLE u ADD d INT");
+    assert_eq!(describe(&mut cluster, &mut author, "u"), ["a", "d"]);
+}
+
+#[test]
+fn shared_definitions_are_not_lost_by_accident() {
+    let mut cluster = Cluster::default();
+    cluster.run(&format!(
+        "CREATE DATABASE d; USE d; {T} CREATE VIEW v AS SELECT a FROM t"
+    ));
+    assert!(cluster.error("DROP DATABASE d").contains("not empty"));
+    assert!(
+        cluster
+            .error("ALTER TABLE d.t RENAME TO d.v")
+            .contains("already exists")
+    );
+    cluster.run("DROP TABLE IF EXISTS d.v; CREATE DATABASE d; DROP DATABASE d");
+    assert_eq!(cluster.cells("SHOW TABLES IN d"), ["t", "v"]);
+}
+
+#[test]
+fn an_unusable_entry_affects_only_statements_that_name_it() {
+    let mut cluster = Cluster::default();
+    cluster.run(&format!(
+        "{T} CREATE TABLE u LIKE t; CREATE VIEW v AS SELECT a FROM u; DROP TABLE u"
+    ));
+    for (table, format_version) in [("garbled", 1), ("newer", 2)] {
+        let name = ["default_catalog", "default_database", table]
+            .map(str::to_owned)
+            .to_vec();
+        let entry = Some(v1::CatalogEntry {
+            name: name.clone(),
+            kind: v1::CatalogEntryKind::Table.into(),
+            format_version,
+            sql: "CREATE TABLE (".to_owned(),
+            ..Default::default()
+        });
+        cluster.0 = cluster.0.updated(&[v1::CatalogChange { name, entry }]);
+    }
+    assert_eq!(
+        cluster.cells("SELECT a FROM t; SHOW TABLES"),
+        ["garbled", "newer", "t", "v"]
+    );
+    for (table, expected) in [
+        ("v", "view 'v': unknown table 'u'"),
+        (
+            "garbled",
+            "cannot use table 'default_catalog.default_database.garbled'",
+        ),
+        ("newer", "it has format 2"),
+    ] {
+        let error = cluster.error(&format!("\nSELECT * FROM {table}"));
+        assert!(
+            error.starts_with("line 2,") && error.contains(expected),
+            "{error}"
+        );
+    }
+    cluster.run("DROP VIEW v; DROP TABLE garbled; DROP TABLE newer");
+    assert_eq!(cluster.cells("SHOW TABLES"), ["t"]);
+}
+
+#[test]
+fn a_submitted_script_reads_the_catalog_and_is_told_that_it_changes_nothing() {
+    let mut cluster = Cluster::default();
+    cluster.run(T);
+    let script = "ALTER TABLE t ADD b INT;
+        CREATE TABLE s WITH ('connector' = 'print') AS SELECT a + b AS c FROM t";
+    let environment = Environment {
+        catalog: cluster.0,
+        ..Environment::default()
+    };
+    let graphs = plan_script_in(script, SessionDefaults::default(), environment).unwrap();
+    let [warning] = graphs[0].warnings.as_slice() else {
+        panic!("{:?}", graphs[0].warnings);
+    };
+    assert!(
+        warning.contains("of the shared catalog is unchanged"),
+        "{warning}"
+    );
+}

@@ -1,0 +1,70 @@
+//! Plans the INSERT statements of a whole script as one job.
+
+use weir_proto::v1::JobGraph;
+
+use super::sink::SinkPlan;
+use super::{job, lower, overwrite, sinks, timestampadd, zone};
+use crate::catalog::Catalog;
+use crate::error::{Result, SqlError};
+use crate::options::SessionOptions;
+use crate::statement::Insert;
+
+/// `statements` has the INSERTs of each statement, with the catalog that it sees. The job is the
+/// same as that of one statement set.
+pub(crate) fn plan_merged(
+    options: &SessionOptions,
+    statements: &[(Catalog, Vec<Insert>)],
+    name: &str,
+) -> Result<JobGraph> {
+    timestampadd::with_fallback(|| {
+        let (mut all, mut all_inserts) = (Vec::new(), Vec::new());
+        for (catalog, inserts) in statements {
+            let plan = || sinks(catalog, options, inserts);
+            let planned = zone::with(options.time_zone(), &catalog.space().database, plan);
+            let planned = planned.map_err(|error| match inserts.first() {
+                Some(insert) => error.at(&insert.target),
+                None => error,
+            })?;
+            for (plan, insert) in planned.iter().zip(inserts) {
+                check_order(&all, plan).map_err(|error| error.at(&insert.target))?;
+            }
+            all.extend(planned);
+            all_inserts.extend(inserts.iter().cloned());
+        }
+        overwrite::settle(&all_inserts, &mut all)?;
+        let lowering = lower(options, &mut all)?;
+        job(options, &lowering, &all, name)
+    })
+}
+
+/// A bounded read does not wait for the rows that another INSERT of the same job writes.
+fn check_order(earlier: &[SinkPlan], plan: &SinkPlan) -> Result<()> {
+    let scans = overwrite::scans(vec![&plan.rel]).into_iter();
+    for scan in scans.filter(|scan| scan.bounded && !scan.looked_up) {
+        crate::budget::spend(earlier.len())?;
+        let read = |key: &str| scan.table.options.get(key);
+        let writes_it = |sink: &SinkPlan| {
+            let same = |key: &str| read(key) == sink.options.get(key);
+            read("connector") == Some(&sink.connector)
+                && match (
+                    sink.connector.as_str(),
+                    read("path"),
+                    sink.options.get("path"),
+                ) {
+                    (_, Some(read), Some(written)) => weir_connectors::paths_overlap(read, written),
+                    ("jdbc", ..) => same("url") && same("table-name"),
+                    ("kafka" | "upsert-kafka", ..) => same("topic"),
+                    _ => false,
+                }
+        };
+        if earlier.iter().any(writes_it) {
+            return Err(SqlError::new(format!(
+                "this INSERT reads the bounded table '{}', which an earlier INSERT writes, but an \
+                 application runs all of its INSERT statements at the same time",
+                scan.table.name
+            ))
+            .hint("read the earlier query through a view instead"));
+        }
+    }
+    Ok(())
+}
