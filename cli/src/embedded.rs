@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use anyhow::Context;
-use weir_common::config::Config;
+use weir_common::config::{AuthConfig, Config};
 use weir_jobmanager::{JobManager, JobManagerHandle};
 use weir_taskmanager::{TaskManager, TaskManagerHandle};
 
@@ -29,13 +29,14 @@ impl EmbeddedCluster {
         let readiness = metrics_http::Readiness::default();
         // A cluster that was started with the same configuration file may have the port.
         if let Some(address) = config.metrics_address
-            && let Err(error) = metrics_http::serve(address, readiness.clone()).await
+            && let Err(error) = metrics_http::serve(address, readiness.clone(), None).await
         {
             terminal::notice(&format!("warning: metrics are not served: {error:#}"));
         }
         let mut config = config.clone();
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
         config.tls = None;
+        config.auth = AuthConfig::default();
         config.cluster_id = format!("embedded-{}", uuid::Uuid::new_v4().simple());
         config.jobmanager.bind = loopback;
         config.jobmanager.advertise = None;

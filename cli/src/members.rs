@@ -113,6 +113,8 @@ pub async fn list_task_managers(config: &Config, command: ClusterCommand) -> any
         "STATE",
         "VERSION",
         "MAX JOB GRAPH VERSION",
+        "POOL",
+        "INSTANCE",
     ]);
     for member in &cluster.task_managers {
         let state = if member.draining { "draining" } else { "up" };
@@ -123,7 +125,8 @@ pub async fn list_task_managers(config: &Config, command: ClusterCommand) -> any
             let line = json!({
                 "id": member.task_manager_id, "address": member.address, "slots": member.slots,
                 "free_slots": member.free_slots, "state": state, "version": version,
-                "max_job_graph_version": supported,
+                "max_job_graph_version": supported, "pool": reported(&member.pool),
+                "instance": reported(&member.instance),
             });
             writeln!(stdout(), "{line}")?;
         }
@@ -135,6 +138,8 @@ pub async fn list_task_managers(config: &Config, command: ClusterCommand) -> any
             state.to_owned(),
             cell(version),
             supported.to_string(),
+            cell(reported(&member.pool)),
+            cell(reported(&member.instance)),
         ]);
     }
     if command.format == OutputFormat::Text {

@@ -2,6 +2,7 @@
 
 mod exposition;
 mod health;
+mod merge;
 mod registry;
 mod summary;
 
@@ -13,41 +14,97 @@ use anyhow::Context;
 use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, UnixListener};
+use weir_provisioner::process::ProcessBackend;
 
 pub use health::Readiness;
 use registry::Registry;
 
 const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
+const PARENT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Installs the recorder of this process and serves it; answers when it listens. The server ends with the process.
-pub async fn serve(address: SocketAddr, readiness: Readiness) -> anyhow::Result<()> {
+/// The metrics of this process.
+#[derive(Clone)]
+pub struct Metrics(Arc<Registry>);
+
+impl Metrics {
+    /// Installs the recorder. Metrics that were registered earlier are not recorded.
+    pub fn install() -> anyhow::Result<Self> {
+        let registry = Arc::new(Registry::default());
+        metrics::set_global_recorder(Arc::clone(&registry))
+            .map_err(|_| anyhow::anyhow!("a metrics recorder is already installed"))?;
+        let expiring = Arc::clone(&registry);
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(EXPIRY_INTERVAL).await;
+                expiring.expire(Instant::now());
+            }
+        });
+        Ok(Self(registry))
+    }
+
+    fn page(&self) -> String {
+        exposition::render(self.0.snapshot(), Instant::now())
+    }
+
+    /// The endpoints. `/metrics` includes the series of `children`.
+    pub fn routes(self, readiness: Readiness, children: Option<ProcessBackend>) -> Router {
+        let scrape = move || async move {
+            let page = match children {
+                Some(children) => {
+                    let pages = children.metrics().await;
+                    merge::merge(&self.page(), &pages)
+                }
+                None => self.page(),
+            };
+            ([(CONTENT_TYPE, TEXT_FORMAT)], page)
+        };
+        Router::new()
+            .route("/metrics", get(scrape))
+            .merge(health::routes(readiness))
+    }
+
+    /// Writes the page to each connection from the job manager that started this process.
+    pub fn serve_to_parent(self, listener: UnixListener) {
+        tokio::spawn(async move {
+            loop {
+                let Ok((mut stream, _)) = listener.accept().await else {
+                    tokio::time::sleep(EXPIRY_INTERVAL).await;
+                    continue;
+                };
+                let page = self.page();
+                // The parent leaves out a page that it does not get.
+                let _ =
+                    tokio::time::timeout(PARENT_TIMEOUT, stream.write_all(page.as_bytes())).await;
+            }
+        });
+    }
+}
+
+/// Installs the recorder and serves it on `address` until the process ends.
+pub async fn serve(
+    address: SocketAddr,
+    readiness: Readiness,
+    children: Option<ProcessBackend>,
+) -> anyhow::Result<()> {
     let listener = weir_proto::transport::listen(address)
         .await
         .with_context(|| format!("metrics_address: cannot listen on {address}"))?;
-    let registry = Arc::new(Registry::default());
-    metrics::set_global_recorder(Arc::clone(&registry))
-        .map_err(|_| anyhow::anyhow!("a metrics recorder is already installed"))?;
+    let router = Metrics::install()?.routes(readiness, children);
     let address = listener.local_addr().unwrap_or(address);
     tracing::info!(%address, "serving metrics");
-    let scraped = Arc::clone(&registry);
-    let scrape = move || {
-        let page = exposition::render(scraped.snapshot(), Instant::now());
-        std::future::ready(([(CONTENT_TYPE, TEXT_FORMAT)], page))
-    };
-    let router = Router::new()
-        .route("/metrics", get(scrape))
-        .merge(health::routes(readiness));
-    tokio::spawn(async move {
-        if let Err(error) = axum::serve(listener, router).await {
-            tracing::error!(%error, "the metrics endpoint failed");
-        }
-    });
-    tokio::spawn(async move {
-        loop {
-            tokio::time::sleep(EXPIRY_INTERVAL).await;
-            registry.expire(Instant::now());
-        }
-    });
+    spawn_server(listener, router);
     Ok(())
+}
+
+/// Serves `router` until the process ends.
+pub fn spawn_server(listener: TcpListener, router: Router) {
+    let service = router.into_make_service_with_connect_info::<SocketAddr>();
+    tokio::spawn(async move {
+        if let Err(error) = axum::serve(listener, service).await {
+            tracing::error!(%error, "the HTTP server failed");
+        }
+    });
 }

@@ -2,11 +2,13 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use weir_common::config::Config;
-use weir_jobmanager::JobManager;
-use weir_taskmanager::TaskManager;
+use weir_jobmanager::{JobManager, JobManagerHandle};
+use weir_provisioner::process::{ProcessBackend, Provisioned};
+use weir_taskmanager::{TaskManager, TaskManagerHandle};
 
+use crate::backend::ConfiguredBackend;
 use crate::metrics_http::{self, Readiness};
-use crate::shared_host;
+use crate::{provisioned, shared_host};
 
 /// SIGTERM and Ctrl-C. One that comes while nobody waits is kept.
 pub struct Interrupts {
@@ -40,12 +42,26 @@ impl Interrupts {
     }
 }
 
-pub async fn job_manager(config: Config) -> anyhow::Result<()> {
+pub async fn job_manager(mut config: Config) -> anyhow::Result<()> {
     let mut interrupts = Interrupts::catch()?;
-    let readiness = serve_metrics(&config).await?;
-    let mut handle = JobManager::start(config).await?;
-    readiness.follow(handle.readiness());
-    tracing::info!(address = %handle.address(), "job manager is up");
+    let backend = ConfiguredBackend::open(&mut config).await?;
+    let ended = async {
+        let readiness = serve_metrics(&config, backend.children.clone()).await?;
+        let handle = JobManager::start_with(config, backend.backend.clone()).await?;
+        readiness.follow(handle.readiness());
+        tracing::info!(address = %handle.address(), "job manager is up");
+        run_job_manager(handle, &mut interrupts).await
+    }
+    .await;
+    backend.shutdown().await;
+    ended
+}
+
+/// Shuts a job manager down when it is interrupted or has failed.
+pub async fn run_job_manager(
+    mut handle: JobManagerHandle,
+    interrupts: &mut Interrupts,
+) -> anyhow::Result<()> {
     // A member that cannot write its log has to go: whoever started the process starts it again.
     let ended = tokio::select! {
         () = interrupts.next() => Ok(()),
@@ -56,28 +72,45 @@ pub async fn job_manager(config: Config) -> anyhow::Result<()> {
 }
 
 pub async fn task_manager(mut config: Config) -> anyhow::Result<()> {
+    if let Some(process) = Provisioned::current() {
+        return provisioned::run(config, process).await;
+    }
     let mut interrupts = Interrupts::catch()?;
     let _claim = match config.taskmanager.shared_host {
         true => Some(shared_host::claim(&mut config)?),
         false => None,
     };
-    let readiness = serve_metrics(&config).await?;
+    let readiness = serve_metrics(&config, None).await?;
     let handle = TaskManager::start(config).await?;
     readiness.follow(handle.readiness());
     tracing::info!(address = %handle.address(), "task manager is up");
-    interrupts.next().await;
-    tokio::select! {
-        () = handle.drain() => {}
-        () = interrupts.next() => tracing::warn!("received a second signal; shutting down without draining"),
-    }
+    until_drained(&handle, &mut interrupts).await;
     handle.shutdown().await;
     Ok(())
 }
 
-async fn serve_metrics(config: &Config) -> anyhow::Result<Readiness> {
+/// Waits until a task manager has been told to leave and its jobs have moved.
+pub async fn until_drained(handle: &TaskManagerHandle, interrupts: &mut Interrupts) {
+    tokio::select! {
+        () = interrupts.next() => {}
+        () = handle.dismissed() => {
+            tracing::warn!("shutting down because the leader's provisioner does not know this task manager (taskmanager.instance)");
+            return;
+        }
+    }
+    tokio::select! {
+        () = handle.drain() => {}
+        () = interrupts.next() => tracing::warn!("received a second signal; shutting down without draining"),
+    }
+}
+
+async fn serve_metrics(
+    config: &Config,
+    children: Option<ProcessBackend>,
+) -> anyhow::Result<Readiness> {
     let readiness = Readiness::default();
     if let Some(address) = config.metrics_address {
-        metrics_http::serve(address, readiness.clone()).await?;
+        metrics_http::serve(address, readiness.clone(), children).await?;
     }
     Ok(readiness)
 }

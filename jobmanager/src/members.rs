@@ -1,6 +1,7 @@
 //! The task managers that the leader knows: their leases, their slots, what they run. Pure; it starts empty with each leader.
 
 mod health;
+mod pools;
 mod slots;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +10,8 @@ use weir_proto::v1;
 
 pub use health::Avoidance;
 use health::Health;
+use pools::Pools;
+pub use pools::{Booking, Claim};
 pub use slots::{Applicant, Resources, Wanted};
 
 use crate::alignment::AlignedGroups;
@@ -40,8 +43,23 @@ pub struct Member {
     pub version: String,
     /// Newest job graph format that it can run.
     pub max_job_graph_version: u32,
+    /// Only jobs of this pool run on it. Empty: the shared pool.
+    pub pool: String,
+    /// Its name at the provisioner. Empty if it was started by hand.
+    pub instance: String,
+    /// The provisioner is emptying it, and may change its mind.
+    is_retiring: bool,
+    /// The provisioner does not know it, so it is emptied and told to exit.
+    is_dismissed: bool,
     /// False while the leader cannot open a call to it.
     is_connectable: bool,
+}
+
+impl Member {
+    /// Whether its jobs are to move to other task managers.
+    pub fn is_leaving(&self) -> bool {
+        self.draining || self.is_retiring || self.is_dismissed
+    }
 }
 
 /// All of them.
@@ -55,6 +73,7 @@ pub struct Members {
     /// Their leases do not expire, because another job manager is about to take them over.
     spared: BTreeSet<String>,
     health: Health,
+    pools: Pools,
     /// When many were silent at once.
     doubted_ms: Option<i64>,
     groups: AlignedGroups,
@@ -89,6 +108,7 @@ impl Members {
         for id in &replaced {
             self.remove(id);
         }
+        let former = self.members.get(&request.task_manager_id);
         let member = Member {
             address: request.address.clone(),
             slots: request.slots,
@@ -99,6 +119,10 @@ impl Members {
             draining: request.draining,
             version: request.version.clone(),
             max_job_graph_version: request.max_job_graph_version.max(1),
+            pool: request.pool.clone(),
+            instance: request.instance.clone(),
+            is_retiring: former.is_some_and(|member| member.is_retiring),
+            is_dismissed: false,
             is_connectable: true,
         };
         self.version += 1;
@@ -136,9 +160,20 @@ impl Members {
 
     /// Its process is gone; false if it was not registered.
     pub fn remove(&mut self, task_manager_id: &str) -> bool {
+        let Some(member) = self.unregister(task_manager_id) else {
+            return false;
+        };
+        // Before its jobs restart, so that suspects do not land beside new neighbours.
+        self.blame(&member.instance, member.heard_ms);
+        true
+    }
+
+    fn unregister(&mut self, task_manager_id: &str) -> Option<Member> {
         self.unreachable.remove(task_manager_id);
         self.version += 1;
-        self.members.remove(task_manager_id).is_some()
+        let member = self.members.remove(task_manager_id)?;
+        self.note_departure(task_manager_id, &member);
+        Some(member)
     }
 
     /// Removes those that were silent for longer than `timeout_ms`; in doubt, and so long after it, for longer than some times that.
@@ -161,7 +196,7 @@ impl Members {
             .map(|(id, _)| id.clone())
             .collect();
         for id in &lost {
-            self.remove(id);
+            self.unregister(id);
             // One with an unreliable network registers again under the same ID.
             self.health.record(id, None, 1, now_ms);
         }
@@ -238,7 +273,7 @@ impl Members {
     pub fn is_draining(&self, task_manager_id: &str) -> bool {
         self.members
             .get(task_manager_id)
-            .is_some_and(|member| member.draining)
+            .is_some_and(Member::is_leaving)
     }
 
     /// Where it is, if it is registered.

@@ -76,10 +76,16 @@ async fn fate(refusal: Option<&Status>, address: &str) -> Fate {
         // Another process has its address.
         return Fate::Dead;
     }
-    match tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await {
-        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => Fate::Dead,
-        _ => Fate::Unknown,
+    match refuses_connections(address).await {
+        true => Fate::Dead,
+        false => Fate::Unknown,
     }
+}
+
+/// Whether no process listens at a task manager's address any more.
+pub async fn refuses_connections(address: &str) -> bool {
+    let connected = tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await;
+    matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
 }
 
 #[cfg(test)]

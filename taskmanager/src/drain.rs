@@ -42,9 +42,15 @@ impl Drain {
         *self.wanted.borrow()
     }
 
-    /// To a heartbeat that said so.
+    /// Records the leader's answer to a heartbeat.
     pub fn answered(&self, answer: Answer) {
         self.answer.send_replace(answer);
+    }
+
+    /// Waits until the leader reports that no job has, or will get, a slot here.
+    pub async fn dismissed(&self) {
+        // The sender outlives this call.
+        let _ = self.answer.subscribe().wait_for(|it| it.drained).await;
     }
 }
 

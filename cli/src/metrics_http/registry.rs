@@ -17,7 +17,7 @@ use super::summary::Summary;
 /// How long a series outlives its last use, so that a quick restart continues its counters.
 const LINGER: Duration = Duration::from_secs(10);
 /// Labels whose values come and go.
-const TRANSIENT_LABELS: [&str; 3] = ["job", "job_name", "task_manager"];
+const TRANSIENT_LABELS: [&str; 4] = ["application", "job", "job_name", "task_manager"];
 
 /// The storage that the handles of a series share.
 #[derive(Clone)]

@@ -55,7 +55,7 @@ pub struct Resources {
     pub open_slots: usize,
     /// Free slots on task managers that cannot run its graph format.
     pub outdated_slots: usize,
-    /// Task managers that want to leave.
+    /// Task managers that the job must leave: they drain, or are not in its pool.
     pub draining: BTreeSet<String>,
     /// Task managers that are avoided. Empty if no healthy one has a free slot.
     pub avoided: BTreeSet<String>,
@@ -70,6 +70,16 @@ impl Resources {
             outdated: self.outdated_slots,
         }
     }
+}
+
+/// The order in which the slots of equally healthy task managers are used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Preference {
+    /// Where the job's local copies are. Plain jobs on hand-started task managers are spread anew.
+    Home,
+    Other,
+    /// On an empty provisioned task manager, which can be removed as long as it stays empty.
+    Removable,
 }
 
 impl Member {
@@ -89,20 +99,16 @@ impl Members {
         u32::try_from(free.count()).unwrap_or(u32::MAX)
     }
 
-    /// Whether subtasks may be placed there.
-    fn takes_work(&self, task_manager_id: &str, member: &Member) -> bool {
-        !member.draining && !self.unreachable.contains(task_manager_id)
-    }
-
     /// The task managers on which subtasks of this job may be placed.
     ///
     /// An adaptive job takes every slot that it is offered, so it is not offered those on which it
     /// keeps failing while it can run without them.
     fn takers(&self, job: Applicant) -> BTreeMap<&str, &Member> {
+        let pool = self.pool_of(job.id);
         let all: BTreeMap<&str, &Member> = self
             .members
             .iter()
-            .filter(|(id, member)| self.takes_work(id, member) && member.can_run(job))
+            .filter(|(id, member)| self.serves(id, member, pool) && member.can_run(job))
             .map(|(id, member)| (id.as_str(), member))
             .collect();
         let Some(least) = job.adapts_down_to else {
@@ -116,20 +122,28 @@ impl Members {
         }
     }
 
-    /// The slots of these task managers that no other job holds.
+    /// The slots of these task managers that no other job holds or has reserved.
     fn open_slots(&self, job: Applicant, takers: &BTreeMap<&str, &Member>) -> usize {
         let all: usize = takers.values().map(|member| member.slots as usize).sum();
-        let others = self.held.iter().filter(|((id, slot), holder)| {
-            let member = takers.get(id.as_str());
-            *holder != job.id && member.is_some_and(|member| *slot < member.slots)
-        });
-        all.saturating_sub(others.count())
+        let (mut held, mut own) = (0, 0);
+        for ((id, slot), holder) in &self.held {
+            if takers.get(id.as_str()).is_some_and(|it| *slot < it.slots) {
+                held += 1;
+                own += usize::from(holder == job.id);
+            }
+        }
+        all.saturating_sub(held + self.reserved_for_others(job)) + own
+    }
+
+    fn reserved_for_others(&self, job: Applicant) -> usize {
+        self.withheld(self.owner_of(job.id), self.pool_of(job.id))
     }
 
     fn outdated_slots(&self, job: Applicant) -> usize {
+        let pool = self.pool_of(job.id);
         self.members
             .iter()
-            .filter(|(id, member)| !member.can_run(job) && self.takes_work(id, member))
+            .filter(|(id, member)| !member.can_run(job) && self.serves(id, member, pool))
             .map(|(id, _)| self.free_slots(id) as usize)
             .sum()
     }
@@ -142,6 +156,7 @@ impl Members {
         if !avoided.is_empty() && !takers.keys().any(is_alternative) {
             avoided.clear();
         }
+        let pool = self.pool_of(job.id);
         Resources {
             open_slots: self.open_slots(job, &takers),
             avoided,
@@ -149,7 +164,7 @@ impl Members {
             draining: self
                 .members
                 .iter()
-                .filter(|(_, member)| member.draining)
+                .filter(|(_, member)| member.is_leaving() || member.pool != pool)
                 .map(|(id, _)| id.clone())
                 .collect(),
         }
@@ -184,7 +199,10 @@ impl Members {
             least: wanted.least.saturating_sub(kept.len()),
             most: wanted.most.saturating_sub(kept.len()),
         };
-        let found = self.places(job, more, former, |id, slot| self.is_free(id, slot));
+        let reserved = self.reserved_for_others(job);
+        let found = self.places(job, more, former, reserved, |id, slot| {
+            self.is_free(id, slot)
+        });
         let found = found.map_err(|shortage| Shortage {
             needed: shortage.needed + kept.len(),
             free: shortage.free + kept.len(),
@@ -218,7 +236,7 @@ impl Members {
             .map(|it| (it.task_manager_id.as_str(), it.slot))
             .collect();
         let more = Wanted::exactly(staying.len() - taken.len());
-        let found = self.places(job, more, &[], |id, slot| {
+        let found = self.places(job, more, &[], 0, |id, slot| {
             let holder = self.held.get(&(id.to_owned(), slot));
             holder.is_none_or(|holder| holder == job.id) && !taken.contains(&(id, slot))
         });
@@ -229,25 +247,46 @@ impl Members {
         Ok(all.collect())
     }
 
+    /// Leaves `reserved` of the free slots to others.
     fn places(
         &self,
         job: Applicant,
         wanted: Wanted,
         former: &[v1::SlotPlace],
+        reserved: usize,
         is_free: impl Fn(&str, u32) -> bool,
     ) -> Result<Vec<v1::SlotPlace>, Shortage> {
-        let mut by_rank: BTreeMap<Option<u32>, Vec<FreeSlots>> = BTreeMap::new();
+        let mut by_rank: BTreeMap<_, Vec<FreeSlots>> = BTreeMap::new();
         for (id, member) in self.takers(job) {
-            let tier = by_rank.entry(self.health.rank(id, job.id)).or_default();
-            tier.push(FreeSlots {
-                task_manager_id: id.to_owned(),
-                slots: (0..member.slots)
-                    .filter(|slot| is_free(id, *slot))
-                    .collect(),
-            });
+            let mut others: Vec<u32> = (0..member.slots).filter(|it| is_free(id, *it)).collect();
+            let is_provisioned = !member.instance.is_empty();
+            let preference = match is_provisioned && self.free_slots(id) == member.slots {
+                true => Preference::Removable,
+                false => Preference::Other,
+            };
+            let at_home = match is_provisioned || self.owner_of(job.id) != job.id {
+                true => former.iter().filter(|it| it.task_manager_id == id).count(),
+                false => 0,
+            };
+            let home = others.drain(..at_home.min(others.len())).collect();
+            for (preference, slots) in [(Preference::Home, home), (preference, others)] {
+                let rank = (self.health.rank(id, job.id), preference);
+                by_rank.entry(rank).or_default().push(FreeSlots {
+                    task_manager_id: id.to_owned(),
+                    slots,
+                });
+            }
         }
         let tiers: Vec<_> = by_rank.into_values().collect();
         let there: usize = tiers.iter().flatten().map(|free| free.slots.len()).sum();
+        let there = there.saturating_sub(reserved);
+        if there < wanted.least {
+            return Err(Shortage {
+                needed: wanted.least,
+                free: there,
+                outdated: 0,
+            });
+        }
         let count = there.min(wanted.most).max(wanted.least);
         let places: Vec<v1::SlotPlace> = place_in_tiers(&tiers, count)?
             .into_iter()

@@ -1,0 +1,94 @@
+//! `weir serve`: the whole service on one machine.
+
+mod addresses;
+mod data_directory;
+
+use std::io::Write;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use anyhow::ensure;
+use clap::{Args, ValueHint};
+use weir_common::config::{Config, JobManagerConfig, ProvisionerBackend};
+use weir_jobmanager::JobManager;
+
+use crate::backend::{ConfiguredBackend, local};
+use crate::metrics_http::{self, Metrics, Readiness};
+use crate::roles::{self, Interrupts};
+use addresses::Addresses;
+use data_directory::DataDirectory;
+
+#[derive(Debug, Clone, Args)]
+pub struct ServeArgs {
+    /// Directory for applications, checkpoints and snapshots [default: weir-data].
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
+    pub data_dir: Option<PathBuf>,
+    /// Address for /healthz and /metrics [default: 127.0.0.1:8081].
+    #[arg(long, value_name = "HOST:PORT", value_parser = addresses::parse)]
+    pub http: Option<SocketAddr>,
+    /// Address for clients and task managers [default: 127.0.0.1:6123].
+    #[arg(long, value_name = "HOST:PORT", value_parser = addresses::parse)]
+    pub grpc: Option<SocketAddr>,
+}
+
+/// The configuration of `weir serve` before the file, the environment and flags apply.
+pub fn defaults() -> Config {
+    let mut config = Config::default();
+    config.provisioner.backend = ProvisionerBackend::Process;
+    config.provisioner.spare_slots = 1;
+    config.provisioner.start_timeout_ms = 30_000;
+    config.taskmanager.slots = 8;
+    config
+}
+
+/// Runs until SIGTERM or Ctrl-C.
+pub async fn run(mut config: Config, args: ServeArgs) -> anyhow::Result<()> {
+    let mut interrupts = Interrupts::catch()?;
+    ensure!(
+        config.jobmanager.peers.len() <= 1,
+        "`weir serve` runs a single job manager, but jobmanager.peers lists several; remove the \
+         key, or use `weir jobmanager`"
+    );
+    let addresses = Addresses::choose(&config, &args)?;
+    let directory = DataDirectory::open(args.data_dir.as_deref()).await?;
+    directory.configure(&mut config)?;
+    weir_access::ensure_cluster_token(&mut config, directory.path())?;
+    let access = weir_access::HttpLayer::new(&config, addresses.http)?;
+    let (listener, addresses) = addresses.listen().await?;
+    config.jobmanager.bind = addresses.grpc;
+    config.jobmanager.peers.clear();
+
+    let metrics = Metrics::install()?;
+    let backend = ConfiguredBackend::open(&mut config).await?;
+    let served = async {
+        let handle = JobManager::start_with(config, backend.backend.clone()).await?;
+        let readiness = Readiness::default();
+        readiness.follow(handle.readiness());
+        let routes = metrics.routes(readiness, backend.children.clone());
+        metrics_http::spawn_server(listener, routes.layer(access));
+        // A closed standard output is no reason to stop the service.
+        let _ = write!(std::io::stdout(), "{}", banner(directory.path(), addresses));
+        roles::run_job_manager(handle, &mut interrupts).await
+    }
+    .await;
+    // After the job manager, which would otherwise record the loss of every job.
+    backend.shutdown().await;
+    served
+}
+
+fn banner(directory: &Path, addresses: Addresses) -> String {
+    let flag = match local(addresses.grpc) {
+        address if address == JobManagerConfig::default().bind => String::new(),
+        address => format!(" --jobmanager {address}"),
+    };
+    format!(
+        "Weir is running. Press Ctrl-C to stop it.\n  \
+         Data directory: {}\n  \
+         gRPC:           {}\n  \
+         HTTP:           http://{} (/healthz, /metrics)\n\
+         Deploy an application with: weir app deploy job.sql --name my-app{flag}\n",
+        directory.display(),
+        addresses.grpc,
+        addresses.http,
+    )
+}

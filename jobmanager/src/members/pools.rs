@@ -1,0 +1,289 @@
+//! The pool in which each job runs, reserved slots, and the demand that follows from both. Pure.
+//!
+//! A pool is named by a string, and the empty string is the shared pool. The owner of a job is its
+//! application, or the job itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use weir_provisioner::{Cluster, Culprit, Demand, Pool, Suspects, Worker};
+
+use super::{Member, Members};
+
+/// Task managers whose jobs are remembered until it is known whether they crashed.
+const SILENT_MAX: usize = 1024;
+
+/// The needs of a job that has not ended.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Claim {
+    pub owner: String,
+    pub is_dedicated: bool,
+    pub slots: usize,
+    /// See [`Demand`].
+    pub optional_slots: usize,
+    pub is_greedy: bool,
+    /// It can change task managers without losing state.
+    pub is_movable: bool,
+}
+
+/// Slots that other owners may not take.
+#[derive(Debug, Clone)]
+pub struct Booking {
+    pub owner: String,
+    pub is_dedicated: bool,
+    /// Including those that the owner holds.
+    pub slots: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Pools {
+    /// By job ID.
+    claims: BTreeMap<String, Claim>,
+    /// Earlier bookings have priority.
+    bookings: BTreeMap<u64, Booking>,
+    last_booking: u64,
+    suspects: Suspects,
+    /// The owners that were on each provisioned task manager when its heartbeat timed out.
+    silent: BTreeMap<String, BTreeSet<String>>,
+}
+
+fn optional(name: &str) -> Pool {
+    (!name.is_empty()).then(|| name.to_owned())
+}
+
+impl Members {
+    /// Moves an owner to its own pool after it has crashed this many task managers.
+    pub fn isolating_after(mut self, crashes: u32) -> Self {
+        self.pools.suspects = Suspects::new(crashes);
+        self
+    }
+
+    /// Records the needs of a job, or with `None` that it has ended.
+    pub fn set_claim(&mut self, job_id: &str, claim: Option<Claim>) {
+        if self.claim(job_id) == claim.as_ref() {
+            return;
+        }
+        self.version += 1;
+        match claim {
+            Some(claim) => self.pools.claims.insert(job_id.to_owned(), claim),
+            None => self.pools.claims.remove(job_id),
+        };
+    }
+
+    pub fn claim(&self, job_id: &str) -> Option<&Claim> {
+        self.pools.claims.get(job_id)
+    }
+
+    /// The IDs of the jobs that have a claim.
+    pub fn claimants(&self) -> BTreeSet<String> {
+        self.pools.claims.keys().cloned().collect()
+    }
+
+    /// The slots that an owner's job needs.
+    pub fn slots_claimed_by(&self, owner: &str) -> usize {
+        let claims = self.pools.claims.values().filter(|it| it.owner == owner);
+        claims.map(|claim| claim.slots).max().unwrap_or(0)
+    }
+
+    /// The pool in which an owner's jobs run.
+    pub fn pool_for<'a>(&'a self, owner: &'a str, is_dedicated: bool) -> &'a str {
+        match is_dedicated {
+            true => owner,
+            false => self.pools.suspects.pool_of(owner).unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn pool_of(&self, job_id: &str) -> &str {
+        let claim = self.claim(job_id);
+        claim.map_or("", |claim| self.pool_for(&claim.owner, claim.is_dedicated))
+    }
+
+    pub(super) fn owner_of<'a>(&'a self, job_id: &'a str) -> &'a str {
+        self.claim(job_id)
+            .map_or(job_id, |claim| claim.owner.as_str())
+    }
+
+    /// Returns the ID with which to [`unbook`](Self::unbook) it.
+    pub fn book(&mut self, booking: Booking) -> u64 {
+        self.version += 1;
+        self.pools.last_booking += 1;
+        self.pools.bookings.insert(self.pools.last_booking, booking);
+        self.pools.last_booking
+    }
+
+    pub fn unbook(&mut self, id: u64) {
+        self.version += 1;
+        self.pools.bookings.remove(&id);
+    }
+
+    /// The slots that an owner could use in a pool right now, including those that it holds.
+    pub fn available(&self, owner: &str, pool: &str) -> usize {
+        let usable = self.iter().filter(|(id, it)| self.serves(id, it, pool));
+        let all: usize = usable.map(|(_, member)| member.slots as usize).sum();
+        let held = self.held_by_owner(pool);
+        let free = all.saturating_sub(held.values().sum());
+        free.saturating_sub(self.withheld(owner, pool)) + held.get(owner).copied().unwrap_or(0)
+    }
+
+    /// Free slots of a pool that bookings keep from this owner.
+    pub(super) fn withheld(&self, owner: &str, pool: &str) -> usize {
+        let in_pool = (self.pools.bookings.values())
+            .filter(|it| self.pool_for(&it.owner, it.is_dedicated) == pool);
+        let mut booked: BTreeMap<&str, usize> = BTreeMap::new();
+        for booking in in_pool.take_while(|booking| booking.owner != owner) {
+            let slots = booked.entry(&booking.owner).or_default();
+            *slots = booking.slots.max(*slots);
+        }
+        if booked.is_empty() {
+            return 0;
+        }
+        let held = self.held_by_owner(pool);
+        let lacking = |(owner, slots): (&str, usize)| {
+            slots.saturating_sub(held.get(owner).copied().unwrap_or(0))
+        };
+        booked.into_iter().map(lacking).sum()
+    }
+
+    /// Whether a task manager takes new work of this pool.
+    pub(super) fn serves(&self, id: &str, member: &Member, pool: &str) -> bool {
+        member.pool == pool && !member.is_leaving() && !self.unreachable.contains(id)
+    }
+
+    fn held_by_owner(&self, pool: &str) -> BTreeMap<&str, usize> {
+        let mut counts = BTreeMap::new();
+        for ((id, _), job_id) in &self.held {
+            if (self.members.get(id)).is_some_and(|member| self.serves(id, member, pool)) {
+                *counts.entry(self.owner_of(job_id)).or_default() += 1;
+            }
+        }
+        counts
+    }
+
+    /// Supply and demand for the provisioner.
+    ///
+    /// While `is_settling`, a task manager that holds slots and has not registered with this
+    /// leader is expected to, so its slots are not demanded again.
+    pub fn cluster(&self, is_settling: bool) -> Cluster {
+        let workers = self.iter().map(|(id, member)| Worker {
+            instance: optional(&member.instance),
+            pool: optional(&member.pool),
+            slots: member.slots as usize,
+            used_slots: (member.slots - self.free_slots(id)) as usize,
+            is_draining: member.draining || member.is_dismissed,
+            is_movable: (self.holders(id).iter())
+                .all(|job_id| self.claim(job_id).is_none_or(|claim| claim.is_movable)),
+        });
+        Cluster {
+            workers: workers.collect(),
+            demands: self.demands(is_settling),
+        }
+    }
+
+    /// One demand per owner and pool: first jobs that hold slots, then bookings, then waiting jobs.
+    fn demands(&self, is_settling: bool) -> Vec<Demand> {
+        let mut expected: BTreeMap<&str, usize> = BTreeMap::new();
+        for ((id, _), job_id) in &self.held {
+            *expected.entry(job_id).or_default() += usize::from(is_settling && !self.knows(id));
+        }
+        let of_job = |(job_id, claim): (&String, &Claim)| Demand {
+            owner: claim.owner.clone(),
+            pool: optional(self.pool_for(&claim.owner, claim.is_dedicated)),
+            slots: (claim.slots)
+                .saturating_sub(expected.get(job_id.as_str()).copied().unwrap_or(0)),
+            optional_slots: claim.optional_slots,
+            is_greedy: claim.is_greedy,
+        };
+        let of_booking = |booking: &Booking| Demand {
+            owner: booking.owner.clone(),
+            pool: optional(self.pool_for(&booking.owner, booking.is_dedicated)),
+            slots: booking.slots,
+            ..Demand::default()
+        };
+        let (holding, waiting): (Vec<_>, Vec<_>) = (self.pools.claims.iter())
+            .partition(|(job_id, _)| expected.contains_key(job_id.as_str()));
+        merged(
+            (holding.into_iter().map(of_job))
+                .chain(self.pools.bookings.values().map(of_booking))
+                .chain(waiting.into_iter().map(of_job)),
+        )
+    }
+
+    /// The ID and address of the task manager with this instance name.
+    pub fn find_instance(&self, instance: &str) -> Option<(String, String)> {
+        let (id, member) = self.iter().find(|(_, it)| it.instance == instance)?;
+        Some((id.clone(), member.address.clone()))
+    }
+
+    /// A retiring task manager gets no new work, and its jobs move to others.
+    pub fn set_retiring(&mut self, instance: &str, is_retiring: bool) {
+        self.change_instance(instance, |member| member.is_retiring = is_retiring);
+    }
+
+    /// Like retiring, and it is told to exit when it is empty.
+    pub fn dismiss(&mut self, instance: &str) {
+        self.change_instance(instance, |member| member.is_dismissed = true);
+    }
+
+    pub fn is_dismissed(&self, task_manager_id: &str) -> bool {
+        let member = self.members.get(task_manager_id);
+        member.is_some_and(|member| member.is_dismissed)
+    }
+
+    fn change_instance(&mut self, instance: &str, change: impl FnMut(&mut Member)) {
+        self.version += 1;
+        let all = self.members.values_mut();
+        all.filter(|it| it.instance == instance).for_each(change);
+    }
+
+    /// Remembers who was on a provisioned task manager that went away unannounced.
+    pub(super) fn note_departure(&mut self, id: &str, member: &Member) {
+        if member.instance.is_empty() || member.is_leaving() {
+            return;
+        }
+        let holders = self.holders(id);
+        let claims = holders.iter().filter_map(|job_id| self.claim(job_id));
+        let shared = claims.filter(|claim| !claim.is_dedicated);
+        let owners = shared.map(|claim| claim.owner.clone()).collect();
+        if self.pools.silent.len() >= SILENT_MAX {
+            self.pools.silent.pop_first();
+        }
+        self.pools.silent.insert(member.instance.clone(), owners);
+    }
+
+    /// A provisioned task manager has crashed: its former jobs become suspects, once.
+    pub fn blame(&mut self, instance: &str, now_ms: i64) {
+        if let Some(owners) = self.pools.silent.remove(instance) {
+            self.pools.suspects.crashed(&owners, now_ms);
+            self.version += 1;
+        }
+    }
+
+    pub fn take_culprits(&mut self) -> Vec<Culprit> {
+        self.pools.suspects.take_culprits()
+    }
+
+    /// Clears the suspects that have ended or are dedicated, and those that `has_room` rejects.
+    pub fn clear_suspects(&mut self, now_ms: i64, has_room: impl Fn(&str) -> bool) {
+        let shared = self.pools.claims.values().filter(|it| !it.is_dedicated);
+        let owners: BTreeSet<&str> = shared.map(|claim| claim.owner.as_str()).collect();
+        let keep = |owner: &str| owners.contains(owner) && has_room(owner);
+        self.version += u64::from(self.pools.suspects.retain(now_ms, keep));
+    }
+}
+
+/// Keeps the first demand of each owner and pool, raised to the largest.
+fn merged(all: impl Iterator<Item = Demand>) -> Vec<Demand> {
+    let mut demands: Vec<Demand> = Vec::new();
+    let mut positions = BTreeMap::new();
+    for demand in all {
+        let key = (demand.owner.clone(), demand.pool.clone());
+        let position = *positions.entry(key).or_insert(demands.len());
+        match demands.get_mut(position) {
+            Some(first) => first.slots = first.slots.max(demand.slots),
+            None => demands.push(demand),
+        }
+    }
+    demands
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,231 @@
+//! Divides the allowed number of task managers among the pools.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use weir_common::config::ProvisionerConfig;
+
+/// A group of task managers. `None` is the shared pool.
+pub type Pool = Option<String>;
+
+/// How much may be provisioned.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// Task managers in the shared pool.
+    pub min_task_managers: usize,
+    /// Task managers in all pools together.
+    pub max_task_managers: usize,
+    /// Slots of a new task manager; at least 1.
+    pub slots: usize,
+    /// Free slots to keep in the shared pool.
+    pub spare_slots: usize,
+}
+
+impl Limits {
+    /// The configured limits for a backend whose task managers have `slots` slots.
+    pub fn new(config: &ProvisionerConfig, slots: u32) -> Self {
+        Self {
+            min_task_managers: config.min_task_managers.min(config.max_task_managers) as usize,
+            max_task_managers: config.max_task_managers as usize,
+            slots: slots.max(1) as usize,
+            spare_slots: config.spare_slots as usize,
+        }
+    }
+}
+
+/// A registered task manager.
+#[derive(Debug, Clone, Default)]
+pub struct Worker {
+    /// Its name at the backend. `None` if it was started by hand.
+    pub instance: Option<String>,
+    pub pool: Pool,
+    pub slots: usize,
+    pub used_slots: usize,
+    /// It has announced that it will exit, or was dismissed.
+    pub is_draining: bool,
+    /// All of its jobs can move to other task managers without a restart.
+    pub is_movable: bool,
+}
+
+/// The slots that one application or job needs in one pool, including those that it holds.
+#[derive(Debug, Clone, Default)]
+pub struct Demand {
+    pub owner: String,
+    pub pool: Pool,
+    /// Granted in full or not at all.
+    pub slots: usize,
+    /// Further slots, granted as far as the limit allows.
+    pub optional_slots: usize,
+    /// It takes every free slot, so a spare would never stay free.
+    pub is_greedy: bool,
+}
+
+/// Supply and demand at one moment.
+#[derive(Debug, Clone, Default)]
+pub struct Cluster {
+    pub workers: Vec<Worker>,
+    /// In order of priority.
+    pub demands: Vec<Demand>,
+}
+
+/// The slots that each pool is to have.
+#[derive(Debug, Clone)]
+pub struct Sizing {
+    limits: Limits,
+    pools: BTreeMap<Pool, PoolSize>,
+    refused: BTreeSet<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct PoolSize {
+    /// Slots of task managers that were started by hand.
+    manual: usize,
+    granted: usize,
+    spare: usize,
+}
+
+impl Sizing {
+    /// Grants demands in order while they fit, then optional slots, then the spare.
+    pub fn new(limits: Limits, cluster: &Cluster) -> Self {
+        let mut sizing = Self {
+            limits,
+            pools: BTreeMap::from([(None, PoolSize::default())]),
+            refused: BTreeSet::new(),
+        };
+        for worker in &cluster.workers {
+            if worker.instance.is_none() && !worker.is_draining {
+                sizing.pool_mut(&worker.pool).manual += worker.slots;
+            }
+        }
+        for demand in &cluster.demands {
+            if demand.slots <= sizing.room(&demand.pool) {
+                sizing.pool_mut(&demand.pool).granted += demand.slots;
+            } else {
+                sizing.refused.insert(demand.owner.clone());
+            }
+        }
+        for demand in &cluster.demands {
+            if demand.optional_slots > 0 && !sizing.is_refused(&demand.owner) {
+                let slots = demand.optional_slots.min(sizing.room(&demand.pool));
+                sizing.pool_mut(&demand.pool).granted += slots;
+            }
+        }
+        let takes_spare = |demand: &Demand| demand.is_greedy && demand.pool.is_none();
+        if !cluster.demands.iter().any(takes_spare) {
+            sizing.pool_mut(&None).spare = limits.spare_slots.min(sizing.room(&None));
+        }
+        sizing
+    }
+
+    /// Slots that can still be granted in a pool. The spare does not stand in their way.
+    pub fn room(&self, pool: &Pool) -> usize {
+        let others = self.pools.keys().filter(|other| *other != pool);
+        let taken: usize = others
+            .map(|other| self.required_slots(other).div_ceil(self.limits.slots))
+            .sum();
+        let task_managers = self.limits.max_task_managers.saturating_sub(taken);
+        let size = self.pool(pool);
+        (task_managers * self.limits.slots + size.manual).saturating_sub(size.granted)
+    }
+
+    /// Whether the owner's demand exceeds the limit.
+    pub fn is_refused(&self, owner: &str) -> bool {
+        self.refused.contains(owner)
+    }
+
+    pub(crate) fn pools(&self) -> impl Iterator<Item = &Pool> {
+        self.pools.keys()
+    }
+
+    /// Provisioned slots that the pool is to have, including the spare.
+    pub(crate) fn target_slots(&self, pool: &Pool) -> usize {
+        let size = self.pool(pool);
+        let wanted = (size.granted + size.spare).saturating_sub(size.manual);
+        wanted.max(self.required_slots(pool))
+    }
+
+    /// Provisioned slots that the pool's jobs need.
+    pub(crate) fn needed_slots(&self, pool: &Pool) -> usize {
+        let size = self.pool(pool);
+        size.granted.saturating_sub(size.manual)
+    }
+
+    fn required_slots(&self, pool: &Pool) -> usize {
+        let minimum = match pool {
+            None => self.limits.min_task_managers * self.limits.slots,
+            Some(_) => 0,
+        };
+        self.needed_slots(pool).max(minimum)
+    }
+
+    fn pool(&self, pool: &Pool) -> PoolSize {
+        self.pools.get(pool).copied().unwrap_or_default()
+    }
+
+    fn pool_mut(&mut self, pool: &Pool) -> &mut PoolSize {
+        self.pools.entry(pool.clone()).or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMITS: Limits = Limits {
+        min_task_managers: 1,
+        max_task_managers: 3,
+        slots: 4,
+        spare_slots: 2,
+    };
+
+    fn demand(owner: &str, pool: Option<&str>, slots: usize) -> Demand {
+        Demand {
+            owner: owner.to_owned(),
+            pool: pool.map(str::to_owned),
+            slots,
+            ..Demand::default()
+        }
+    }
+
+    fn sizing(demands: Vec<Demand>) -> Sizing {
+        let workers = Vec::new();
+        Sizing::new(LIMITS, &Cluster { workers, demands })
+    }
+
+    #[test]
+    fn a_demand_beyond_the_limit_gets_nothing_and_blocks_nobody() {
+        let sizing = sizing(vec![demand("huge", None, 13), demand("small", None, 3)]);
+        assert!(sizing.is_refused("huge") && !sizing.is_refused("small"));
+        assert_eq!(sizing.target_slots(&None), 5);
+        assert_eq!(sizing.room(&None), 9);
+    }
+
+    #[test]
+    fn dedicated_pools_displace_the_spare_but_not_the_minimum() {
+        let dedicated = |name| demand(name, Some(name), 1);
+        let shared = demand("s", None, 4);
+        let full = sizing(vec![shared, dedicated("a"), dedicated("b")]);
+        assert_eq!(full.target_slots(&None), 4);
+        assert_eq!(full.room(&Some("a".to_owned())), 3);
+        assert!(sizing(["a", "b", "c"].map(dedicated).to_vec()).is_refused("c"));
+    }
+
+    #[test]
+    fn optional_slots_are_granted_up_to_the_limit() {
+        let adaptive = Demand {
+            optional_slots: 100,
+            ..demand("adaptive", None, 1)
+        };
+        let sizing = sizing(vec![adaptive, demand("a", Some("a"), 1)]);
+        assert_eq!(sizing.target_slots(&None), 8);
+        assert!(!sizing.is_refused("a"));
+    }
+
+    #[test]
+    fn no_spare_is_kept_beside_a_job_that_would_take_it() {
+        let reactive = Demand {
+            is_greedy: true,
+            ..demand("reactive", None, 4)
+        };
+        assert_eq!(sizing(vec![reactive]).target_slots(&None), 4);
+    }
+}
