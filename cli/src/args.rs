@@ -9,6 +9,10 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use weir_common::config::Config;
 use weir_sql::SessionOptions;
 
+use crate::app::AppCommand;
+use crate::operator::OperatorArgs;
+use crate::serve::ServeArgs;
+
 /// The version with the commit that `build.rs` found.
 pub const VERSION: &str = concat!(
     env!("CARGO_PKG_VERSION"),
@@ -17,7 +21,7 @@ pub const VERSION: &str = concat!(
     ")"
 );
 
-/// Weir runs Flink SQL stream processing jobs, locally or on a cluster.
+/// Weir runs Flink SQL stream processing applications and jobs, locally or on a cluster.
 #[derive(Debug, Parser)]
 #[command(name = "weir", version = VERSION, propagate_version = true)]
 pub struct Cli {
@@ -43,15 +47,21 @@ pub struct Shared {
 
 impl Cli {
     pub fn load_config(&self) -> anyhow::Result<Config> {
+        if let Command::Taskmanager(TaskManagerCommand { action: None }) = self.command
+            && let Some(config) = weir_provisioner::process::inherited_config()?
+        {
+            return Ok(config);
+        }
+        let check = |key: &str, value: &str| SessionOptions::default().set(key, value);
         let flags = key_values("--conf", &self.shared.overrides)?;
         let file = self.shared.config.as_deref();
         // A mistake in `job_defaults` must not keep anyone from listing or stopping jobs.
         let mut config = match self.command {
+            Command::Serve(_) => crate::serve::defaults().overridden(file, &flags, check)?,
             Command::Sql(_)
             | Command::Plan(_)
             | Command::Jobmanager(JobManagerCommand { change: None })
             | Command::Taskmanager(TaskManagerCommand { action: None }) => {
-                let check = |key: &str, value: &str| SessionOptions::default().set(key, value);
                 Config::load_checked(file, &flags, check)?
             }
             _ => Config::load(file, &flags)?,
@@ -74,18 +84,25 @@ pub fn key_values(flag: &str, items: &[String]) -> anyhow::Result<Vec<(String, S
     items.iter().map(split).collect()
 }
 
-fn parallelism() -> RangedI64ValueParser<u32> {
+pub fn parallelism() -> RangedI64ValueParser<u32> {
     clap::value_parser!(u32).range(1..=i64::from(weir_common::limits::PARALLELISM_MAX))
 }
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Run the whole service on this machine.
+    Serve(ServeArgs),
+    /// Deploy and manage applications.
+    #[command(subcommand)]
+    App(AppCommand),
     /// Run SQL from a script or an interactive prompt.
     Sql(SqlCommand),
     /// Start a job manager, or list, add and remove job managers.
     Jobmanager(JobManagerCommand),
     /// Start a task manager, or list task managers.
     Taskmanager(TaskManagerCommand),
+    /// Start the Kubernetes operator.
+    Operator(OperatorArgs),
     /// Submit a SQL script to a cluster and print the job IDs.
     Run(RunCommand),
     /// List the jobs of a cluster.
@@ -353,6 +370,9 @@ pub struct PlanCommand {
     /// Apply a setting as SET does. Can be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// Comma-separated job managers of a cluster whose shared catalog the script uses.
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    pub jobmanager: Vec<String>,
     /// Output format. JSON has one object per operator.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     pub format: OutputFormat,

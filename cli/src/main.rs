@@ -2,7 +2,9 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod app;
 mod args;
+mod backend;
 mod client;
 mod commands;
 mod completions;
@@ -12,8 +14,11 @@ mod jobs;
 mod listing;
 mod members;
 mod metrics_http;
+mod operator;
 mod plan;
+mod provisioned;
 mod roles;
+mod serve;
 mod settings;
 mod shared_host;
 mod sql;
@@ -91,6 +96,9 @@ fn run(cli: Cli) -> anyhow::Result<()> {
         .build()?;
     let result = runtime.block_on(async {
         match cli.command {
+            Command::Serve(args) => serve::run(config, args).await,
+            Command::App(command) => app::run(&config, command).await,
+            Command::Operator(args) => operator::run(config, args).await,
             Command::Sql(command) => sql::run(config, command).await,
             Command::Jobmanager(command) => match command.change {
                 None => roles::job_manager(config).await,

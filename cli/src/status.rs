@@ -1,9 +1,9 @@
 //! `weir status`: one job in detail.
 
 mod findings;
-mod json;
+pub mod json;
 mod tables;
-mod units;
+pub mod units;
 
 use std::io::{Write, stdout};
 
@@ -40,7 +40,7 @@ fn text(answer: &v1::GetJobResponse, columns: Option<usize>) -> String {
 }
 
 /// Breaks a line at spaces and indents the continuations. A long word, such as a path, stays whole.
-fn wrap(line: &str, columns: Option<usize>) -> String {
+pub fn wrap(line: &str, columns: Option<usize>) -> String {
     const INDENT: &str = "    ";
     let columns = columns.unwrap_or(usize::MAX);
     let mut words = line.split(' ');

@@ -27,6 +27,9 @@ pub fn lines(answer: &v1::GetJobResponse) -> Vec<String> {
         format!("job ID: {}", job.job_id),
         format!("submitted: {}", moment(answer, job.submitted_ms)),
     ];
+    if !job.application.is_empty() {
+        lines.push(format!("application: {}", job.application));
+    }
     if !answer.restored_from.is_empty() {
         lines.push(format!("restored from: {}", answer.restored_from));
     }

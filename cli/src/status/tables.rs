@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use comfy_table::{ColumnConstraint, ContentArrangement, Table};
+use comfy_table::Table;
 use weir_proto::v1;
 
 use super::subtask_state;
 use super::units::{amount, bytes, duration, percent};
-use crate::listing::{table, time};
+use crate::listing::{fit, lines, table, time};
 
 const DEFAULT_COLUMNS: u16 = 80;
 
@@ -37,27 +37,6 @@ pub fn watermark(ms: i64) -> String {
             || ms.to_string(),
             |it| it.format("%Y-%m-%dT%H:%M:%SZ").to_string(),
         ),
-    }
-}
-
-fn lines(mut table: Table) -> Vec<String> {
-    for column in table.column_iter_mut() {
-        column.set_padding((0, 2));
-    }
-    table
-        .lines()
-        .map(|line| line.trim_end().to_owned())
-        .collect()
-}
-
-/// Lets one column wrap so that the table fits.
-fn fit(table: &mut Table, wrapping: usize, columns: u16) {
-    // The padding of the last column is trimmed.
-    table
-        .set_content_arrangement(ContentArrangement::Dynamic)
-        .set_width(columns.saturating_add(2));
-    for column in table.column_iter_mut().filter(|it| it.index != wrapping) {
-        column.set_constraint(ColumnConstraint::ContentWidth);
     }
 }
 

@@ -1,0 +1,24 @@
+//! The definition of an application: the YAML file, its protobuf form, validation and defaults.
+//!
+//! [`ApplicationFile`] is what users write, in a file or in a Kubernetes resource. The API and the
+//! replicated log hold a `v1::ApplicationSpec`, in which zero values mean the defaults, so read
+//! it through [`SpecExt`].
+
+mod defaults;
+mod error;
+mod file;
+#[cfg(test)]
+mod tests;
+mod validate;
+mod yaml;
+
+pub use defaults::{
+    AutoscalingPolicy, DEFAULT_AUTOSCALING_MAX, DEFAULT_CHECKPOINT_INTERVAL, DEFAULT_MAX_LAG,
+    DEFAULT_SNAPSHOTS_KEPT, Schedule, SpecExt,
+};
+pub use error::SpecError;
+pub use file::{ApplicationFile, Autoscaling, Checkpoints, Isolation, Snapshots};
+pub use validate::{
+    CHECKPOINT_INTERVAL_SETTING, NAME_MAX, PARALLELISM_SETTING, check_code_kind, check_name,
+    validate,
+};

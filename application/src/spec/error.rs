@@ -1,0 +1,43 @@
+//! A mistake in an application's definition.
+
+use std::fmt;
+
+/// Displayed as `field: message`. The caller adds the file and the line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SpecError {
+    /// The keys that lead to the field, outermost first. Empty for the document as a whole.
+    pub field: Vec<String>,
+    pub message: String,
+    /// The line in the YAML text, from 1, if it is known.
+    pub line: Option<usize>,
+}
+
+impl SpecError {
+    pub fn new(field: &[&str], message: impl Into<String>) -> Self {
+        Self {
+            field: field.iter().map(|key| (*key).to_owned()).collect(),
+            message: message.into(),
+            line: None,
+        }
+    }
+
+    /// Adds the line of the field in `yaml`, or else that of its nearest parent.
+    #[must_use]
+    pub fn located(mut self, yaml: &str) -> Self {
+        let mut depths = (1..=self.field.len()).rev();
+        let find = |depth| super::yaml::line_of(yaml, &self.field[..depth]);
+        self.line = self.line.or_else(|| depths.find_map(find));
+        self
+    }
+}
+
+impl fmt::Display for SpecError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.field.is_empty() {
+            write!(f, "{}: ", self.field.join("."))?;
+        }
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for SpecError {}

@@ -1,0 +1,254 @@
+//! The fields that users write. Doc comments in this file become the descriptions in the schema.
+//!
+//! Durations and schedules stay text until [`ApplicationFile::to_spec`], so that every resource
+//! that Kubernetes has accepted deserializes. Unknown keys are rejected by `yaml`, because
+//! `deny_unknown_fields` would make the schema non-structural.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use weir_common::limits::PARALLELISM_MAX;
+use weir_common::units::parse_duration_ms;
+use weir_proto::v1;
+
+use super::defaults::nonzero;
+use super::{SpecError, validate, yaml};
+
+/// An application: SQL code that Weir keeps running, scales, backs up and upgrades.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ApplicationFile {
+    /// Name of the application: up to 128 letters, digits, '_', '.' and '-'.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// Free text that is shown with the application's status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    /// The SQL script: an s3:// URL, or a path relative to the application file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
+    /// The text of the SQL script, as an alternative to `code`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sql: Option<String>,
+    /// Runtime properties by group. SQL reads them as ${group.key} in option values.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub properties: BTreeMap<String, BTreeMap<String, String>>,
+    /// Parallelism of the job. With autoscaling, the parallelism that it starts with.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = PARALLELISM_MAX))]
+    pub parallelism: Option<u32>,
+    /// Changes the parallelism to keep the lag below an objective. Off if absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub autoscaling: Option<Autoscaling>,
+    /// Periodic checkpoints, from which the application recovers after a failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoints: Option<Checkpoints>,
+    /// Scheduled snapshots.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshots: Option<Snapshots>,
+    /// Job settings, as for the SET statement.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, String>,
+    /// 'dedicated' gives the application task managers of its own. Default: 'shared'.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<Isolation>,
+    /// Return to the previous version if an update fails before its first checkpoint. Default: true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub automatic_rollback: Option<bool>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Autoscaling {
+    /// Default: true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    /// Lowest parallelism. Default: 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = PARALLELISM_MAX))]
+    pub min: Option<u32>,
+    /// Highest parallelism. Default: 16.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = PARALLELISM_MAX))]
+    pub max: Option<u32>,
+    /// The lag objective, such as 30s or 5min. Default: 30s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_lag: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Checkpoints {
+    /// Time between checkpoints, such as 500ms or 1min. Default: 10s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Snapshots {
+    /// Cron expression with five fields, in UTC, such as "0 * * * *".
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    /// How many scheduled snapshots are kept. Default: 24.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = validate::SNAPSHOTS_KEPT_MAX))]
+    pub keep: Option<u32>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Isolation {
+    Shared,
+    Dedicated,
+}
+
+impl ApplicationFile {
+    /// Parses YAML or JSON. Checks the keys and types; [`Self::to_spec`] checks the values.
+    pub fn from_yaml(text: &str) -> Result<Self, SpecError> {
+        yaml::parse(text).map_err(|error| error.located(text))
+    }
+
+    /// The validated spec. It leaves out `sql`, which a request carries as its `code`.
+    pub fn to_spec(&self) -> Result<v1::ApplicationSpec, SpecError> {
+        let name = self.name.clone().ok_or_else(|| {
+            SpecError::new(&["name"], "is required; add a line such as 'name: orders'")
+        })?;
+        let group = |(name, values): (&String, &BTreeMap<String, String>)| {
+            let values = values.clone();
+            (name.clone(), v1::PropertyGroup { values })
+        };
+        let isolation = match self.isolation {
+            None => v1::Isolation::Unspecified,
+            Some(Isolation::Shared) => v1::Isolation::Shared,
+            Some(Isolation::Dedicated) => v1::Isolation::Dedicated,
+        };
+        let (autoscaling, checkpoints) = (self.autoscaling.as_ref(), self.checkpoints.as_ref());
+        let spec = v1::ApplicationSpec {
+            name,
+            code: self.code_location()?,
+            properties: self.properties.iter().map(group).collect(),
+            parallelism: positive(&["parallelism"], self.parallelism)?,
+            autoscaling: autoscaling.map(Autoscaling::to_spec).transpose()?,
+            checkpoints: checkpoints.map(Checkpoints::to_spec).transpose()?,
+            snapshots: self
+                .snapshots
+                .as_ref()
+                .map(Snapshots::to_spec)
+                .transpose()?,
+            settings: self.settings.clone(),
+            isolation: isolation.into(),
+            automatic_rollback: self.automatic_rollback,
+            description: self.description.clone().unwrap_or_default(),
+        };
+        validate::validate(&spec)?;
+        Ok(spec)
+    }
+
+    /// The inverse of [`Self::to_spec`]. A spec does not contain inline SQL, so `sql` is `None`.
+    pub fn from_spec(spec: &v1::ApplicationSpec) -> Self {
+        let duration = |millis| {
+            let duration = Duration::from_millis(nonzero(millis)?);
+            Some(humantime::format_duration(duration).to_string())
+        };
+        let groups = spec.properties.iter();
+        let groups = groups.map(|(name, group)| (name.clone(), group.values.clone()));
+        Self {
+            name: Some(spec.name.clone()),
+            description: nonzero(spec.description.clone()),
+            code: nonzero(spec.code.clone()),
+            sql: None,
+            properties: groups.collect(),
+            parallelism: nonzero(spec.parallelism),
+            autoscaling: spec.autoscaling.as_ref().map(|it| Autoscaling {
+                enabled: Some(it.enabled),
+                min: nonzero(it.min),
+                max: nonzero(it.max),
+                max_lag: duration(it.max_lag_ms),
+            }),
+            checkpoints: spec.checkpoints.as_ref().map(|it| Checkpoints {
+                interval: duration(it.interval_ms),
+            }),
+            snapshots: spec.snapshots.as_ref().map(|it| Snapshots {
+                schedule: nonzero(it.schedule.clone()),
+                keep: nonzero(it.keep),
+            }),
+            settings: spec.settings.clone(),
+            isolation: match spec.isolation() {
+                v1::Isolation::Unspecified => None,
+                v1::Isolation::Shared => Some(Isolation::Shared),
+                v1::Isolation::Dedicated => Some(Isolation::Dedicated),
+            },
+            automatic_rollback: spec.automatic_rollback,
+        }
+    }
+
+    /// Empty for inline SQL.
+    fn code_location(&self) -> Result<String, SpecError> {
+        let (field, message) = match (&self.code, &self.sql) {
+            (Some(_), Some(_)) => ("sql", "cannot be combined with 'code'; remove one of them"),
+            (Some(code), None) if code.trim().contains('\n') => (
+                "code",
+                "expected a path or an s3:// URL; use the field 'sql' for inline SQL",
+            ),
+            (Some(code), None) if !code.trim().is_empty() => return Ok(code.trim().to_owned()),
+            (None, Some(sql)) if !sql.trim().is_empty() => return Ok(String::new()),
+            (None, Some(_)) => ("sql", "is empty"),
+            (_, None) => (
+                "code",
+                "is required; name a SQL script, or put its text in the field 'sql'",
+            ),
+        };
+        Err(SpecError::new(&[field], message))
+    }
+}
+
+impl Autoscaling {
+    fn to_spec(&self) -> Result<v1::AutoscalingSpec, SpecError> {
+        Ok(v1::AutoscalingSpec {
+            enabled: self.enabled.unwrap_or(true),
+            min: positive(&["autoscaling", "min"], self.min)?,
+            max: positive(&["autoscaling", "max"], self.max)?,
+            max_lag_ms: millis(&["autoscaling", "max_lag"], self.max_lag.as_deref())?,
+        })
+    }
+}
+
+impl Checkpoints {
+    fn to_spec(&self) -> Result<v1::CheckpointsSpec, SpecError> {
+        let interval_ms = millis(&["checkpoints", "interval"], self.interval.as_deref())?;
+        Ok(v1::CheckpointsSpec { interval_ms })
+    }
+}
+
+impl Snapshots {
+    fn to_spec(&self) -> Result<v1::SnapshotsSpec, SpecError> {
+        Ok(v1::SnapshotsSpec {
+            schedule: self.schedule.clone().unwrap_or_default(),
+            keep: positive(&["snapshots", "keep"], self.keep)?,
+        })
+    }
+}
+
+/// In the spec, zero would silently become the default.
+fn positive(field: &[&str], value: Option<u32>) -> Result<u32, SpecError> {
+    match value {
+        Some(0) => Err(SpecError::new(field, "must be at least 1")),
+        _ => Ok(value.unwrap_or(0)),
+    }
+}
+
+/// Accepts Flink's notation ('30 s') and compound durations ('1m 30s').
+fn millis(field: &[&str], text: Option<&str>) -> Result<u64, SpecError> {
+    let Some(text) = text.map(str::trim) else {
+        return Ok(0);
+    };
+    let compound = || u64::try_from(humantime::parse_duration(text).ok()?.as_millis()).ok();
+    let message = match parse_duration_ms(text).ok().or_else(compound) {
+        Some(0) => "must be at least 1 ms; remove the field to use the default".to_owned(),
+        Some(_) if text.bytes().all(|byte| byte.is_ascii_digit()) => {
+            format!("'{text}' has no unit; write {text}s for seconds or {text}ms for milliseconds")
+        }
+        Some(millis) => return Ok(millis),
+        None => format!("expected a duration such as 500ms, 30s, 5min or 1d, but found '{text}'"),
+    };
+    Err(SpecError::new(field, message))
+}

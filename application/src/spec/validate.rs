@@ -1,0 +1,177 @@
+//! The rules that every spec obeys, whichever client sent it.
+
+use std::collections::BTreeMap;
+
+use prost::Message;
+use weir_common::limits::PARALLELISM_MAX;
+use weir_proto::v1;
+
+use super::{Schedule, SpecError, SpecExt};
+
+/// Longest name of an application, a snapshot or a property group.
+pub const NAME_MAX: usize = 128;
+/// The setting that the field `parallelism` stands for.
+pub const PARALLELISM_SETTING: &str = "parallelism.default";
+/// The setting that the field `checkpoints.interval` stands for.
+pub const CHECKPOINT_INTERVAL_SETTING: &str = "execution.checkpointing.interval";
+
+/// Every version's spec is in the replicated log.
+const SPEC_BYTES_MAX: usize = 64 << 10;
+const DESCRIPTION_MAX: usize = 1024;
+pub(super) const SNAPSHOTS_KEPT_MAX: u32 = 500;
+const CHECKPOINT_INTERVAL_MIN_MS: u64 = 10;
+const MAX_LAG_MIN_MS: u64 = 1000;
+const DURATION_MAX_MS: u64 = 365 * 24 * 3600 * 1000;
+
+/// Checks the name of an application, a snapshot or a property group. A valid name is safe as a
+/// path segment and as a metric label. The error has no field.
+pub fn check_name(name: &str) -> Result<(), SpecError> {
+    let is_allowed = |ch: &char| ch.is_ascii_alphanumeric() || matches!(ch, '_' | '.' | '-');
+    let cause = match name.chars().find(|ch| !is_allowed(ch)) {
+        Some(ch) => format!("contains {ch:?}"),
+        None if name.is_empty() => "is empty".to_owned(),
+        None if name.len() > NAME_MAX => format!("has {} characters", name.len()),
+        None if name.chars().all(|ch| ch == '.') => "consists only of dots".to_owned(),
+        None => return Ok(()),
+    };
+    let shown: String = name.chars().take(NAME_MAX).collect();
+    let message = format!(
+        "the name '{}' {cause}; use 1 to {NAME_MAX} ASCII letters, digits, '_', '.' and '-'",
+        shown.escape_debug()
+    );
+    Err(SpecError::new(&[], message))
+}
+
+/// Rejects code that is not SQL, judging by the extension of its path or URL.
+pub fn check_code_kind(code: &str) -> Result<(), SpecError> {
+    let extension = code.rsplit_once('.').map_or("", |(_, end)| end);
+    let kind = match extension.to_ascii_lowercase().as_str() {
+        "jar" => "a jar",
+        "py" => "a Python file",
+        "zip" => "a zip archive",
+        _ => return Ok(()),
+    };
+    let message = format!("'{code}' is {kind}; only SQL scripts are supported as application code");
+    Err(SpecError::new(&["code"], message))
+}
+
+/// Checks everything that does not need the planner.
+pub fn validate(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
+    check_name(&spec.name).map_err(|error| SpecError::new(&["name"], error.message))?;
+    check_code_kind(&spec.code)?;
+    check_properties(spec)?;
+    at_most(&["parallelism"], spec.parallelism, PARALLELISM_MAX)?;
+    check_autoscaling(spec)?;
+    check_backups(spec)?;
+    check_settings(spec)?;
+    if v1::Isolation::try_from(spec.isolation).is_err() {
+        let message = "expected 'shared' or 'dedicated'";
+        return Err(SpecError::new(&["isolation"], message));
+    }
+    if spec.description.chars().count() > DESCRIPTION_MAX {
+        let message = format!("must not be longer than {DESCRIPTION_MAX} characters");
+        return Err(SpecError::new(&["description"], message));
+    }
+    if spec.encoded_len() > SPEC_BYTES_MAX {
+        let message = format!(
+            "the properties and settings take {} bytes; the limit is {SPEC_BYTES_MAX}",
+            spec.encoded_len()
+        );
+        return Err(SpecError::new(&[], message));
+    }
+    Ok(())
+}
+
+fn check_properties(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
+    let mut groups_by_reference = BTreeMap::new();
+    for (group, properties) in &spec.properties {
+        check_name(group).map_err(|error| SpecError::new(&["properties", group], error.message))?;
+        for key in properties.values.keys() {
+            let invalid = |message: String| SpecError::new(&["properties", group, key], message);
+            if key.is_empty() || key.contains(|ch: char| ch.is_control() || "{}".contains(ch)) {
+                let message = "a key must not be empty or contain braces or control characters";
+                return Err(invalid(message.to_owned()));
+            }
+            if let Some(other) = groups_by_reference.insert(format!("{group}.{key}"), group) {
+                return Err(invalid(format!(
+                    "${{{group}.{key}}} also names a property of the group '{other}'; rename \
+                     one of them"
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check_autoscaling(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
+    let Some(given) = &spec.autoscaling else {
+        return Ok(());
+    };
+    at_most(&["autoscaling", "min"], given.min, PARALLELISM_MAX)?;
+    at_most(&["autoscaling", "max"], given.max, PARALLELISM_MAX)?;
+    let max_lag = ["autoscaling", "max_lag"];
+    check_duration(&max_lag, given.max_lag_ms, MAX_LAG_MIN_MS)?;
+    if given.max != 0 && given.min > given.max {
+        let message = format!("{} is above autoscaling.max ({})", given.min, given.max);
+        return Err(SpecError::new(&["autoscaling", "min"], message));
+    }
+    match spec.autoscaling_policy() {
+        Some(it) if spec.parallelism != 0 && !(it.min..=it.max).contains(&spec.parallelism) => {
+            let message = format!(
+                "{} is outside the autoscaling range of {} to {}",
+                spec.parallelism, it.min, it.max
+            );
+            Err(SpecError::new(&["parallelism"], message))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_backups(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
+    if let Some(checkpoints) = &spec.checkpoints {
+        let field = ["checkpoints", "interval"];
+        check_duration(&field, checkpoints.interval_ms, CHECKPOINT_INTERVAL_MIN_MS)?;
+    }
+    if let Some(snapshots) = &spec.snapshots {
+        if !snapshots.schedule.is_empty() {
+            Schedule::parse(&snapshots.schedule)?;
+        }
+        at_most(&["snapshots", "keep"], snapshots.keep, SNAPSHOTS_KEPT_MAX)?;
+    }
+    Ok(())
+}
+
+fn check_settings(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
+    let has_interval = spec.checkpoint_interval().is_some();
+    for (setting, field, is_set) in [
+        (PARALLELISM_SETTING, "parallelism", spec.parallelism != 0),
+        (
+            CHECKPOINT_INTERVAL_SETTING,
+            "checkpoints.interval",
+            has_interval,
+        ),
+    ] {
+        if is_set && spec.settings.contains_key(setting) {
+            let message = format!("the field '{field}' sets the same; remove one of them");
+            return Err(SpecError::new(&["settings", setting], message));
+        }
+    }
+    Ok(())
+}
+
+fn at_most(field: &[&str], value: u32, max: u32) -> Result<(), SpecError> {
+    if value > max {
+        let message = format!("must be at most {max}, but is {value}");
+        return Err(SpecError::new(field, message));
+    }
+    Ok(())
+}
+
+/// Zero stands for the default.
+fn check_duration(field: &[&str], millis: u64, min_ms: u64) -> Result<(), SpecError> {
+    if millis != 0 && !(min_ms..=DURATION_MAX_MS).contains(&millis) {
+        let message = format!("must be between {min_ms} ms and 365 days, but is {millis} ms");
+        return Err(SpecError::new(field, message));
+    }
+    Ok(())
+}

@@ -1,0 +1,33 @@
+//! `weir app`: deploys, inspects and controls applications.
+
+mod api;
+mod args;
+mod control;
+mod definition;
+mod deploy;
+mod inspect;
+mod json;
+mod progress;
+mod text;
+mod wait;
+
+use weir_common::config::Config;
+
+pub use args::AppCommand;
+
+pub async fn run(config: &Config, command: AppCommand) -> anyhow::Result<()> {
+    match command {
+        AppCommand::Deploy(args) => deploy::run(config, args).await,
+        AppCommand::List(args) => inspect::list(config, args).await,
+        AppCommand::Status(args) => inspect::status(config, args).await,
+        AppCommand::Logs(args) => inspect::logs(config, args).await,
+        AppCommand::History(args) => inspect::history(config, args).await,
+        AppCommand::Start(args) => control::start(config, args).await,
+        AppCommand::Stop(args) => control::stop(config, args).await,
+        AppCommand::Snapshot(args) => control::snapshot(config, args).await,
+        AppCommand::Snapshots(args) => inspect::snapshots(config, args).await,
+        AppCommand::DeleteSnapshot(args) => control::delete_snapshot(config, args).await,
+        AppCommand::Rollback(args) => control::rollback(config, args).await,
+        AppCommand::Delete(args) => control::delete(config, args).await,
+    }
+}

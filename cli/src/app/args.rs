@@ -1,0 +1,221 @@
+//! The arguments of `weir app`. Doc comments in this file are the `--help` texts.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::ValueHint::FilePath;
+use clap::{Args, Subcommand};
+use weir_common::units::parse_duration_ms;
+use weir_proto::v1;
+use weir_proto::v1::restore::Kind;
+
+use crate::args::{ClusterCommand, parallelism};
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum AppCommand {
+    /// Create or update an application, start it and wait until it runs.
+    Deploy(DeployArgs),
+    /// List the applications with their status and health.
+    List(ClusterCommand),
+    /// Show an application's status, health, checkpoints and snapshots.
+    Status(NameArgs),
+    /// Print an application's log, including the rows of print sinks.
+    Logs(LogsArgs),
+    /// List an application's versions and operations.
+    History(NameArgs),
+    /// Start an application, by default from its latest state.
+    Start(StartArgs),
+    /// Take a snapshot and stop an application.
+    Stop(StopArgs),
+    /// Take a snapshot of a running application and print its name.
+    Snapshot(SnapshotArgs),
+    /// List an application's snapshots.
+    Snapshots(NameArgs),
+    /// Delete one snapshot.
+    DeleteSnapshot(DeleteSnapshotArgs),
+    /// Return to an earlier version.
+    Rollback(RollbackArgs),
+    /// Stop an application and delete it with its state and snapshots.
+    Delete(DeleteArgs),
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct NameArgs {
+    /// Name of the application.
+    pub name: String,
+    #[command(flatten)]
+    pub cluster: ClusterCommand,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct WaitArgs {
+    /// Return as soon as the operation has been accepted.
+    #[arg(long)]
+    pub no_wait: bool,
+    /// Stop waiting and fail after this time, such as 5min. The operation continues.
+    #[arg(long, value_name = "DURATION", value_parser = duration, conflicts_with = "no_wait")]
+    pub timeout: Option<Duration>,
+}
+
+/// A number without a unit means seconds.
+fn duration(text: &str) -> Result<Duration, String> {
+    let seconds = text.parse::<u32>().map(|it| u64::from(it) * 1000);
+    let millis = seconds.or_else(|_| parse_duration_ms(text));
+    let millis = millis.map_err(|expected| format!("expected {expected}"))?;
+    Ok(Duration::from_millis(millis))
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct RestoreArgs {
+    /// Restore this snapshot of the application instead of its latest state.
+    #[arg(long, value_name = "SNAPSHOT", group = "state")]
+    pub from_snapshot: Option<String>,
+    /// Restore a savepoint or checkpoint of another job (path or URL).
+    #[arg(long, value_name = "PATH", value_hint = FilePath, group = "state")]
+    pub from_savepoint: Option<String>,
+    /// Start with empty state. Sources begin at their configured start position.
+    #[arg(long, visible_alias = "no-snapshot", group = "state")]
+    pub no_state: bool,
+    /// Drop saved state that matches no operator, instead of failing.
+    #[arg(long)]
+    pub allow_non_restored_state: bool,
+}
+
+impl RestoreArgs {
+    pub fn to_proto(&self) -> anyhow::Result<v1::Restore> {
+        let (kind, source) = match (&self.from_snapshot, &self.from_savepoint) {
+            (Some(name), _) => (Kind::Snapshot, name.clone()),
+            (_, Some(url)) if url.contains("://") => (Kind::Savepoint, url.clone()),
+            (_, Some(path)) => {
+                // An unset shell variable must not mean the working directory.
+                anyhow::ensure!(!path.is_empty(), "--from-savepoint is empty");
+                let path = std::path::absolute(path)?;
+                (Kind::Savepoint, path.to_string_lossy().into_owned())
+            }
+            _ if self.no_state => (Kind::None, String::new()),
+            _ => (Kind::Latest, String::new()),
+        };
+        Ok(v1::Restore {
+            kind: kind.into(),
+            source,
+            allow_non_restored_state: self.allow_non_restored_state,
+        })
+    }
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct DeployArgs {
+    /// Application file (YAML) or SQL script. A script replaces only the code of an existing
+    /// application.
+    #[arg(value_hint = FilePath)]
+    pub file: PathBuf,
+    #[command(flatten)]
+    pub overrides: Overrides,
+    /// Check the new version and print its effect on state, but change nothing.
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Store the version, but do not start an application that is not running.
+    #[arg(long)]
+    pub no_start: bool,
+    #[command(flatten)]
+    pub restore: RestoreArgs,
+    #[command(flatten)]
+    pub wait: WaitArgs,
+    #[command(flatten)]
+    pub cluster: ClusterCommand,
+}
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct Overrides {
+    /// Name of the application. Default: the field 'name', or the script's file name.
+    #[arg(long)]
+    pub name: Option<String>,
+    /// Override the field 'parallelism'.
+    #[arg(long, value_name = "N", value_parser = parallelism())]
+    pub parallelism: Option<u32>,
+    /// Override a job setting, for example table.exec.state.ttl=1d. Can be repeated.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub settings: Vec<String>,
+    /// Override a runtime property, for example input.topic=orders. Can be repeated.
+    #[arg(long = "property", value_name = "GROUP.KEY=VALUE")]
+    pub properties: Vec<String>,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct LogsArgs {
+    #[command(flatten)]
+    pub target: NameArgs,
+    /// Keep printing new lines until Ctrl-C.
+    #[arg(short, long)]
+    pub follow: bool,
+    /// Begin with the last N lines. Default: all that are kept.
+    #[arg(short = 'n', long, value_name = "N")]
+    pub tail: Option<u32>,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct StartArgs {
+    #[command(flatten)]
+    pub target: NameArgs,
+    #[command(flatten)]
+    pub restore: RestoreArgs,
+    #[command(flatten)]
+    pub wait: WaitArgs,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct StopArgs {
+    #[command(flatten)]
+    pub target: NameArgs,
+    /// Take no snapshot, and cancel the operation in progress. The latest checkpoint is kept.
+    #[arg(long)]
+    pub force: bool,
+    #[command(flatten)]
+    pub wait: WaitArgs,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct SnapshotArgs {
+    #[command(flatten)]
+    pub target: NameArgs,
+    /// Name of the new snapshot. Default: generated.
+    pub snapshot: Option<String>,
+    #[command(flatten)]
+    pub wait: WaitArgs,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct DeleteSnapshotArgs {
+    #[command(flatten)]
+    pub target: NameArgs,
+    /// Name of the snapshot.
+    pub snapshot: String,
+    #[command(flatten)]
+    pub wait: WaitArgs,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct RollbackArgs {
+    #[command(flatten)]
+    pub target: NameArgs,
+    /// Version to return to. Default: the one that ran before the current one.
+    #[arg(long, value_name = "VERSION", value_parser = clap::value_parser!(u64).range(1..))]
+    pub to: Option<u64>,
+    /// If the current state does not fit that version, restore its last snapshot. The output
+    /// written since then is repeated.
+    #[arg(long)]
+    pub allow_repeated_output: bool,
+    #[command(flatten)]
+    pub wait: WaitArgs,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct DeleteArgs {
+    #[command(flatten)]
+    pub target: NameArgs,
+    /// Leave the files of the snapshots in storage.
+    #[arg(long)]
+    pub keep_snapshots: bool,
+    #[command(flatten)]
+    pub wait: WaitArgs,
+}

@@ -1,0 +1,202 @@
+//! The input of `weir app deploy`: an application file or a script, and the flags that override it.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, anyhow};
+use weir_application::spec::{
+    ApplicationFile, CHECKPOINT_INTERVAL_SETTING, PARALLELISM_SETTING, SpecError, check_code_kind,
+    check_name,
+};
+use weir_common::limits::SQL_SCRIPT_BYTES;
+use weir_common::text;
+use weir_proto::v1;
+use weir_sql::options::current_key;
+
+use super::args::Overrides;
+use crate::settings;
+
+pub struct Definition {
+    path: PathBuf,
+    /// The text of the application file. `None` for a script.
+    yaml: Option<String>,
+    file: ApplicationFile,
+    /// The text of a script that has been read already.
+    script: Option<String>,
+    overrides: Overrides,
+}
+
+impl Definition {
+    pub fn read(path: &Path, overrides: Overrides) -> anyhow::Result<Self> {
+        let location = path.to_string_lossy();
+        check_code_kind(&location).map_err(|error| anyhow!(error.message))?;
+        let mut definition = Self {
+            path: path.to_owned(),
+            yaml: None,
+            file: ApplicationFile::default(),
+            script: None,
+            overrides,
+        };
+        let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
+        let is_yaml = ["yaml", "yml", "json"].iter().any(|it| extension == *it);
+        if is_remote(&location) {
+            anyhow::ensure!(!is_yaml, "{location}: an application file must be local");
+            return Ok(definition);
+        }
+        let content = text::read(path).with_context(|| format!("cannot read {location}"))?;
+        match ApplicationFile::from_yaml(&content) {
+            Ok(file) => (definition.file, definition.yaml) = (file, Some(content)),
+            Err(error) if is_yaml => return Err(definition.at_line(&error)),
+            Err(_) => definition.script = Some(content),
+        }
+        Ok(definition)
+    }
+
+    pub fn is_script(&self) -> bool {
+        self.yaml.is_none()
+    }
+
+    /// The application's name, for a script.
+    pub fn script_name(&self) -> anyhow::Result<String> {
+        let stem = self.path.file_stem().unwrap_or_default().to_string_lossy();
+        match &self.overrides.name {
+            Some(name) => check_name(name).map_err(|error| anyhow!("--name: {error}"))?,
+            None => check_name(&stem)
+                .map_err(|error| anyhow!("{}: {error}, or pass --name", self.path.display()))?,
+        }
+        Ok(self.overrides.name.clone().unwrap_or(stem.into_owned()))
+    }
+
+    /// Takes all fields but the code from `spec`, for a script.
+    pub fn inherit(&mut self, spec: &v1::ApplicationSpec) {
+        self.file = ApplicationFile {
+            code: Some(self.path.to_string_lossy().into_owned()),
+            ..ApplicationFile::from_spec(spec)
+        };
+    }
+
+    /// The validated spec, with the flags applied.
+    pub fn spec(&self) -> anyhow::Result<v1::ApplicationSpec> {
+        let mut file = self.file.clone();
+        apply(&self.overrides, &mut file)?;
+        file.to_spec().map_err(|error| self.locate(error))
+    }
+
+    /// The script. It is empty if the job manager has to read it from S3.
+    pub fn code(&self) -> anyhow::Result<Vec<u8>> {
+        let script = match (&self.script, &self.file.sql, self.script_path()) {
+            (Some(script), _, _) | (_, Some(script), _) => script.clone(),
+            (_, _, Some(path)) if !is_remote(&path.to_string_lossy()) => text::read(&path)
+                .map_err(|error| {
+                    let message = format!("cannot read {}: {error}", path.display());
+                    self.locate(SpecError::new(&["code"], message))
+                })?,
+            _ => return Ok(Vec::new()),
+        };
+        let path = self.script_path().unwrap_or_else(|| self.path.clone());
+        let (path, size) = (path.display(), script.len());
+        anyhow::ensure!(!script.trim().is_empty(), "{path}: the script is empty");
+        anyhow::ensure!(
+            size <= SQL_SCRIPT_BYTES,
+            "{path}: the script has {size} bytes; the limit is {SQL_SCRIPT_BYTES}"
+        );
+        Ok(script.into_bytes())
+    }
+
+    /// Adds the file to a refusal of the service that begins with a position or a field.
+    pub fn explain(&self, refusal: anyhow::Error) -> anyhow::Error {
+        let message = refusal.to_string();
+        if message.starts_with("line ") {
+            return match self.script_path() {
+                Some(path) => anyhow!("{}: {message}", path.display()),
+                None => self.locate(SpecError::new(&["sql"], message)),
+            };
+        }
+        let fields = serde_json::to_value(&self.file).unwrap_or_default();
+        let error = message.split_once(": ").and_then(|(field, message)| {
+            let field: Vec<&str> = field.splitn(2, '.').collect();
+            fields.get(field.first()?)?;
+            Some(SpecError::new(&field, message))
+        });
+        error.map_or(refusal, |error| self.locate(error))
+    }
+
+    /// `None` for inline SQL.
+    fn script_path(&self) -> Option<PathBuf> {
+        let code = self.file.code.as_deref()?.trim();
+        if self.is_script() || is_remote(code) {
+            return Some(code.into());
+        }
+        let directory = self.path.parent()?;
+        let path = directory.join(code.strip_prefix("file://").unwrap_or(code));
+        // The file may have been written on Windows.
+        let with_slashes = directory.join(code.replace('\\', "/"));
+        Some(match !path.exists() && with_slashes.exists() {
+            true => with_slashes,
+            false => path,
+        })
+    }
+
+    fn locate(&self, error: SpecError) -> anyhow::Error {
+        let flag = match error.field.first().map(String::as_str) {
+            Some("name") if self.overrides.name.is_some() => "--name",
+            Some("parallelism") if self.overrides.parallelism.is_some() => "--parallelism",
+            _ => match &self.yaml {
+                Some(yaml) => return self.at_line(&error.located(yaml)),
+                None => return error.into(),
+            },
+        };
+        anyhow!("{flag}: {}", error.message)
+    }
+
+    fn at_line(&self, error: &SpecError) -> anyhow::Error {
+        match error.line {
+            Some(line) => anyhow!("{}: line {line}: {error}", self.path.display()),
+            None => anyhow!("{}: {error}", self.path.display()),
+        }
+    }
+}
+
+/// The job manager reads such code, or says that it does not support the scheme.
+fn is_remote(location: &str) -> bool {
+    location.contains("://") && !location.starts_with("file://")
+}
+
+/// A flag also replaces the field or setting that means the same.
+fn apply(overrides: &Overrides, file: &mut ApplicationFile) -> anyhow::Result<()> {
+    if overrides.name.is_some() {
+        file.name.clone_from(&overrides.name);
+    }
+    if overrides.parallelism.is_some() {
+        file.settings.remove(PARALLELISM_SETTING);
+    }
+    for (key, value) in settings::parse(&overrides.settings)? {
+        let key = current_key(&key).unwrap_or(&key);
+        match key {
+            PARALLELISM_SETTING => file.parallelism = None,
+            CHECKPOINT_INTERVAL_SETTING => file.checkpoints = None,
+            _ => {}
+        }
+        file.settings.retain(|old, _| current_key(old) != Some(key));
+        file.settings.insert(key.to_owned(), value);
+    }
+    file.parallelism = overrides.parallelism.or(file.parallelism);
+    let mut properties = overrides.properties.iter();
+    properties.try_for_each(|item| set_property(file, item))
+}
+
+fn set_property(file: &mut ApplicationFile, item: &str) -> anyhow::Result<()> {
+    let expected = || format!("--property {item}: expected GROUP.KEY=VALUE");
+    let (reference, value) = item.split_once('=').with_context(expected)?;
+    // Group names may contain dots, so an existing property decides where the key begins.
+    let existing = file.properties.iter().find_map(|(group, values)| {
+        let key = reference.strip_prefix(group.as_str())?.strip_prefix('.')?;
+        let group = reference.get(..group.len())?;
+        values.contains_key(key).then_some((group, key))
+    });
+    let split = existing.or_else(|| reference.split_once('.'));
+    let (group, key) = split.with_context(expected)?;
+    check_name(group).map_err(|error| anyhow!("--property {reference}: {error}"))?;
+    let values = file.properties.entry(group.to_owned()).or_default();
+    values.insert(key.to_owned(), value.to_owned());
+    Ok(())
+}

@@ -1,0 +1,103 @@
+//! `weir app deploy`.
+
+use std::io::{Write, stdout};
+
+use weir_common::config::Config;
+use weir_proto::v1;
+use weir_proto::v1::deploy_application_response::Change;
+
+use super::api::{Api, is_not_found, request_id};
+use super::args::DeployArgs;
+use super::definition::Definition;
+use super::wait::Command;
+use super::{json, text};
+use crate::args::OutputFormat;
+use crate::terminal::notice;
+
+pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
+    let mut definition = Definition::read(&args.file, args.overrides)?;
+    let mut api = Api::new(config, &args.cluster)?;
+    let expected_version = match definition.is_script() {
+        true => inherit(&mut api, &mut definition).await?,
+        false => 0,
+    };
+    let spec = definition.spec()?;
+    let name = spec.name.clone();
+    let request = v1::DeployApplicationRequest {
+        request_id: request_id(),
+        spec: Some(spec),
+        code: definition.code()?,
+        dry_run: args.dry_run,
+        restore: Some(args.restore.to_proto()?),
+        no_start: args.no_start,
+        expected_version,
+        owner: String::new(),
+    };
+    let response = api.deploy_application(request).await;
+    let response = response.map_err(|error| definition.explain(error))?;
+    for warning in &response.warnings {
+        notice(&format!("warning: {warning}"));
+    }
+    let fields = json::deployment(&response, args.dry_run);
+    let format = args.cluster.format;
+    if !args.dry_run {
+        announce(&name, &response);
+    } else if format == OutputFormat::Text {
+        writeln!(stdout(), "{}", text::dry_run(&name, &response))?;
+        return Ok(());
+    }
+    let mut command = Command::with_api(api, name, format, args.wait);
+    let operation = command.follow(response.operation).await?;
+    command.report(operation, fields).await
+}
+
+/// A script replaces only the code of an existing application. Returns the version that supplied
+/// the other fields, so that a concurrent change is refused instead of undone, or 0.
+async fn inherit(api: &mut Api, definition: &mut Definition) -> anyhow::Result<u64> {
+    let blank = v1::ApplicationSpec {
+        name: definition.script_name()?,
+        ..v1::ApplicationSpec::default()
+    };
+    // Mistakes in the flags and the file need no connection.
+    definition.inherit(&blank);
+    definition.spec()?;
+    definition.code()?;
+    let version = match api.application(&blank.name).await {
+        Ok(response) => response.version.unwrap_or_default(),
+        Err(error) if is_not_found(&error) => return Ok(0),
+        Err(error) => return Err(error),
+    };
+    let Some(mut spec) = version.spec else {
+        return Ok(version.number);
+    };
+    spec.code.clear();
+    if spec != blank {
+        notice(&format!(
+            "Keeping the properties, settings and policies of version {}.",
+            version.number
+        ));
+    }
+    definition.inherit(&spec);
+    Ok(version.number)
+}
+
+fn announce(name: &str, response: &v1::DeployApplicationResponse) {
+    let version = response.version;
+    notice(&match response.change() {
+        Change::None => format!("Version {version} of {name} is unchanged."),
+        Change::Create => format!("Creating {name}."),
+        Change::Rescale => format!("Rescaling {name} as version {version}."),
+        Change::Policy => format!("Updating {name} to version {version} without a restart."),
+        Change::Update | Change::Unspecified => format!("Updating {name} to version {version}."),
+    });
+    for effect in response.effects.iter().filter(|it| it.action != "keep") {
+        let v1::StateEffect {
+            operator,
+            action,
+            reason,
+        } = effect;
+        notice(&text::wrapped(&format!(
+            "  state of {operator}: {action} ({reason})"
+        )));
+    }
+}

@@ -1,0 +1,94 @@
+//! The commands that only read.
+
+use std::io::{self, Write, stdout};
+
+use serde_json::Value;
+use weir_common::config::Config;
+use weir_proto::v1;
+
+use super::api::{Api, LONG_POLL};
+use super::args::{LogsArgs, NameArgs};
+use super::{json, text};
+use crate::args::{ClusterCommand, OutputFormat};
+use crate::terminal::notice;
+
+pub async fn list(config: &Config, cluster: ClusterCommand) -> anyhow::Result<()> {
+    let mut api = Api::new(config, &cluster)?;
+    let request = v1::ListApplicationsRequest {};
+    let applications = api.list_applications(request).await?.applications;
+    if cluster.format == OutputFormat::Json {
+        return Ok(print_each(applications.iter().map(json::summary))?);
+    }
+    writeln!(stdout(), "{}", text::applications(&applications))?;
+    if applications.is_empty() {
+        notice("There are no applications. Create one with `weir app deploy FILE`.");
+    }
+    Ok(())
+}
+
+pub async fn status(config: &Config, args: NameArgs) -> anyhow::Result<()> {
+    let mut api = Api::new(config, &args.cluster)?;
+    let response = api.application(&args.name).await?;
+    match args.cluster.format {
+        OutputFormat::Json => writeln!(stdout(), "{}", json::status(&response))?,
+        OutputFormat::Text => writeln!(stdout(), "{}", text::status(&response))?,
+    }
+    Ok(())
+}
+
+pub async fn history(config: &Config, args: NameArgs) -> anyhow::Result<()> {
+    let mut api = Api::new(config, &args.cluster)?;
+    let name = args.name.clone();
+    let response = api.get_history(v1::GetHistoryRequest { name }).await?;
+    match args.cluster.format {
+        OutputFormat::Json => writeln!(stdout(), "{}", json::history(&args.name, &response))?,
+        OutputFormat::Text => writeln!(stdout(), "{}", text::history(&response))?,
+    }
+    Ok(())
+}
+
+pub async fn snapshots(config: &Config, args: NameArgs) -> anyhow::Result<()> {
+    let mut api = Api::new(config, &args.cluster)?;
+    let snapshots = api.snapshots(&args.name).await?;
+    match args.cluster.format {
+        OutputFormat::Json => print_each(snapshots.iter().map(json::snapshot))?,
+        OutputFormat::Text => writeln!(stdout(), "{}", text::snapshots(&snapshots))?,
+    }
+    Ok(())
+}
+
+pub async fn logs(config: &Config, args: LogsArgs) -> anyhow::Result<()> {
+    let NameArgs { name, cluster } = args.target;
+    let mut api = Api::new(config, &cluster)?;
+    let mut request = v1::ReadLogsRequest {
+        name,
+        cursor: String::new(),
+        // The API reads 0 as "all", so `--tail 0` asks for one line and discards it.
+        tail: args.tail.map_or(0, |lines| lines.max(1)),
+        wait_ms: 0,
+    };
+    let mut response = api.read_logs(request.clone()).await?;
+    if args.tail == Some(0) {
+        response.lines.clear();
+    }
+    loop {
+        for line in &response.lines {
+            match cluster.format {
+                OutputFormat::Json => writeln!(stdout(), "{}", json::log_line(line))?,
+                OutputFormat::Text => writeln!(stdout(), "{}", text::log_line(line))?,
+            }
+        }
+        if !args.follow {
+            return Ok(());
+        }
+        request.cursor = response.cursor;
+        request.tail = 0;
+        request.wait_ms = LONG_POLL.as_secs() * 1000;
+        let call = async |api: &mut Api| api.read_logs(request.clone()).await;
+        response = api.through_outage(call).await?;
+    }
+}
+
+fn print_each(mut objects: impl Iterator<Item = Value>) -> io::Result<()> {
+    objects.try_for_each(|object| writeln!(stdout(), "{object}"))
+}

@@ -1,0 +1,142 @@
+//! The output of `weir app --format json`. Its keys are a stable interface.
+
+use serde_json::{Value, json};
+use weir_application::spec::ApplicationFile;
+use weir_proto::v1;
+
+pub fn status_name(status: v1::ApplicationStatus) -> &'static str {
+    status
+        .as_str_name()
+        .trim_start_matches("APPLICATION_STATUS_")
+}
+
+pub fn condition_name(health: &v1::ApplicationHealth) -> &'static str {
+    health
+        .condition()
+        .as_str_name()
+        .trim_start_matches("CONDITION_")
+}
+
+/// An enum value without its prefix, which has one word.
+pub fn short(name: &'static str) -> &'static str {
+    name.split_once('_').map_or(name, |(_, value)| value)
+}
+
+pub fn summary(summary: &v1::ApplicationSummary) -> Value {
+    let health = summary.health.clone().unwrap_or_default();
+    let desired_state = summary.desired_state().as_str_name();
+    json!({
+        "name": summary.name,
+        "status": status_name(summary.status()),
+        "desired_state": desired_state.trim_start_matches("DESIRED_STATE_"),
+        "health": {
+            "condition": condition_name(&health),
+            "cause": health.cause,
+            "next_step": health.next_step,
+        },
+        "version": summary.version,
+        "parallelism": summary.parallelism,
+        "job_id": summary.job_id,
+        "created_ms": summary.created_ms,
+        "updated_ms": summary.updated_ms,
+        "lag_ms": summary.lag_ms,
+        "dedicated": summary.dedicated,
+        "owner": summary.owner,
+    })
+}
+
+pub fn status(response: &v1::GetApplicationResponse) -> Value {
+    let mut json = summary(&response.application.clone().unwrap_or_default());
+    json["spec"] = response.version.as_ref().map(spec).into();
+    json["operation"] = response.operation.as_ref().map(operation).into();
+    json["job"] = response
+        .job
+        .as_ref()
+        .map(crate::status::json::status)
+        .into();
+    json["latest_snapshot"] = response.latest_snapshot.as_ref().map(snapshot).into();
+    json["autoscaling"] = response.autoscaling.clone().into();
+    json["now_ms"] = response.now_ms.into();
+    json
+}
+
+pub fn history(name: &str, response: &v1::GetHistoryResponse) -> Value {
+    json!({
+        "name": name,
+        "current_version": response.current_version,
+        "versions": response.versions.iter().map(version).collect::<Value>(),
+        "operations": response.operations.iter().map(operation).collect::<Value>(),
+    })
+}
+
+fn version(version: &v1::ApplicationVersion) -> Value {
+    json!({
+        "number": version.number,
+        "spec": spec(version),
+        "code_sha256": version.code_sha256,
+        "plan_sha256": version.plan_sha256,
+        "created_ms": version.created_ms,
+        "created_by": version.created_by,
+        "parallelism": version.parallelism,
+    })
+}
+
+/// With the fields of an application file.
+pub fn spec(version: &v1::ApplicationVersion) -> Value {
+    json!(version.spec.as_ref().map(ApplicationFile::from_spec))
+}
+
+pub fn operation(operation: &v1::ApplicationOperation) -> Value {
+    let steps = operation.steps.iter();
+    let steps =
+        steps.map(|it| json!({ "description": it.description, "started_ms": it.started_ms }));
+    json!({
+        "id": operation.id,
+        "kind": short(operation.kind().as_str_name()),
+        "status": short(operation.status().as_str_name()),
+        "started_ms": operation.started_ms,
+        "ended_ms": operation.ended_ms,
+        "requested_by": operation.requested_by,
+        "from_version": operation.from_version,
+        "to_version": operation.to_version,
+        "steps": steps.collect::<Value>(),
+        "error": operation.error,
+        "rolled_back": operation.rolled_back,
+        "snapshot": operation.snapshot,
+        "reason": operation.reason,
+    })
+}
+
+pub fn snapshot(snapshot: &v1::ApplicationSnapshot) -> Value {
+    json!({
+        "name": snapshot.name,
+        "status": short(snapshot.status().as_str_name()),
+        "trigger": short(snapshot.trigger().as_str_name()),
+        "path": snapshot.path,
+        "version": snapshot.version,
+        "created_ms": snapshot.created_ms,
+        "state_bytes": snapshot.state_bytes,
+    })
+}
+
+/// Without the name and the operation.
+pub fn deployment(response: &v1::DeployApplicationResponse, dry_run: bool) -> Value {
+    let effect = |effect: &v1::StateEffect| json!({ "operator": effect.operator, "action": effect.action, "reason": effect.reason });
+    json!({
+        "change": short(response.change().as_str_name()),
+        "version": response.version,
+        "dry_run": dry_run,
+        "effects": response.effects.iter().map(effect).collect::<Value>(),
+        "warnings": response.warnings,
+    })
+}
+
+pub fn log_line(line: &v1::LogLine) -> Value {
+    json!({
+        "time_ms": line.time_ms,
+        "level": line.level,
+        "origin": line.origin,
+        "job_id": line.job_id,
+        "message": line.message,
+    })
+}

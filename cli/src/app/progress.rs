@@ -1,0 +1,71 @@
+//! The steps of an operation on standard error: a spinner on a terminal, plain lines otherwise.
+
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressStyle};
+use weir_proto::v1;
+
+use super::text::wrapped;
+use crate::terminal::{Stream, notice};
+
+const TICK: Duration = Duration::from_millis(100);
+/// Without a terminal, the least time between two lines about one step.
+const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Dropping it erases the spinner.
+pub struct Progress {
+    spinner: Option<ProgressBar>,
+    printed_steps: usize,
+    printed_detail: String,
+    printed_at: Instant,
+}
+
+impl Progress {
+    pub fn new() -> Self {
+        let spinner = Stream::Stderr.can_redraw().then(|| {
+            let style = ProgressStyle::with_template("{spinner} {elapsed} {wide_msg}");
+            let style = style.unwrap_or_else(|_| ProgressStyle::default_spinner());
+            let spinner = ProgressBar::new_spinner().with_style(style);
+            spinner.enable_steady_tick(TICK);
+            spinner
+        });
+        Self {
+            spinner,
+            printed_steps: 0,
+            printed_detail: String::new(),
+            printed_at: Instant::now(),
+        }
+    }
+
+    /// `detail` says what the current step waits for.
+    pub fn update(&mut self, operation: &v1::ApplicationOperation, detail: &str) {
+        for step in operation.steps.iter().skip(self.printed_steps) {
+            self.print(&format!("  {}", step.description));
+        }
+        self.printed_steps = operation.steps.len();
+        let is_due = self.printed_at.elapsed() >= PLAIN_INTERVAL;
+        if let Some(spinner) = &self.spinner {
+            spinner.set_message(detail.replace(char::is_control, " "));
+        } else if is_due && !detail.is_empty() && detail != self.printed_detail {
+            self.print(&format!("    {detail}"));
+            detail.clone_into(&mut self.printed_detail);
+        }
+    }
+
+    fn print(&mut self, line: &str) {
+        let print = || notice(&wrapped(line));
+        match &self.spinner {
+            Some(spinner) => spinner.suspend(print),
+            None => print(),
+        }
+        self.printed_at = Instant::now();
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if let Some(spinner) = &self.spinner {
+            spinner.finish_and_clear();
+        }
+    }
+}

@@ -1,0 +1,304 @@
+//! The output of `weir app` for people. Tables fit the terminal, or else 80 columns.
+
+use comfy_table::Table;
+use serde_json::Value;
+use weir_application::spec::SpecExt;
+use weir_proto::v1;
+use weir_proto::v1::application_operation::{Kind, Status};
+use weir_proto::v1::deploy_application_response::Change;
+
+use super::json::{self, condition_name, short, status_name};
+use crate::jobs::state_name;
+use crate::listing::{fit, lines, table, time};
+use crate::status::units::{bytes, duration};
+use crate::status::wrap;
+use crate::terminal::Stream;
+
+const DEFAULT_COLUMNS: usize = 80;
+
+pub fn headline(summary: &v1::ApplicationSummary) -> String {
+    let status = match summary.status() {
+        v1::ApplicationStatus::Ready => "READY (not running)",
+        status => status_name(status),
+    };
+    format!("{}: {status}, version {}", summary.name, summary.version)
+}
+
+pub fn kind(kind: Kind) -> String {
+    words(short(kind.as_str_name()))
+}
+
+/// A line for standard error, wrapped on a terminal.
+pub fn wrapped(line: &str) -> String {
+    wrap(&printable(line), Stream::Stderr.size().map(|it| it.columns))
+}
+
+pub fn applications(applications: &[v1::ApplicationSummary]) -> String {
+    let mut table = table(&["NAME", "STATUS", "HEALTH", "VERSION", "SLOTS", "LAG"]);
+    for summary in applications {
+        let is_stopped = summary.status() == v1::ApplicationStatus::Ready;
+        table.add_row([
+            summary.name.clone(),
+            status_name(summary.status()).to_owned(),
+            summary
+                .health
+                .as_ref()
+                .map_or_else(dash, |it| words(condition_name(it))),
+            summary.version.to_string(),
+            if is_stopped {
+                dash()
+            } else {
+                summary.parallelism.to_string()
+            },
+            summary.lag_ms.map_or_else(dash, duration),
+        ]);
+    }
+    render(table, 0)
+}
+
+pub fn status(response: &v1::GetApplicationResponse) -> String {
+    let summary = response.application.clone().unwrap_or_default();
+    let version = response.version.clone().unwrap_or_default();
+    let spec = version.spec.unwrap_or_default();
+    let health = summary.health.clone().unwrap_or_default();
+    let ago = |ms: i64| {
+        let age_ms = u64::try_from(response.now_ms.saturating_sub(ms)).unwrap_or(0);
+        format!("{} ago", duration(age_ms))
+    };
+    let snapshot = response.latest_snapshot.as_ref();
+    let snapshot = snapshot.map(|it| {
+        format!(
+            "{}, {}, {}",
+            it.name,
+            bytes(it.state_bytes),
+            ago(it.created_ms)
+        )
+    });
+    let job = response.job.clone().unwrap_or_default();
+    let checkpoints = job.checkpoints.iter().filter(|it| !it.savepoint);
+    let checkpoint = checkpoints.max_by_key(|it| it.checkpoint_id);
+    let checkpoint = checkpoint.map(|it| {
+        format!(
+            "{}, {}, {}",
+            it.checkpoint_id,
+            bytes(it.state_bytes),
+            ago(it.completed_ms)
+        )
+    });
+    let schedule = spec.snapshots.as_ref().map(|it| it.schedule.as_str());
+    let schedule = schedule.filter(|it| !it.is_empty());
+    let schedule = schedule.map(|it| format!("{it} (UTC), keeps {}", spec.snapshots_kept()));
+    let operation = response.operation.clone().unwrap_or_default();
+    let latest = response.operation.as_ref();
+    let latest = latest.map(|it| {
+        format!(
+            "{}, {}, began {}",
+            title(it),
+            result(it),
+            ago(it.started_ms)
+        )
+    });
+    let fields = [
+        ("description", spec.description.clone()),
+        ("managed by", summary.owner.clone()),
+        ("health", words(condition_name(&health))),
+        ("  cause", health.cause),
+        ("  next step", health.next_step),
+        ("lag", summary.lag_ms.map(duration).unwrap_or_default()),
+        ("code", spec.code.clone()),
+        ("parallelism", parallelism(&summary, &spec)),
+        ("autoscaler", response.autoscaling.clone()),
+        ("job", job.job.as_ref().map(job_line).unwrap_or_default()),
+        ("latest checkpoint", checkpoint.unwrap_or_default()),
+        ("latest snapshot", snapshot.unwrap_or_default()),
+        ("snapshot schedule", schedule.unwrap_or_default()),
+        ("latest operation", latest.unwrap_or_default()),
+        ("  step", current_step(&operation)),
+        ("  error", operation.error),
+    ];
+    let columns = Stream::Stdout.size().map(|size| size.columns);
+    let fields = fields.into_iter().filter(|(_, value)| !value.is_empty());
+    let fields = fields.map(|(label, value)| format!("{label}: {}", printable(&value)));
+    let all = std::iter::once(headline(&summary)).chain(fields);
+    all.map(|line| wrap(&line, columns))
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+fn parallelism(summary: &v1::ApplicationSummary, spec: &v1::ApplicationSpec) -> String {
+    let mut text = summary.parallelism.to_string();
+    if let Some(policy) = spec.autoscaling_policy() {
+        let max_lag = duration(u64::try_from(policy.max_lag.as_millis()).unwrap_or(u64::MAX));
+        let (min, max) = (policy.min, policy.max);
+        text += &format!(", autoscaling from {min} to {max} for a lag below {max_lag}");
+    }
+    if summary.dedicated {
+        text += ", on dedicated task managers";
+    }
+    text
+}
+
+fn job_line(job: &v1::JobSummary) -> String {
+    let restarts = match job.restarts {
+        0 => String::new(),
+        1 => ", 1 restart".to_owned(),
+        count => format!(", {count} restarts"),
+    };
+    format!("{}, {}{restarts}", job.job_id, state_name(job.state()))
+}
+
+fn current_step(operation: &v1::ApplicationOperation) -> String {
+    let step = operation
+        .steps
+        .last()
+        .filter(|_| operation.status() == Status::InProgress);
+    step.map(|it| it.description.clone()).unwrap_or_default()
+}
+
+fn title(operation: &v1::ApplicationOperation) -> String {
+    let (kind, from, to) = (
+        kind(operation.kind()),
+        operation.from_version,
+        operation.to_version,
+    );
+    match operation.kind() {
+        Kind::Snapshot | Kind::DeleteSnapshot => format!("{kind} {}", operation.snapshot),
+        _ if from != 0 && to != 0 && from != to => format!("{kind} from version {from} to {to}"),
+        _ => kind,
+    }
+}
+
+fn result(operation: &v1::ApplicationOperation) -> String {
+    match operation.rolled_back {
+        true => "rolled back".to_owned(),
+        false => words(short(operation.status().as_str_name())),
+    }
+}
+
+pub fn history(response: &v1::GetHistoryResponse) -> String {
+    let mut versions = table(&["VERSION", "CREATED", "BY", "CHANGED"]);
+    let mut previous = None;
+    for version in &response.versions {
+        let is_current = version.number == response.current_version;
+        let mark = if is_current { " (current)" } else { "" };
+        versions.add_row([
+            format!("{}{mark}", version.number),
+            time(version.created_ms),
+            printable(&version.created_by),
+            previous.map_or_else(dash, |previous| changes(previous, version)),
+        ]);
+        previous = Some(version);
+    }
+    let mut operations = table(&["ID", "STARTED", "TOOK", "RESULT", "OPERATION"]);
+    for operation in &response.operations {
+        let took = u64::try_from(operation.ended_ms.saturating_sub(operation.started_ms));
+        let mut details = vec![title(operation)];
+        if !operation.requested_by.is_empty() {
+            details[0] += &format!(" by {}", operation.requested_by);
+        }
+        details.extend(
+            [&operation.reason, &operation.error]
+                .into_iter()
+                .filter(|it| !it.is_empty())
+                .cloned(),
+        );
+        operations.add_row([
+            operation.id.to_string(),
+            time(operation.started_ms),
+            took.map_or_else(|_| dash(), duration),
+            result(operation),
+            printable(&details.join("\n")),
+        ]);
+    }
+    format!("{}\n\n{}", render(versions, 3), render(operations, 4))
+}
+
+/// The fields of the application file in which two versions differ.
+fn changes(old: &v1::ApplicationVersion, new: &v1::ApplicationVersion) -> String {
+    let [old_fields, new_fields] = [old, new].map(|version| {
+        let mut fields = match json::spec(version) {
+            Value::Object(fields) => fields,
+            _ => serde_json::Map::new(),
+        };
+        fields.insert("code".to_owned(), version.code_sha256.clone().into());
+        fields
+    });
+    let keys = old_fields.keys().chain(new_fields.keys());
+    let keys = keys.filter(|key| old_fields.get(*key) != new_fields.get(*key));
+    let keys: std::collections::BTreeSet<&str> = keys.map(String::as_str).collect();
+    match keys.is_empty() {
+        true => dash(),
+        false => Vec::from_iter(keys).join(", "),
+    }
+}
+
+pub fn snapshots(snapshots: &[v1::ApplicationSnapshot]) -> String {
+    let mut table = table(&["NAME", "CREATED", "VERSION", "TRIGGER", "SIZE"]);
+    for snapshot in snapshots {
+        table.add_row([
+            snapshot.name.clone(),
+            time(snapshot.created_ms),
+            snapshot.version.to_string(),
+            words(short(snapshot.trigger().as_str_name())),
+            match snapshot.status() {
+                v1::application_snapshot::Status::Ready => bytes(snapshot.state_bytes),
+                status => words(short(status.as_str_name())),
+            },
+        ]);
+    }
+    render(table, 0)
+}
+
+pub fn dry_run(name: &str, response: &v1::DeployApplicationResponse) -> String {
+    let version = response.version;
+    let change = match response.change() {
+        Change::None => format!("version {version} is unchanged"),
+        Change::Create => "would be created".to_owned(),
+        Change::Rescale => format!("version {version} would rescale the job"),
+        Change::Policy => format!("version {version} would apply without a restart"),
+        Change::Update | Change::Unspecified => format!("version {version} would replace the job"),
+    };
+    let headline = format!("{name}: {change} (dry run)");
+    if response.effects.is_empty() {
+        return headline;
+    }
+    let mut table = table(&["STATE", "OPERATOR"]);
+    for effect in &response.effects {
+        let details = format!("{}\n{}", effect.operator, effect.reason);
+        table.add_row([effect.action.clone(), printable(details.trim_end())]);
+    }
+    format!("{headline}\n\n{}", render(table, 1))
+}
+
+pub fn log_line(line: &v1::LogLine) -> String {
+    let (time, message) = (time(line.time_ms), printable(&line.message));
+    format!("{time} {:<5} {message}", line.level)
+}
+
+/// The column `wrapping` gives way if the table is too wide.
+fn render(mut table: Table, wrapping: usize) -> String {
+    let columns = Stream::Stdout
+        .size()
+        .map_or(DEFAULT_COLUMNS, |it| it.columns);
+    fit(
+        &mut table,
+        wrapping,
+        u16::try_from(columns).unwrap_or(u16::MAX),
+    );
+    lines(table).join("\n")
+}
+
+/// `RESTART_LOOP` as `restart loop`.
+fn words(name: &str) -> String {
+    name.to_lowercase().replace('_', " ")
+}
+
+fn dash() -> String {
+    "-".to_owned()
+}
+
+/// Messages quote records, whose escape sequences must not reach the terminal.
+fn printable(text: &str) -> String {
+    let is_unsafe = |ch: char| ch.is_control() && !matches!(ch, '\n' | '\t');
+    text.replace(is_unsafe, "\u{fffd}")
+}

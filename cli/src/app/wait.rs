@@ -1,0 +1,183 @@
+//! Follows an operation to its end and reports the outcome.
+
+use std::io::{Write, stdout};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use serde_json::{Value, json};
+use weir_common::config::Config;
+use weir_proto::v1;
+use weir_proto::v1::application_operation::{Kind, Status};
+
+use super::api::{Api, LONG_POLL, is_not_found};
+use super::args::{NameArgs, WaitArgs};
+use super::progress::Progress;
+use super::{json, text};
+use crate::args::OutputFormat;
+use crate::roles::Interrupts;
+use crate::sql::Interrupted;
+use crate::status::units::duration;
+
+/// Keeps the loop from spinning if the service answers without waiting.
+const POLL_PAUSE: Duration = Duration::from_millis(10);
+
+/// A command that changes one application.
+pub struct Command {
+    pub api: Api,
+    pub name: String,
+    format: OutputFormat,
+    wait: WaitArgs,
+}
+
+impl Command {
+    pub fn new(config: &Config, target: NameArgs, wait: WaitArgs) -> anyhow::Result<Self> {
+        let api = Api::new(config, &target.cluster)?;
+        Ok(Self::with_api(
+            api,
+            target.name,
+            target.cluster.format,
+            wait,
+        ))
+    }
+
+    pub fn with_api(api: Api, name: String, format: OutputFormat, wait: WaitArgs) -> Self {
+        Self {
+            api,
+            name,
+            format,
+            wait,
+        }
+    }
+
+    pub async fn complete(
+        mut self,
+        operation: Option<v1::ApplicationOperation>,
+    ) -> anyhow::Result<()> {
+        let operation = self.follow(operation).await?;
+        self.report(operation, json!({})).await
+    }
+
+    /// Returns the operation once it has ended, or at once with `--no-wait`.
+    pub async fn follow(
+        &mut self,
+        operation: Option<v1::ApplicationOperation>,
+    ) -> anyhow::Result<Option<v1::ApplicationOperation>> {
+        let operation = match operation {
+            Some(operation) if !self.wait.no_wait => operation,
+            other => return Ok(other),
+        };
+        let mut interrupts = Interrupts::catch()?;
+        let timeout = self.wait.timeout.unwrap_or(Duration::MAX);
+        let continues = format!(
+            "operation {} continues; see `weir app status {}`",
+            operation.id, self.name
+        );
+        tokio::select! {
+            ended = self.poll(operation) => ended.map(Some),
+            () = interrupts.next() => Err(anyhow!(Interrupted(
+                "interrupted; the operation continues, and `weir app status` shows its progress"
+            ))),
+            () = tokio::time::sleep(timeout) => {
+                let waited = duration(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
+                Err(anyhow!("timed out after {waited}; {continues}"))
+            }
+        }
+    }
+
+    async fn poll(
+        &mut self,
+        mut operation: v1::ApplicationOperation,
+    ) -> anyhow::Result<v1::ApplicationOperation> {
+        let mut progress = Progress::new();
+        progress.update(&operation, "");
+        while operation.status() == Status::InProgress {
+            let request = v1::GetOperationRequest {
+                name: self.name.clone(),
+                id: operation.id,
+                wait_ms: LONG_POLL.as_secs() * 1000,
+                known_steps: u32::try_from(operation.steps.len()).unwrap_or(u32::MAX),
+            };
+            let call = async |api: &mut Api| api.get_operation(request.clone()).await;
+            let waiting_for = match self.api.through_outage(call).await {
+                Ok(response) => {
+                    operation = response.operation.context("the answer has no operation")?;
+                    response.progress
+                }
+                // The operation's record is deleted with its application.
+                Err(error) if is_not_found(&error) && operation.kind() == Kind::Delete => {
+                    operation.set_status(Status::Successful);
+                    String::new()
+                }
+                Err(error) => {
+                    let context =
+                        format!("cannot follow operation {} of {}", operation.id, self.name);
+                    return Err(error.context(context));
+                }
+            };
+            progress.update(&operation, &waiting_for);
+            tokio::time::sleep(POLL_PAUSE).await;
+        }
+        Ok(operation)
+    }
+
+    /// Prints the outcome, in JSON together with `fields`. Fails if the operation has failed.
+    pub async fn report(
+        mut self,
+        operation: Option<v1::ApplicationOperation>,
+        mut fields: Value,
+    ) -> anyhow::Result<()> {
+        let failure = operation.as_ref().and_then(|it| failure(&self.name, it));
+        if self.format == OutputFormat::Json {
+            fields["name"] = self.name.clone().into();
+            fields["operation"] = operation.as_ref().map(json::operation).into();
+            writeln!(stdout(), "{fields}")?;
+        } else if failure.is_none() {
+            let outcome = self.outcome(operation.unwrap_or_default()).await?;
+            writeln!(stdout(), "{outcome}")?;
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
+    async fn outcome(&mut self, operation: v1::ApplicationOperation) -> anyhow::Result<String> {
+        let (name, snapshot) = (&self.name, &operation.snapshot);
+        let suffix = match (operation.status(), operation.kind()) {
+            (Status::InProgress, kind) => {
+                let kind = text::kind(kind);
+                return Ok(format!(
+                    "{name}: {kind} in progress (operation {})",
+                    operation.id
+                ));
+            }
+            (_, Kind::Delete) => return Ok(format!("{name}: deleted")),
+            (_, Kind::DeleteSnapshot) => return Ok(format!("{name}: deleted snapshot {snapshot}")),
+            (_, Kind::Stop) if !snapshot.is_empty() => format!(", snapshot {snapshot}"),
+            _ => String::new(),
+        };
+        let call = async |api: &mut Api| api.application(name).await;
+        let summary = self.api.through_outage(call).await?.application;
+        Ok(text::headline(&summary.unwrap_or_default()) + &suffix)
+    }
+}
+
+pub fn has_succeeded(operation: &v1::ApplicationOperation) -> bool {
+    operation.status() == Status::Successful
+}
+
+fn failure(name: &str, operation: &v1::ApplicationOperation) -> Option<anyhow::Error> {
+    let outcome = match operation.status() {
+        Status::InProgress | Status::Successful => return None,
+        Status::Cancelled => "was cancelled".to_owned(),
+        _ if operation.rolled_back => {
+            format!(
+                "failed and was rolled back to version {}",
+                operation.from_version
+            )
+        }
+        Status::Failed | Status::Unspecified => "failed".to_owned(),
+    };
+    let kind = text::kind(operation.kind());
+    Some(match operation.error.as_str() {
+        "" => anyhow!("the {kind} operation of {name} {outcome}"),
+        cause => anyhow!("the {kind} operation of {name} {outcome}: {cause}"),
+    })
+}
