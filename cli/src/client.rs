@@ -1,16 +1,19 @@
 //! Calls to the job managers: finds the leader and follows it.
 
 use std::error::Error;
+use std::marker::PhantomData;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 use weir_common::backoff::Backoff;
-use weir_common::config::{Config, TaskManagerConfig, TlsConfig};
+use weir_common::config::{Config, TaskManagerConfig};
 use weir_common::limits;
-use weir_proto::transport::{TlsMaterial, connect, tls_hint};
+use weir_proto::transport::{Channel, Credentials, tls_hint};
+use weir_proto::v1::application_service_client::ApplicationServiceClient;
+use weir_proto::v1::catalog_service_client::CatalogServiceClient;
 use weir_proto::v1::job_service_client::JobServiceClient;
 
 use crate::terminal::notice;
@@ -25,22 +28,66 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// A connection that hangs is cut before this: a call that was open for longer was with a leader.
 const HANGS_FOR: Duration = Duration::from_secs(15);
 
-/// A client of `JobService` that may be called while leaders change.
-pub struct JobClient {
+/// The client of `JobService`.
+pub type JobClient = LeaderClient<JobServiceClient<Channel>>;
+/// The client of `ApplicationService`.
+pub type ApplicationClient = LeaderClient<ApplicationServiceClient<Channel>>;
+/// The client of `CatalogService`.
+pub type CatalogClient = LeaderClient<CatalogServiceClient<Channel>>;
+
+/// A generated gRPC client.
+pub trait Stub {
+    /// The client for calls over `channel`.
+    fn over(channel: Channel) -> Self;
+}
+
+macro_rules! stubs {
+    ($($client:ident),*) => {$(
+        impl Stub for $client<Channel> {
+            fn over(channel: Channel) -> Self {
+                Self::new(channel)
+                    .max_decoding_message_size(limits::CONTROL_MESSAGE_BYTES)
+                    .max_encoding_message_size(limits::CONTROL_MESSAGE_BYTES)
+            }
+        }
+    )*};
+}
+
+stubs!(
+    JobServiceClient,
+    ApplicationServiceClient,
+    CatalogServiceClient
+);
+
+/// The error inside the `anyhow::Error` of a call that a job manager rejected.
+#[derive(Debug)]
+struct Rejected {
+    code: Code,
+    message: String,
+}
+
+impl std::fmt::Display for Rejected {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl Error for Rejected {}
+
+/// The gRPC code of an error of [`LeaderClient::call`], if a job manager rejected the call.
+pub fn code_of(error: &anyhow::Error) -> Option<Code> {
+    error.downcast_ref::<Rejected>().map(|it| it.code)
+}
+
+/// A client of one service that sends the user's credentials and may be called while leaders change.
+pub struct LeaderClient<S> {
     addresses: Vec<String>,
     current: usize,
-    tls: Option<TlsMaterial>,
+    credentials: Credentials,
+    stub: PhantomData<fn() -> S>,
 }
 
-/// Certificates of this process, if TLS is configured.
-pub fn tls_material(tls: Option<&TlsConfig>) -> anyhow::Result<Option<TlsMaterial>> {
-    let read = |tls: &TlsConfig| {
-        TlsMaterial::read(&tls.ca, &tls.certificate, &tls.key, tls.server_name.clone())
-    };
-    Ok(tls.map(read).transpose()?)
-}
-
-impl JobClient {
+impl<S: Stub> LeaderClient<S> {
     /// Does not connect yet. Without `addresses`, uses the job managers of the configuration.
     pub fn new(config: &Config, addresses: &[String]) -> anyhow::Result<Self> {
         Ok(Self {
@@ -49,14 +96,25 @@ impl JobClient {
                 given => given.to_vec(),
             },
             current: 0,
-            tls: tls_material(config.tls.as_ref())?,
+            credentials: weir_access::client_credentials(config)?,
+            stub: PhantomData,
         })
+    }
+
+    /// A client of any service of the same cluster.
+    pub fn for_service<T: Stub>(&self) -> LeaderClient<T> {
+        LeaderClient {
+            addresses: self.addresses.clone(),
+            current: self.current,
+            credentials: self.credentials.clone(),
+            stub: PhantomData,
+        }
     }
 
     /// Calls until a leader answers. `timeout` bounds one call; `call` may run several times, so it must be idempotent.
     pub async fn call<T, F>(&mut self, timeout: Duration, call: F) -> anyhow::Result<T>
     where
-        F: AsyncFn(JobServiceClient<Channel>) -> Result<T, Status>,
+        F: AsyncFn(S) -> Result<T, Status>,
     {
         let mut deadline = Instant::now() + LEADER_TIMEOUT;
         let mut next_report = Instant::now() + FIRST_REPORT;
@@ -72,15 +130,8 @@ impl JobClient {
                 status.code(),
                 Code::Unavailable | Code::Cancelled | Code::Unknown
             );
-            if status.code() == Code::Unimplemented {
-                // Its own words are none, or HTTP's.
-                anyhow::bail!(
-                    "{} does not implement this call: it is not a job manager (see jobmanager.bind, port 6123 by default), or it runs another version of Weir",
-                    self.addresses[self.current]
-                );
-            }
             if !unreachable {
-                anyhow::bail!("{}", self.explain(&status));
+                return Err(self.rejected(&status).into());
             }
             if (HANGS_FOR..timeout).contains(&called.elapsed()) {
                 // It went in the middle of a savepoint, say: the next one gets as much time to come forward as the first.
@@ -111,11 +162,36 @@ impl JobClient {
         }
     }
 
+    fn rejected(&self, status: &Status) -> Rejected {
+        let code = status.code();
+        let message = match code {
+            // Its own words are none, or HTTP's.
+            Code::Unimplemented => format!(
+                "{} does not implement this call: it is not a job manager (see jobmanager.bind, port 6123 by default), or it runs another version of Weir",
+                self.addresses[self.current]
+            ),
+            Code::Unauthenticated if self.credentials.token.is_some() => format!(
+                "{}; check the token in WEIR_TOKEN, WEIR_TOKEN_FILE or auth.token_file",
+                status.message()
+            ),
+            Code::Unauthenticated => format!(
+                "{}; set WEIR_TOKEN to a token or WEIR_TOKEN_FILE to a file that holds one, or use a client certificate that has a role (tls.certificate and tls.key)",
+                status.message()
+            ),
+            _ => self.explain(status),
+        };
+        Rejected { code, message }
+    }
+
     fn explain(&self, status: &Status) -> String {
         let reason = reason(status);
         // A status without a source is an answer of the job manager, so the connection works.
-        match Error::source(status).and_then(|_| tls_hint(&reason, self.tls.is_some())) {
+        match Error::source(status).and_then(|_| tls_hint(&reason, self.credentials.tls.is_some()))
+        {
             Some(hint) => format!("{reason}; {hint}"),
+            None if Error::source(status).is_some() && reason.contains("Connection refused") => {
+                format!("{reason}; start the service with `weir serve`, or pass --jobmanager")
+            }
             None => reason,
         }
     }
@@ -126,13 +202,14 @@ impl JobClient {
         call: &F,
     ) -> anyhow::Result<Result<T, Status>>
     where
-        F: AsyncFn(JobServiceClient<Channel>) -> Result<T, Status>,
+        F: AsyncFn(S) -> Result<T, Status>,
     {
         let address = self.addresses.get(self.current).context("no job manager")?;
-        let channel = connect(address, self.tls.as_ref())?;
-        let client = JobServiceClient::new(channel)
-            .max_decoding_message_size(limits::CONTROL_MESSAGE_BYTES)
-            .max_encoding_message_size(limits::CONTROL_MESSAGE_BYTES);
+        let client = S::over(self.credentials.connect(address)?);
+        if let Some(warning) = weir_access::plain_text_warning(&self.credentials, address) {
+            static WARNED: Once = Once::new();
+            WARNED.call_once(|| notice(&format!("warning: {warning}")));
+        }
         Ok(match tokio::time::timeout(timeout, call(client)).await {
             Ok(answer) => answer,
             // A paused or cut-off job manager: another one may lead by now.
@@ -162,7 +239,7 @@ fn leader_of(status: &Status) -> Option<&str> {
 }
 
 /// The job managers that a configuration names, whichever role it was written for. Never empty.
-fn configured_addresses(config: &Config) -> Vec<String> {
+pub fn configured_addresses(config: &Config) -> Vec<String> {
     let (own, listed) = (&config.jobmanager, &config.taskmanager.jobmanagers);
     if !listed.is_empty() && *listed != TaskManagerConfig::default().jobmanagers {
         return listed.clone();

@@ -5,23 +5,22 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tonic::transport::Channel;
 use tonic::{Response, Status};
 use weir_common::{limits, metric_names};
-use weir_proto::transport::{TlsMaterial, connect};
+use weir_proto::transport::{Channel, Credentials};
 use weir_proto::v1::task_manager_control_client::TaskManagerControlClient;
 
 /// Connections to task managers; made when they are first needed.
 pub struct TaskManagers {
-    tls: Option<TlsMaterial>,
+    credentials: Credentials,
     clients: Mutex<HashMap<String, TaskManagerControlClient<Channel>>>,
 }
 
 impl TaskManagers {
     /// None yet.
-    pub fn new(tls: Option<TlsMaterial>) -> Self {
+    pub fn new(credentials: Credentials) -> Self {
         Self {
-            tls,
+            credentials,
             clients: Mutex::new(HashMap::new()),
         }
     }
@@ -32,7 +31,9 @@ impl TaskManagers {
         if let Some(client) = clients.get(address) {
             return Ok(client.clone());
         }
-        let channel = connect(address, self.tls.as_ref())
+        let channel = self
+            .credentials
+            .connect(address)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let client = TaskManagerControlClient::new(channel)
             .max_decoding_message_size(limits::CONTROL_MESSAGE_BYTES)

@@ -1,17 +1,21 @@
-//! How processes of a cluster connect: plain text, or mutual TLS with certificates of one authority.
+//! How processes of a cluster connect: plain text or TLS with certificates of one authority, and bearer tokens.
 //!
-//! Owns: reading certificates, the settings of gRPC endpoints (keep-alive, connect time-out). Must never know: what is called.
+//! Owns: reading certificates and tokens, the settings of gRPC endpoints (keep-alive, connect time-out). Must never know: what is called.
 
 mod certificates;
 mod client;
+mod credentials;
 mod server;
+mod token;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 pub use certificates::TlsMaterial;
 pub use client::{connect, connect_with};
-pub use server::{Connection, incoming, listen};
+pub use credentials::{Channel, Credentials};
+pub use server::{ClientCertificates, Connection, Peer, incoming, listen};
+pub use token::{Token, TokenFile, results_token};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -24,6 +28,8 @@ pub enum TransportError {
     Address(String),
     /// The certificates do not make a TLS configuration.
     Tls(String),
+    /// A token or token file is malformed.
+    Token(String),
 }
 
 impl std::fmt::Display for TransportError {
@@ -34,6 +40,7 @@ impl std::fmt::Display for TransportError {
                 write!(f, "invalid address '{address}': expected HOST:PORT")
             }
             Self::Tls(message) => write!(f, "invalid TLS configuration: {message}"),
+            Self::Token(message) => write!(f, "invalid token in {message}"),
         }
     }
 }
@@ -62,6 +69,9 @@ pub fn tls_hint(reason: &str, tls_configured: bool) -> Option<&'static str> {
     if !tls_configured {
         return dropped
             .then_some("if the cluster uses TLS, set tls.ca, tls.certificate and tls.key");
+    }
+    if mentions(&["certificaterequired"]) {
+        return Some("the cluster requires a client certificate; set tls.certificate and tls.key");
     }
     if mentions(&["certificate", "fatal alert"]) {
         return Some("check that the TLS certificates have the same CA and match the host name");

@@ -8,13 +8,12 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 use weir_common::backoff::Backoff;
 use weir_common::ids::LeaderTerm;
 use weir_common::limits::{CONTROL_CALL_TIMEOUT, CONTROL_MESSAGE_BYTES};
 use weir_common::metric_names::RPC_LATENCY;
-use weir_proto::transport::{TlsMaterial, TransportError, connect};
+use weir_proto::transport::{Channel, Credentials, TransportError};
 use weir_proto::v1::job_manager_control_client::JobManagerControlClient;
 
 use crate::exchange::send::describe;
@@ -60,19 +59,19 @@ pub struct Leader {
     last_address: Mutex<Option<String>>,
     /// When the next answer to a heartbeat is late; `None` before the first registration.
     answer_due: Mutex<Option<Instant>>,
-    tls: Option<TlsMaterial>,
+    credentials: Credentials,
     /// Raised by a refusal: the leader is to be asked at once what it does not want any more.
     pub suspicion: Notify,
 }
 
 impl Leader {
     /// None is known yet.
-    pub fn new(tls: Option<TlsMaterial>) -> Self {
+    pub fn new(credentials: Credentials) -> Self {
         Self {
             current: watch::Sender::new(None),
             last_address: Mutex::default(),
             answer_due: Mutex::default(),
-            tls,
+            credentials,
             suspicion: Notify::new(),
         }
     }
@@ -86,7 +85,7 @@ impl Leader {
 
     /// A channel to the job manager at HOST:PORT. Connects with the first call.
     pub fn channel(&self, address: &str) -> Result<Channel, TransportError> {
-        connect(address, self.tls.as_ref())
+        self.credentials.connect(address)
     }
 
     /// HOST:PORT of the job manager that this process last registered with.

@@ -16,7 +16,7 @@ use weir_common::ids::{AttemptId, CheckpointId, JobId, SubtaskId};
 use weir_common::memory::MemoryBudget;
 use weir_common::metric_names::FENCED;
 use weir_dataflow::{Barrier, Error, Result};
-use weir_proto::transport::TlsMaterial;
+use weir_proto::transport::Credentials;
 use weir_proto::v1;
 use weir_snapshot::Store;
 use weir_state::{LocalCopies, StateMemory, Transfers, is_short_of_space};
@@ -57,8 +57,8 @@ pub struct Node {
     pub fences: Mutex<Fences>,
     /// The way to the job manager.
     pub leader: Arc<Leader>,
-    /// Certificates.
-    pub tls: Option<TlsMaterial>,
+    /// For calls to the other members of the cluster.
+    pub credentials: Credentials,
     /// Whether it wants to leave.
     pub drain: Drain,
     /// Ends everything.
@@ -93,8 +93,8 @@ pub struct NodeParts {
     pub address: String,
     /// See [`Node::slots`].
     pub slots: Vec<Slot>,
-    /// See [`Node::tls`].
-    pub tls: Option<TlsMaterial>,
+    /// See [`Node::credentials`].
+    pub credentials: Credentials,
     /// See [`Node::memory`].
     pub memory: Arc<StateMemory>,
     /// See [`Node::folder`].
@@ -112,7 +112,7 @@ impl Node {
         Arc::new(Self {
             exchange_memory: ExchangeMemory::new(budget.exchange_bytes),
             fences: Mutex::new(Fences::new(parts.options.cluster_id.clone())),
-            leader: Arc::new(Leader::new(parts.tls.clone())),
+            leader: Arc::new(Leader::new(parts.credentials.clone())),
             drain: Drain::new(),
             shutdown: CancellationToken::new(),
             tracker: TaskTracker::new(),
@@ -122,7 +122,7 @@ impl Node {
             id: parts.id,
             address: parts.address,
             slots: parts.slots,
-            tls: parts.tls,
+            credentials: parts.credentials,
             memory: parts.memory,
             all_copies: Copies::new(&parts.folder),
             folder: parts.folder,
@@ -454,7 +454,7 @@ impl Node {
         let mut over = self.attempts.of_job(&key.job);
         over.retain(|region| region.belongs_to() <= key.attempt && !region.is_within(kept));
         self.tear_down_all(over, ending).await;
-        if ending != Ending::Attempt {
+        if !ending.keeps_copies() {
             self.remove_copies(&key.job);
         }
     }

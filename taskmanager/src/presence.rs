@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Code;
-use tonic::transport::Channel;
+use weir_proto::transport::Channel;
 use weir_proto::v1;
 use weir_proto::v1::presence_client::PresenceClient;
 

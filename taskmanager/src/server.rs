@@ -9,13 +9,14 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tonic::transport::Server;
+use weir_access::{AccessError, ServerAccess};
 use weir_common::clock::Clock;
-use weir_common::config::{Config, S3Config, TaskManagerConfig, TlsConfig};
+use weir_common::config::{AuthConfig, Config, S3Config, TaskManagerConfig, TlsConfig};
 use weir_common::container;
 use weir_common::ids::JobId;
 use weir_common::limits::{CONTROL_MESSAGE_BYTES, EXCHANGE_MESSAGE_BYTES};
 use weir_common::memory::MemoryBudget;
-use weir_proto::transport::{self, TlsMaterial, TransportError};
+use weir_proto::transport;
 use weir_proto::v1::exchange_server::ExchangeServer;
 use weir_proto::v1::task_manager_control_server::TaskManagerControlServer;
 use weir_state::StateMemory;
@@ -45,8 +46,12 @@ pub struct TaskManagerOptions {
     pub config: TaskManagerConfig,
     /// Mutual TLS on every link; `None`: plain text.
     pub tls: Option<TlsConfig>,
+    /// How the members of the cluster authenticate.
+    pub auth: AuthConfig,
     /// Access to object stores.
     pub s3: S3Config,
+    /// The secrets and local paths that jobs may use.
+    pub job_access: weir_connectors::JobAccess,
     /// Wall clock.
     pub clock: Clock,
     /// What opens sources and sinks.
@@ -60,7 +65,9 @@ impl TaskManagerOptions {
             cluster_id: config.cluster_id.clone(),
             config: config.taskmanager.clone(),
             tls: config.tls.clone(),
+            auth: config.auth.clone(),
             s3: config.s3.clone(),
+            job_access: weir_connectors::JobAccess::new(config),
             clock: Clock::System,
             connectors: Arc::new(StandardConnectors),
         }
@@ -76,9 +83,9 @@ pub enum StartError {
     /// The address can't be listened on.
     #[error("cannot listen on {0}: {1}")]
     Bind(SocketAddr, std::io::Error),
-    /// Certificates can't be used.
+    /// Certificates or tokens can't be used.
     #[error(transparent)]
-    Transport(#[from] TransportError),
+    Access(#[from] AccessError),
     /// The folder can't be used.
     #[error("cannot use taskmanager.data_dir {}: {error}", folder.display())]
     Folder {
@@ -119,7 +126,7 @@ impl TaskManager {
         mut options: TaskManagerOptions,
     ) -> Result<TaskManagerHandle, StartError> {
         let bind = options.config.bind;
-        let tls = options.tls.as_ref().map(read_tls).transpose()?;
+        let access = ServerAccess::task_manager(&options.auth, options.tls.as_ref(), bind)?;
         if options.config.slots == 0 || options.config.slots > 4096 {
             let slots = options.config.slots;
             let text = format!("taskmanager.slots is {slots}, but must be between 1 and 4096");
@@ -154,7 +161,7 @@ impl TaskManager {
             id: uuid::Uuid::new_v4().simple().to_string(),
             address,
             slots,
-            tls: tls.clone(),
+            credentials: access.credentials.clone(),
             memory: Arc::new(memory),
             folder,
             options,
@@ -162,7 +169,7 @@ impl TaskManager {
         for path in left {
             node.remove_later(&path);
         }
-        let server = serve(&node, listener, tls);
+        let server = serve(&node, listener, access);
         let until_shutdown = || node.shutdown.clone();
         let announcing = presence::run(Arc::clone(&node));
         node.tracker
@@ -204,9 +211,10 @@ fn within_limit(memory_bytes: u64) -> u64 {
 fn serve(
     node: &Arc<Node>,
     listener: TcpListener,
-    tls: Option<TlsMaterial>,
+    access: ServerAccess,
 ) -> JoinHandle<Result<(), tonic::transport::Error>> {
     let mut builder = Server::builder()
+        .layer(access.layer.clone())
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(4 * WINDOW_BYTES)
         .http2_keepalive_interval(Some(Duration::from_secs(10)))
@@ -228,20 +236,11 @@ fn serve(
         reporter
             .set_serving::<TaskManagerControlServer<Service>>()
             .await;
-        let incoming = transport::incoming(listener, tls);
+        let incoming = access.incoming(listener);
         router
             .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
             .await
     })
-}
-
-fn read_tls(config: &TlsConfig) -> Result<TlsMaterial, TransportError> {
-    TlsMaterial::read(
-        &config.ca,
-        &config.certificate,
-        &config.key,
-        config.server_name.clone(),
-    )
 }
 
 /// HOST:PORT for others: as configured, the port of the socket where none is given.
@@ -266,7 +265,7 @@ fn advertised(configured: Option<&str>, bound: SocketAddr) -> Result<String, Sta
 
 /// Makes sure that no other process uses the folder: it would lose its state under its hands.
 async fn lock(folder: &Path, timeout: Duration) -> std::io::Result<File> {
-    std::fs::create_dir_all(folder)?;
+    weir_common::local_paths::create_data_directory(folder)?;
     let file = File::create(folder.join(LOCK))?;
     let deadline = tokio::time::Instant::now() + timeout;
     loop {
@@ -361,6 +360,11 @@ impl TaskManagerHandle {
         if let Err(error) = self.join().await {
             tracing::warn!(%error, "the task manager did not shut down cleanly");
         }
+    }
+
+    /// Waits until the leader reports that it has no further use for this task manager.
+    pub async fn dismissed(&self) {
+        self.node.drain.dismissed().await;
     }
 
     /// Begins to end.

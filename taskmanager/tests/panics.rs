@@ -209,6 +209,8 @@ async fn a_panic_fails_its_own_job_only() {
             ..TaskManagerConfig::default()
         },
         tls: None,
+        job_access: weir_connectors::JobAccess::default(),
+        auth: weir_common::config::AuthConfig::default(),
         s3: S3Config::default(),
         clock: Clock::System,
         connectors: connectors.clone(),

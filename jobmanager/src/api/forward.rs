@@ -1,4 +1,4 @@
-//! Forwards `JobService` calls from a follower to the leader, so that a client needs to reach only one job manager.
+//! Forwards users' calls from a follower to the leader, so that a client needs to reach only one job manager.
 //!
 //! Calls are relayed without decoding, which preserves fields that only a newer release knows. A call is forwarded at most once and is never
 //! retried here. It ends with the caller's deadline, the connection to the leader, or the election of another leader.
@@ -12,29 +12,26 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::http::{HeaderValue, Request, Response};
+use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::server::NamedService;
-use tonic::transport::Channel;
-use weir_proto::v1::job_service_server::JobServiceServer;
+use weir_access::relay;
+use weir_proto::transport::Channel;
 
-use super::job_service::Jobs;
 use crate::error::name_leader;
 use crate::raft::RaftHandle;
 use crate::raft::network::Links;
 
-/// Marks a forwarded call. Two job managers may each take the other for the leader.
-const FORWARDED_KEY: &str = "weir-forwarded";
 /// Every job manager serves this method itself.
 const LOCAL_METHOD: &str = "/weir.v1.JobService/ReceiveResults";
-const MAX_CALLS: usize = 1024;
+const MAX_CALLS: usize = 8192;
 /// After an orderly handover, the previous leader still answers its open calls.
 const HANDOVER_GRACE: Duration = Duration::from_secs(1);
 
-/// `JobService` as a job manager serves it in any role.
+/// A service of the API as a job manager serves it in any role.
 #[derive(Clone)]
-pub struct Forwarding {
-    local: JobServiceServer<Jobs>,
+pub struct Forwarding<S> {
+    local: S,
     relay: Arc<Relay>,
 }
 
@@ -46,9 +43,9 @@ struct Relay {
     calls: Semaphore,
 }
 
-impl Forwarding {
+impl<S> Forwarding<S> {
     /// `local` answers the calls that are not forwarded.
-    pub fn new(local: JobServiceServer<Jobs>, raft: RaftHandle, links: Links) -> Self {
+    pub fn new(local: S, raft: RaftHandle, links: Links) -> Self {
         let relay = Arc::new(Relay {
             raft,
             links,
@@ -59,23 +56,32 @@ impl Forwarding {
     }
 }
 
-impl NamedService for Forwarding {
-    const NAME: &'static str = <JobServiceServer<Jobs> as NamedService>::NAME;
+impl<S: NamedService> NamedService for Forwarding<S> {
+    const NAME: &'static str = S::NAME;
 }
 
-impl Service<Request<Body>> for Forwarding {
+impl<S> Service<Request<Body>> for Forwarding<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+    S::Future: Send + 'static,
+{
     type Response = Response<Body>;
     type Error = Infallible;
     type Future = BoxFuture<Self::Response, Infallible>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Service::<Request<Body>>::poll_ready(&mut self.local, context)
+        self.local.poll_ready(context)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let Some((leader, address)) = self.relay.target(&request) else {
-            return self.local.call(request);
+            return Box::pin(self.local.call(request));
         };
+        relay::prepare(
+            &mut request,
+            self.relay.raft.own().id,
+            &self.relay.links.credentials,
+        );
         let relay = Arc::clone(&self.relay);
         Box::pin(async move {
             let response = relay.forward(leader, &address, request).await;
@@ -92,8 +98,9 @@ impl Relay {
     /// The ID and address of the leader, if the call has to go there.
     fn target(&self, request: &Request<Body>) -> Option<(u64, String)> {
         let leader = self.raft.status().borrow().leader;
+        // Two job managers may each take the other for the leader.
         if leader == self.raft.own().id
-            || request.headers().contains_key(FORWARDED_KEY)
+            || relay::is_relayed(request.headers())
             || request.uri().path() == LOCAL_METHOD
         {
             return None;
@@ -105,12 +112,10 @@ impl Relay {
         &self,
         leader: u64,
         address: &str,
-        mut request: Request<Body>,
+        request: Request<Body>,
     ) -> Result<Response<Body>, String> {
         let _permit = (self.calls.try_acquire())
             .map_err(|_| format!("{MAX_CALLS} calls are already in progress"))?;
-        let marker = HeaderValue::from(self.raft.own().id);
-        request.headers_mut().insert(FORWARDED_KEY, marker);
         tokio::select! {
             response = self.send(address, request) => response.map_err(root_cause),
             () = self.replaced(leader) => Err("another job manager became the leader".to_owned()),
@@ -132,7 +137,7 @@ impl Relay {
         match &*cached {
             Some((known, channel)) if known == address => Ok(channel.clone()),
             _ => {
-                let channel = self.links.channel(address)?;
+                let channel = self.links.channel(address)?.without_token();
                 *cached = Some((address.to_owned(), channel.clone()));
                 Ok(channel)
             }

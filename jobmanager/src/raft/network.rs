@@ -12,9 +12,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Code;
-use tonic::transport::Channel;
 use weir_common::limits;
-use weir_proto::transport::{TlsMaterial, TransportError, connect};
+use weir_proto::transport::{Channel, Credentials, TransportError};
 use weir_proto::v1;
 use weir_proto::v1::raft_transport_client::RaftTransportClient;
 
@@ -33,8 +32,8 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Links {
     /// Name of the cluster.
     pub cluster_id: String,
-    /// Certificates.
-    pub tls: Option<TlsMaterial>,
+    /// For calls to the other members.
+    pub credentials: Credentials,
     /// The peers' tasks.
     pub tasks: TaskTracker,
     /// Ends them.
@@ -54,7 +53,7 @@ impl Links {
     /// A channel to the job manager at HOST:PORT; connects with the first call.
     pub fn channel(&self, address: &str) -> Result<Channel, TransportError> {
         let _inside = self.runtime.enter();
-        connect(address, self.tls.as_ref())
+        self.credentials.connect(address)
     }
 }
 

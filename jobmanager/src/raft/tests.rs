@@ -36,7 +36,7 @@ async fn start_in(folder: &Path, id: u64, address: &str, peers: &BTreeMap<u64, S
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let links = Links {
         cluster_id: "test".to_owned(),
-        tls: None,
+        credentials: weir_proto::transport::Credentials::default(),
         tasks: tasks.clone(),
         stop: stop.clone(),
         runtime: tokio::runtime::Handle::current(),

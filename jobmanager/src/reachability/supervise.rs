@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use tonic::transport::Channel;
+use weir_proto::transport::Channel;
 use weir_proto::v1;
 use weir_proto::v1::presence_client::PresenceClient;
 

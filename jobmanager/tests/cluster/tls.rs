@@ -23,14 +23,14 @@ fn certificates(folder: &Path) -> TlsConfig {
     };
     TlsConfig {
         ca: write("ca.pem", ca.pem()),
-        certificate: write("certificate.pem", certificate.pem()),
-        key: write("key.pem", key.serialize_pem()),
+        certificate: Some(write("certificate.pem", certificate.pem())),
+        key: Some(write("key.pem", key.serialize_pem())),
         server_name: Some("weir.test".to_owned()),
     }
 }
 
 fn material(tls: &TlsConfig) -> TlsMaterial {
-    TlsMaterial::read(&tls.ca, &tls.certificate, &tls.key, tls.server_name.clone()).unwrap()
+    weir_access::tls_material(tls).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::{ClientCertVerifierBuilder, WebPkiClientVerifier};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use super::TransportError;
@@ -24,6 +24,10 @@ struct Shared {
 
 struct Files {
     ca: PathBuf,
+    identity: Option<IdentityFiles>,
+}
+
+struct IdentityFiles {
     certificate: PathBuf,
     key: PathBuf,
 }
@@ -45,7 +49,15 @@ struct Loaded {
 #[derive(Clone)]
 pub(super) struct Configs {
     pub(super) client: Arc<ClientConfig>,
-    pub(super) server: Arc<ServerConfig>,
+    /// Absent without a certificate.
+    pub(super) servers: Option<Servers>,
+}
+
+#[derive(Clone)]
+pub(super) struct Servers {
+    pub(super) mutual: Arc<ServerConfig>,
+    /// Also accepts clients without a certificate.
+    pub(super) optional: Arc<ServerConfig>,
 }
 
 impl TlsMaterial {
@@ -56,11 +68,25 @@ impl TlsMaterial {
         key: &Path,
         server_name: Option<String>,
     ) -> Result<Self, TransportError> {
-        let files = Files {
-            ca: ca.to_owned(),
+        let identity = IdentityFiles {
             certificate: certificate.to_owned(),
             key: key.to_owned(),
         };
+        Self::load(ca, Some(identity), server_name)
+    }
+
+    /// Like [`Self::read`], for a client that verifies servers but has no certificate.
+    pub fn read_ca(ca: &Path, server_name: Option<String>) -> Result<Self, TransportError> {
+        Self::load(ca, None, server_name)
+    }
+
+    fn load(
+        ca: &Path,
+        identity: Option<IdentityFiles>,
+        server_name: Option<String>,
+    ) -> Result<Self, TransportError> {
+        let ca = ca.to_owned();
+        let files = Files { ca, identity };
         let pem = files.read()?;
         let loaded = Loaded {
             configs: files.parse(&pem)?,
@@ -113,51 +139,74 @@ impl Files {
         let read = |path: &Path| {
             std::fs::read(path).map_err(|error| TransportError::Read(path.to_owned(), error))
         };
+        let ca = read(&self.ca)?;
+        let (certificate, key) = match &self.identity {
+            Some(identity) => (read(&identity.certificate)?, read(&identity.key)?),
+            None => (Vec::new(), Vec::new()),
+        };
         Ok(Pem {
-            ca: read(&self.ca)?,
-            certificate: read(&self.certificate)?,
-            key: read(&self.key)?,
+            ca,
+            certificate,
+            key,
         })
     }
 
     fn parse(&self, pem: &Pem) -> Result<Configs, TransportError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates(&self.ca, &pem.ca)?);
+        if roots.is_empty() {
+            return Err(invalid(&self.ca, &"expected a valid CA certificate"));
+        }
         let roots = Arc::new(roots);
-        let chain = certificates(&self.certificate, &pem.certificate)?;
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let client = ClientConfig::builder_with_provider(Arc::clone(&provider))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| invalid(&self.ca, &error))?
+            .with_root_certificates(Arc::clone(&roots));
+        let Some(identity) = &self.identity else {
+            return Ok(Configs::new(client.with_no_client_auth(), None));
+        };
+        let chain = certificates(&identity.certificate, &pem.certificate)?;
         let key = PrivateKeyDer::from_pem_slice(&pem.key).map_err(|error| {
             let problem = format!("expected an unencrypted private key in PEM format: {error}");
-            invalid(&self.key, &problem)
+            invalid(&identity.key, &problem)
         })?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider))
+        let unusable = |error: rustls::Error| {
+            let problem = format!("cannot be used with {}: {error}", identity.key.display());
+            invalid(&identity.certificate, &problem)
+        };
+        let server = |verifier: ClientCertVerifierBuilder| {
+            let verifier = verifier
                 .build()
                 .map_err(|error| invalid(&self.ca, &error))?;
-        let unusable = |error: rustls::Error| {
-            let problem = format!("cannot be used with {}: {error}", self.key.display());
-            invalid(&self.certificate, &problem)
+            let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
+                .with_safe_default_protocol_versions()
+                .map_err(unusable)?
+                .with_client_cert_verifier(verifier)
+                .with_single_cert(chain.clone(), key.clone_key())
+                .map_err(unusable)?;
+            server.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
+            Ok::<_, TransportError>(Arc::new(server))
         };
-        let mut server = ServerConfig::builder_with_provider(Arc::clone(&provider))
-            .with_safe_default_protocol_versions()
-            .map_err(unusable)?
-            .with_client_cert_verifier(verifier)
-            .with_single_cert(chain.clone(), key.clone_key())
-            .map_err(unusable)?;
-        let mut client = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(unusable)?
-            .with_root_certificates(roots)
-            .with_client_auth_cert(chain, key)
-            .map_err(unusable)?;
-        server.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
+        let servers = Servers {
+            mutual: server(verifier.clone())?,
+            optional: server(verifier.allow_unauthenticated())?,
+        };
+        let client = client.with_client_auth_cert(chain, key).map_err(unusable)?;
+        Ok(Configs::new(client, Some(servers)))
+    }
+}
+
+impl Configs {
+    fn new(mut client: ClientConfig, servers: Option<Servers>) -> Self {
         client.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
         // A resumed session would skip the check of the server's certificate.
         client.resumption = rustls::client::Resumption::disabled();
-        Ok(Configs {
+        Self {
             client: Arc::new(client),
-            server: Arc::new(server),
-        })
+            servers,
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::{self, BoxStream, StreamExt};
@@ -9,6 +10,7 @@ use socket2::{Domain, Socket, Type};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
 use super::{HANDSHAKE_TIMEOUT, TlsMaterial};
@@ -19,14 +21,56 @@ const MAX_HANDSHAKES: usize = 1024;
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// An accepted connection, with or without TLS.
-pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {
+    /// The other end.
+    fn peer(&self) -> Peer;
+}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
+/// The other end of a connection. The server adds it to the extensions of each request.
+#[derive(Debug, Clone, Default)]
+pub struct Peer {
+    /// Absent if the connection was already closed.
+    pub address: Option<SocketAddr>,
+    /// The verified client certificate, in DER.
+    pub certificate: Option<Arc<[u8]>>,
+}
+
+/// Whether a TLS server accepts clients without a certificate. One that is presented is always verified.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClientCertificates {
+    /// Mutual TLS.
+    Required,
+    /// For a server that authenticates each call.
+    Optional,
+}
+
+impl Connection for TcpStream {
+    fn peer(&self) -> Peer {
+        let canonical = |it: SocketAddr| SocketAddr::new(it.ip().to_canonical(), it.port());
+        Peer {
+            address: self.peer_addr().ok().map(canonical),
+            certificate: None,
+        }
+    }
+}
+
+impl Connection for TlsStream<TcpStream> {
+    fn peer(&self) -> Peer {
+        let (socket, session) = self.get_ref();
+        let leaf = session.peer_certificates().and_then(|chain| chain.first());
+        Peer {
+            certificate: leaf.map(|der| Arc::from(&der[..])),
+            ..Connection::peer(socket)
+        }
+    }
+}
 
 impl Connected for Box<dyn Connection> {
-    type ConnectInfo = ();
+    type ConnectInfo = Peer;
 
-    fn connect_info(&self) {}
+    fn connect_info(&self) -> Peer {
+        self.peer()
+    }
 }
 
 /// Listens at `address`. The wildcard `[::]` accepts both IPv6 and IPv4, or only IPv4 on a host without IPv6.
@@ -45,16 +89,17 @@ pub async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-/// The connections to serve. With `tls`, only clients that present a certificate from the CA are accepted.
+/// The connections to serve. `clients` applies only with `tls`.
 pub fn incoming(
     listener: TcpListener,
     tls: Option<TlsMaterial>,
+    clients: ClientCertificates,
 ) -> BoxStream<'static, io::Result<Box<dyn Connection>>> {
     let sockets = stream::unfold(listener, |listener| async move {
         Some((accept(&listener).await, listener))
     });
     sockets
-        .map(move |socket| open(socket, tls.clone()))
+        .map(move |socket| open(socket, tls.clone(), clients))
         .buffer_unordered(MAX_HANDSHAKES)
         .filter_map(|opened| {
             let opened = opened.inspect_err(|error| tracing::debug!(%error, "connection refused"));
@@ -75,12 +120,22 @@ async fn accept(listener: &TcpListener) -> TcpStream {
     }
 }
 
-async fn open(socket: TcpStream, tls: Option<TlsMaterial>) -> io::Result<Box<dyn Connection>> {
+async fn open(
+    socket: TcpStream,
+    tls: Option<TlsMaterial>,
+    clients: ClientCertificates,
+) -> io::Result<Box<dyn Connection>> {
     socket.set_nodelay(true)?;
     let Some(tls) = tls else {
         return Ok(Box::new(socket));
     };
-    let acceptor = TlsAcceptor::from(tls.current().await?.server);
+    let Some(servers) = tls.current().await?.servers else {
+        return Err(io::Error::other("a TLS server needs a certificate"));
+    };
+    let acceptor = TlsAcceptor::from(match clients {
+        ClientCertificates::Required => servers.mutual,
+        ClientCertificates::Optional => servers.optional,
+    });
     let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(socket)).await??;
     Ok(Box::new(stream))
 }

@@ -12,7 +12,6 @@ use weir_common::backoff::Backoff;
 use weir_common::ids::SubtaskId;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result, SlotWaker};
-use weir_proto::transport;
 use weir_proto::v1;
 
 use super::open::{Opened, Site};
@@ -264,12 +263,14 @@ async fn connect(
         };
         (blame, error)
     };
-    let endpoint = transport::connect_with(&stream.to.address, node.tls.as_ref(), |endpoint| {
-        endpoint
-            .initial_stream_window_size(WINDOW_BYTES)
-            .initial_connection_window_size(WINDOW_BYTES)
-    })
-    .map_err(|error| failed(error.to_string()))?;
+    let endpoint = node
+        .credentials
+        .connect_with(&stream.to.address, |endpoint| {
+            endpoint
+                .initial_stream_window_size(WINDOW_BYTES)
+                .initial_connection_window_size(WINDOW_BYTES)
+        })
+        .map_err(|error| failed(error.to_string()))?;
     let targets: Vec<_> = stream
         .channels
         .iter()

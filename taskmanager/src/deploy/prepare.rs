@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use weir_common::ids::SubtaskId;
 use weir_connectors::JobManagers;
-use weir_dataflow::{Error, Result, SlotWaker};
+use weir_dataflow::{Result, SlotWaker};
 use weir_snapshot::Store;
 use weir_snapshot::shared::may_be_shared;
 use weir_state::RestoreSource;
@@ -15,7 +15,7 @@ use super::open::{Restore, Site};
 use super::plan::Plan;
 use super::wiring::{Wiring, WiringInput};
 use crate::attempt::Member;
-use crate::backend::{SnapshotTargets, inline_bytes};
+use crate::backend::{SnapshotTargets, inline_bytes, open_snapshots};
 use crate::node::Node;
 use crate::subtask::RegionKey;
 
@@ -75,7 +75,13 @@ impl Node {
 
     fn site(&self, key: &RegionKey, plan: &Plan, checkpoint_base: &str) -> Result<Site> {
         let s3 = self.options.s3.clone();
-        let open = |url: &str| Store::open(url, &s3).map_err(|e| Error::Config(e.to_string()));
+        let job_access = self.options.job_access.clone();
+        // Released setups keep checkpoints in the data directory.
+        let local_paths = job_access
+            .local_paths
+            .clone()
+            .with_snapshots_in(&self.options.config.data_dir);
+        let open = |url: &str| open_snapshots(url, &s3, &local_paths);
         let checkpoints = match checkpoint_base {
             "" => None,
             base => Some(open(base)?),
@@ -98,6 +104,7 @@ impl Node {
             attempt: key.attempt,
             checkpoints,
             s3: s3.clone(),
+            local_paths,
             transfers: self.transfers.of_one(),
             inline_bytes: inline_bytes(&plan.graph.options),
         };
@@ -114,10 +121,11 @@ impl Node {
             operator_bytes: plan.operator_bytes(self),
             clock: self.options.clock.clone(),
             s3,
+            job_access,
             connectors: Arc::clone(&self.options.connectors),
             job_managers: JobManagers {
                 addresses: self.options.config.jobmanagers.clone(),
-                tls: self.tls.clone(),
+                credentials: self.credentials.clone(),
             },
             runtime: self.runtime.clone(),
             graph: weir_operators::defer::for_execution(plan.graph.clone()),

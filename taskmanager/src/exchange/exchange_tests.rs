@@ -95,7 +95,7 @@ async fn link_within(channels: u32, memory: Arc<ExchangeMemory>) -> Link {
         .unwrap()
         .connect_lazy();
     let header = v1::ExchangeHeader::default();
-    let (senders, pump) = send::open(endpoint, &peer(), header, &targets)
+    let (senders, pump) = send::open(endpoint.into(), &peer(), header, &targets)
         .await
         .unwrap();
     tokio::spawn(pump.run());

@@ -9,9 +9,9 @@ use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tonic::Status;
-use tonic::transport::Channel;
 use weir_common::limits::{CHANNEL_ELEMENTS, EXCHANGE_MESSAGE_BYTES};
 use weir_dataflow::{Element, Error, Result, SlotWaker};
+use weir_proto::transport::Channel;
 use weir_proto::v1;
 use weir_proto::v1::exchange_client::ExchangeClient;
 

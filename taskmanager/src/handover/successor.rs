@@ -6,14 +6,14 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use futures::stream::{BoxStream, StreamExt, select_all};
 use parking_lot::Mutex;
-use tonic::transport::Channel;
 use weir_common::ids::SubtaskId;
 use weir_common::key_group::KeyGroupRange;
 use weir_common::limits::EXCHANGE_MESSAGE_BYTES;
 use weir_dataflow::{Result, SlotWaker};
+use weir_proto::transport::Channel;
+use weir_proto::v1;
 use weir_proto::v1::exchange_client::ExchangeClient;
 use weir_proto::v1::journal_part::Part;
-use weir_proto::{transport, v1};
 use weir_snapshot::rescale::range_to_proto;
 
 use super::{changes, failed};
@@ -195,7 +195,7 @@ impl Successor<'_> {
         if let Some(known) = connections.get(address) {
             return Ok(known.clone());
         }
-        let made = transport::connect(address, self.node.tls.as_ref());
+        let made = self.node.credentials.connect(address);
         let made = made.map_err(|error| failed(error.to_string()))?;
         connections.insert(address.to_owned(), made.clone());
         Ok(made)

@@ -46,6 +46,8 @@ impl Cluster {
                 cluster_id: CLUSTER.to_owned(),
                 config,
                 tls: None,
+                job_access: weir_connectors::JobAccess::default(),
+                auth: weir_common::config::AuthConfig::default(),
                 s3: S3Config::default(),
                 clock: Clock::System,
                 connectors: Arc::new(TestConnectors(Arc::clone(&world))),
@@ -156,7 +158,11 @@ impl Cluster {
         }
         // The next process takes over copies of checkpoints' files, and the lock.
         let mut left: Vec<_> = walk(&self.folder.path().join("tm-0"));
-        left.retain(|path| !path.ends_with("copies") && !path.ends_with("lock"));
+        left.retain(|path| {
+            !["copies", "lock", ".weir-data-dir"]
+                .iter()
+                .any(|it| path.ends_with(it))
+        });
         assert!(left.is_empty(), "state was left behind: {left:?}");
     }
 }

@@ -1,0 +1,141 @@
+//! The role that each gRPC method needs. A method that is not listed here is denied.
+
+use tonic::Status;
+use weir_common::config::Role;
+
+use crate::Principal;
+
+/// How a method is limited and audited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Class {
+    /// Needs no identity.
+    Public,
+    /// Between members. Never limited, so that users cannot starve the cluster.
+    Internal,
+    /// Answers at once.
+    Read,
+    /// Waits for an event, or opens a stream.
+    Wait,
+    /// Audited.
+    Change,
+}
+
+/// Whom a method is open to, apart from the role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// Only principals without a limit on application names.
+    Cluster,
+    /// Principals that may access the application that the request names.
+    Application,
+    /// All principals. The handler leaves out what a principal may not see.
+    Filtered,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Rule {
+    pub role: Role,
+    pub class: Class,
+    pub scope: Scope,
+    /// Whether members may call it too.
+    members: bool,
+    /// Whether the token for query results suffices.
+    pub results: bool,
+}
+
+/// The rule for a path such as `/weir.v1.JobService/GetJob`.
+pub fn rule(path: &str) -> Option<Rule> {
+    use Class::{Change, Internal, Public, Read, Wait};
+    use Role::{Admin, Member, Operator, Viewer};
+    use Scope::{Application, Cluster, Filtered};
+
+    let (service, method) = path.strip_prefix('/')?.split_once('/')?;
+    let (role, class, scope) = match (service, method) {
+        ("grpc.health.v1.Health", "Check" | "Watch") => (Viewer, Public, Filtered),
+        ("grpc.reflection.v1.ServerReflection", "ServerReflectionInfo") => (Viewer, Wait, Filtered),
+        ("weir.v1.JobService", _) => match method {
+            "ListJobs" | "GetJob" | "GetCluster" => (Viewer, Read, Filtered),
+            "ReceiveResults" => (Operator, Wait, Cluster),
+            "SubmitJob" | "CancelJob" | "TriggerSavepoint" | "StopJob" | "RescaleJob" => {
+                (Operator, Change, Cluster)
+            }
+            "AddJobManager" | "RemoveJobManager" => (Admin, Change, Cluster),
+            _ => return None,
+        },
+        ("weir.v1.ApplicationService", _) => match method {
+            "ListApplications" => (Viewer, Read, Filtered),
+            "GetApplication" | "GetHistory" | "ListSnapshots" => (Viewer, Read, Application),
+            "GetOperation" | "ReadLogs" => (Viewer, Wait, Application),
+            "DeployApplication"
+            | "StartApplication"
+            | "StopApplication"
+            | "RollbackApplication"
+            | "DeleteApplication"
+            | "CreateSnapshot"
+            | "DeleteSnapshot" => (Operator, Change, Application),
+            _ => return None,
+        },
+        ("weir.v1.CatalogService", "GetCatalog") => (Viewer, Read, Filtered),
+        ("weir.v1.CatalogService", "UpdateCatalog") => (Operator, Change, Cluster),
+        (
+            "weir.v1.RaftTransport"
+            | "weir.v1.JobManagerControl"
+            | "weir.v1.Presence"
+            | "weir.v1.ResultService"
+            | "weir.v1.TaskManagerControl"
+            | "weir.v1.Exchange",
+            _,
+        ) => (Member, Internal, Cluster),
+        _ => return None,
+    };
+    // An exactly-once Kafka sink asks whether the job that left a transaction behind has ended.
+    let members = path == "/weir.v1.JobService/GetJob";
+    Some(Rule {
+        role,
+        class,
+        scope,
+        members,
+        results: service == "weir.v1.ResultService",
+    })
+}
+
+/// The method's name without its service.
+pub fn method_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+impl Rule {
+    /// Checks everything that does not depend on the request's message.
+    pub fn authorize(&self, principal: &Principal, method: &str) -> Result<(), Status> {
+        if self.members && principal.role == Role::Member {
+            return Ok(());
+        }
+        principal.check_role(self.role, method)?;
+        match self.scope {
+            Scope::Cluster if principal.is_limited() => {
+                principal.check_unlimited(&format!("call {method}"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unlisted_methods_have_no_rule() {
+        for path in [
+            "",
+            "/",
+            "/weir.v1.JobService/DropEverything",
+            "/weir.v1.JobService/GetJob/",
+            "//weir.v1.JobService/GetJob",
+            "/weir.v1.jobservice/GetJob",
+            "/weir.v2.JobService/GetJob",
+            "/grpc.health.v1.Health/../../weir.v1.JobService/CancelJob",
+        ] {
+            assert_eq!(rule(path), None, "{path}");
+        }
+    }
+}

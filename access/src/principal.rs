@@ -1,0 +1,113 @@
+//! Who makes a call, and what they may do.
+
+use tonic::Status;
+use weir_common::config::Role;
+
+/// The caller of a request. The access layers add it to the request's extensions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Principal {
+    /// The name in the audit log.
+    pub name: String,
+    pub role: Role,
+    /// Prefixes of the application names that the role is limited to. Absent: no limit.
+    pub applications: Option<Vec<String>>,
+}
+
+impl Principal {
+    /// A principal without a limit on application names.
+    pub fn new(name: impl Into<String>, role: Role) -> Self {
+        Self {
+            name: name.into(),
+            role,
+            applications: None,
+        }
+    }
+
+    /// The caller of a gRPC handler. Without authentication it is an admin named `anonymous`.
+    ///
+    /// Fails if the request did not pass through [`GrpcLayer`](crate::GrpcLayer).
+    pub fn of<T>(request: &tonic::Request<T>) -> Result<Self, Status> {
+        let principal = request.extensions().get::<Self>().cloned();
+        principal.ok_or_else(|| Status::unauthenticated("the call has no identity"))
+    }
+
+    /// Whether the principal is limited to some application names.
+    pub fn is_limited(&self) -> bool {
+        self.applications.is_some()
+    }
+
+    /// Whether the principal's role applies to this application.
+    ///
+    /// A plain job has an empty application name, which a limited principal may not access.
+    pub fn may_access(&self, application: &str) -> bool {
+        self.applications.as_ref().is_none_or(|prefixes| {
+            let matches = |prefix: &String| application.starts_with(prefix.as_str());
+            !application.is_empty() && prefixes.iter().any(matches)
+        })
+    }
+
+    /// Like [`Self::may_access`], with a `PERMISSION_DENIED` that does not reveal the application's name.
+    pub fn check_access(&self, application: &str) -> Result<(), Status> {
+        match self.may_access(application) {
+            true => Ok(()),
+            false => Err(Status::permission_denied(self.limit())),
+        }
+    }
+
+    /// Denies `action`, such as "start from a savepoint path", to a limited principal.
+    pub fn check_unlimited(&self, action: &str) -> Result<(), Status> {
+        match self.is_limited() {
+            false => Ok(()),
+            true => Err(Status::permission_denied(format!(
+                "{} and cannot {action}",
+                self.limit()
+            ))),
+        }
+    }
+
+    /// Whether the principal's role includes `needed`. No user role includes `member`, and `member` includes no user role.
+    pub fn has_role(&self, needed: Role) -> bool {
+        match self.role {
+            Role::Viewer | Role::Member => needed == self.role,
+            Role::Operator => matches!(needed, Role::Viewer | Role::Operator),
+            Role::Admin => needed != Role::Member,
+        }
+    }
+
+    pub(crate) fn check_role(&self, needed: Role, action: &str) -> Result<(), Status> {
+        match self.has_role(needed) {
+            true => Ok(()),
+            false => Err(Status::permission_denied(format!(
+                "permission denied: {action} needs the role {needed}, but '{}' has the role {}",
+                self.name, self.role
+            ))),
+        }
+    }
+
+    fn limit(&self) -> String {
+        format!(
+            "permission denied: '{}' is limited to applications whose names start with '{}'",
+            self.name,
+            self.applications
+                .as_deref()
+                .unwrap_or_default()
+                .join("' or '")
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefixes_limit_applications_and_exclude_plain_jobs() {
+        let mut principal = Principal::new("ci", Role::Operator);
+        assert!(principal.may_access("") && principal.may_access("billing"));
+        principal.applications = Some(vec!["shop-".to_owned(), "ads".to_owned()]);
+        assert!(principal.may_access("shop-orders") && principal.may_access("ads"));
+        for other in ["", "shop", "my-shop-orders", "Shop-orders"] {
+            assert!(!principal.may_access(other), "{other}");
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! Authentication, roles, application prefixes, reloading and the audit log.
+
+mod certificates;
+mod cluster;
+mod methods;
+mod oidc;
+mod prefixes;
+mod site;
