@@ -73,6 +73,12 @@ pub trait SourceReader: Send {
         None
     }
 
+    /// The number of partitions or shards that this reader is reading, if the system has a fixed
+    /// number of them. Their sum over all subtasks is the highest useful parallelism.
+    fn split_count(&self) -> Option<usize> {
+        None
+    }
+
     /// Unread records in this reader's splits, if the system reports them.
     fn pending_records(&self) -> Option<u64> {
         None

@@ -33,6 +33,8 @@ pub struct SourceReport {
     pub pending_records: Option<u64>,
     /// Distance from the newest record.
     pub behind_ms: Option<u64>,
+    /// Partitions or shards that it reads.
+    pub splits: Option<usize>,
     /// What determines its watermark.
     pub watermark_hold: Option<v1::WatermarkHold>,
 }
@@ -78,7 +80,8 @@ pub struct Meter {
     idle: Span,
     external_waits: Mutex<BTreeMap<Arc<str>, Span>>,
     window: Mutex<Window>,
-    source: Mutex<SourceReport>,
+    /// The latest report, and the value of `records_in` at that time.
+    source: Mutex<(SourceReport, u64)>,
     barrier_checkpoint: AtomicU64,
     acknowledged_checkpoint: AtomicU64,
     watermark: AtomicI64,
@@ -236,7 +239,7 @@ impl Meter {
             }
             _ => {}
         }
-        *self.source.lock() = report;
+        *self.source.lock() = (report, self.records_in.get());
     }
 
     /// Size of the keyed state.
@@ -284,12 +287,19 @@ impl Meter {
             idle_ms: self.idle.count.get(),
             external_wait_ms,
         };
+        let external_wait_total_ms = Some(totals.external_wait_ms.values().sum());
         let recent = self.window.lock().sample(Instant::now(), totals);
-        let source = self.source.lock().clone();
+        let (source, reported_at) = self.source.lock().clone();
+        // The input rate is the growth of read plus pending records, so none may count as both.
+        let read_since = self.records_in.get().saturating_sub(reported_at);
         v1::SubtaskActivity {
             subtask: Some(self.subtask.into()),
-            pending_records: source.pending_records,
+            pending_records: source
+                .pending_records
+                .map(|it| it.saturating_sub(read_since)),
             behind_ms: source.behind_ms,
+            splits: source.splits.and_then(|it| u32::try_from(it).ok()),
+            external_wait_total_ms,
             watermark_hold: source.watermark_hold,
             barrier_checkpoint_id: self.barrier_checkpoint.load(Ordering::Relaxed),
             acknowledged_checkpoint_id: self.acknowledged_checkpoint.load(Ordering::Relaxed),

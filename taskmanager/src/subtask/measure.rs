@@ -64,6 +64,7 @@ impl Subtask {
         self.meter.set_source(SourceReport {
             pending_records: source.reader().pending_records(),
             behind_ms: source.reader().behind_ms(),
+            splits: source.reader().split_count(),
             watermark_hold: hold.flatten(),
         });
     }
