@@ -91,12 +91,12 @@ fn check_unused(table: &Table, names: &[Ident]) -> Result<()> {
             return used("PARTITIONED BY".to_owned());
         }
         if let Some(watermark) = &table.watermark
-            && (watermark.column == name.value || reads(&watermark.expr, &name.value))
+            && (watermark.column == name.value || reads(&watermark.expr.tree, &name.value))
         {
             return used("the watermark".to_owned());
         }
         let reader = table.columns.iter().find(|column| match &column.kind {
-            ColumnKind::Computed(expr) => !goes(&column.name) && reads(expr, &name.value),
+            ColumnKind::Computed(expr) => !goes(&column.name) && reads(&expr.tree, &name.value),
             _ => false,
         });
         if let Some(reader) = reader {

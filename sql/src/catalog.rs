@@ -15,7 +15,7 @@ use sqlparser::ast::{self, Ident, ObjectName};
 use weir_dataflow::types::LogicalField;
 
 use crate::error::{Result, SqlError};
-use crate::statement::{CATALOG, DATABASE, parts, relation_name};
+use crate::statement::{CATALOG, DATABASE, Expression, parts, relation_name};
 pub use entry::redacted;
 use overlay::Overlay;
 pub use shared::SharedCatalog;
@@ -75,7 +75,7 @@ pub enum ColumnKind {
         is_virtual: bool,
     },
     /// `AS expr`; its type is found by planning it. PROCTIME() makes a processing-time attribute.
-    Computed(Box<ast::Expr>),
+    Computed(Box<Expression>),
 }
 
 /// WATERMARK FOR column AS expr
@@ -84,7 +84,7 @@ pub struct Watermark {
     /// The rowtime column.
     pub column: String,
     /// Over the table's columns.
-    pub expr: ast::Expr,
+    pub expr: Expression,
 }
 
 /// CREATE VIEW

@@ -14,7 +14,7 @@ use crate::options::SessionOptions;
 use crate::parse::hints;
 use crate::plan::{self, ResolvedColumn, TimeAttribute};
 use crate::session::StatementResult;
-use crate::statement::{LikePattern, Show};
+use crate::statement::{Expression, LikePattern, Show};
 
 pub(crate) fn show(
     catalog: &Catalog,
@@ -253,7 +253,7 @@ fn describe_column(
         .map(|table| format!("PRI({})", table.primary_key.join(", ")));
     let extras = declared.and_then(|declared| match &declared.kind {
         ColumnKind::Physical(_) => None,
-        ColumnKind::Computed(expr) => Some(format!("AS {expr}")),
+        ColumnKind::Computed(expr) => Some(format!("AS {}", expr.tree)),
         ColumnKind::Metadata {
             key, is_virtual, ..
         } => Some(metadata_clause(&column.name, key, *is_virtual)),
@@ -261,7 +261,7 @@ fn describe_column(
     let watermark = table
         .and_then(|table| table.watermark.as_ref())
         .filter(|watermark| watermark.column == column.name)
-        .map(|watermark| watermark.expr.to_string());
+        .map(|watermark| watermark.expr.tree.to_string());
     vec![
         Some(column.name.clone()),
         Some(format!("{}{attribute}", column.field.logical_type)),
@@ -318,13 +318,21 @@ fn whole_name(path: &Path) -> String {
 }
 
 /// The columns, watermark and primary key of a CREATE TABLE statement.
-pub(crate) fn table_elements(table: &Table, key_name: Option<&str>) -> Vec<String> {
-    let mut elements: Vec<String> = table.columns.iter().map(column_clause).collect();
+pub(crate) fn table_elements(
+    table: &Table,
+    key_name: Option<&str>,
+    sql: fn(&Expression) -> String,
+) -> Vec<String> {
+    let mut elements: Vec<String> = table
+        .columns
+        .iter()
+        .map(|column| column_clause(column, sql))
+        .collect();
     if let Some(watermark) = &table.watermark {
         elements.push(format!(
             "WATERMARK FOR {} AS {}",
             quoted(&watermark.column),
-            watermark.expr
+            sql(&watermark.expr)
         ));
     }
     if !table.primary_key.is_empty() {
@@ -340,7 +348,9 @@ pub(crate) fn table_elements(table: &Table, key_name: Option<&str>) -> Vec<Strin
 
 /// A statement that makes the table again, laid out as Flink's.
 fn create_table(table: &Table, path: &Path) -> String {
-    let elements = table_elements(table, Some(&alter::key_name(table)));
+    let elements = table_elements(table, Some(&alter::key_name(table)), |expr| {
+        expr.tree.to_string()
+    });
     let mut text = format!(
         "CREATE {}TABLE {} (\n  {}\n)\n",
         temporary(table.temporary),
@@ -364,11 +374,11 @@ fn options_list(options: &BTreeMap<String, String>) -> String {
     options.collect::<Vec<_>>().join(",\n  ")
 }
 
-fn column_clause(column: &Column) -> String {
+fn column_clause(column: &Column, sql: fn(&Expression) -> String) -> String {
     let name = quoted(&column.name);
     let mut text = match &column.kind {
         ColumnKind::Physical(field) => format!("{name} {field}"),
-        ColumnKind::Computed(expr) => format!("{name} AS {expr}"),
+        ColumnKind::Computed(expr) => format!("{name} AS {}", sql(expr)),
         ColumnKind::Metadata {
             field,
             key,

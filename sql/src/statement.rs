@@ -206,7 +206,7 @@ pub enum ColumnDefinitionKind {
         is_virtual: bool,
     },
     /// name AS expr
-    Computed(Box<ast::Expr>),
+    Computed(Box<Expression>),
 }
 
 /// WATERMARK FOR column AS expr
@@ -214,7 +214,21 @@ pub enum ColumnDefinitionKind {
 pub struct WatermarkDefinition {
     pub column: Ident,
     /// The expression.
-    pub expr: ast::Expr,
+    pub expr: Expression,
+}
+
+/// The expression of a computed column or watermark. Only the trees are compared.
+#[derive(Debug, Clone)]
+pub struct Expression {
+    pub tree: ast::Expr,
+    /// As written. A printed tree does not always parse to the same tree.
+    pub text: String,
+}
+
+impl PartialEq for Expression {
+    fn eq(&self, other: &Self) -> bool {
+        self.tree == other.tree
+    }
 }
 
 /// LIKE source ( { INCLUDING | EXCLUDING | OVERWRITING } feature ... )

@@ -57,7 +57,8 @@ pub(super) fn of_relation(name: &[String], relation: &Relation) -> v1::CatalogEn
 }
 
 fn table_sql(table: &Table) -> String {
-    let elements = show::table_elements(table, table.key_name.as_deref()).join(", ");
+    let elements = show::table_elements(table, table.key_name.as_deref(), |expr| expr.text.clone());
+    let elements = elements.join(", ");
     let mut sql = format!("CREATE TABLE {} ({elements})", show::quoted(&table.name));
     if !table.partitioned_by.is_empty() {
         let columns = show::quoted_list(&table.partitioned_by);

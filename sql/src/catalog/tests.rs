@@ -71,7 +71,8 @@ fn another_session_sees_the_same_definitions() {
           millis BIGINT, `$f` VARCHAR(3), at TIMESTAMP_LTZ(3) METADATA FROM 'timestamp' VIRTUAL,
           ts AS TO_TIMESTAMP_LTZ(millis, 3), p AS PROCTIME(), q AS `$f` || 'it''s\' || '''''',
           r AS CAST(id AS DECIMAL(10, 2)) - -1, j AS JSON_VALUE(`$f`, '$.a' RETURNING INT DEFAULT 1 ON ERROR),
-          k AS TRY_CAST(`$f` AS TIMESTAMP_LTZ(3)), l AS TIMESTAMPDIFF(DAY, at, at), n AS `select`.m['a'],
+          k AS TRY_CAST(`$f` AS TIMESTAMP_LTZ(3)), l AS TIMESTAMPDIFF(DAY, at, at), n AS `select`.m['a'] -- end
+          ,
           WATERMARK FOR ts AS ts - INTERVAL '5' SECOND, PRIMARY KEY (id) NOT ENFORCED
         ) COMMENT 'c' PARTITIONED BY (millis) WITH ('connector' = 'datagen');
         CREATE TABLE t (a INT) WITH ('connector' = 'datagen');

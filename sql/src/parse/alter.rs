@@ -12,7 +12,7 @@ use crate::statement::{AlterTable, AlterView, ColumnPlace, CreateTable, TableCha
 type Parsed<T> = Result<T, ParserError>;
 
 /// ALTER TABLE [IF EXISTS] t ...
-pub(crate) fn table(parser: &mut Parser) -> Parsed<AlterTable> {
+pub(crate) fn table(parser: &mut Parser, source: &Source<'_>) -> Parsed<AlterTable> {
     let if_exists = accept(parser, "IF EXISTS");
     let name = words::object_name(parser)?;
     for (unbuilt, what) in [
@@ -34,11 +34,11 @@ pub(crate) fn table(parser: &mut Parser) -> Parsed<AlterTable> {
     Ok(AlterTable {
         name,
         if_exists,
-        change: change(parser)?,
+        change: change(parser, source)?,
     })
 }
 
-fn change(parser: &mut Parser) -> Parsed<TableChange> {
+fn change(parser: &mut Parser, source: &Source<'_>) -> Parsed<TableChange> {
     if accept(parser, "RENAME TO") {
         return Ok(TableChange::Rename(words::object_name(parser)?));
     }
@@ -54,11 +54,11 @@ fn change(parser: &mut Parser) -> Parsed<TableChange> {
         return reset(parser);
     }
     if accept(parser, "ADD") {
-        let (table, places) = elements(parser)?;
+        let (table, places) = elements(parser, source)?;
         return Ok(TableChange::Add(Box::new(table), places));
     }
     if accept(parser, "MODIFY") {
-        let (table, places) = elements(parser)?;
+        let (table, places) = elements(parser, source)?;
         return Ok(TableChange::Modify(Box::new(table), places));
     }
     if accept(parser, "DROP") {
@@ -100,13 +100,13 @@ fn drop(parser: &mut Parser) -> Parsed<TableChange> {
 }
 
 /// One column, key or watermark, or several in parentheses; each column with its place.
-fn elements(parser: &mut Parser) -> Parsed<(CreateTable, Vec<ColumnPlace>)> {
+fn elements(parser: &mut Parser, source: &Source<'_>) -> Parsed<(CreateTable, Vec<ColumnPlace>)> {
     let mut table = create_table::empty();
     let mut places = Vec::new();
     let several = parser.consume_token(&Token::LParen);
     loop {
         accept(parser, "COLUMN");
-        create_table::element(parser, &mut table)?;
+        create_table::element(parser, source, &mut table)?;
         let place = place(parser)?;
         // An element that is no column has no place.
         if places.len() < table.columns.len() {

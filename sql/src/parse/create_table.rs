@@ -6,12 +6,13 @@ use sqlparser::ast::{Ident, ObjectName};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
+use super::script::Source;
 use super::words::{self, accept, are_words, is_word_at};
 use super::{errors, reserved, types};
 use crate::error::SqlError;
 use crate::statement::{
-    AsQuery, ColumnDefinition, ColumnDefinitionKind, CreateTable, LikeClause, LikeFeature,
-    LikeRule, LikeStrategy, Replace, WatermarkDefinition,
+    AsQuery, ColumnDefinition, ColumnDefinitionKind, CreateTable, Expression, LikeClause,
+    LikeFeature, LikeRule, LikeStrategy, Replace, WatermarkDefinition,
 };
 
 type Parsed<T> = Result<T, ParserError>;
@@ -36,7 +37,12 @@ pub(crate) fn empty() -> CreateTable {
 }
 
 /// The table from its name (or IF NOT EXISTS) on.
-pub(crate) fn parse(parser: &mut Parser, temporary: bool, replace: Replace) -> Parsed<CreateTable> {
+pub(crate) fn parse(
+    parser: &mut Parser,
+    source: &Source<'_>,
+    temporary: bool,
+    replace: Replace,
+) -> Parsed<CreateTable> {
     let if_not_exists = accept(parser, "IF NOT EXISTS");
     let mut table = CreateTable {
         name: words::object_name(parser)?,
@@ -51,7 +57,7 @@ pub(crate) fn parse(parser: &mut Parser, temporary: bool, replace: Replace) -> P
     };
     if order.is_empty() && parser.consume_token(&Token::LParen) {
         loop {
-            element(parser, &mut table)?;
+            element(parser, source, &mut table)?;
             if !parser.consume_token(&Token::Comma) {
                 break;
             }
@@ -106,14 +112,18 @@ fn unsupported<T>(parser: &Parser, what: &str) -> Parsed<T> {
 }
 
 /// A column, a watermark or a constraint.
-pub(crate) fn element(parser: &mut Parser, table: &mut CreateTable) -> Parsed<()> {
+pub(crate) fn element(
+    parser: &mut Parser,
+    source: &Source<'_>,
+    table: &mut CreateTable,
+) -> Parsed<()> {
     let place = parser.peek_token_ref().span.start;
     if are_words(parser, &["WATERMARK", "FOR"]) {
         if table.watermark.is_some() {
             let error = SqlError::new("a table can have only one WATERMARK");
             return errors::refuse(error.at_location(place));
         }
-        table.watermark = Some(watermark(parser)?);
+        table.watermark = Some(watermark(parser, source)?);
         return Ok(());
     }
     if is_word_at(parser, 0, "CONSTRAINT") && !is_word_at(parser, 1, "CONSTRAINT") {
@@ -129,10 +139,10 @@ pub(crate) fn element(parser: &mut Parser, table: &mut CreateTable) -> Parsed<()
     if is_word_at(parser, 0, "UNIQUE") && parser.peek_nth_token_ref(1).token == Token::LParen {
         return unsupported(parser, "UNIQUE");
     }
-    column(parser, table)
+    column(parser, source, table)
 }
 
-fn watermark(parser: &mut Parser) -> Parsed<WatermarkDefinition> {
+fn watermark(parser: &mut Parser, source: &Source<'_>) -> Parsed<WatermarkDefinition> {
     words::expect(parser, "WATERMARK FOR")?;
     let column = words::identifier(parser)?;
     if parser.peek_token_ref().token == Token::Period {
@@ -141,8 +151,20 @@ fn watermark(parser: &mut Parser) -> Parsed<WatermarkDefinition> {
     words::expect(parser, "AS")?;
     Ok(WatermarkDefinition {
         column,
-        expr: parser.parse_expr()?,
+        expr: expression(parser, source)?,
     })
+}
+
+fn expression(parser: &mut Parser, source: &Source<'_>) -> Parsed<Expression> {
+    let start = parser.peek_token_ref().span.start;
+    let tree = parser.parse_expr()?;
+    let text = source.between(start, parser.peek_token_ref().span.start);
+    let mut text = text.trim_end().to_owned();
+    // It may end with a comment, which must not swallow what is appended to the text.
+    if text.contains("--") || text.contains("//") {
+        text.push('\n');
+    }
+    Ok(Expression { tree, text })
 }
 
 fn primary_key(table: &mut CreateTable, columns: Vec<Ident>) -> Parsed<()> {
@@ -168,11 +190,11 @@ fn not_enforced(parser: &mut Parser) -> Parsed<()> {
     errors::refuse(error.at_location(place))
 }
 
-fn column(parser: &mut Parser, table: &mut CreateTable) -> Parsed<()> {
+fn column(parser: &mut Parser, source: &Source<'_>, table: &mut CreateTable) -> Parsed<()> {
     let name = words::identifier(parser)?;
     reserved::check(&name).map_err(errors::into_parser)?;
     if accept(parser, "AS") {
-        let kind = ColumnDefinitionKind::Computed(Box::new(parser.parse_expr()?));
+        let kind = ColumnDefinitionKind::Computed(Box::new(expression(parser, source)?));
         return push_column(parser, table, name, kind);
     }
     let field = types::parse_type(parser)?;

@@ -39,7 +39,7 @@ pub(crate) fn parse(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statemen
         "CREATE" => create(parser, source),
         "REPLACE" => {
             words::expect(parser, "REPLACE TABLE")?;
-            let table = create_table::parse(parser, false, Replace::MustBeThere)?;
+            let table = create_table::parse(parser, source, false, Replace::MustBeThere)?;
             Ok(Statement::CreateTable(Box::new(table)))
         }
         "ALTER" => alter(parser, source),
@@ -62,7 +62,7 @@ pub(crate) fn parse(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statemen
             accept(parser, "EXTENDED");
             Ok(Statement::Describe(words::object_name(parser)?))
         }
-        "EXPLAIN" => explain(parser),
+        "EXPLAIN" => explain(parser, source),
         "SET" => set(parser, source),
         "RESET" => reset(parser, source),
         "USE" => use_(parser),
@@ -253,7 +253,7 @@ fn statement_set(parser: &mut Parser) -> Parsed<Vec<Insert>> {
 fn create(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
     words::expect(parser, "CREATE")?;
     if accept(parser, "OR REPLACE TABLE") {
-        let table = create_table::parse(parser, false, Replace::IfThere)?;
+        let table = create_table::parse(parser, source, false, Replace::IfThere)?;
         return Ok(Statement::CreateTable(Box::new(table)));
     }
     // As in Flink, a view that is there already is not replaced, but an error.
@@ -273,7 +273,7 @@ fn create(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
     }
     let temporary = accept(parser, "TEMPORARY");
     if accept(parser, "TABLE") {
-        let table = create_table::parse(parser, temporary, Replace::No)?;
+        let table = create_table::parse(parser, source, temporary, Replace::No)?;
         return Ok(Statement::CreateTable(Box::new(table)));
     }
     if accept(parser, "VIEW") {
@@ -285,7 +285,7 @@ fn create(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
 fn alter(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
     words::expect(parser, "ALTER")?;
     if accept(parser, "TABLE") {
-        return alter::table(parser).map(Statement::AlterTable);
+        return alter::table(parser, source).map(Statement::AlterTable);
     }
     if accept(parser, "VIEW") {
         return alter::view(parser, source).map(Statement::AlterView);
@@ -347,7 +347,7 @@ fn drop(parser: &mut Parser) -> Parsed<Statement> {
     }))
 }
 
-fn explain(parser: &mut Parser) -> Parsed<Statement> {
+fn explain(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
     words::expect(parser, "EXPLAIN")?;
     let mut changelog_mode = false;
     let mut json_plan = false;
@@ -378,7 +378,9 @@ fn explain(parser: &mut Parser) -> Parsed<Statement> {
         words::expect(parser, "BEGIN")?;
         ExplainTarget::Inserts(statement_set(parser)?)
     } else if let Some(replace) = create_table_verb(parser) {
-        ExplainTarget::CreateTable(Box::new(create_table::parse(parser, false, replace)?))
+        ExplainTarget::CreateTable(Box::new(create_table::parse(
+            parser, source, false, replace,
+        )?))
     } else {
         ExplainTarget::Query(query(parser)?)
     };

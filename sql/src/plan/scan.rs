@@ -225,9 +225,9 @@ fn resolve(table: &Table, read: &[(Column, Option<String>)]) -> Result<Resolved>
     let mut read = read.iter().enumerate();
     for declared in &table.columns {
         if let ColumnKind::Computed(expr) = &declared.kind {
-            let (typed, field) = analyzer.typed(expr)?;
+            let (typed, field) = analyzer.typed(&expr.tree)?;
             let mut computed = column(&declared.name, field);
-            computed.time = call::is_proctime(expr).then_some(TimeAttribute::Proctime);
+            computed.time = call::is_proctime(&expr.tree).then_some(TimeAttribute::Proctime);
             columns.push(computed);
             projection.push(typed);
         } else if let Some((index, column)) = read.next() {

@@ -13,7 +13,7 @@ use crate::error::{Result, SqlError};
 pub(super) fn expression(watermark: &Watermark) -> Cow<'_, Expr> {
     match is_of_source(watermark) {
         true => Cow::Owned(Expr::Identifier(Ident::with_quote('`', &watermark.column))),
-        false => Cow::Borrowed(&watermark.expr),
+        false => Cow::Borrowed(&watermark.expr.tree),
     }
 }
 
@@ -32,6 +32,6 @@ pub(super) fn refuse(table: &Table) -> Result<()> {
 }
 
 fn is_of_source(watermark: &Watermark) -> bool {
-    matches!(&watermark.expr, Expr::Function(call)
+    matches!(&watermark.expr.tree, Expr::Function(call)
         if call.name.to_string().eq_ignore_ascii_case("SOURCE_WATERMARK"))
 }

@@ -159,32 +159,32 @@ fn errors_that_quote_an_option_show_the_reference() {
         "json",
         &[("TEST_SECRET_WORD", "Pl4nted_word")],
     );
-    let jdbc = |address: &str, parameters: &str, user: &str| {
+    let jdbc = |address: &str, user: &str| {
         format!(
-            "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://{address}/postgres{parameters}',
+            "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://{address}/postgres',
              'table-name' = 't', 'username' = '{user}', 'password' = '${{secret:wrong}}'"
         )
     };
     let (server, closed) = (postgres.address(), format!("127.0.0.1:{}", free_port()));
     let files = "'connector' = 'filesystem', 'format' = 'csv', 'path' = 'in/${secret:word}'";
+    let unknown_table = jdbc(&server, "weir")
+        .replace("${secret:wrong}", "weirtest")
+        .replace("'t'", "'${secret:word}'");
     let mut answers = Vec::new();
     for (options, expected) in [
         // The server repeats the user name.
         (
-            jdbc(&server, "", "${secret:wrong}"),
+            jdbc(&server, "${secret:wrong}"),
             "failed for user \"${secret:wrong}\"",
         ),
-        (
-            jdbc(&closed, "?other=${secret:wrong}", "weir"),
-            "'other=${secret:wrong}'",
-        ),
+        (unknown_table, "${secret:word}"),
         (files.to_owned(), "in/${secret:word}"),
         (
-            jdbc(&closed, "", "${secret:absent}"),
+            jdbc(&closed, "${secret:absent}"),
             "option 'username': secret 'absent' does not exist",
         ),
         (
-            jdbc(&closed, "", "${secret:../wrong}"),
+            jdbc(&closed, "${secret:../wrong}"),
             "invalid secret name '../wrong'",
         ),
     ] {
