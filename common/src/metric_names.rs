@@ -1,8 +1,8 @@
 //! The names and HELP texts of all metrics. docs/reference/metrics.md lists the same ones.
 //!
 //! New names follow Prometheus' conventions: base units, the unit last, and `_total` for counters.
-//! A series with a `job`, `job_name` or `task_manager` label is removed shortly after its last
-//! handle is dropped, so keep the handle for as long as the series applies.
+//! A series with an `application`, `job`, `job_name` or `task_manager` label is removed shortly
+//! after its last handle is dropped, so keep the handle for as long as the series applies.
 
 /// How a metric is exported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,6 +89,26 @@ catalog! {
         "Time since a source's watermark last advanced, with the split that holds it back.";
     JOBS = "weir_jobs", "Number of jobs in a state.";
 
+    APPLICATION_INFO = "weir_application_info",
+        "Always 1; maps the ID of an active job to its application.";
+    APPLICATION_STATUS = "weir_application_status", "1 for an application's status, otherwise 0.";
+    APPLICATION_HEALTH = "weir_application_health",
+        "1 for an application's health condition, otherwise 0.";
+    APPLICATION_LAG = "weir_application_lag_seconds",
+        "How far an application is behind its input.";
+    APPLICATION_LAG_OBJECTIVE = "weir_application_lag_objective_seconds",
+        "The lag above which an application counts as lagging.";
+    APPLICATION_PARALLELISM = "weir_application_parallelism", "Parallelism of an application.";
+    APPLICATION_VERSION = "weir_application_version", "Current version of an application.";
+    APPLICATION_OPERATIONS = "weir_application_operations_total",
+        "Operations of an application that have ended.";
+    APPLICATION_OPERATION_IN_PROGRESS = "weir_application_operation_in_progress_seconds",
+        "Time since the operation in progress started; 0 if there is none.";
+    APPLICATION_OPERATION_FAILURE_TIME = "weir_application_operation_failure_timestamp_seconds",
+        "Time at which the latest operation of a kind failed.";
+    APPLICATION_SNAPSHOT_AGE = "weir_application_snapshot_age_seconds",
+        "Time since an application's latest snapshot was taken.";
+
     CHECKPOINT_DURATION = "weir_checkpoint_duration_milliseconds"
         => "weir_checkpoint_duration_seconds", "Duration of completed checkpoints.";
     CHECKPOINT_LAST_DURATION = "weir_checkpoint_last_duration_seconds",
@@ -115,6 +135,12 @@ catalog! {
     TASK_MANAGERS = "weir_task_managers", "Task managers registered with the leader.";
     AVOIDED_TASK_MANAGERS = "weir_avoided_task_managers",
         "Registered task managers that slot allocation avoids after repeated failures.";
+    PROVISIONED_TASK_MANAGERS = "weir_provisioned_task_managers",
+        "Task managers that the provisioner runs.";
+    PROVISIONER_MISSING_SLOTS = "weir_provisioner_missing_slots",
+        "Slots that jobs need and no registered task manager provides.";
+    PROVISIONER_FAILURES = "weir_provisioner_failures_total",
+        "Provisioned task managers that failed to start or were lost.";
     RAFT_LEADER = "weir_raft_leader", "1 on the leading job manager, 0 on the others.";
     RAFT_TERM = "weir_raft_term", "Current Raft term of this job manager.";
     RPC_LATENCY = "weir_rpc_latency_milliseconds" => "weir_rpc_latency_seconds",

@@ -1,7 +1,12 @@
 //! Logs: text for people, or JSON lines, to standard error. Fields are named `job`, `vertex`, `subtask`, `attempt`, `checkpoint`.
 
 use serde::{Deserialize, Serialize};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{EnvFilter, Layer as _};
+
+use crate::job_logs;
+use crate::secrets::RedactingWriter;
 
 /// Shape of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -18,13 +23,18 @@ pub enum LogFormat {
 pub fn init(format: LogFormat, filter: &str) {
     let filter = EnvFilter::try_new(filter).unwrap_or_else(|_| EnvFilter::new("info"));
     let is_terminal = std::io::IsTerminal::is_terminal(&std::io::stderr());
-    let builder = tracing_subscriber::fmt()
+    let output = tracing_subscriber::fmt::layer()
         .with_ansi(is_terminal)
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr);
-    let started = match format {
-        LogFormat::Text => builder.try_init(),
-        LogFormat::Json => builder.json().flatten_event(true).try_init(),
+        .with_writer(|| RedactingWriter(std::io::stderr()));
+    let output = match format {
+        LogFormat::Text => output.boxed(),
+        LogFormat::Json => {
+            let json = output.json().flatten_event(true);
+            json.with_span_list(false).boxed()
+        }
     };
-    drop(started);
+    let subscriber = tracing_subscriber::registry()
+        .with(output.with_filter(filter))
+        .with(job_logs::capture());
+    drop(subscriber.try_init());
 }

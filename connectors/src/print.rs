@@ -4,6 +4,8 @@ use std::io::Write;
 
 use arrow::datatypes::TimeUnit;
 use bytes::Bytes;
+use weir_common::ids::JobId;
+use weir_common::job_logs;
 use weir_dataflow::{Batch, Deferred, Error, Result, SinkWriter};
 
 use crate::context::SinkContext;
@@ -46,6 +48,7 @@ pub(crate) fn open(
         (identifier, true) => format!("{identifier}:{number}> "),
     };
     Ok(Box::new(Printer {
+        job: context.info.job.clone(),
         prefix,
         standard_error: options.standard_error,
         lines: Vec::new(),
@@ -53,9 +56,23 @@ pub(crate) fn open(
 }
 
 struct Printer {
+    job: JobId,
     prefix: String,
     standard_error: bool,
     lines: Vec<u8>,
+}
+
+impl Printer {
+    /// Offers the rows to `weir app logs`.
+    fn log(&self, batch: &Batch) -> Result<()> {
+        let columns = columns_of(batch)?;
+        job_logs::record_rows(self.job.as_str(), batch.num_rows(), |row| {
+            let mut line = self.prefix.clone().into_bytes();
+            format_row(&mut line, batch.kind(row).short(), &columns, row);
+            String::from_utf8_lossy(&line).into_owned()
+        });
+        Ok(())
+    }
 }
 
 impl SinkWriter for Printer {
@@ -66,6 +83,7 @@ impl SinkWriter for Printer {
     fn write(&mut self, batch: &Batch) -> Result<()> {
         self.lines.clear();
         format_batch(&mut self.lines, &self.prefix, batch)?;
+        self.log(batch)?;
         let written = if self.standard_error {
             std::io::stderr().lock().write_all(&self.lines)
         } else {

@@ -131,3 +131,119 @@ tests:
             value: 1
           - labels: ALERTS{alertstate="firing", alertname="WeirExternalSystemSlow", severity="warning", job="a", operator="Sink"}
             value: 1
+
+  - name: an application fails and is started again
+    interval: 1m
+    input_series:
+      - series: weir_application_health{application="a", condition="FAILED"}
+        values: 0x4 1x4 0x5
+      - series: weir_application_health{application="a", condition="HEALTHY"}
+        values: 1x4 0x4 1x5
+      - series: weir_application_health{application="b", condition="NOT_RUNNING"}
+        values: 1x15
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 3m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 6m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="WeirApplicationFailed", severity="critical", application="a"}
+            value: 1
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 12m
+        exp_samples: []
+
+  - name: a restart loop turns into a wait for capacity under another leader
+    interval: 1m
+    input_series:
+      - series: weir_application_health{application="a", condition="RESTART_LOOP", instance="1"}
+        values: 1x3 stale
+      - series: weir_application_health{application="a", condition="WAITING_FOR_CAPACITY", instance="2"}
+        values: _x4 1x5
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 6m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="WeirApplicationDown", severity="critical", application="a"}
+            value: 1
+
+  - name: checkpoints fail and a watermark stalls
+    interval: 1m
+    input_series:
+      - series: weir_application_health{application="a", condition="CHECKPOINTS_FAILING"}
+        values: 1x10
+      - series: weir_application_health{application="b", condition="WATERMARK_STALLED"}
+        values: 1x10
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 6m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="WeirApplicationCheckpointsFailing", severity="critical", application="a"}
+            value: 1
+          - labels: ALERTS{alertstate="firing", alertname="WeirApplicationWatermarkStalled", severity="warning", application="b"}
+            value: 1
+
+  - name: lag is compared with each application's objective
+    interval: 1m
+    input_series:
+      - series: weir_application_lag_seconds{application="a"}
+        values: 60x15
+      - series: weir_application_lag_objective_seconds{application="a"}
+        values: 30x15
+      - series: weir_application_lag_seconds{application="b"}
+        values: 60x15
+      - series: weir_application_lag_objective_seconds{application="b"}
+        values: 300x15
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 9m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 12m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="WeirApplicationLagging", severity="warning", application="a"}
+            value: 1
+
+  - name: an update fails, and another operation takes long
+    interval: 1m
+    input_series:
+      - series: weir_application_operation_failure_timestamp_seconds{application="a", kind="UPDATE"}
+        values: _x5 300x35
+      - series: weir_application_operation_in_progress_seconds{application="b"}
+        values: 0+60x40
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 6m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="WeirApplicationOperationFailed", severity="warning", application="a", kind="UPDATE"}
+            value: 1
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 25m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 35m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="WeirApplicationOperationSlow", severity="warning", application="b"}
+            value: 1
+
+  - name: provisioned task managers keep failing
+    interval: 1m
+    input_series:
+      - series: weir_provisioner_failures_total
+        values: 0 1x15 2+1x5
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 14m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 21m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="WeirProvisionerFailures", severity="warning"}
+            value: 1

@@ -65,3 +65,58 @@ groups:
         annotations:
           summary: "{{ $labels.operator }} of job {{ $labels.job }} waits for its external system"
           description: "The operator waits more than 90% of the time. Check the system's capacity, and the table's concurrency and rate limit."
+  - name: weir-applications
+    rules:
+      - alert: WeirApplicationFailed
+        expr: max by (application) (weir_application_health{condition="FAILED"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Application {{ $labels.application }} has failed"
+          description: "It will not be restarted. `weir app status {{ $labels.application }}` shows the cause and the next step."
+      - alert: WeirApplicationDown
+        # No condition label, so that the timer keeps running when one condition follows the other.
+        expr: max by (application) (weir_application_health{condition=~"RESTART_LOOP|WAITING_FOR_CAPACITY"}) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Application {{ $labels.application }} keeps restarting or is waiting for capacity"
+          description: "`weir app status {{ $labels.application }}` shows the cause and the next step."
+      - alert: WeirApplicationCheckpointsFailing
+        expr: max by (application) (weir_application_health{condition="CHECKPOINTS_FAILING"}) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Checkpoints of application {{ $labels.application }} are failing"
+          description: "Exactly-once sinks commit nothing meanwhile. `weir app status {{ $labels.application }}` shows the cause and the next step."
+      - alert: WeirApplicationLagging
+        expr: max by (application) (weir_application_lag_seconds > weir_application_lag_objective_seconds)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Application {{ $labels.application }} is {{ $value | humanizeDuration }} behind its input"
+          description: "`weir app status {{ $labels.application }}` names the bottleneck and says why the application is not scaled up."
+      - alert: WeirApplicationWatermarkStalled
+        expr: max by (application) (weir_application_health{condition="WATERMARK_STALLED"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A watermark of application {{ $labels.application }} has stalled"
+          description: "Windows emit nothing until it advances. `weir app status {{ $labels.application }}` names the partition."
+      - alert: WeirApplicationOperationFailed
+        expr: time() - max by (application, kind) (weir_application_operation_failure_timestamp_seconds) < 900
+        labels: {severity: warning}
+        annotations:
+          summary: "A {{ $labels.kind }} operation of application {{ $labels.application }} has failed"
+          description: "`weir app history {{ $labels.application }}` shows the error and whether the application was rolled back."
+      - alert: WeirApplicationOperationSlow
+        expr: max by (application) (weir_application_operation_in_progress_seconds) > 1800
+        labels: {severity: warning}
+        annotations:
+          summary: "An operation of application {{ $labels.application }} has been in progress for {{ $value | humanizeDuration }}"
+          description: "`weir app status {{ $labels.application }}` shows its current step."
+      - alert: WeirProvisionerFailures
+        expr: sum(increase(weir_provisioner_failures_total[15m])) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: Provisioned task managers keep failing
+          description: "They fail to start or are lost. The leader's log shows the reason."

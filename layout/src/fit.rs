@@ -10,7 +10,8 @@ use crate::matching::{Change, Matching, Successor, find};
 use crate::over::BATCH_DETAIL;
 
 const LEGACY_BATCH_OVER: &str = "table.exec.legacy-batch-over";
-const WAY_TO_DROP: &str = "to drop this state, pass '--allow-non-restored-state' or set \
+/// The advice in a refusal that `allow_non_restored_state` would lift.
+pub const WAY_TO_DROP: &str = "to drop this state, pass '--allow-non-restored-state' or set \
                            'execution.state-recovery.ignore-unclaimed-state'";
 
 /// Refuses a snapshot that the graph cannot start from, naming the operator and the column.

@@ -182,6 +182,8 @@ impl Attempt {
         &self,
         work: impl FnOnce() -> Result<T> + Send + 'static,
     ) -> Result<T> {
+        let span = weir_common::job_logs::span(&self.key.job);
+        let work = move || span.in_scope(work);
         let done = self.tracker.spawn_blocking(work).await;
         done.unwrap_or_else(|error| match error.try_into_panic() {
             Ok(panic) => {

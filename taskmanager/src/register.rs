@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use tonic::Status;
 use weir_common::backoff::Backoff;
 use weir_common::ids::LeaderTerm;
+use weir_common::job_logs;
 use weir_proto::transport::tls_hint;
 use weir_proto::v1;
 
@@ -25,6 +26,8 @@ use crate::node::Node;
 const LEADER_HINT: &str = "weir-leader";
 /// Bounds of what a leader may ask for.
 const INTERVAL_MS: std::ops::RangeInclusive<u64> = 10..=60_000;
+/// Keeps a heartbeat small enough to arrive in time.
+const LOG_BYTES_PER_HEARTBEAT: usize = 256 << 10;
 
 /// What follows from a registration.
 struct Registered {
@@ -40,11 +43,12 @@ pub async fn run(node: Arc<Node>) {
     let work = async {
         let mut failures = 0;
         let mut hint = None;
+        let mut unsent_logs = Vec::new();
         loop {
             match register_somewhere(&node, hint.take()).await {
                 Ok(registered) => {
                     failures = 0;
-                    hint = heartbeats(&node, registered).await;
+                    hint = heartbeats(&node, registered, &mut unsent_logs).await;
                 }
                 Err(answers) => {
                     failures += 1;
@@ -75,7 +79,7 @@ async fn register_somewhere(node: &Arc<Node>, hint: Option<String>) -> Result<Re
             Ok(registered) => return Ok(registered),
             Err(status) => {
                 let reason = describe(&status);
-                answers.push(match tls_hint(&reason, node.tls.is_some()) {
+                answers.push(match tls_hint(&reason, node.credentials.tls.is_some()) {
                     Some(hint) => format!("{address}: {reason} ({hint})"),
                     None => format!("{address}: {reason}"),
                 });
@@ -111,6 +115,8 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
         draining: node.drain.is_wanted(),
         version: weir_proto::WEIR_VERSION.to_owned(),
         max_job_graph_version: weir_proto::JOB_GRAPH_VERSION,
+        pool: node.options.config.pool.clone().unwrap_or_default(),
+        instance: node.options.config.instance.clone().unwrap_or_default(),
     };
     let mut calling = client.clone();
     let response = timed_within(
@@ -166,8 +172,21 @@ fn accept_term(node: &Node, term: LeaderTerm) -> Result<(), Status> {
     Ok(())
 }
 
+/// Lines of a failed heartbeat are sent again, so that a leader change does not lose them.
+fn logs_to_send(node: &Node, unsent: &mut Vec<v1::LogLine>) -> Vec<v1::LogLine> {
+    if unsent.is_empty() {
+        let lines = job_logs::drain(LOG_BYTES_PER_HEARTBEAT).into_iter();
+        unsent.extend(lines.map(|line| line.into_proto(&node.address)));
+    }
+    unsent.clone()
+}
+
 /// Until the leader is lost or wants a new registration; gives the address to try first.
-async fn heartbeats(node: &Arc<Node>, registered: Registered) -> Option<String> {
+async fn heartbeats(
+    node: &Arc<Node>,
+    registered: Registered,
+    unsent_logs: &mut Vec<v1::LogLine>,
+) -> Option<String> {
     let Registered {
         connection,
         interval,
@@ -190,6 +209,7 @@ async fn heartbeats(node: &Arc<Node>, registered: Registered) -> Option<String> 
             running,
             draining,
             aligned: alignment::report(&node.all_regions()),
+            logs: logs_to_send(node, unsent_logs),
         };
         let mut client = connection.client.clone();
         let answer = timed_within(
@@ -201,6 +221,7 @@ async fn heartbeats(node: &Arc<Node>, registered: Registered) -> Option<String> 
         match answer {
             Ok(response) => {
                 failures = 0;
+                unsent_logs.clear();
                 if accept_term(node, LeaderTerm(response.leader_term)).is_err() {
                     node.leader.set(None);
                     return None;
@@ -214,12 +235,10 @@ async fn heartbeats(node: &Arc<Node>, registered: Registered) -> Option<String> 
                 }
                 node.tear_down_stale(&response.stale);
                 alignment::hear(&node.all_regions(), &response.aligned);
-                if draining {
-                    node.drain.answered(Answer {
-                        drained: response.drained,
-                        cannot_drain: response.cannot_drain,
-                    });
-                }
+                node.drain.answered(Answer {
+                    drained: response.drained,
+                    cannot_drain: response.cannot_drain,
+                });
                 if response.register_again {
                     return Some(connection.address);
                 }

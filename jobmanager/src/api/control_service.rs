@@ -13,6 +13,7 @@ use crate::job::action::Input;
 use crate::job::driver::{JobHandle, Message};
 use crate::leader::Leader;
 use crate::leadership::Leadership;
+use crate::monitor::applications::append_job_lines;
 use crate::reachability::Reach;
 
 /// More slots than this on one task manager are a mistake.
@@ -84,10 +85,11 @@ impl JobManagerControl for ControlService {
         &self,
         request: Request<v1::HeartbeatRequest>,
     ) -> Result<Response<v1::HeartbeatResponse>, Status> {
-        let request = request.into_inner();
+        let mut request = request.into_inner();
         check_cluster(&self.cluster_id, &request.cluster_id, "task manager")?;
         self.reach.called_by(&request.task_manager_id);
         let leader = self.leader.get()?;
+        append_job_lines(&leader, std::mem::take(&mut request.logs));
         let (known, address, aligned) = {
             let mut members = leader.members.lock();
             let now_ms = leader.lease_ms();
@@ -110,7 +112,8 @@ impl JobManagerControl for ControlService {
         }
         let stale = leader.stale(&request.task_manager_id, &request.running);
         log_stale(&request.task_manager_id, &stale);
-        let (drained, cannot_drain) = if request.draining && known {
+        let is_dismissed = leader.members.lock().is_dismissed(&request.task_manager_id);
+        let (drained, cannot_drain) = if known && (request.draining || is_dismissed) {
             leader.drained(&request.task_manager_id)
         } else {
             Default::default()

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use tonic::{Request, Response, Status, Streaming};
+use weir_access::Principal;
 use weir_common::ids::JobId;
 use weir_proto::v1;
 use weir_proto::v1::job_service_server::JobService;
@@ -17,10 +18,9 @@ use crate::error::{Undelivered, propose_status};
 use crate::job::driver::{JobHandle, Message, Reply};
 use crate::leader::Leader;
 use crate::leadership::Leadership;
-use crate::members::Applicant;
-use crate::membership;
 use crate::meta::view::{has_ended, state_name};
 use crate::parallelism::Rescale;
+use crate::{job_paths, membership, provisioning};
 
 /// See the file's head.
 pub struct Jobs {
@@ -51,17 +51,22 @@ impl JobService for Jobs {
         };
         let graphs = records.iter().filter_map(|record| record.graph.as_ref());
         let warnings = graphs.flat_map(|graph| graph.warnings.clone()).collect();
-        Ok(Response::new(v1::SubmitJobResponse { job_ids, warnings }))
+        let created = weir_access::CreatedJobs(job_ids.clone());
+        let mut response = Response::new(v1::SubmitJobResponse { job_ids, warnings });
+        response.extensions_mut().insert(created);
+        Ok(response)
     }
 
     async fn list_jobs(
         &self,
-        _request: Request<v1::ListJobsRequest>,
+        request: Request<v1::ListJobsRequest>,
     ) -> Result<Response<v1::ListJobsResponse>, Status> {
+        let caller = Principal::of(&request)?;
         let leader = self.current().await?;
         let records: Vec<_> = leader.raft.view().read().jobs().cloned().collect();
         let jobs = records
             .iter()
+            .filter(|record| caller.may_access(&record.application))
             .map(|record| {
                 let status = leader.job(&record.job_id).map(|job| job.status());
                 job_status::summary(record, status.as_ref())
@@ -74,8 +79,10 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::GetJobRequest>,
     ) -> Result<Response<v1::GetJobResponse>, Status> {
+        let caller = Principal::of(&request)?;
         let leader = self.current().await?;
         let record = record(&leader, &request.into_inner().job_id)?;
+        caller.check_access(&record.application)?;
         Ok(Response::new(job_status::details(&leader, &record)))
     }
 
@@ -85,6 +92,7 @@ impl JobService for Jobs {
     ) -> Result<Response<v1::CancelJobResponse>, Status> {
         let leader = self.leader.get()?;
         let record = record(&leader, &request.into_inner().job_id)?;
+        check_plain(&record, |name| format!("`weir app stop {name} --force`"))?;
         if !has_ended(record.state()) {
             let job = running(&leader, &record)?;
             ask(&job, Message::Cancel).await?;
@@ -105,6 +113,7 @@ impl JobService for Jobs {
         let request = request.into_inner();
         let leader = self.leader.get()?;
         let record = active(&leader, &request.job_id)?;
+        check_plain(&record, |name| format!("`weir app snapshot {name}`"))?;
         let base = savepoint_folder(&leader, &record, &request.directory).await?;
         let job = running(&leader, &record)?;
         job.attached().await;
@@ -119,6 +128,7 @@ impl JobService for Jobs {
         let request = request.into_inner();
         let leader = self.leader.get()?;
         let record = record(&leader, &request.job_id)?;
+        check_plain(&record, |name| format!("`weir app stop {name}`"))?;
         if has_ended(record.state()) {
             // The answer to the first try of the same request was lost.
             let same = !request.request_id.is_empty()
@@ -150,6 +160,9 @@ impl JobService for Jobs {
         let request = request.into_inner();
         let leader = self.leader.get()?;
         let record = active(&leader, &request.job_id)?;
+        check_plain(&record, |_| {
+            "`weir app deploy` with another `parallelism`".to_owned()
+        })?;
         let graph = record.graph.clone().unwrap_or_default();
         if graph.adaptive.is_some() {
             return Err(Status::failed_precondition(
@@ -170,50 +183,33 @@ impl JobService for Jobs {
         let job = running(&leader, &record)?;
         // Its task managers are known then, too.
         job.attached().await;
-        let open = leader
-            .members
-            .lock()
-            .open_to(Applicant::new(&record.job_id, &graph));
-        if needed > open.open_slots {
-            let shortage = open.shortage(needed);
-            return Err(Status::failed_precondition(format!(
-                "cannot rescale: the job {shortage}; add task managers or choose a lower parallelism"
-            )));
-        }
+        let _reservation = provisioning::acquire(&leader, &record.job_id, needed)
+            .await
+            .map_err(|error| Status::failed_precondition(format!("cannot rescale: {error}")))?;
         let restarted_because = ask(&job, |reply| Message::Rescale(rescale, reply)).await?;
         Ok(Response::new(v1::RescaleJobResponse { restarted_because }))
     }
 
     async fn get_cluster(
         &self,
-        _request: Request<v1::GetClusterRequest>,
+        request: Request<v1::GetClusterRequest>,
     ) -> Result<Response<v1::GetClusterResponse>, Status> {
+        let caller = Principal::of(&request)?;
         let leader = self.current().await?;
         let job_managers = leader.raft.members();
         let peers = leader.raft.peers().await;
         let peers = peers.map_err(|error| propose_status(&error))?;
         let cluster_version = leader.raft.view().read().cluster_version();
-        let members = leader.members.lock();
-        let task_managers = members
-            .iter()
-            .map(|(id, member)| v1::TaskManagerInfo {
-                task_manager_id: id.clone(),
-                address: member.address.clone(),
-                slots: member.slots,
-                free_slots: members.free_slots(id),
-                last_heartbeat_ms: member.heard_wall_ms,
-                draining: member.draining,
-                version: member.version.clone(),
-                max_job_graph_version: member.max_job_graph_version,
-            })
-            .collect();
         Ok(Response::new(v1::GetClusterResponse {
             cluster_id: self.cluster_id.clone(),
             leader: self.advertised.clone(),
             leader_term: leader.term,
             cluster_version,
-            job_defaults: self.job_defaults.clone(),
-            task_managers,
+            job_defaults: match caller.is_limited() {
+                true => BTreeMap::new(),
+                false => self.job_defaults.clone(),
+            },
+            task_managers: task_managers(&leader, &caller),
             job_managers: job_managers.iter().map(|m| m.address.clone()).collect(),
             job_manager_infos: job_managers
                 .into_iter()
@@ -270,6 +266,47 @@ impl Jobs {
         confirmed.map_err(|error| propose_status(&error))?;
         Ok(leader)
     }
+}
+
+fn task_managers(leader: &Leadership, caller: &Principal) -> Vec<v1::TaskManagerInfo> {
+    let members = leader.members.lock();
+    let infos = members.iter().map(|(id, member)| {
+        // An instance's name can contain that of its application.
+        let is_visible = member.pool.is_empty() || caller.may_access(&member.pool);
+        let shown = |name: &str| {
+            if is_visible {
+                name.to_owned()
+            } else {
+                String::new()
+            }
+        };
+        v1::TaskManagerInfo {
+            task_manager_id: id.clone(),
+            address: member.address.clone(),
+            slots: member.slots,
+            free_slots: members.free_slots(id),
+            last_heartbeat_ms: member.heard_wall_ms,
+            draining: member.is_leaving(),
+            version: member.version.clone(),
+            max_job_graph_version: member.max_job_graph_version,
+            pool: shown(&member.pool),
+            instance: shown(&member.instance),
+        }
+    });
+    infos.collect()
+}
+
+/// Only its application may change an application's job. `command` gives the alternative.
+fn check_plain(record: &v1::JobRecord, command: fn(&str) -> String) -> Result<(), Status> {
+    if record.application.is_empty() {
+        return Ok(());
+    }
+    Err(Status::failed_precondition(format!(
+        "job {} belongs to application '{}'; use {}",
+        record.job_id,
+        record.application,
+        command(&record.application)
+    )))
 }
 
 fn record(leader: &Leadership, job_id: &str) -> Result<Arc<v1::JobRecord>, Status> {
@@ -334,6 +371,7 @@ async fn savepoint_folder(
              for the job",
         ));
     }
+    job_paths::check_snapshot(leader, directory).await?;
     let store = Store::open(directory, &leader.s3)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     store.check_writable().await.map_err(|error| {

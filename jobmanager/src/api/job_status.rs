@@ -23,6 +23,7 @@ pub fn summary(record: &v1::JobRecord, status: Option<&JobStatus>) -> v1::JobSum
         submitted_ms: record.submitted_ms,
         ended_ms: record.ended_ms,
         restarts: record.restarts,
+        application: record.application.clone(),
         error: match waiting {
             Some(waiting) if !waiting.is_empty() => waiting,
             _ => record.error.clone(),

@@ -1,5 +1,6 @@
 //! The gRPC services, thin: they check, then hand over.
 
+pub mod applications;
 pub mod control_service;
 pub mod forward;
 pub mod job_service;

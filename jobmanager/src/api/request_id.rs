@@ -10,6 +10,8 @@ use weir_proto::v1;
 use super::job_status::restored_from;
 use crate::meta::view::state_name;
 
+const MAX_BYTES: usize = 256;
+
 /// A request ID was used before, for a different request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -35,6 +37,16 @@ impl Reused {
 impl From<Reused> for tonic::Status {
     fn from(error: Reused) -> Self {
         Self::already_exists(error.to_string())
+    }
+}
+
+/// Request IDs are stored in the Raft log.
+pub fn check_length(request_id: &str) -> Result<(), tonic::Status> {
+    match request_id.len() <= MAX_BYTES {
+        true => Ok(()),
+        false => Err(tonic::Status::invalid_argument(format!(
+            "the request ID is longer than {MAX_BYTES} bytes"
+        ))),
     }
 }
 

@@ -14,7 +14,7 @@ use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::submit_job_request::Program;
 use weir_snapshot::Store;
 use weir_sql::budget::Cancellation;
-use weir_sql::{SessionDefaults, guarantee};
+use weir_sql::{Environment, SessionDefaults, guarantee};
 
 use super::request_id;
 use crate::checkpoint::storage;
@@ -22,9 +22,8 @@ use crate::error::propose_status;
 use crate::leadership::Leadership;
 use crate::meta::{Outcome, version};
 use crate::parallelism::Rescale;
-use crate::validate;
+use crate::{catalog, job_paths, validate};
 
-const REQUEST_ID_BYTES_MAX: usize = 256;
 /// Shorter than the time for which clients wait for a submission.
 const WRITE_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -34,25 +33,22 @@ pub async fn submit(
     job_defaults: &BTreeMap<String, String>,
     request: v1::SubmitJobRequest,
 ) -> Result<Vec<String>, Status> {
-    if request.request_id.len() > REQUEST_ID_BYTES_MAX {
-        return Err(Status::invalid_argument(format!(
-            "the request ID is longer than {REQUEST_ID_BYTES_MAX} bytes"
-        )));
-    }
+    request_id::check_length(&request.request_id)?;
     let (request_id, digest) = (request.request_id.clone(), request_id::digest(&request));
     let known = leader.raft.view().read().jobs_of_request(&request_id);
     if let Some(first) = known.first() {
         if first.request_digest.is_empty() {
-            let (graphs, recovery) = plan(job_defaults, request).await?;
+            let (graphs, recovery) = plan(leader, job_defaults, request).await?;
             request_id::check_plan(&known, &recovery.new_jobs(graphs))?;
         }
         request_id::check_digest(&known, &digest)?;
         return Ok(known.iter().map(|job| job.job_id.clone()).collect());
     }
-    let (mut graphs, recovery) = plan(job_defaults, request).await?;
+    let (mut graphs, recovery) = plan(leader, job_defaults, request).await?;
     for graph in &mut graphs {
         validate::graph(graph).map_err(Status::invalid_argument)?;
         check_cluster_version(leader, graph)?;
+        job_paths::check_graph(leader, graph).await?;
         if let Some(checkpoint) = &mut graph.checkpoint {
             place_checkpoints(checkpoint, &leader.s3)?;
         }
@@ -65,11 +61,12 @@ pub async fn submit(
 }
 
 async fn plan(
+    leader: &Leadership,
     job_defaults: &BTreeMap<String, String>,
     request: v1::SubmitJobRequest,
 ) -> Result<(Vec<v1::JobGraph>, Recovery), Status> {
     let mut recovery = Recovery::of_request(&request);
-    let mut graphs = graphs(job_defaults, request.program, request.parallelism).await?;
+    let mut graphs = graphs(leader, job_defaults, request.program, request.parallelism).await?;
     if !request.job_name.is_empty() {
         let [graph] = graphs.as_mut_slice() else {
             return Err(Status::invalid_argument(format!(
@@ -179,6 +176,7 @@ async fn enter(
 }
 
 async fn graphs(
+    leader: &Leadership,
     job_defaults: &BTreeMap<String, String>,
     program: Option<Program>,
     parallelism: u32,
@@ -208,20 +206,22 @@ async fn graphs(
                 default_parallelism: parallelism,
                 options: job_defaults.clone(),
             };
-            plan_script(script, defaults).await
+            let plan = move |environment| weir_sql::plan_script_in(&script, defaults, environment);
+            plan_in_background(leader, plan).await
         }
     }
 }
 
 /// Plans on a blocking thread. When the client disconnects, this future is dropped, which stops it.
-async fn plan_script(
-    script: String,
-    defaults: SessionDefaults,
-) -> Result<Vec<v1::JobGraph>, Status> {
+pub async fn plan_in_background<T: Send + 'static>(
+    leader: &Leadership,
+    plan: impl FnOnce(Environment) -> weir_sql::Result<T> + Send + 'static,
+) -> Result<T, Status> {
     let cancellation = Cancellation::default();
     let _guard = CancelOnDrop(cancellation.clone());
+    let environment = catalog::environment(leader, cancellation.clone());
     let plan = move || {
-        let planned = weir_sql::plan_cancellable_script(&script, defaults, cancellation.clone());
+        let planned = plan(environment);
         if planned.is_err() && cancellation.is_cancelled() {
             tracing::info!("stopped planning a script, because its client disconnected");
         }
@@ -302,6 +302,7 @@ async fn check_savepoint(
             graphs.len()
         )));
     };
+    job_paths::check_snapshot(leader, path).await?;
     let opened = storage::open_savepoint(&leader.s3, path).await;
     let from = opened.map_err(|error| {
         let message = format!("cannot start from {path}: {error}");

@@ -3,6 +3,7 @@
 //! The series of a job are exported for as long as this task holds them, so they end with the job
 //! and with the leadership.
 
+pub mod applications;
 mod log;
 mod series;
 

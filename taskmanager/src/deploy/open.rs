@@ -110,6 +110,8 @@ pub struct Site {
     pub clock: Clock,
     /// Access to object stores.
     pub s3: S3Config,
+    /// The secrets and local paths that jobs may use.
+    pub job_access: weir_connectors::JobAccess,
     /// Opens what is outside.
     pub connectors: Arc<dyn Connectors>,
     /// For sinks that need one.
@@ -360,7 +362,8 @@ impl Site {
     fn open_source(&self, spec: &v1::Source, context: &OpenContext) -> Result<Box<SourceOperator>> {
         let schema = decode_schema(&spec.read_schema)?;
         let splits = context.restored.get(SPLITS).to_vec();
-        let source = SourceContext::new(context, schema, splits, &self.graph, self.runtime.clone());
+        let (access, runtime) = (self.job_access.clone(), self.runtime.clone());
+        let source = SourceContext::new(context, schema, splits, &self.graph, access, runtime);
         let reader = self.connectors.open_source(spec, source)?;
         let mut operator = Box::new(SourceOperator::new(spec.clone(), reader));
         match operator.open(context) {
@@ -380,12 +383,19 @@ impl Site {
         let read = spec.table.as_ref().map(|table| &table.read_schema);
         let schema = decode_schema(read.map_or(&[], Vec::as_slice))?;
         let keys = spec.table_keys.iter().map(|key| *key as usize).collect();
-        let own = LookupContext::new(context, schema, keys, self.runtime.clone());
+        let own = LookupContext::new(
+            context,
+            schema,
+            keys,
+            self.job_access.clone(),
+            self.runtime.clone(),
+        );
         self.connectors.open_lookup(spec, &own)
     }
 
     /// Puts an operator with its state in front of the others. A source has neither.
     fn make_link(&self, link: &Link<'_>, made: &mut Opened) -> Result<()> {
+        let _job = weir_common::job_logs::span(&self.job).entered();
         let Link {
             spec,
             context,
@@ -397,7 +407,8 @@ impl Site {
             Some(Kind::Sink(sink)) => {
                 let schema = decode_schema(&sink.schema)?;
                 let (managers, runtime) = (self.job_managers.clone(), self.runtime.clone());
-                let own = SinkContext::new(context, schema, managers, runtime);
+                let own =
+                    SinkContext::new(context, schema, managers, self.job_access.clone(), runtime);
                 let writer = self.connectors.open_sink(sink, own)?;
                 let restore = self.restore.as_ref();
                 let status = restore.map(|from| from.manifest.commit_status());
@@ -427,6 +438,7 @@ impl Site {
     }
 
     fn open_link(&self, link: Link<'_>, made: &mut Opened) -> Result<()> {
+        let _job = weir_common::job_logs::span(&self.job).entered();
         let Link {
             spec,
             context,

@@ -138,6 +138,8 @@ pub struct Subtask {
     is_ahead: bool,
     /// For how long nothing could be read: outputs or a sink had no room, or the source was ahead.
     blocked_ms: i64,
+    /// Attributes the operators' log lines to the job.
+    span: tracing::Span,
 }
 
 impl Subtask {
@@ -152,6 +154,7 @@ impl Subtask {
         clock: Clock,
     ) -> Self {
         Self {
+            span: weir_common::job_logs::span(&region.job),
             region,
             id,
             input,
@@ -192,6 +195,7 @@ impl Subtask {
     /// # Errors
     /// Any error ends the subtask.
     pub fn step(&mut self) -> Result<Progress> {
+        let _job = self.span.clone().entered();
         let started = Instant::now();
         let waited_for = std::mem::replace(&mut self.wait, Wait::Input);
         self.meter

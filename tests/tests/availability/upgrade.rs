@@ -6,6 +6,7 @@ use std::time::Duration;
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::process::released_binary;
+use weir_tests::said::weir_says;
 use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
 
@@ -109,6 +110,9 @@ fn a_rolling_upgrade_loses_and_repeats_no_row() {
     assert_eq!(cluster_version(&cluster), 1);
     let refused = cluster.submit(NEW_JOB, &[]).unwrap_err().to_string();
     assert!(refused.contains("requires cluster version 2"), "{refused}");
+    let addresses = cluster.addresses.join(",");
+    let start = weir_says(&["app", "start", "orders", "--jobmanager", &addresses]);
+    start.refuses(&["applications are not available yet", "cluster version 2"]);
 
     // A stopped job manager holds the version back as well.
     cluster.stop_job_manager(2).unwrap();

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use serde_json::{Value, json};
 use weir_tests::cluster::{Cluster, ClusterOptions, free_port};
 use weir_tests::eventually::eventually;
 use weir_tests::metrics::{Monitored, scrape, serving_at, values, values_with};
@@ -150,6 +151,53 @@ fn the_alert_rules_are_valid_and_fire_when_they_should() {
             String::from_utf8_lossy(&said)
         );
     }
+}
+
+/// The queries of a dashboard's panels and variables, with Grafana's variables filled in.
+fn dashboard_queries(dashboard: &Value) -> Vec<String> {
+    let items = |value: &Value| value.as_array().unwrap().clone();
+    let panels = items(&dashboard["panels"]);
+    let targets = panels.iter().flat_map(|panel| items(&panel["targets"]));
+    let of_panels = targets.map(|target| target["expr"].as_str().unwrap().to_owned());
+    let variables = items(&dashboard["templating"]["list"]);
+    let of_variables = variables.iter().filter_map(|variable| {
+        let arguments = variable["query"].as_str()?.strip_prefix("label_values(")?;
+        Some(arguments.rsplit_once(',')?.0.to_owned())
+    });
+    let queries = of_panels.chain(of_variables);
+    queries
+        .map(|it| it.replace("$__rate_interval", "1m"))
+        .collect()
+}
+
+#[test]
+fn dashboard_queries_parse_and_name_existing_metrics() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/grafana");
+    let mut rules = Vec::new();
+    for file in std::fs::read_dir(directory).unwrap() {
+        let text = std::fs::read_to_string(file.unwrap().path()).unwrap();
+        for query in dashboard_queries(&serde_json::from_str(&text).unwrap()) {
+            let words = query.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+            let names: Vec<_> = words.filter(|word| word.starts_with("weir_")).collect();
+            let exists = |name: &&str| {
+                let mut all = weir_common::metric_names::ALL.iter();
+                all.any(|metric| metric.in_seconds.unwrap_or(metric.name) == *name)
+            };
+            assert!(!names.is_empty() && names.iter().all(exists), "{query}");
+            rules.push(json!({"record": format!("query_{}", rules.len()), "expr": query}));
+        }
+    }
+    assert!(rules.len() > 30);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let groups = json!({"groups": [{"name": "dashboards", "rules": rules}]});
+    std::fs::write(&file, groups.to_string()).unwrap();
+    let mut promtool = Command::new("promtool");
+    let output = run(promtool.args(["check", "rules"]).arg(file.path()), WAIT).unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 #[test]

@@ -1,0 +1,181 @@
+//! The health of an application: a condition with its cause and the next step. Pure.
+//!
+//! A symptom counts once it has lasted for a while, and ends once it has been absent for a while,
+//! so that the condition does not flap. If there are several, the most serious one is reported.
+
+mod checkpoints;
+mod latch;
+mod load;
+mod restarts;
+#[cfg(test)]
+mod tests;
+mod watermarks;
+
+use std::time::Duration;
+
+use checkpoints::Checkpoints;
+use latch::Latch;
+use restarts::Restarts;
+use watermarks::Watermarks;
+use weir_proto::v1::application_health::Condition;
+use weir_proto::v1::application_state::Ending;
+use weir_proto::v1::{self, ApplicationHealth, JobState};
+
+/// Starting a task manager, or a single restart, normally takes less than this.
+const CAPACITY_AFTER_MS: i64 = 3_000;
+const NOT_RUNNING_AFTER_MS: i64 = 10_000;
+const LAGGING_AFTER_MS: i64 = 5_000;
+const BACKPRESSURED_AFTER_MS: i64 = 10_000;
+const RECOVERED_AFTER_MS: i64 = 10_000;
+
+/// What the leader knows about an application's active job at one moment.
+#[derive(Debug, Clone, Copy)]
+pub struct Observation<'a> {
+    /// The application's name.
+    pub application: &'a str,
+    /// A monotonic clock.
+    pub now_ms: i64,
+    /// The job's status and diagnosis.
+    pub job: &'a v1::GetJobResponse,
+    /// 0 if the job takes no periodic checkpoints.
+    pub checkpoint_interval_ms: u64,
+    /// `None` if no source reports it.
+    pub lag_ms: Option<u64>,
+    /// The vertex with that lag.
+    pub lagging_source: &'a str,
+    /// The lag objective.
+    pub max_lag: Duration,
+    /// Whether autoscaling is enabled.
+    pub autoscaling: bool,
+    /// Why the autoscaler does not scale up, with the remedy.
+    pub scaling_obstacle: Option<&'a str>,
+    /// Why the provisioner has not provided the slots, with the remedy.
+    pub capacity_obstacle: Option<&'a str>,
+}
+
+impl Observation<'_> {
+    fn state(&self) -> JobState {
+        let summary = self.job.job.as_ref();
+        summary.map_or(JobState::Unspecified, v1::JobSummary::state)
+    }
+
+    fn is_running(&self) -> bool {
+        matches!(self.state(), JobState::Running | JobState::Stopping)
+    }
+}
+
+/// Follows one job. Observations may come at any interval of up to a few seconds.
+#[derive(Debug, Default)]
+pub struct HealthTracker {
+    has_run: bool,
+    /// Stays set between attempts, because waiting for slots times out and restarts the job.
+    shortage: Option<ApplicationHealth>,
+    restarts: Restarts,
+    checkpoints: Checkpoints,
+    watermarks: Watermarks,
+    capacity: Latch,
+    not_running: Latch,
+    stalled: Latch,
+    lagging: Latch,
+    backpressured: Latch,
+}
+
+impl HealthTracker {
+    /// Takes an observation into account and returns the current health.
+    pub fn observe(&mut self, seen: &Observation<'_>) -> ApplicationHealth {
+        let now_ms = seen.now_ms;
+        self.has_run |= seen.is_running();
+        if seen.state() != JobState::Restarting {
+            self.shortage = shortage(seen);
+        }
+        let lag = load::lag(seen, self.lagging.is_set());
+        let stall = self.watermarks.observe(seen);
+        let pause_ms = if self.has_run {
+            NOT_RUNNING_AFTER_MS
+        } else {
+            0
+        };
+        let by_severity = [
+            (self.capacity).update(self.shortage.clone(), now_ms, CAPACITY_AFTER_MS, 0),
+            self.restarts.observe(seen, self.shortage.is_some()),
+            self.checkpoints.observe(seen),
+            (self.not_running).update(not_running(seen), now_ms, pause_ms, 0),
+            self.stalled.update(stall, now_ms, 0, RECOVERED_AFTER_MS),
+            (self.lagging).update(lag, now_ms, LAGGING_AFTER_MS, RECOVERED_AFTER_MS),
+            self.backpressured.update(
+                load::backpressure(seen),
+                now_ms,
+                BACKPRESSURED_AFTER_MS,
+                RECOVERED_AFTER_MS,
+            ),
+        ];
+        let worst = by_severity.into_iter().flatten().next();
+        worst.unwrap_or_else(|| health(Condition::Healthy, "", ""))
+    }
+}
+
+/// The health of an application that has no active job.
+pub fn without_job(application: &str, state: &v1::ApplicationState) -> ApplicationHealth {
+    let start = format!("`weir app start {application}`");
+    match state.ending() {
+        _ if !state.queue.is_empty() => {
+            health(Condition::NotRunning, "an operation is in progress", "")
+        }
+        Ending::Failed => health(
+            Condition::Failed,
+            &state.error,
+            format!(
+                "fix the cause, then deploy a new version or run {start}; `weir app logs \
+                 {application}` shows the details"
+            ),
+        ),
+        Ending::Finished => health(
+            Condition::NotRunning,
+            "the job has processed all its input",
+            "",
+        ),
+        Ending::Stopped | Ending::Unspecified => health(
+            Condition::NotRunning,
+            "the application is stopped",
+            format!("run {start}"),
+        ),
+    }
+}
+
+fn shortage(seen: &Observation<'_>) -> Option<ApplicationHealth> {
+    let is_waiting = !seen.is_running() && !seen.job.waiting.is_empty();
+    let next_step = seen
+        .capacity_obstacle
+        .unwrap_or("start more task managers, or deploy with a lower `parallelism`");
+    is_waiting.then(|| health(Condition::WaitingForCapacity, &seen.job.waiting, next_step))
+}
+
+fn not_running(seen: &Observation<'_>) -> Option<ApplicationHealth> {
+    let cause = match (seen.state(), &seen.job.failure) {
+        _ if seen.is_running() => return None,
+        (JobState::Cancelling, _) => "the job is being cancelled".to_owned(),
+        (_, Some(failure)) => format!(
+            "the job is restarting; last failure{}",
+            restarts::describe(failure)
+        ),
+        (_, None) => "the job is starting".to_owned(),
+    };
+    Some(health(Condition::NotRunning, cause, ""))
+}
+
+fn health(
+    condition: Condition,
+    cause: impl Into<String>,
+    next_step: impl Into<String>,
+) -> ApplicationHealth {
+    ApplicationHealth {
+        condition: condition.into(),
+        cause: cause.into(),
+        next_step: next_step.into(),
+    }
+}
+
+/// Such as "1m 30s".
+fn duration(millis: u64) -> impl std::fmt::Display {
+    humantime::format_duration(Duration::from_secs(millis / 1000))
+}

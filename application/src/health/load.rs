@@ -1,0 +1,73 @@
+//! Detects lag and backpressure.
+
+use weir_proto::v1::application_health::Condition;
+use weir_proto::v1::bottleneck::Cause;
+use weir_proto::v1::{self, ApplicationHealth};
+
+use super::{Observation, duration, health};
+
+/// A lagging application has caught up below this share of its objective.
+const CAUGHT_UP: f64 = 0.8;
+/// A subtask that cannot take input for this share of the time is backpressured.
+const BLOCKED: f64 = 0.5;
+
+pub(super) fn lag(seen: &Observation<'_>, was_lagging: bool) -> Option<ApplicationHealth> {
+    let objective_ms = u64::try_from(seen.max_lag.as_millis()).unwrap_or(u64::MAX);
+    let share = if was_lagging { CAUGHT_UP } else { 1.0 };
+    let lag_ms = (seen.lag_ms).filter(|lag_ms| *lag_ms as f64 > objective_ms as f64 * share)?;
+    let mut cause = format!(
+        "'{}' is {} behind its input, and the objective is {}",
+        seen.lagging_source,
+        duration(lag_ms),
+        duration(objective_ms)
+    );
+    if let Some(bottleneck) = &seen.job.bottleneck {
+        cause = format!("{cause}; {}", describe(bottleneck));
+    }
+    Some(health(Condition::Lagging, cause, next_step(seen)))
+}
+
+/// A busy job whose lag is known is only backpressured if a subtask is held up.
+pub(super) fn backpressure(seen: &Observation<'_>) -> Option<ApplicationHealth> {
+    let bottleneck = seen.job.bottleneck.as_ref()?;
+    let is_blocked = |it: &v1::SubtaskActivity| it.backpressured + it.external_wait >= BLOCKED;
+    let counts = seen.lag_ms.is_none() || seen.job.activity.iter().any(is_blocked);
+    counts.then(|| {
+        health(
+            Condition::Backpressured,
+            describe(bottleneck),
+            next_step(seen),
+        )
+    })
+}
+
+fn describe(bottleneck: &v1::Bottleneck) -> String {
+    let activity = match bottleneck.cause() {
+        Cause::ExternalWait => "waits for its external system or rate limit",
+        _ => "is busy",
+    };
+    format!(
+        "'{}' (subtask {}) {activity} {:.0}% of the time",
+        bottleneck.operator,
+        bottleneck.subtask.unwrap_or_default().index,
+        bottleneck.share * 100.0
+    )
+}
+
+fn next_step(seen: &Observation<'_>) -> String {
+    if let Some(obstacle) = seen.scaling_obstacle {
+        return obstacle.to_owned();
+    }
+    match &seen.job.bottleneck {
+        Some(slow) if slow.cause() == Cause::ExternalWait => format!(
+            "check the capacity of the system behind '{}' and the table's rate limit and \
+             concurrency options, or raise `parallelism`",
+            slow.operator
+        ),
+        _ if seen.autoscaling => format!(
+            "autoscaling is on; `weir app status {}` shows its latest decision",
+            seen.application
+        ),
+        _ => "raise `parallelism`, or add `autoscaling: {enabled: true}`".to_owned(),
+    }
+}

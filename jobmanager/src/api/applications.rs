@@ -1,0 +1,287 @@
+//! ApplicationService. It checks each request, then passes it to the application's driver.
+
+mod code;
+mod compatibility;
+mod deploy;
+mod planning;
+mod read;
+mod resume;
+mod settings;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tonic::{Request, Response, Status};
+use weir_access::Principal;
+use weir_application::reconcile::{self, Command};
+use weir_application::spec::check_name;
+use weir_proto::v1;
+use weir_proto::v1::application_service_server::ApplicationService;
+
+use super::request_id;
+use crate::applications;
+use crate::error::propose_status;
+use crate::leader::Leader;
+use crate::leadership::Leadership;
+use crate::meta::version::CLUSTER_VERSION_2;
+
+const MAX_WAIT: Duration = Duration::from_secs(30);
+/// A long poll also looks this often, for log lines and for the end of the leadership.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+type Answer<T> = Result<Response<T>, Status>;
+
+/// The service on any job manager. Only the leader answers.
+pub struct ApplicationApi {
+    /// Who leads.
+    pub leader: Leader,
+}
+
+/// A call that changes an application.
+struct Call {
+    leader: Arc<Leadership>,
+    name: String,
+    request_id: String,
+    caller: Principal,
+}
+
+impl Call {
+    fn request(&self, command: Command) -> reconcile::Request {
+        reconcile::Request {
+            request_id: self.request_id.clone(),
+            requested_by: self.caller.name.clone(),
+            reason: String::new(),
+            command,
+        }
+    }
+
+    async fn send(&self, command: Command) -> Result<Option<v1::ApplicationOperation>, Status> {
+        let sent = applications::request(&self.leader, &self.name, self.request(command)).await;
+        sent.map_err(Into::into)
+    }
+}
+
+impl ApplicationApi {
+    /// The leadership, once its state is as new as the call.
+    async fn current(&self) -> Result<Arc<Leadership>, Status> {
+        let leader = self.leader.get()?;
+        let confirmed = leader.raft.read_barrier().await;
+        confirmed.map_err(|error| propose_status(&error))?;
+        Ok(leader)
+    }
+
+    async fn call(&self, caller: Principal, name: &str, request_id: &str) -> Result<Call, Status> {
+        check_application_name(name)?;
+        request_id::check_length(request_id)?;
+        let leader = self.current().await?;
+        let supported = leader.raft.view().read().require_version(CLUSTER_VERSION_2);
+        supported.map_err(|error| {
+            Status::failed_precondition(format!("applications are not available yet: {error}"))
+        })?;
+        Ok(Call {
+            leader,
+            name: name.to_owned(),
+            request_id: request_id.to_owned(),
+            caller,
+        })
+    }
+
+    /// Repeats `look` until it reports that the answer is ready, or `wait_ms` have passed.
+    async fn poll<T>(
+        &self,
+        wait_ms: u64,
+        mut look: impl FnMut(&Leadership) -> Result<(T, bool), Status>,
+    ) -> Answer<T> {
+        let deadline = tokio::time::Instant::now() + Duration::from_millis(wait_ms).min(MAX_WAIT);
+        let mut changes = self.current().await?.applications.changes();
+        loop {
+            let (answer, is_ready) = look(&*self.leader.get()?)?;
+            let now = tokio::time::Instant::now();
+            if is_ready || now >= deadline {
+                return Ok(Response::new(answer));
+            }
+            let changed =
+                tokio::time::timeout(POLL_INTERVAL.min(deadline - now), changes.changed());
+            if let Ok(Err(_)) = changed.await {
+                return Ok(Response::new(answer));
+            }
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl ApplicationService for ApplicationApi {
+    async fn deploy_application(
+        &self,
+        request: Request<v1::DeployApplicationRequest>,
+    ) -> Answer<v1::DeployApplicationResponse> {
+        let (caller, mut request) = open(request)?;
+        let spec = request.spec.take();
+        let spec = spec.ok_or_else(|| Status::invalid_argument("spec: the field is required"))?;
+        let call = self.call(caller, &spec.name, &request.request_id).await?;
+        deploy::deploy(&call, spec, request)
+            .await
+            .map(Response::new)
+    }
+
+    async fn start_application(
+        &self,
+        request: Request<v1::StartApplicationRequest>,
+    ) -> Answer<v1::StartApplicationResponse> {
+        let (caller, request) = open(request)?;
+        let call = self
+            .call(caller, &request.name, &request.request_id)
+            .await?;
+        let operation = resume::start(&call, request.restore.unwrap_or_default()).await?;
+        Ok(Response::new(v1::StartApplicationResponse { operation }))
+    }
+
+    async fn stop_application(
+        &self,
+        request: Request<v1::StopApplicationRequest>,
+    ) -> Answer<v1::StopApplicationResponse> {
+        let (caller, request) = open(request)?;
+        let call = self
+            .call(caller, &request.name, &request.request_id)
+            .await?;
+        let force = request.force;
+        let operation = call.send(Command::Stop { force }).await?;
+        Ok(Response::new(v1::StopApplicationResponse { operation }))
+    }
+
+    async fn rollback_application(
+        &self,
+        request: Request<v1::RollbackApplicationRequest>,
+    ) -> Answer<v1::RollbackApplicationResponse> {
+        let (caller, request) = open(request)?;
+        let call = self
+            .call(caller, &request.name, &request.request_id)
+            .await?;
+        resume::rollback(&call, &request).await.map(Response::new)
+    }
+
+    async fn delete_application(
+        &self,
+        request: Request<v1::DeleteApplicationRequest>,
+    ) -> Answer<v1::DeleteApplicationResponse> {
+        let (caller, request) = open(request)?;
+        let call = self
+            .call(caller, &request.name, &request.request_id)
+            .await?;
+        let keep_snapshots = request.keep_snapshots;
+        let operation = call.send(Command::Delete { keep_snapshots }).await?;
+        Ok(Response::new(v1::DeleteApplicationResponse { operation }))
+    }
+
+    async fn create_snapshot(
+        &self,
+        request: Request<v1::CreateSnapshotRequest>,
+    ) -> Answer<v1::CreateSnapshotResponse> {
+        let (caller, request) = open(request)?;
+        let call = self
+            .call(caller, &request.name, &request.request_id)
+            .await?;
+        if !request.snapshot.is_empty() {
+            check_snapshot_name(&request.snapshot)?;
+        }
+        let operation = call.send(Command::Snapshot(request.snapshot)).await?;
+        Ok(Response::new(v1::CreateSnapshotResponse { operation }))
+    }
+
+    async fn delete_snapshot(
+        &self,
+        request: Request<v1::DeleteSnapshotRequest>,
+    ) -> Answer<v1::DeleteSnapshotResponse> {
+        let (caller, request) = open(request)?;
+        let call = self
+            .call(caller, &request.name, &request.request_id)
+            .await?;
+        check_snapshot_name(&request.snapshot)?;
+        let operation = call.send(Command::DeleteSnapshot(request.snapshot)).await?;
+        Ok(Response::new(v1::DeleteSnapshotResponse { operation }))
+    }
+
+    async fn list_applications(
+        &self,
+        request: Request<v1::ListApplicationsRequest>,
+    ) -> Answer<v1::ListApplicationsResponse> {
+        let caller = Principal::of(&request)?;
+        Ok(Response::new(read::list(&*self.current().await?, &caller)))
+    }
+
+    async fn get_application(
+        &self,
+        request: Request<v1::GetApplicationRequest>,
+    ) -> Answer<v1::GetApplicationResponse> {
+        let (caller, request) = open(request)?;
+        let leader = self.current().await?;
+        let record = find(&leader, &request.name)?;
+        Ok(Response::new(read::details(&leader, &record, &caller)))
+    }
+
+    async fn get_history(
+        &self,
+        request: Request<v1::GetHistoryRequest>,
+    ) -> Answer<v1::GetHistoryResponse> {
+        let (caller, request) = open(request)?;
+        let record = find(&*self.current().await?, &request.name)?;
+        Ok(Response::new(read::history(&record, &caller)))
+    }
+
+    async fn get_operation(
+        &self,
+        request: Request<v1::GetOperationRequest>,
+    ) -> Answer<v1::GetOperationResponse> {
+        let request = request.into_inner();
+        let look = |leader: &Leadership| {
+            let record = find(leader, &request.name)?;
+            read::operation(leader, &record, &request)
+        };
+        self.poll(request.wait_ms, look).await
+    }
+
+    async fn list_snapshots(
+        &self,
+        request: Request<v1::ListSnapshotsRequest>,
+    ) -> Answer<v1::ListSnapshotsResponse> {
+        let record = find(&*self.current().await?, &request.get_ref().name)?;
+        let snapshots = record.snapshots.clone();
+        Ok(Response::new(v1::ListSnapshotsResponse { snapshots }))
+    }
+
+    async fn read_logs(
+        &self,
+        request: Request<v1::ReadLogsRequest>,
+    ) -> Answer<v1::ReadLogsResponse> {
+        let request = request.into_inner();
+        let look = |leader: &Leadership| {
+            let record = find(leader, &request.name)?;
+            let response = read::logs(leader, &record, &request)?;
+            let is_ready = !response.lines.is_empty();
+            Ok((response, is_ready))
+        };
+        self.poll(request.wait_ms, look).await
+    }
+}
+
+fn open<T>(request: Request<T>) -> Result<(Principal, T), Status> {
+    Ok((Principal::of(&request)?, request.into_inner()))
+}
+
+fn find(leader: &Leadership, name: &str) -> Result<Arc<v1::ApplicationRecord>, Status> {
+    check_application_name(name)?;
+    let record = leader.raft.view().read().application(name);
+    record.ok_or_else(|| {
+        Status::not_found(format!(
+            "application '{name}' not found; `weir app list` shows the applications"
+        ))
+    })
+}
+
+fn check_application_name(name: &str) -> Result<(), Status> {
+    check_name(name).map_err(|error| Status::invalid_argument(format!("name: {error}")))
+}
+
+fn check_snapshot_name(name: &str) -> Result<(), Status> {
+    check_name(name).map_err(|error| Status::invalid_argument(format!("snapshot: {error}")))
+}

@@ -1,0 +1,251 @@
+//! Checks that a plan can take over an application's state, without touching the running job.
+
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use tonic::Status;
+use weir_application::reconcile::RecordExt;
+use weir_layout::fit::WAY_TO_DROP;
+use weir_layout::{Verdict, describe, fates, fit};
+use weir_proto::v1;
+use weir_proto::v1::restore::Kind;
+use weir_snapshot::SnapshotError;
+use weir_sql::guarantee::exactly_once_sinks;
+
+use super::check_snapshot_name;
+use crate::applications::{RequestError, storage};
+use crate::job_paths;
+use crate::leadership::Leadership;
+
+const IGNORE_UNCLAIMED: &str = "execution.state-recovery.ignore-unclaimed-state";
+/// Shorter than the time for which clients wait for a deployment.
+const READ_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The state that a new job would start from.
+pub struct State {
+    manifest: v1::Manifest,
+    /// Such as "snapshot 'monday'".
+    pub origin: String,
+    /// An earlier request has allowed the current version to drop parts of it.
+    pub may_drop: bool,
+}
+
+/// Why a plan cannot start from a state: one line per operator.
+#[derive(Debug)]
+pub struct Incompatible(String);
+
+impl State {
+    /// `None` if the job would start without state. `record` is absent for a new application.
+    pub async fn find(
+        leader: &Leadership,
+        record: Option<&v1::ApplicationRecord>,
+        restore: &v1::Restore,
+    ) -> Result<Option<Self>, Status> {
+        check_restore(restore)?;
+        let record = match (restore.kind(), record) {
+            (Kind::Savepoint, _) => {
+                job_paths::check_snapshot(leader, &restore.source).await?;
+                let origin = format!("savepoint {}", restore.source);
+                return Self::read(leader, &restore.source, origin, false)
+                    .await
+                    .map(Some);
+            }
+            (Kind::Snapshot, None) => {
+                return Err(Status::not_found(format!(
+                    "snapshot '{}' not found, because the application is new; to start from \
+                     another application's snapshot, pass its path with --from-savepoint",
+                    restore.source
+                )));
+            }
+            (Kind::None, _) | (_, None) => return Ok(None),
+            (_, Some(record)) => record,
+        };
+        let job = leader.raft.view().read().job(&record.state().job_id);
+        let point = record.restore_point(restore, job.as_deref());
+        let point = point.map_err(RequestError::from)?;
+        let is_running = (job.as_ref()).is_some_and(|job| job.state() == v1::JobState::Running);
+        let is_live = record.state().job_active && (is_running || point.is_some());
+        if let Some(version) = record
+            .target_version()
+            .filter(|_| is_live && is_latest(restore))
+        {
+            let running = job.as_ref().and_then(|job| job.graph.clone());
+            let graph = match running.filter(|_| version.number == record.state().version) {
+                Some(graph) => graph,
+                None => storage::load_plan(&leader.s3, record, version).await?,
+            };
+            return Self::of_job(&graph, version.number).map(Some);
+        }
+        let Some(point) = point else {
+            return Ok(None);
+        };
+        let origin = match (restore.kind(), point.version) {
+            (Kind::Snapshot, _) => format!("snapshot '{}'", restore.source),
+            (_, 0) => format!("savepoint {}", point.path),
+            (_, version) => format!("the state of version {version}"),
+        };
+        let state = Self::read(leader, &point.path, origin, point.allow_non_restored_state);
+        state.await.map(Some)
+    }
+
+    async fn read(
+        leader: &Leadership,
+        path: &str,
+        origin: String,
+        may_drop: bool,
+    ) -> Result<Self, Status> {
+        let located = tokio::time::timeout(READ_TIMEOUT, weir_snapshot::locate(path, &leader.s3));
+        let cause = match located.await {
+            Ok(Ok(located)) => {
+                return Ok(Self {
+                    manifest: located.manifest,
+                    origin,
+                    may_drop,
+                });
+            }
+            Ok(Err(error @ (SnapshotError::Store { .. } | SnapshotError::Timeout { .. }))) => {
+                error.to_string()
+            }
+            Ok(Err(error)) => {
+                return Err(Status::failed_precondition(format!(
+                    "cannot start from {origin}: {error}; choose other state with --from-snapshot, \
+                     --from-savepoint or --no-state"
+                )));
+            }
+            Err(_) => format!("timed out after {} s", READ_TIMEOUT.as_secs()),
+        };
+        Err(Status::unavailable(format!(
+            "cannot read {origin}: {cause}"
+        )))
+    }
+
+    /// The manifest that a savepoint of the job would have. Every operator that can have state
+    /// counts as having some, because it may get some before the job stops.
+    fn of_job(graph: &v1::JobGraph, version: u64) -> Result<Self, Status> {
+        let descriptions = describe(graph).map_err(|error| {
+            Status::internal(format!("cannot describe version {version}: {error}"))
+        })?;
+        let transactional = exactly_once_sinks(graph);
+        let has_state = |operator: &&v1::Operator| match &operator.kind {
+            Some(v1::operator::Kind::Source(_)) => true,
+            Some(v1::operator::Kind::Sink(sink)) => transactional.contains(&sink.table.as_str()),
+            _ => (descriptions.iter())
+                .any(|it| it.operator_uid == operator.uid && !it.tables.is_empty()),
+        };
+        let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let operators = operators
+            .filter(has_state)
+            .map(|operator| v1::OperatorSnapshot {
+                operator_uid: operator.uid.clone(),
+                operator_name: operator.name.clone(),
+                keyed: Some(v1::KeyedState {
+                    files: vec![v1::FileRef::default()],
+                    ..Default::default()
+                }),
+                ..Default::default()
+            });
+        let manifest = v1::Manifest {
+            job_name: graph.name.clone(),
+            job_id: format!("version {version}"),
+            max_parallelism: graph.max_parallelism,
+            operators: operators.collect(),
+            descriptions,
+            ..Default::default()
+        };
+        Ok(Self {
+            manifest,
+            origin: format!("the state of version {version}"),
+            may_drop: false,
+        })
+    }
+
+    pub fn key_groups(&self) -> u32 {
+        self.manifest.max_parallelism
+    }
+
+    pub fn check(&self, graph: &v1::JobGraph, restore: &v1::Restore) -> Result<(), Incompatible> {
+        let may_drop = self.may_drop || restore.allow_non_restored_state;
+        let fitted = fit(graph, self.manifest.clone(), may_drop);
+        fitted.map(drop).map_err(Incompatible)
+    }
+}
+
+impl Incompatible {
+    /// With the remedies that `weir app COMMAND` offers.
+    pub fn explain(&self, command: &str) -> String {
+        let drop =
+            format!("to drop this state, run `weir app {command} --allow-non-restored-state`");
+        let mut text = self.0.replace(WAY_TO_DROP, &drop);
+        for change in ["sources", "expressions", "filters"] {
+            let key = format!("execution.state-recovery.allow-changed-{change}");
+            let advice = format!("add `{key}: true` under `settings:`");
+            text = text.replace(&format!("set '{key}' = 'true'"), &advice);
+        }
+        if !self.0.contains(WAY_TO_DROP) {
+            text += &format!("; to start without state, run `weir app {command} --no-state`");
+        }
+        in_application_terms(&text)
+    }
+
+    /// Without remedies.
+    pub fn reasons(&self) -> String {
+        in_application_terms(&self.0.replace(&format!("; {WAY_TO_DROP}"), ""))
+    }
+}
+
+/// What becomes of each operator's state.
+pub fn effects(
+    graph: &v1::JobGraph,
+    state: Option<&State>,
+) -> Result<Vec<v1::StateEffect>, Status> {
+    let empty = v1::Manifest::default();
+    let fates = fates(graph, state.map_or(&empty, |it| &it.manifest));
+    let effect = |fate: weir_layout::Fate| v1::StateEffect {
+        operator: fate.operator_name,
+        action: match fate.verdict {
+            Verdict::Keep => "keep",
+            Verdict::Migrate => "migrate",
+            Verdict::Drop => "drop",
+            Verdict::Rebuild => "rebuild",
+        }
+        .to_owned(),
+        reason: in_application_terms(&fate.reason),
+    };
+    Ok(fates
+        .map_err(Status::internal)?
+        .into_iter()
+        .map(effect)
+        .collect())
+}
+
+/// Adds what the plan's own settings allow.
+pub fn with_settings(mut restore: v1::Restore, graph: &v1::JobGraph) -> v1::Restore {
+    let setting = graph.options.get(IGNORE_UNCLAIMED);
+    restore.allow_non_restored_state |= setting.is_some_and(|it| it == "true");
+    restore
+}
+
+pub fn is_latest(restore: &v1::Restore) -> bool {
+    matches!(restore.kind(), Kind::Unspecified | Kind::Latest)
+}
+
+/// The checks speak of a snapshot, but the state may be that of a running job.
+fn in_application_terms(text: &str) -> String {
+    text.replace("the snapshot has no state of it", "it has no state yet")
+        .replace("the snapshot has state of", "there is state of")
+        .replace("the snapshot belongs to", "the state belongs to")
+        .replace("the snapshot was taken with", "the state has")
+}
+
+fn check_restore(restore: &v1::Restore) -> Result<(), Status> {
+    let problem = match (Kind::try_from(restore.kind), restore.source.is_empty()) {
+        (Err(_), _) => "restore.kind: unknown value",
+        (Ok(Kind::Snapshot), _) => return check_snapshot_name(&restore.source),
+        (Ok(Kind::Savepoint), true) => "restore.source: the savepoint's path is missing",
+        (Ok(Kind::Savepoint), false) | (Ok(_), true) => return Ok(()),
+        (Ok(_), false) => "restore.source: requires KIND_SNAPSHOT or KIND_SAVEPOINT",
+    };
+    Err(Status::invalid_argument(problem))
+}

@@ -1,0 +1,54 @@
+use super::*;
+
+const COUNT: &str = "SELECT a, COUNT(*) FROM t GROUP BY a";
+
+fn plan(query: &str) -> v1::JobGraph {
+    let script = format!(
+        "CREATE TABLE t (a INT, b INT) WITH ('connector' = 'datagen');
+         CREATE TABLE o (a INT, n BIGINT) WITH ('connector' = 'blackhole');
+         INSERT INTO o {query};"
+    );
+    let graphs = weir_sql::plan_script(&script, weir_sql::SessionDefaults::default());
+    graphs.unwrap().remove(0)
+}
+
+fn update(query: &str, allow_non_restored_state: bool) -> Result<Vec<String>, Incompatible> {
+    let (state, graph) = (State::of_job(&plan(COUNT), 1).unwrap(), plan(query));
+    let restore = v1::Restore {
+        allow_non_restored_state,
+        ..Default::default()
+    };
+    state.check(&graph, &restore)?;
+    let effects = effects(&graph, Some(&state)).unwrap();
+    Ok(effects.into_iter().map(|effect| effect.action).collect())
+}
+
+#[test]
+fn the_state_of_a_running_job_is_derived_from_its_plan() {
+    assert_eq!(update(COUNT, false).unwrap(), ["keep"; 3]);
+    let other_key = "SELECT b, COUNT(*) FROM t GROUP BY b";
+    assert!(
+        update(other_key, true)
+            .unwrap()
+            .contains(&"drop".to_owned())
+    );
+    let refusal = update(other_key, false).unwrap_err();
+    let text = refusal.explain("deploy");
+    assert!(text.contains("GroupAggregate"), "{text}");
+    assert!(
+        text.contains("`weir app deploy --allow-non-restored-state`"),
+        "{text}"
+    );
+    assert!(!refusal.reasons().contains("--allow"), "{refusal:?}");
+}
+
+#[test]
+fn advice_on_settings_uses_the_application_file() {
+    let refusal = update("SELECT a, COUNT(*) FROM t WHERE b > 0 GROUP BY a", false);
+    let text = refusal.unwrap_err().explain("deploy");
+    let advice = "add `execution.state-recovery.allow-changed-filters: true` under `settings:`";
+    assert!(
+        text.contains(advice) && !text.contains("snapshot"),
+        "{text}"
+    );
+}

@@ -1,0 +1,151 @@
+//! The answers to calls that change nothing.
+
+use tonic::Status;
+use weir_access::Principal;
+use weir_application::reconcile::RecordExt;
+use weir_common::config::Role;
+use weir_common::secrets;
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Status as OperationStatus;
+use weir_proto::v1::pending_checkpoint::Phase;
+
+use crate::api::job_status;
+use crate::leadership::Leadership;
+use crate::monitor::applications::{Cursor, read_log, summarize};
+
+const HIDDEN: &str = "******";
+
+pub fn list(leader: &Leadership, caller: &Principal) -> v1::ListApplicationsResponse {
+    let records: Vec<_> = leader.raft.view().read().applications().cloned().collect();
+    let visible = records.iter().filter(|it| caller.may_access(&it.name));
+    v1::ListApplicationsResponse {
+        applications: visible.map(|record| summarize(leader, record)).collect(),
+    }
+}
+
+pub fn details(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    caller: &Principal,
+) -> v1::GetApplicationResponse {
+    let job = leader.raft.view().read().job(&record.state().job_id);
+    let ready = record.snapshots.iter();
+    let ready = ready.filter(|it| it.status() == v1::application_snapshot::Status::Ready);
+    let operation = record.active_operation().or(record.operations.last());
+    let report = leader.autoscaling.report(&record.name);
+    v1::GetApplicationResponse {
+        application: Some(summarize(leader, record)),
+        version: record.current_version().map(|it| shown_to(caller, it)),
+        operation: operation.cloned(),
+        job: job.map(|job| job_status::details(leader, &job)),
+        latest_snapshot: ready.max_by_key(|it| it.created_ms).cloned(),
+        autoscaling: report.map(|it| it.decision).unwrap_or_default(),
+        now_ms: leader.clock.now_ms(),
+    }
+}
+
+pub fn history(record: &v1::ApplicationRecord, caller: &Principal) -> v1::GetHistoryResponse {
+    let versions = record.versions.iter();
+    v1::GetHistoryResponse {
+        versions: versions.map(|it| shown_to(caller, it)).collect(),
+        operations: record.operations.clone(),
+        current_version: record.state().version,
+    }
+}
+
+/// A script can use any property as a password, so viewers see no property values other than
+/// secret references.
+fn shown_to(caller: &Principal, version: &v1::ApplicationVersion) -> v1::ApplicationVersion {
+    let mut version = version.clone();
+    if let Some(spec) = &mut version.spec
+        && !caller.has_role(Role::Operator)
+    {
+        let properties = spec.properties.values_mut();
+        let values = properties.flat_map(|group| group.values.values_mut());
+        for value in values.filter(|value| !secrets::is_reference(value)) {
+            HIDDEN.clone_into(value);
+        }
+        for (key, value) in &mut spec.settings {
+            *value = weir_sql::redact_option(key, value);
+        }
+    }
+    version
+}
+
+/// Also returns whether the operation has advanced beyond what the caller knows.
+pub fn operation(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    request: &v1::GetOperationRequest,
+) -> Result<(v1::GetOperationResponse, bool), Status> {
+    let operation = record.operation(request.id).ok_or_else(|| {
+        Status::not_found(format!(
+            "application '{0}' has no operation {1}; `weir app history {0}` shows those that are kept",
+            record.name, request.id
+        ))
+    })?;
+    let has_ended = operation.status() != OperationStatus::InProgress;
+    let progress = match record.active_operation() {
+        Some(active) if active.id == operation.id => progress(leader, record),
+        Some(active) if !has_ended => format!("waiting for operation {}", active.id),
+        _ => String::new(),
+    };
+    let response = v1::GetOperationResponse {
+        operation: Some(operation.clone()),
+        progress,
+    };
+    let has_new_steps = operation.steps.len() > request.known_steps as usize;
+    Ok((response, has_ended || has_new_steps))
+}
+
+fn progress(leader: &Leadership, record: &v1::ApplicationRecord) -> String {
+    let waiting = leader.applications.waiting_for(&record.name);
+    let state = record.state();
+    let job = leader.raft.view().read().job(&state.job_id);
+    let Some(job) = job.filter(|_| state.job_active && waiting.is_empty()) else {
+        return waiting;
+    };
+    let details = job_status::details(leader, &job);
+    if !details.waiting.is_empty() {
+        return crate::provisioning::explain(leader, &job.job_id).unwrap_or(details.waiting);
+    }
+    if let Some(pending) = &details.pending_checkpoint {
+        return match pending.phase() {
+            Phase::Committing => "waiting for the sinks to commit".to_owned(),
+            _ => format!(
+                "{} of {} subtasks have acknowledged",
+                pending.acknowledged_subtasks, pending.total_subtasks
+            ),
+        };
+    }
+    let states = details.subtasks.iter().filter_map(|it| it.status);
+    let deploying = states.filter(|it| it.state() == v1::SubtaskState::Deploying);
+    match (deploying.count(), details.failure) {
+        (0, Some(failure)) if job.state() == v1::JobState::Restarting => {
+            format!("restarting after a failure: {}", failure.message)
+        }
+        (0, _) => String::new(),
+        (count, _) => format!(
+            "{count} of {} subtasks are starting",
+            details.subtasks.len()
+        ),
+    }
+}
+
+pub fn logs(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    request: &v1::ReadLogsRequest,
+) -> Result<v1::ReadLogsResponse, Status> {
+    let cursor = (!request.cursor.is_empty()).then(|| request.cursor.parse::<Cursor>());
+    let cursor = cursor.transpose();
+    let cursor = cursor.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let (mut lines, next) = read_log(leader, record, cursor);
+    if cursor.is_none() && request.tail > 0 {
+        lines.drain(..lines.len().saturating_sub(request.tail as usize));
+    }
+    Ok(v1::ReadLogsResponse {
+        lines,
+        cursor: next.to_string(),
+    })
+}

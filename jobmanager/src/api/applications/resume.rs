@@ -1,0 +1,179 @@
+//! StartApplication and RollbackApplication, which run a stored version.
+
+use std::collections::BTreeSet;
+
+use tonic::Status;
+use weir_application::reconcile::{Command, RecordExt};
+use weir_application::spec::SpecExt;
+use weir_proto::v1;
+
+use super::compatibility::{State, with_settings};
+use super::{Call, find};
+use crate::applications::storage;
+use crate::leadership::Leadership;
+use crate::{job_paths, provisioning};
+
+pub async fn start(
+    call: &Call,
+    mut restore: v1::Restore,
+) -> Result<Option<v1::ApplicationOperation>, Status> {
+    let record = find(&call.leader, &call.name)?;
+    let is_retry = record.operation_of_request(&call.request_id).is_some();
+    let state = record.state();
+    let runs = state.job_active && state.desired_state() == v1::DesiredState::Running;
+    if let Some(version) = record.target_version().filter(|_| !is_retry && !runs) {
+        let graph = runnable_plan(&call.leader, &record, version).await?;
+        restore = with_settings(restore, &graph);
+        if let Some(state) = State::find(&call.leader, Some(&record), &restore).await? {
+            state.check(&graph, &restore).map_err(|incompatible| {
+                Status::failed_precondition(format!(
+                    "version {} cannot start from {}: {}",
+                    version.number,
+                    state.origin,
+                    incompatible.explain("start")
+                ))
+            })?;
+        }
+    }
+    call.send(Command::Start(restore)).await
+}
+
+pub async fn rollback(
+    call: &Call,
+    request: &v1::RollbackApplicationRequest,
+) -> Result<v1::RollbackApplicationResponse, Status> {
+    let record = find(&call.leader, &call.name)?;
+    let (mut to_version, mut restore) = (request.to_version, v1::Restore::default());
+    let mut warnings = Vec::new();
+    if record.operation_of_request(&call.request_id).is_none() {
+        let version = rollback_target(&record, to_version)?;
+        to_version = version.number;
+        let graph = runnable_plan(&call.leader, &record, version).await?;
+        restore = with_settings(restore, &graph);
+        let state = State::find(&call.leader, Some(&record), &restore).await?;
+        if let Some(Err(incompatible)) = state.map(|it| it.check(&graph, &restore)) {
+            let rewind = Rewind::to(&record, to_version, &graph, call.leader.clock.now_ms());
+            let rewind = match rewind {
+                Some(rewind) if request.allow_repeated_output => rewind,
+                other => return Err(refusal(to_version, &incompatible.reasons(), other)),
+            };
+            restore.set_kind(v1::restore::Kind::Snapshot);
+            restore.source = rewind.snapshot;
+            // Fails here, and not after the job has stopped, if the snapshot is unreadable.
+            State::find(&call.leader, Some(&record), &restore).await?;
+            warnings.push(format!("the rollback {}", rewind.consequence));
+        }
+    }
+    let command = Command::Rollback {
+        to_version,
+        restore,
+    };
+    Ok(v1::RollbackApplicationResponse {
+        operation: call.send(command).await?,
+        warnings,
+    })
+}
+
+/// Fails if the cluster cannot give the spec the task managers that it asks for.
+pub fn check_isolation(leader: &Leadership, spec: &v1::ApplicationSpec) -> Result<(), Status> {
+    if !spec.is_dedicated() {
+        return Ok(());
+    }
+    provisioning::check_dedicated(leader, &spec.name)
+        .map_err(|error| Status::failed_precondition(format!("isolation: {error}")))
+}
+
+/// The cluster's configuration may have changed since the version was planned.
+async fn runnable_plan(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    version: &v1::ApplicationVersion,
+) -> Result<v1::JobGraph, Status> {
+    if let Some(spec) = &version.spec {
+        check_isolation(leader, spec)?;
+    }
+    let graph = storage::load_plan(&leader.s3, record, version).await?;
+    job_paths::check_graph(leader, &graph).await?;
+    Ok(graph)
+}
+
+fn rollback_target(
+    record: &v1::ApplicationRecord,
+    requested: u64,
+) -> Result<&v1::ApplicationVersion, Status> {
+    let (name, state) = (&record.name, record.state());
+    let target = record
+        .target_version()
+        .map_or(state.version, |it| it.number);
+    let number = match requested {
+        0 if target != state.version => state.version,
+        0 => state.previous_version,
+        chosen => chosen,
+    };
+    if number == 0 {
+        return Err(Status::failed_precondition(format!(
+            "application '{name}' has no earlier version to roll back to"
+        )));
+    }
+    record.version(number).ok_or_else(|| {
+        Status::not_found(format!(
+            "application '{name}' has no version {number}; `weir app history {name}` shows those \
+             that are kept"
+        ))
+    })
+}
+
+/// A rollback to an earlier version's last snapshot.
+struct Rewind {
+    snapshot: String,
+    /// Such as "starts from snapshot ..., so ...".
+    consequence: String,
+}
+
+impl Rewind {
+    fn to(
+        record: &v1::ApplicationRecord,
+        version: u64,
+        graph: &v1::JobGraph,
+        now_ms: i64,
+    ) -> Option<Self> {
+        let is_ready = |it: &&v1::ApplicationSnapshot| {
+            it.version == version && it.status() == v1::application_snapshot::Status::Ready
+        };
+        let snapshots = record.snapshots.iter().filter(is_ready);
+        let snapshot = snapshots.max_by_key(|it| it.created_ms)?;
+        let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let sinks: BTreeSet<_> = operators
+            .filter_map(|operator| match &operator.kind {
+                Some(v1::operator::Kind::Sink(sink)) => Some(sink.table.as_str()),
+                _ => None,
+            })
+            .collect();
+        let consequence = format!(
+            "starts from snapshot '{}', so the output to '{}' for the input read in the last {} s \
+             is written again",
+            snapshot.name,
+            Vec::from_iter(sinks).join("', '"),
+            now_ms.saturating_sub(snapshot.created_ms).max(0) / 1000 + 1
+        );
+        Some(Self {
+            snapshot: snapshot.name.clone(),
+            consequence,
+        })
+    }
+}
+
+fn refusal(version: u64, reasons: &str, rewind: Option<Rewind>) -> Status {
+    let rewinding = match rewind {
+        Some(rewind) => format!(
+            "with --allow-repeated-output, the rollback {}",
+            rewind.consequence
+        ),
+        None => format!("no snapshot of version {version} is left"),
+    };
+    Status::failed_precondition(format!(
+        "version {version} cannot continue from the current state, so nothing was changed: \
+         {reasons}\n{rewinding}\nto drop the state that does not fit instead, deploy that version's \
+         code with `weir app deploy --allow-non-restored-state`"
+    ))
+}

@@ -1,0 +1,258 @@
+//! The job settings of an application. Pure.
+//!
+//! In order of precedence: the fields of the spec, `SET` in the script, the spec's `settings`, the
+//! cluster's `job_defaults`, and Weir's defaults for applications.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use weir_application::spec::{
+    CHECKPOINT_INTERVAL_SETTING as INTERVAL, PARALLELISM_SETTING as PARALLELISM, SpecError, SpecExt,
+};
+use weir_common::units::parse_duration_ms;
+use weir_proto::v1;
+use weir_sql::options::current_key;
+use weir_sql::{SessionOptions, SqlError};
+
+use crate::parallelism::Rescale;
+
+type Options = BTreeMap<String, String>;
+
+const TABLE_PARALLELISM: &str = "table.exec.resource.default-parallelism";
+const MAX_PARALLELISM: &str = "pipeline.max-parallelism";
+const NAME: &str = "pipeline.name";
+const RESTORE_PATH: &str = "execution.state-recovery.path";
+const CLAIM_MODE: &str = "execution.state-recovery.claim-mode";
+const SCHEDULER: &str = "jobmanager.scheduler";
+const SCHEDULER_MODE: &str = "scheduler-mode";
+
+/// Stands for the application's storage, which replaces it when a job starts.
+const STORAGE: &str = "s3://application-storage";
+/// Weir manages these for an application.
+const MANAGED: [(&str, &str); 3] = [
+    ("execution.checkpointing.dir", STORAGE),
+    ("execution.checkpointing.savepoint-dir", STORAGE),
+    (
+        "execution.checkpointing.externalized-checkpoint-retention",
+        "RETAIN_ON_CANCELLATION",
+    ),
+];
+/// Defaults for plain jobs that would keep an application from running or from keeping its state.
+const NOT_INHERITED: [&str; 8] = [
+    NAME,
+    RESTORE_PATH,
+    CLAIM_MODE,
+    SCHEDULER,
+    SCHEDULER_MODE,
+    "execution.state-recovery.ignore-unclaimed-state",
+    "restart-strategy.type",
+    "restart-strategy.exponential-delay.attempts-before-reset-backoff",
+];
+
+/// A planned version.
+pub struct Plan {
+    /// Without warnings, so that it does not depend on line numbers.
+    pub graph: v1::JobGraph,
+    pub parallelism: u32,
+    pub warnings: Vec<String>,
+}
+
+/// Everything besides the script that determines a plan's settings.
+pub struct Settings<'a> {
+    pub spec: &'a v1::ApplicationSpec,
+    pub job_defaults: &'a Options,
+    /// The number of key groups of the state to restore, if there is any.
+    pub key_groups: Option<u32>,
+    /// Overrides the settings. 0 leaves the parallelism to them.
+    pub parallelism: u32,
+}
+
+impl Settings<'_> {
+    /// The settings with which the script starts.
+    pub fn defaults(&self) -> Result<Options, SpecError> {
+        let inherited = self.job_defaults.iter().filter_map(|(key, value)| {
+            let key = current_key(key).unwrap_or(key);
+            let is_dropped = NOT_INHERITED.contains(&key) || turns_checkpoints_off(key, value);
+            (!is_dropped).then(|| (key.to_owned(), value.clone()))
+        });
+        let mut options: Options = inherited.collect();
+        options.insert(NAME.to_owned(), self.spec.name.clone());
+        if let Some(key_groups) = self.key_groups {
+            options.insert(MAX_PARALLELISM.to_owned(), key_groups.to_string());
+        }
+        options.extend(MANAGED.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        options.extend(self.own()?);
+        if let Some(interval) = self.interval() {
+            options.insert(INTERVAL.to_owned(), interval);
+        }
+        if self.parallelism > 0 {
+            options.remove(TABLE_PARALLELISM);
+            options.insert(PARALLELISM.to_owned(), self.parallelism.to_string());
+        }
+        if !options.contains_key(MAX_PARALLELISM) {
+            let key_groups = self.default_key_groups(&options)?;
+            options.insert(MAX_PARALLELISM.to_owned(), key_groups.to_string());
+        }
+        if let Some(key_groups) = self.key_groups {
+            self.check_fields(key_groups)?;
+        }
+        Ok(options)
+    }
+
+    /// The spec's `settings` under their current keys, with normalized values.
+    fn own(&self) -> Result<Options, SpecError> {
+        let mut options = SessionOptions::default();
+        for (key, value) in &self.spec.settings {
+            let invalid = |message: String| SpecError::new(&["settings", key], message);
+            (options.set(key, value)).map_err(|error| invalid(error.to_string()))?;
+            let key = current_key(key).unwrap_or(key);
+            if let Some(reason) = conflict(key, options.get(key).unwrap_or(value)) {
+                return Err(invalid(reason.to_owned()));
+            }
+        }
+        let all = options.iter();
+        Ok(all
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect())
+    }
+
+    fn interval(&self) -> Option<String> {
+        let interval = self.spec.checkpoint_interval()?;
+        Some(format!("{} ms", interval.as_millis()))
+    }
+
+    /// Enough for the highest parallelism that the application may reach.
+    fn default_key_groups(&self, options: &Options) -> Result<u32, SpecError> {
+        let mut session = SessionOptions::with_defaults(options).map_err(general)?;
+        let highest = self.spec.autoscaling_policy().map_or(1, |it| it.max);
+        let highest = highest.max(session.parallelism()).to_string();
+        session.set(TABLE_PARALLELISM, &highest).map_err(general)?;
+        session.max_parallelism().map_err(general)
+    }
+
+    fn check_fields(&self, key_groups: u32) -> Result<(), SpecError> {
+        let autoscaling = self.spec.autoscaling.filter(|it| it.enabled);
+        let autoscaling = autoscaling.unwrap_or_default();
+        let fields: [(&[&str], u32); 3] = [
+            (&["parallelism"], self.spec.parallelism),
+            (&["autoscaling", "min"], autoscaling.min),
+            (&["autoscaling", "max"], autoscaling.max),
+        ];
+        let Some((field, value)) = fields.into_iter().find(|(_, it)| *it > key_groups) else {
+            return Ok(());
+        };
+        let remedy = match self.key_groups {
+            Some(_) => {
+                "it is fixed for the application's state, so choose a lower value or deploy \
+                        with --no-state"
+            }
+            None => "raise that setting or choose a lower value",
+        };
+        let message = format!("{value} exceeds '{MAX_PARALLELISM}' ({key_groups}); {remedy}");
+        Err(SpecError::new(field, message))
+    }
+
+    /// Checks the settings that the script has left, and applies those that override them.
+    pub fn complete(&self, mut graph: v1::JobGraph) -> Result<Plan, SpecError> {
+        for (key, value) in &graph.options {
+            if let Some(reason) = conflict(key, value) {
+                let message = format!("the script sets '{key}' to '{value}', but {reason}");
+                return Err(SpecError::new(&[], message));
+            }
+        }
+        self.check_fields(graph.max_parallelism)?;
+        let mut warnings = std::mem::take(&mut graph.warnings);
+        warnings.extend(self.overridden(&graph.options)?);
+        let mut session = SessionOptions::with_defaults(&graph.options).map_err(general)?;
+        for (key, value) in self.fixed() {
+            session.set(key, &value).map_err(general)?;
+            graph.options.insert(key.to_owned(), value);
+        }
+        graph.checkpoint = Some(session.checkpoint());
+        let planned = session.parallelism();
+        let parallelism = match (self.parallelism, self.spec.autoscaling_policy()) {
+            (0, Some(policy)) => planned.max(policy.min).min(policy.max),
+            (0, None) => planned,
+            (chosen, _) => chosen,
+        };
+        if parallelism != planned {
+            graph = Rescale::whole(parallelism)
+                .applied(&graph)
+                .map_err(|refusal| SpecError::new(&["parallelism"], refusal))?;
+            if self.parallelism > 0 {
+                warnings.push(format!(
+                    "the script's parallelism of {planned} is ignored, because the field \
+                     'parallelism' takes precedence"
+                ));
+            }
+        }
+        graph.options.remove(TABLE_PARALLELISM);
+        (graph.options).insert(PARALLELISM.to_owned(), parallelism.to_string());
+        Ok(Plan {
+            graph,
+            parallelism,
+            warnings,
+        })
+    }
+
+    /// The settings that the script cannot change.
+    fn fixed(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
+        let managed = MANAGED.map(|(key, value)| (key, value.to_owned()));
+        let interval = self.interval().map(|interval| (INTERVAL, interval));
+        managed.into_iter().chain(interval)
+    }
+
+    /// A warning for each value that the user has set and that does not apply.
+    fn overridden(&self, planned: &Options) -> Result<Vec<String>, SpecError> {
+        let fixed: BTreeMap<_, _> = self.fixed().collect();
+        let ignored = fixed.iter().filter_map(|(key, value)| {
+            let reason = match *key {
+                INTERVAL if parse_duration_ms(planned.get(*key)?) == parse_duration_ms(value) => {
+                    return None;
+                }
+                INTERVAL => "the field 'checkpoints.interval' takes precedence",
+                _ if planned.get(*key)? == value => return None,
+                _ => "Weir keeps an application's checkpoints and snapshots in its own storage",
+            };
+            Some(format!("'{key}' is ignored, because {reason}"))
+        });
+        let replaced = self.own()?.into_iter().filter_map(|(key, value)| {
+            let is_replaced = !fixed.contains_key(key.as_str()) && *planned.get(&key)? != value;
+            is_replaced.then(|| format!("settings.{key}: the script's SET takes precedence"))
+        });
+        Ok(ignored.chain(replaced).collect())
+    }
+}
+
+/// Why an application cannot have this setting.
+fn conflict(key: &str, value: &str) -> Option<&'static str> {
+    match (key, value) {
+        (SCHEDULER, "adaptive") | (SCHEDULER_MODE, _) => Some(
+            "an application cannot use the adaptive scheduler; remove the setting, and use \
+             `autoscaling:` instead",
+        ),
+        (RESTORE_PATH, _) => Some(
+            "an application resumes from its own state; remove the setting, and use \
+             `weir app deploy --from-savepoint` once",
+        ),
+        (CLAIM_MODE, "CLAIM") => Some(
+            "an application never claims a savepoint; remove the setting, and delete the savepoint \
+             when it is no longer needed",
+        ),
+        _ if turns_checkpoints_off(key, value) => Some(
+            "an application needs checkpoints to recover and to be updated; choose an interval \
+             above 0",
+        ),
+        _ => None,
+    }
+}
+
+fn turns_checkpoints_off(key: &str, value: &str) -> bool {
+    key == INTERVAL && parse_duration_ms(value) == Ok(0)
+}
+
+fn general(error: SqlError) -> SpecError {
+    SpecError::new(&[], error.to_string())
+}

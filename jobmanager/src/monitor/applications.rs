@@ -1,0 +1,212 @@
+//! The leader's periodic look at every application, which feeds its health, metrics and log.
+//!
+//! Everything here is in memory. A new leader starts from the application's record.
+
+mod log;
+mod operation_lines;
+mod series;
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use log::ApplicationLog;
+pub use log::Cursor;
+use parking_lot::Mutex;
+use series::ApplicationSeries;
+use weir_application::health::{self, HealthTracker, Observation};
+use weir_application::reconcile::RecordExt;
+use weir_application::spec::{DEFAULT_MAX_LAG, SpecExt};
+use weir_common::job_logs::{self, Subject};
+use weir_proto::v1;
+use weir_proto::v1::application_health::Condition;
+
+use super::{INTERVAL, checkpoint_interval_ms};
+use crate::api::job_status;
+use crate::leadership::Leadership;
+use crate::meta::view::has_ended;
+
+/// `LogLine.origin` of the leader's own lines.
+const ORIGIN: &str = "jobmanager";
+
+/// The health and the recent log lines of all applications.
+#[derive(Default)]
+pub struct ApplicationMonitor {
+    health: Mutex<HashMap<String, JobHealth>>,
+    /// By the application's directory, which tells it from a deleted one with the same name.
+    logs: Mutex<HashMap<String, ApplicationLog>>,
+}
+
+struct JobHealth {
+    job_id: String,
+    tracker: HealthTracker,
+    condition: Condition,
+}
+
+/// Runs until the leadership ends.
+pub async fn run(leader: Arc<Leadership>) {
+    let began_ms = leader.clock.now_ms();
+    let mut all_series: HashMap<String, ApplicationSeries> = HashMap::new();
+    loop {
+        let records: Vec<_> = leader.raft.view().read().applications().cloned().collect();
+        let mut former = std::mem::take(&mut all_series);
+        for record in &records {
+            let directory = &record.state().directory;
+            let known = former.remove(directory);
+            let mut series = known.unwrap_or_else(|| ApplicationSeries::new(record, began_ms));
+            let summary = summarize(&leader, record);
+            series.update(record, &summary, max_lag(record), leader.clock.now_ms());
+            all_series.insert(directory.clone(), series);
+        }
+        drop((former, records));
+        collect_own_lines(&leader);
+        forget_deleted(&leader);
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+/// The application's record with its current health and lag.
+pub fn summarize(leader: &Leadership, record: &v1::ApplicationRecord) -> v1::ApplicationSummary {
+    let state = record.state();
+    let report = leader.autoscaling.report(&record.name);
+    let report = report.filter(|_| state.job_active).unwrap_or_default();
+    let job = leader.raft.view().read().job(&state.job_id);
+    let health = match job.filter(|job| !has_ended(job.state())) {
+        Some(job) => health_of_job(leader, record, &job, &report),
+        None => health::without_job(&record.name, state),
+    };
+    v1::ApplicationSummary {
+        name: record.name.clone(),
+        status: record.status().into(),
+        desired_state: state.desired_state,
+        health: Some(health),
+        version: state.version,
+        parallelism: state.parallelism,
+        job_id: state.job_id.clone(),
+        created_ms: state.created_ms,
+        updated_ms: state.updated_ms,
+        lag_ms: report.lag_ms,
+        dedicated: record.is_dedicated(),
+        owner: state.owner.clone(),
+    }
+}
+
+fn health_of_job(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    job: &v1::JobRecord,
+    report: &crate::autoscaling::Report,
+) -> v1::ApplicationHealth {
+    // The tracker needs its observations in order, so they are taken under the lock.
+    let mut all = leader.application_monitor.health.lock();
+    let latest = leader.raft.view().read().job(&job.job_id);
+    let job = latest.as_deref().unwrap_or(job);
+    let details = job_status::details(leader, job);
+    let capacity_obstacle = match details.waiting.is_empty() {
+        true => None,
+        false => crate::provisioning::explain(leader, &job.job_id),
+    };
+    let new = || JobHealth {
+        job_id: job.job_id.clone(),
+        tracker: HealthTracker::default(),
+        condition: Condition::NotRunning,
+    };
+    let own = all.entry(record.name.clone()).or_insert_with(new);
+    if own.job_id != job.job_id {
+        *own = new();
+    }
+    let health = own.tracker.observe(&Observation {
+        application: &record.name,
+        now_ms: leader.monotonic_ms(),
+        job: &details,
+        checkpoint_interval_ms: checkpoint_interval_ms(job).unwrap_or(0),
+        lag_ms: report.lag_ms,
+        lagging_source: &report.lagging_source,
+        max_lag: max_lag(record),
+        autoscaling: spec(record).is_some_and(|it| it.autoscaling_policy().is_some()),
+        scaling_obstacle: report.obstacle.as_deref(),
+        capacity_obstacle: capacity_obstacle.as_deref(),
+    });
+    let previous = std::mem::replace(&mut own.condition, health.condition());
+    log_change(&record.name, previous, &health);
+    health
+}
+
+fn log_change(application: &str, previous: Condition, health: &v1::ApplicationHealth) {
+    match (previous, health.condition()) {
+        (_, Condition::NotRunning) | (Condition::NotRunning, Condition::Healthy) => {}
+        (previous, current) if previous == current => {}
+        (_, Condition::Healthy) => tracing::info!(application, "the application is healthy again"),
+        (_, current) => tracing::warn!(
+            application,
+            "health is {}: {}",
+            bare_name(current.as_str_name(), "CONDITION_"),
+            health.cause
+        ),
+    }
+}
+
+fn spec(record: &v1::ApplicationRecord) -> Option<&v1::ApplicationSpec> {
+    record.current_version()?.spec.as_ref()
+}
+
+fn max_lag(record: &v1::ApplicationRecord) -> Duration {
+    spec(record).map_or(DEFAULT_MAX_LAG, SpecExt::max_lag)
+}
+
+/// An enum value as users see it, such as "RUNNING".
+fn bare_name(name: &'static str, prefix: &str) -> &'static str {
+    name.strip_prefix(prefix).unwrap_or(name)
+}
+
+/// Adds lines from a heartbeat to the logs of their jobs' applications.
+pub fn append_job_lines(leader: &Leadership, lines: Vec<v1::LogLine>) {
+    for line in lines {
+        append(leader, &Subject::Job(line.job_id.clone()), line);
+    }
+}
+
+/// The lines after `cursor`, oldest first, and the cursor for the next call.
+pub fn read_log(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    cursor: Option<Cursor>,
+) -> (Vec<v1::LogLine>, Cursor) {
+    collect_own_lines(leader);
+    let mut logs = leader.application_monitor.logs.lock();
+    let log = logs.entry(record.state().directory.clone()).or_default();
+    log.add_operations(&record.operations);
+    log.read(leader.term, cursor)
+}
+
+fn collect_own_lines(leader: &Leadership) {
+    for line in job_logs::drain(usize::MAX) {
+        append(leader, &line.subject.clone(), line.into_proto(ORIGIN));
+    }
+}
+
+fn append(leader: &Leadership, subject: &Subject, line: v1::LogLine) {
+    let record = {
+        let view = leader.raft.view().read();
+        match subject {
+            Subject::Application(name) => view.application(name),
+            Subject::Job(id) => view
+                .job(id)
+                .and_then(|job| view.application(&job.application)),
+        }
+    };
+    if let Some(record) = record {
+        let mut logs = leader.application_monitor.logs.lock();
+        let log = logs.entry(record.state().directory.clone()).or_default();
+        log.add(line);
+    }
+}
+
+fn forget_deleted(leader: &Leadership) {
+    let records: Vec<_> = leader.raft.view().read().applications().cloned().collect();
+    let names: HashSet<_> = records.iter().map(|it| &it.name).collect();
+    let directories: HashSet<_> = records.iter().map(|it| &it.state().directory).collect();
+    let monitor = &leader.application_monitor;
+    (monitor.logs.lock()).retain(|directory, _| directories.contains(directory));
+    (monitor.health.lock()).retain(|name, _| names.contains(name));
+}
