@@ -143,6 +143,76 @@ taskmanager:
   # Additional volume mounts.
   extraVolumeMounts: []
 
+applications:
+  # Location of the code, checkpoints and snapshots of applications, such as s3://bucket/weir. All
+  # pods must reach it. Defaults to "applications" in the checkpoint directory of jobDefaults.
+  storage: ""
+
+# Starts and removes task manager pods as jobs need slots. The pods use the values under
+# `taskmanager` and are in addition to taskmanager.replicas, which can then be 0.
+provisioner:
+  # Enables the provisioner, and allows the job managers to manage pods in this namespace.
+  enabled: false
+  # Provisioned task managers that run even without jobs.
+  minTaskManagers: 0
+  # Maximum number of provisioned task managers.
+  maxTaskManagers: 16
+  # Free slots that are kept ready, so that a start or a scale-up does not wait for a pod.
+  spareSlots: 0
+  # Time after which an unneeded task manager is removed, in milliseconds.
+  idleTimeoutMs: 30000
+  # The job managers' service account while the provisioner is enabled.
+  serviceAccount:
+    # Creates the service account.
+    create: true
+    # Service account name. Defaults to FULLNAME-jobmanager.
+    name: ""
+    # Annotations, merged over serviceAccount.annotations.
+    annotations: {}
+
+# Manages applications through WeirApplication and WeirSnapshot resources.
+operator:
+  # Runs the operator.
+  enabled: false
+  # Installs and upgrades the custom resource definitions, which needs cluster-wide permissions.
+  # Only one release per Kubernetes cluster can do so. They are kept when it is uninstalled.
+  installCRDs: true
+  # Number of replicas. One is active, and the others stand by.
+  replicas: 1
+  # Namespaces whose resources are deployed. Defaults to the release's namespace.
+  watchNamespaces: []
+  # How often the status and the ConfigMap of an unchanged resource are read again.
+  pollInterval: 10s
+  # Name of a secret with the operator's own client certificate. Defaults to tls.existingSecret.
+  tlsSecret: ""
+  serviceAccount:
+    # Creates the operator's service account.
+    create: true
+    # Service account name. Defaults to FULLNAME-operator.
+    name: ""
+    # Service account annotations.
+    annotations: {}
+  # Resource requests and limits.
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 256Mi}
+  # Node selector.
+  nodeSelector: {}
+  # Tolerations.
+  tolerations: []
+  # Affinity rules.
+  affinity: {}
+  # Topology spread constraints, with the same defaults as for job managers.
+  topologySpreadConstraints: []
+  # Priority class of the pods.
+  priorityClassName: ""
+  # Pod annotations.
+  podAnnotations: {}
+  # Pod labels.
+  podLabels: {}
+  # Additional environment variables.
+  extraEnv: []
+
 # Service through which clients reach the job managers.
 service:
   # ClusterIP, NodePort or LoadBalancer.
@@ -164,6 +234,18 @@ metrics:
     scrapeTimeout: 10s
     # Labels that Prometheus uses to select the ServiceMonitor.
     labels: {}
+  prometheusRule:
+    # Creates a PrometheusRule with Weir's alert rules. Requires the Prometheus Operator's CRDs.
+    enabled: false
+    # Labels that Prometheus uses to select the PrometheusRule.
+    labels: {}
+  dashboards:
+    # Creates a ConfigMap with Weir's Grafana dashboards.
+    enabled: false
+    # Labels that Grafana's dashboard sidecar uses to select the ConfigMap.
+    labels: {grafana_dashboard: "1"}
+    # ConfigMap annotations, such as the sidecar's folder annotation.
+    annotations: {}
 
 # Mutual TLS for all gRPC connections. All processes and clients need certificates from the same CA.
 tls:
@@ -176,6 +258,41 @@ tls:
   # Name to verify in server certificates. If empty, the certificates must cover
   # *.FULLNAME-jobmanager-headless.NAMESPACE.svc.CLUSTERDOMAIN, the same for taskmanager, and the client service.
   serverName: ""
+
+# Authentication and roles (docs/deployment/security.md).
+auth:
+  # Name of the secret that holds the tokens. Setting it enables authentication. Each pod mounts
+  # only the keys that it needs.
+  existingSecret: ""
+  # Key of the token with which job managers and task managers authenticate to each other.
+  clusterTokenKey: cluster-token
+  # Key of the operator's token. Needed only if the operator is enabled.
+  operatorTokenKey: operator-token
+  # Tokens of users, each with a `key` in the secret or with its `sha256` hash:
+  #   - {name: ci, role: operator, key: ci-token, applications: [shop-]}
+  tokens: []
+  # Roles of client certificates, as in the configuration key auth.certificates.
+  certificates: []
+  # OpenID Connect provider, as in the configuration key auth.oidc.
+  oidc: {}
+  # Logs denials but serves the calls. Use it while enabling authentication on a running cluster.
+  permissive: false
+
+# Sources of the secrets that table options refer to as ${secret:NAME}.
+secrets:
+  # Names of secrets that are mounted in the task managers. Each key is a NAME.
+  existingSecrets: []
+  # Environment variables of the task managers that have this prefix are secrets too.
+  envPrefix: ""
+
+# Local paths that jobs may use. Weir's own data and credentials are always denied.
+localPaths:
+  # Allows only the directories in `allowed`.
+  restrict: false
+  # Allowed directories if `restrict` is true.
+  allowed: []
+  # Additional denied directories.
+  denied: []
 
 # Access to S3, for checkpoints and the filesystem connector.
 s3:

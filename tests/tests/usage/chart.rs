@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod service;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -120,10 +122,10 @@ fn what_it_renders_is_what_the_api_takes() {
     let dir = tempfile::tempdir().unwrap();
     for values in [&[][..], &FULL, &["--set", "jobmanager.replicas=1"]] {
         let rendered = template(values);
-        // Of the operator's own kinds there is no schema here.
+        // There is no schema for the Prometheus Operator's kinds.
         let known: Vec<&str> = rendered
             .split("\n---\n")
-            .filter(|document| !document.contains("kind: ServiceMonitor"))
+            .filter(|document| !document.contains("apiVersion: monitoring.coreos.com"))
             .collect();
         let path = dir.path().join("rendered.yaml");
         std::fs::write(&path, known.join("\n---\n")).unwrap();

@@ -65,10 +65,53 @@ taskmanager:
   extraEnv: [{name: ROLE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}]
   extraVolumes: [{name: trust, configMap: {name: trust}}]
   extraVolumeMounts: [{name: trust, mountPath: /etc/ssl/private-ca, readOnly: true}]
+applications: {storage: "s3://streams/applications"}
+provisioner:
+  enabled: true
+  minTaskManagers: 1
+  maxTaskManagers: 40
+  spareSlots: 4
+  idleTimeoutMs: 6000000
+  serviceAccount: {create: true, name: streams-leader, annotations: {example.com/team: streams}}
+operator:
+  enabled: true
+  installCRDs: false
+  replicas: 2
+  watchNamespaces: [shop, billing]
+  pollInterval: 30s
+  tlsSecret: streams-operator-tls
+  serviceAccount: {create: true, name: streams-controller, annotations: {example.com/team: streams}}
+  resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
+  nodeSelector: {kubernetes.io/os: linux}
+  tolerations: [{operator: Exists}]
+  affinity:
+    nodeAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+        - {weight: 1, preference: {matchExpressions: [{key: pool, operator: In, values: [system]}]}}
+  topologySpreadConstraints:
+    - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway}
+  priorityClassName: system-cluster-critical
+  podAnnotations: {example.com/team: streams}
+  podLabels: {team: streams}
+  extraEnv: [{name: RUST_BACKTRACE, value: "1"}]
+auth:
+  existingSecret: streams-tokens
+  clusterTokenKey: members
+  operatorTokenKey: controller
+  tokens:
+    - {name: ci, role: operator, key: ci, applications: [shop-]}
+    - {name: dashboard, role: viewer, sha256: a123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef}
+  certificates: [{subject: "CN=admin", role: admin}]
+  oidc: {issuer: "https://login.example.com", audience: weir, roles: [{claim: groups, value: streams, role: operator}]}
+  permissive: true
+secrets: {existingSecrets: [kafka, databases], envPrefix: WEIR_SECRET_}
+localPaths: {restrict: true, allowed: [/data], denied: [/data/private]}
 service: {type: LoadBalancer, port: 443, annotations: {example.com/internal: "true"}}
 metrics:
   port: 9999
   serviceMonitor: {enabled: true, interval: 30s, scrapeTimeout: 20s, labels: {release: prometheus}}
+  prometheusRule: {enabled: true, labels: {release: prometheus}}
+  dashboards: {enabled: true, labels: {grafana_dashboard: weir}, annotations: {grafana_folder: Weir}}
 tls: {existingSecret: streams-tls, caKey: authority, certificateKey: chain, privateKeyKey: key, serverName: streams.example.com}
 s3: {endpoint: "http://minio.storage:9000", region: eu-central-1, existingSecret: streams-s3, accessKeyIdKey: id, secretAccessKeyKey: secret}
 serviceAccount: {create: true, name: streams-pods, annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::123456789012:role/streams"}}

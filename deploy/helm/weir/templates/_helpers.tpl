@@ -48,6 +48,19 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
+{{- define "weir.jobmanagerService" -}}
+{{- printf "%s-jobmanager.%s.svc.%s:%d" (include "weir.fullname" .) .Release.Namespace .Values.clusterDomain (int .Values.service.port) -}}
+{{- end -}}
+
+{{- define "weir.tlsConfig" -}}
+ca: /etc/weir/tls/ca.crt
+certificate: /etc/weir/tls/tls.crt
+key: /etc/weir/tls/tls.key
+{{- with .Values.tls.serverName }}
+server_name: {{ . | quote }}
+{{- end }}
+{{- end -}}
+
 {{/* The configuration file: one for both roles. What differs from pod to pod comes by environment. */}}
 {{- define "weir.config" -}}
 {{- $peers := include "weir.jobmanagers" . | fromYamlArray -}}
@@ -71,10 +84,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
     "transfer_threads" (int64 .Values.taskmanager.transferThreads)
     "drain_timeout_ms" (mul 1000 (max 0 (sub (int64 .Values.taskmanager.terminationGracePeriodSeconds) 15)))) -}}
 {{- if .Values.tls.existingSecret -}}
-{{- $tls := dict "ca" "/etc/weir/tls/ca.crt" "certificate" "/etc/weir/tls/tls.crt" "key" "/etc/weir/tls/tls.key" -}}
-{{- with .Values.tls.serverName }}{{- $_ := set $tls "server_name" . -}}{{- end -}}
-{{- $_ := set $config "tls" $tls -}}
+{{- $_ := set $config "tls" (include "weir.tlsConfig" . | fromYaml) -}}
 {{- end -}}
+{{- $config = merge $config (include "weir.serviceConfig" . | fromYaml) -}}
 {{- $s3 := dict -}}
 {{- with .Values.s3.endpoint }}{{- $_ := set $s3 "endpoint" . -}}{{- end -}}
 {{- with .Values.s3.region }}{{- $_ := set $s3 "region" . -}}{{- end -}}
@@ -87,7 +99,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 - name: WEIR_CONFIG
   value: /etc/weir/config/weir.yaml
 - name: WEIR_JOBMANAGER_ADDRESS
-  value: {{ printf "%s-jobmanager.%s.svc.%s:%d" (include "weir.fullname" .) .Release.Namespace .Values.clusterDomain (int .Values.service.port) | quote }}
+  value: {{ include "weir.jobmanagerService" . | quote }}
 {{- if .Values.s3.existingSecret }}
 - name: WEIR_S3__ACCESS_KEY_ID
   valueFrom:
@@ -98,6 +110,18 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 {{- end -}}
 
+{{/* Takes (dict "root" $ "secret" NAME). */}}
+{{- define "weir.tlsVolume" -}}
+- name: tls
+  secret:
+    secretName: {{ .secret | quote }}
+    defaultMode: 0440
+    items:
+      - {key: {{ .root.Values.tls.caKey | quote }}, path: ca.crt}
+      - {key: {{ .root.Values.tls.certificateKey | quote }}, path: tls.crt}
+      - {key: {{ .root.Values.tls.privateKeyKey | quote }}, path: tls.key}
+{{- end -}}
+
 {{/* Volumes of both roles. The root file system is read-only. */}}
 {{- define "weir.volumes" -}}
 - name: config
@@ -106,14 +130,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 - name: tmp
   emptyDir: {sizeLimit: 256Mi}
 {{- if .Values.tls.existingSecret }}
-- name: tls
-  secret:
-    secretName: {{ .Values.tls.existingSecret | quote }}
-    defaultMode: 0440
-    items:
-      - {key: {{ .Values.tls.caKey | quote }}, path: ca.crt}
-      - {key: {{ .Values.tls.certificateKey | quote }}, path: tls.crt}
-      - {key: {{ .Values.tls.privateKeyKey | quote }}, path: tls.key}
+{{ include "weir.tlsVolume" (dict "root" . "secret" .Values.tls.existingSecret) }}
 {{- end }}
 {{- end -}}
 

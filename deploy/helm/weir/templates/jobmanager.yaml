@@ -28,8 +28,13 @@ spec:
         {{- with $values.podAnnotations }}{{- toYaml . | nindent 8 }}{{- end }}
         checksum/config: {{ include "weir.config" . | sha256sum }}
     spec:
+      {{- if (.Values.provisioner).enabled }}
+      serviceAccountName: {{ include "weir.provisionerAccount" . | quote }}
+      automountServiceAccountToken: true
+      {{- else }}
       serviceAccountName: {{ include "weir.serviceAccountName" . }}
       automountServiceAccountToken: false
+      {{- end }}
       # No variables like WEIR_JOBMANAGER_PORT, made from services' names, beside Weir's own.
       enableServiceLinks: false
       {{- with .Values.imagePullSecrets }}
@@ -57,10 +62,12 @@ spec:
           securityContext: {{- toYaml .Values.containerSecurityContext | nindent 12 }}
           volumeMounts:
             {{- include "weir.volumeMounts" . | nindent 12 }}
+            {{- include "weir.authVolumeMount" . | nindent 12 }}
             - {name: data, mountPath: /var/lib/weir}
             {{- with $values.extraVolumeMounts }}{{- toYaml . | nindent 12 }}{{- end }}
       volumes:
         {{- include "weir.volumes" . | nindent 8 }}
+        {{- include "weir.authVolume" (dict "root" . "keys" (include "weir.jobmanagerAuthKeys" . | fromYamlArray)) | nindent 8 }}
         {{- with $values.extraVolumes }}{{- toYaml . | nindent 8 }}{{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -1,6 +1,8 @@
 {{- $fullname := include "weir.fullname" . }}
-{{- range $component := list "jobmanager" "taskmanager" }}
-{{- $port := int (index $.Values $component).port }}
+{{- $components := list "jobmanager" "taskmanager" }}
+{{- if (.Values.provisioner).enabled }}{{- $components = append $components "provisioned" }}{{- end }}
+{{- range $component := $components }}
+{{- $port := int (ternary $.Values.jobmanager $.Values.taskmanager (eq $component "jobmanager")).port }}
 # DNS names of the single pods, also of those that are not ready: members of Raft find each other before any is ready.
 apiVersion: v1
 kind: Service

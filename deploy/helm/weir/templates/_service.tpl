@@ -1,0 +1,152 @@
+{{/*
+Helpers for applications, the provisioner and access control. Their values are missing after
+`helm upgrade --reuse-values` from an earlier chart, which the form (.Values.section).key tolerates.
+*/}}
+
+{{- define "weir.provisionerAccount" -}}
+{{- default (printf "%s-jobmanager" (include "weir.fullname" .)) .Values.provisioner.serviceAccount.name -}}
+{{- end -}}
+
+{{- define "weir.operatorAccount" -}}
+{{- default (printf "%s-operator" (include "weir.fullname" .)) .Values.operator.serviceAccount.name -}}
+{{- end -}}
+
+{{/* Sections of the configuration file. Unused ones are left out, because an earlier image rejects them. */}}
+{{- define "weir.serviceConfig" -}}
+{{- with (.Values.applications).storage }}
+applications: {storage: {{ . | quote }}}
+{{- end }}
+{{- if (.Values.provisioner).enabled }}
+{{- with .Values.provisioner }}
+{{- if gt (int .minTaskManagers) (int .maxTaskManagers) }}
+{{- fail "provisioner.minTaskManagers is above provisioner.maxTaskManagers" }}
+{{- end }}
+provisioner:
+  backend: kubernetes
+  kubernetes: {pod_template: {{ include "weir.fullname" $ }}-provisioned}
+  min_task_managers: {{ int .minTaskManagers }}
+  max_task_managers: {{ int .maxTaskManagers }}
+  spare_slots: {{ int .spareSlots }}
+  idle_timeout_ms: {{ printf "%d ms" (int64 .idleTimeoutMs) }}
+{{- end }}
+{{- end }}
+{{- with include "weir.authConfig" . | fromYaml }}
+auth: {{ toJson . }}
+{{- end }}
+{{- with .Values.secrets }}
+{{- if or .existingSecrets .envPrefix }}
+secrets:
+  {{- with .existingSecrets }}
+  directories:
+    {{- range . }}
+    - /etc/weir/secrets/{{ . }}
+    {{- end }}
+  {{- end }}
+  {{- with .envPrefix }}
+  env_prefix: {{ . | quote }}
+  {{- end }}
+{{- end }}
+{{- end }}
+{{- with .Values.localPaths }}
+{{- if and .allowed (not .restrict) }}
+{{- fail "localPaths.allowed has no effect unless localPaths.restrict is true" }}
+{{- end }}
+{{- if or .restrict .denied }}
+local_paths:
+  denied: {{ default list .denied | toJson }}
+  {{- if .restrict }}
+  allowed: {{ default list .allowed | toJson }}
+  {{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "weir.authConfig" -}}
+{{- $values := default dict .Values.auth -}}
+{{- $auth := dict -}}
+{{- $tokens := list -}}
+{{- range $values.tokens -}}
+{{- $token := omit . "key" -}}
+{{- with .key }}{{- $_ := set $token "file" (printf "/etc/weir/auth/%s" .) -}}{{- end -}}
+{{- $tokens = append $tokens $token -}}
+{{- if and .key (not $values.existingSecret) -}}
+{{- fail (printf "auth.tokens: the key of %s needs auth.existingSecret" .name) -}}
+{{- end -}}
+{{- end -}}
+{{- if $values.existingSecret -}}
+{{- $_ := set $auth "cluster_token_file" (printf "/etc/weir/auth/%s" $values.clusterTokenKey) -}}
+{{- if (.Values.operator).enabled -}}
+{{- $file := printf "/etc/weir/auth/%s" $values.operatorTokenKey -}}
+{{- $tokens = append $tokens (dict "name" "kubernetes-operator" "role" "operator" "file" $file) -}}
+{{- end -}}
+{{- else if and (or $tokens $values.oidc) (not $values.certificates) -}}
+{{- fail "auth.existingSecret is required, because job managers and task managers need a cluster token" -}}
+{{- end -}}
+{{- range $key, $value := dict "tokens" $tokens "certificates" $values.certificates "oidc" $values.oidc "permissive" $values.permissive -}}
+{{- if $value }}{{- $_ := set $auth $key $value -}}{{- end -}}
+{{- end -}}
+{{- toYaml $auth -}}
+{{- end -}}
+
+{{- define "weir.jobmanagerAuthKeys" -}}
+{{- $keys := list (.Values.auth).clusterTokenKey -}}
+{{- if (.Values.operator).enabled }}{{- $keys = append $keys (.Values.auth).operatorTokenKey -}}{{- end -}}
+{{- range (.Values.auth).tokens }}{{- $keys = append $keys .key -}}{{- end -}}
+{{- compact $keys | uniq | toYaml -}}
+{{- end -}}
+
+{{/* Takes (dict "root" $ "keys" KEYS-OF-THE-SECRET). */}}
+{{- define "weir.authVolume" -}}
+{{- with (.root.Values.auth).existingSecret -}}
+- name: auth
+  secret:
+    secretName: {{ . | quote }}
+    defaultMode: 0440
+    items:
+      {{- range $.keys }}
+      - {key: {{ . | quote }}, path: {{ . | quote }}}
+      {{- end }}
+{{- end -}}
+{{- end -}}
+
+{{- define "weir.authVolumeMount" -}}
+{{- if (.Values.auth).existingSecret -}}
+- {name: auth, mountPath: /etc/weir/auth, readOnly: true}
+{{- end -}}
+{{- end -}}
+
+{{/* A Role and its binding; takes (dict "root" $ "name" NAME "namespace" NAMESPACE "account" NAME "rules" YAML). */}}
+{{- define "weir.role" -}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ .name | quote }}
+  namespace: {{ .namespace | quote }}
+  labels: {{- include "weir.labels" .root | nindent 4 }}
+rules: {{- .rules | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ .name | quote }}
+  namespace: {{ .namespace | quote }}
+  labels: {{- include "weir.labels" .root | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .name | quote }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ .account | quote }}, namespace: {{ .root.Release.Namespace | quote }}}
+{{- end -}}
+
+{{/* Takes (dict "root" $ "name" NAME "annotations" MAP). */}}
+{{- define "weir.account" -}}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ .name | quote }}
+  labels: {{- include "weir.labels" .root | nindent 4 }}
+  {{- with .annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+automountServiceAccountToken: false
+{{- end -}}

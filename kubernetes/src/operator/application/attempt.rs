@@ -1,0 +1,196 @@
+//! Decides the next call for a WeirApplication.
+//!
+//! Each fingerprint of the spec gets one attempt: an optional stop, then a deployment. An attempt
+//! that has an outcome is never repeated, so a refused or rolled-back spec causes no loop, and an
+//! emergency `weir app stop` or `weir app rollback` is not undone.
+
+use weir_proto::v1;
+use weir_proto::v1::application_health::Condition as Health;
+use weir_proto::v1::application_operation::Status as OperationStatus;
+
+use super::desired::Desired;
+use crate::resources::{Attempt, Outcome, Step};
+
+/// What the job manager reports.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Observed {
+    pub application: Option<v1::GetApplicationResponse>,
+    /// The operation of the stored attempt's current step.
+    pub operation: Option<v1::ApplicationOperation>,
+}
+
+impl Observed {
+    pub fn summary(&self) -> Option<&v1::ApplicationSummary> {
+        self.application.as_ref()?.application.as_ref()
+    }
+
+    pub fn status(&self) -> Option<v1::ApplicationStatus> {
+        self.summary().map(v1::ApplicationSummary::status)
+    }
+
+    pub fn health(&self) -> Option<&v1::ApplicationHealth> {
+        self.summary()?.health.as_ref()
+    }
+
+    pub fn is_changing(&self) -> bool {
+        use v1::ApplicationStatus::{Ready, Running};
+        !matches!(self.status(), None | Some(Ready | Running))
+    }
+
+    pub fn is_active(&self) -> bool {
+        !matches!(self.status(), None | Some(v1::ApplicationStatus::Ready))
+    }
+
+    /// The application has a job that cannot run.
+    pub fn is_stuck(&self) -> bool {
+        let condition = self.health().map(v1::ApplicationHealth::condition);
+        matches!(
+            condition,
+            Some(Health::WaitingForCapacity | Health::RestartLoop)
+        )
+    }
+}
+
+/// A call without its request ID.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Call {
+    Stop { force: bool },
+    Deploy(Box<v1::DeployApplicationRequest>),
+}
+
+/// Returns the attempt to store, and the call to send after it is stored.
+pub(super) fn advance(
+    stored: Option<&Attempt>,
+    desired: &Desired,
+    observed: &Observed,
+) -> (Attempt, Option<Call>) {
+    let mut attempt = match stored {
+        Some(stored) => follow(stored.clone(), observed.operation.as_ref()),
+        // The status was lost, so the restore source may have been applied long ago.
+        None => Attempt {
+            restored: observed.summary().and_then(|_| desired.restore_source()),
+            ..Attempt::default()
+        },
+    };
+    if attempt.fingerprint != desired.fingerprint {
+        let is_in_progress = attempt.outcome.is_none() && attempt.operation.is_some();
+        if is_in_progress && !interrupts(desired, observed) {
+            return (attempt, None);
+        }
+        attempt = begin(attempt, desired, is_in_progress);
+    }
+    if attempt.outcome == Some(Outcome::Succeeded) && desired.restore_source().is_none() {
+        attempt.restored = None;
+    }
+    if attempt.outcome.is_some() || attempt.operation.is_some() {
+        return (attempt, None);
+    }
+    let call = next_call(&mut attempt, desired, observed);
+    (attempt, call)
+}
+
+/// Whether a new spec cancels the operation of the previous one instead of waiting for it.
+fn interrupts(desired: &Desired, observed: &Observed) -> bool {
+    match observed.status() {
+        Some(v1::ApplicationStatus::Starting) => {
+            desired.is_stopped || (observed.is_stuck() && desired.request.is_ok())
+        }
+        _ => desired.is_stopped && observed.is_stuck(),
+    }
+}
+
+fn begin(previous: Attempt, desired: &Desired, interrupt: bool) -> Attempt {
+    let source = desired.restore_source();
+    let is_new_source = !desired.is_stopped && source != previous.restored;
+    Attempt {
+        number: previous.number + 1,
+        fingerprint: desired.fingerprint.clone(),
+        step: match (interrupt, desired.is_stopped) {
+            (true, _) => Step::ForceStop,
+            (false, true) => Step::Stop,
+            (false, false) => Step::Deploy,
+        },
+        restoring: source.filter(|_| is_new_source),
+        restored: previous.restored,
+        ..Attempt::default()
+    }
+}
+
+fn next_call(attempt: &mut Attempt, desired: &Desired, observed: &Observed) -> Option<Call> {
+    if attempt.step != Step::Deploy && observed.is_active() {
+        let force = attempt.step == Step::ForceStop;
+        return Some(Call::Stop { force });
+    }
+    attempt.step = Step::Deploy;
+    let mut request = match desired.request.clone() {
+        Ok(request) => request,
+        Err(error) => {
+            refuse(attempt, error.to_string());
+            return None;
+        }
+    };
+    if let (None, Some(restore)) = (&attempt.restoring, &mut request.restore) {
+        restore.set_kind(v1::restore::Kind::Latest);
+        restore.source.clear();
+    }
+    Some(Call::Deploy(Box::new(request)))
+}
+
+/// Applies the progress of the current step's operation.
+fn follow(mut attempt: Attempt, operation: Option<&v1::ApplicationOperation>) -> Attempt {
+    match (attempt.outcome, attempt.operation, operation) {
+        (None, _, Some(operation)) => track(&mut attempt, operation),
+        (None, Some(id), None) => {
+            attempt.outcome = Some(Outcome::Failed);
+            attempt.message = Some(format!("operation {id} is no longer in the history"));
+        }
+        _ => {}
+    }
+    attempt
+}
+
+fn track(attempt: &mut Attempt, operation: &v1::ApplicationOperation) {
+    attempt.operation = Some(operation.id);
+    if attempt.step == Step::Deploy && operation.to_version != 0 {
+        attempt.version = Some(operation.to_version);
+    }
+    match operation.status() {
+        OperationStatus::Unspecified | OperationStatus::InProgress => {}
+        OperationStatus::Successful => complete_step(attempt),
+        OperationStatus::Failed | OperationStatus::Cancelled => {
+            attempt.outcome = Some(match operation.rolled_back {
+                true => Outcome::RolledBack,
+                false => Outcome::Failed,
+            });
+            attempt.message = Some(match operation.error.as_str() {
+                "" => format!("operation {} was cancelled", operation.id),
+                error => error.to_owned(),
+            });
+        }
+    }
+}
+
+fn complete_step(attempt: &mut Attempt) {
+    if attempt.step != Step::Deploy {
+        attempt.step = Step::Deploy;
+        attempt.operation = None;
+        return;
+    }
+    attempt.outcome = Some(Outcome::Succeeded);
+    attempt.restored = attempt.restoring.take().or(attempt.restored.take());
+}
+
+/// Applies the answer to the current step's call. That of a stop has only an operation.
+pub(super) fn accept(attempt: &mut Attempt, answer: v1::DeployApplicationResponse) {
+    attempt.version = (answer.version != 0).then_some(answer.version);
+    attempt.message = (!answer.warnings.is_empty()).then(|| answer.warnings.join("; "));
+    match &answer.operation {
+        Some(operation) => track(attempt, operation),
+        None => complete_step(attempt),
+    }
+}
+
+pub(super) fn refuse(attempt: &mut Attempt, message: String) {
+    attempt.outcome = Some(Outcome::Refused);
+    attempt.message = Some(message);
+}

@@ -1,0 +1,288 @@
+use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::jiff::Timestamp;
+use serde_json::{Value, json};
+use weir_proto::v1;
+use weir_proto::v1::ApplicationStatus as Phase;
+use weir_proto::v1::application_health::Condition as Health;
+use weir_proto::v1::application_operation::Status;
+use weir_proto::v1::restore::Kind;
+
+use super::attempt::{Call, Observed, accept, advance, refuse};
+use super::desired::Desired;
+use super::report;
+use crate::resources::{Attempt, Outcome, REDEPLOY_ANNOTATION, WeirApplication};
+
+fn resource(generation: i64, spec: Value) -> WeirApplication {
+    let metadata = json!({"name": "orders", "namespace": "shop", "generation": generation});
+    serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap()
+}
+
+fn desired(generation: i64, mut spec: Value) -> Desired {
+    spec["sql"] = json!("INSERT INTO a SELECT * FROM b");
+    Desired::new(&resource(generation, spec), None)
+}
+
+fn config_map(script: &str) -> ConfigMap {
+    serde_json::from_value(json!({"data": {"job.sql": script}})).unwrap()
+}
+
+fn observed(phase: Phase, health: Health, version: u64) -> Observed {
+    let summary = v1::ApplicationSummary {
+        status: phase.into(),
+        health: Some(v1::ApplicationHealth {
+            condition: health.into(),
+            ..Default::default()
+        }),
+        version,
+        owner: "kubernetes/shop/orders".to_owned(),
+        ..Default::default()
+    };
+    let application = v1::GetApplicationResponse {
+        application: Some(summary),
+        ..Default::default()
+    };
+    Observed {
+        application: Some(application),
+        operation: None,
+    }
+}
+
+fn running() -> Observed {
+    observed(Phase::Running, Health::Healthy, 1)
+}
+
+fn with_operation(mut observed: Observed, status: Status) -> Observed {
+    observed.operation = Some(v1::ApplicationOperation {
+        id: 7,
+        status: status.into(),
+        rolled_back: status == Status::Failed,
+        ..Default::default()
+    });
+    observed
+}
+
+/// Runs an attempt whose calls all succeed, and returns it with the calls.
+fn apply(stored: Option<&Attempt>, desired: &Desired, observed: &Observed) -> (Attempt, Vec<Call>) {
+    let (mut attempt, mut next) = advance(stored, desired, observed);
+    let mut calls = Vec::new();
+    while let Some(call) = next {
+        calls.push(call);
+        assert!(calls.len() <= 2, "{calls:?}");
+        let answer = v1::DeployApplicationResponse {
+            version: 1,
+            ..Default::default()
+        };
+        accept(&mut attempt, answer);
+        (attempt, next) = advance(Some(&attempt), desired, observed);
+    }
+    (attempt, calls)
+}
+
+fn restore_kind(calls: &[Call]) -> Kind {
+    let Some(Call::Deploy(request)) = calls.last() else {
+        panic!("no deployment in {calls:?}");
+    };
+    request.restore.as_ref().unwrap().kind()
+}
+
+#[test]
+fn invalid_specs_are_refused_without_a_call() {
+    let source = |key: &str| json!({"name": "jobs", "key": key});
+    for (spec, expected) in [
+        (json!({"code": "job.sql"}), "code: expected an s3:// URL"),
+        (
+            json!({"code": "file:///jobs/job.sql"}),
+            "code: expected an s3:// URL",
+        ),
+        (json!({}), "exactly one of"),
+        (
+            json!({"sql": "x", "config_map": source("job.sql")}),
+            "exactly one of",
+        ),
+        (
+            json!({"config_map": source("other.sql")}),
+            "has no key 'other.sql'",
+        ),
+        (json!({"config_map": source("job.sql")}), "is empty"),
+        (json!({"config_map": source("job.jar")}), "config_map.key: "),
+        (json!({"sql": " "}), "sql: is empty"),
+        (
+            json!({"sql": "x", "checkpoints": {"interval": "soon"}}),
+            "checkpoints.interval: ",
+        ),
+        (
+            json!({"sql": "x", "restore": {"no_state": true, "from_snapshot": "a"}}),
+            "at most one",
+        ),
+    ] {
+        let desired = Desired::new(&resource(1, spec), Some(&config_map("")));
+        let (attempt, call) = advance(None, &desired, &Observed::default());
+        assert_eq!((attempt.outcome, call), (Some(Outcome::Refused), None));
+        assert!(
+            attempt.message.as_ref().unwrap().contains(expected),
+            "{attempt:?}"
+        );
+    }
+}
+
+#[test]
+fn the_config_map_and_the_annotation_change_the_fingerprint() {
+    let mut resource = resource(1, json!({"config_map": {"name": "jobs", "key": "job.sql"}}));
+    let of = |it: &WeirApplication, script| Desired::new(it, Some(&config_map(script))).fingerprint;
+    let first = of(&resource, "a");
+    assert_eq!(of(&resource, "a"), first);
+    assert_ne!(of(&resource, "b"), first);
+    assert_ne!(Desired::new(&resource, None).fingerprint, first);
+    resource.metadata.annotations = Some([(REDEPLOY_ANNOTATION.to_owned(), "1".to_owned())].into());
+    assert_ne!(of(&resource, "a"), first);
+}
+
+#[test]
+fn a_refused_or_rolled_back_spec_is_not_sent_again() {
+    let spec = desired(1, json!({}));
+    let (sent, call) = advance(None, &spec, &running());
+    assert!(call.is_some());
+    let mut refused = sent.clone();
+    refuse(&mut refused, "line 1".to_owned());
+    let (rolled_back, _) = advance(
+        Some(&sent),
+        &spec,
+        &with_operation(running(), Status::Failed),
+    );
+    assert_eq!(rolled_back.outcome, Some(Outcome::RolledBack));
+    for attempt in [refused, rolled_back] {
+        assert_eq!(
+            advance(Some(&attempt), &spec, &running()),
+            (attempt.clone(), None)
+        );
+        let (next, call) = advance(Some(&attempt), &desired(2, json!({})), &running());
+        assert_eq!((next.number, call.is_some()), (2, true));
+    }
+}
+
+#[test]
+fn a_call_without_an_answer_is_repeated_unless_its_operation_exists() {
+    let spec = desired(1, json!({}));
+    let first = advance(None, &spec, &Observed::default());
+    assert_eq!(advance(Some(&first.0), &spec, &Observed::default()), first);
+    let accepted = with_operation(running(), Status::InProgress);
+    let (attempt, call) = advance(Some(&first.0), &spec, &accepted);
+    assert_eq!((attempt.operation, call), (Some(7), None));
+}
+
+#[test]
+fn an_edit_waits_for_an_operation_unless_that_is_stuck() {
+    let (first, _) = advance(None, &desired(1, json!({})), &Observed::default());
+    let (edit, stop) = (
+        desired(2, json!({})),
+        desired(2, json!({"state": "stopped"})),
+    );
+    let force = Some(Call::Stop { force: true });
+    for (phase, health, next, expected) in [
+        (Phase::Starting, Health::NotRunning, &edit, None),
+        (
+            Phase::Starting,
+            Health::WaitingForCapacity,
+            &edit,
+            force.clone(),
+        ),
+        (Phase::Starting, Health::NotRunning, &stop, force.clone()),
+        (Phase::Updating, Health::WaitingForCapacity, &edit, None),
+        (Phase::Updating, Health::Healthy, &stop, None),
+        (
+            Phase::Updating,
+            Health::WaitingForCapacity,
+            &stop,
+            force.clone(),
+        ),
+    ] {
+        let observed = with_operation(observed(phase, health, 1), Status::InProgress);
+        assert_eq!(
+            advance(Some(&first), next, &observed).1,
+            expected,
+            "{phase:?} {health:?}"
+        );
+    }
+}
+
+#[test]
+fn a_stopped_spec_stops_first_and_deploys_without_starting() {
+    let (_, calls) = apply(None, &desired(1, json!({"state": "stopped"})), &running());
+    assert_eq!(calls[0], Call::Stop { force: false });
+    assert!(matches!(&calls[1], Call::Deploy(request) if request.no_start));
+}
+
+#[test]
+fn a_restore_source_is_applied_once() {
+    let from = |name: &str| json!({"restore": {"from_snapshot": name}});
+    let stopped = json!({"state": "stopped", "restore": {"from_snapshot": "b"}});
+    let mut attempt = apply(None, &desired(1, json!({})), &Observed::default()).0;
+    let edits = [
+        (from("a"), Kind::Snapshot),
+        (from("a"), Kind::Latest),
+        (stopped, Kind::Latest),
+        (from("b"), Kind::Snapshot),
+        (json!({}), Kind::Latest),
+        (from("b"), Kind::Snapshot),
+    ];
+    for (generation, (spec, expected)) in (2..).zip(edits) {
+        let (next, calls) = apply(Some(&attempt), &desired(generation, spec), &running());
+        assert_eq!(restore_kind(&calls), expected, "generation {generation}");
+        attempt = next;
+    }
+
+    // Reverting a refused edit does not rewind the state, and neither does a lost status.
+    let (mut refused, _) = advance(Some(&attempt), &desired(10, from("typo")), &running());
+    refuse(&mut refused, "no such snapshot".to_owned());
+    for stored in [Some(&refused), None] {
+        let (_, calls) = apply(stored, &desired(11, from("b")), &running());
+        assert_eq!(restore_kind(&calls), Kind::Latest);
+    }
+}
+
+#[test]
+fn changes_by_other_clients_are_reported_and_not_undone() {
+    let spec = desired(1, json!({}));
+    let (attempt, _) = apply(None, &spec, &Observed::default());
+    for (observed, expected) in [
+        (running(), "Running"),
+        (observed(Phase::Running, Health::Lagging, 1), "Running"),
+        (
+            observed(Phase::Running, Health::RestartLoop, 1),
+            "RestartLoop",
+        ),
+        (observed(Phase::Ready, Health::Failed, 1), "Failed"),
+        (observed(Phase::Ready, Health::NotRunning, 1), "Stopped"),
+        (observed(Phase::Running, Health::Healthy, 2), "Modified"),
+        (Observed::default(), "NotFound"),
+    ] {
+        assert_eq!(advance(Some(&attempt), &spec, &observed).1, None);
+        let mut resource = resource(1, json!({}));
+        let report =
+            |it: &WeirApplication, now| report::progress(it, &attempt, &spec, &observed, now);
+        let (status, events) = report(&resource, Timestamp::UNIX_EPOCH);
+        assert_eq!(status.conditions[0].reason, expected);
+        assert_eq!(status.conditions[0].status == "True", expected == "Running");
+        assert!(!events.is_empty());
+
+        // The same observation later causes neither a write nor an event.
+        resource.status = Some(status.clone());
+        assert_eq!(report(&resource, Timestamp::MAX), (status, Vec::new()));
+    }
+}
+
+#[test]
+fn only_the_creator_owns_an_application() {
+    let mut resource = resource(1, json!({}));
+    let mut current = running().application.unwrap();
+    assert_eq!(report::conflict(&resource, Some(&current)), None);
+    resource.metadata.namespace = Some("other".to_owned());
+    let conflict = report::conflict(&resource, Some(&current)).unwrap();
+    assert!(
+        conflict
+            .message
+            .contains("belongs to kubernetes/shop/orders")
+    );
+    current.application.as_mut().unwrap().owner.clear();
+    assert!(report::conflict(&resource, Some(&current)).is_some());
+}
