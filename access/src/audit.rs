@@ -80,6 +80,10 @@ impl Delegation {
     }
 }
 
+/// A response extension with the IDs of the jobs that a call created, which its request cannot name.
+#[derive(Debug, Clone)]
+pub struct CreatedJobs(pub Vec<String>);
+
 /// A call in progress. It is logged when dropped, so that a caller cannot avoid the line by disconnecting.
 pub struct Pending {
     entry: Entry,
@@ -98,7 +102,10 @@ impl Pending {
         }
     }
 
-    pub fn finish(mut self, code: Code) {
+    pub fn finish(mut self, code: Code, created: Option<&CreatedJobs>) {
+        if let Some(CreatedJobs(ids)) = created {
+            self.entry.target = format!("job/{}", ids.join(","));
+        }
         self.code = Some(code);
     }
 }

@@ -235,7 +235,7 @@ impl Gate {
         request.extensions_mut().insert(delegation.clone());
         let pending = Pending::new(entry, is_change, delegation);
         let response = run(handler, request).await;
-        pending.finish(code_of(&response));
+        pending.finish(code_of(&response), response.extensions().get());
         Ok(response)
     }
 }
@@ -250,6 +250,10 @@ async fn deny(mut entry: Entry, class: Option<Class>, body: Body, denial: Status
         entry.target = target::describe_denied(&entry.action, body).await;
     }
     entry.denied(&denial);
+    if class == Some(Class::Internal) && denial.code() == Code::Unauthenticated {
+        let advice = "check that all members have the same auth.cluster_token_file, or a certificate with the role member";
+        return Status::unauthenticated(format!("{}; {advice}", denial.message()));
+    }
     denial
 }
 
@@ -257,4 +261,52 @@ async fn deny(mut entry: Entry, class: Option<Class>, body: Body, denial: Status
 fn code_of(response: &Response<Body>) -> Code {
     let status = response.headers().get(Status::GRPC_STATUS);
     status.map_or(Code::Ok, |status| Code::from_bytes(status.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use weir_common::config::AuthConfig;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_saturated_class_of_calls_does_not_block_the_others() {
+        let layer = GrpcLayer::new(Authenticator::new(&AuthConfig::default()).unwrap());
+        let service = layer.layer(tower::service_fn(|request: Request<Body>| async move {
+            if request.headers().contains_key("hang") {
+                std::future::pending::<()>().await;
+            }
+            Ok::<_, Infallible>(Response::new(Body::empty()))
+        }));
+        let call = |method: &str, header: &str| {
+            let request = Request::post(format!("/weir.v1.{method}")).header(header, "1");
+            let empty_message = Body::new(axum::body::Body::from(vec![0_u8; 5]));
+            service.clone().call(request.body(empty_message).unwrap())
+        };
+        let mut open = Vec::new();
+        for (method, limit) in [
+            ("ApplicationService/ReadLogs", 4096),
+            ("JobService/StopJob", 512),
+            ("JobService/ListJobs", 1024),
+        ] {
+            assert_eq!(code_of(&call(method, "answer").await.unwrap()), Code::Ok);
+            for _ in 0..limit {
+                let mut hanging = call(method, "hang");
+                assert!((&mut hanging).now_or_never().is_none());
+                open.push(hanging);
+            }
+            assert_eq!(
+                code_of(&call(method, "answer").await.unwrap()),
+                Code::Unavailable
+            );
+        }
+        let heartbeat = call("JobManagerControl/Heartbeat", "answer").await;
+        assert_eq!(code_of(&heartbeat.unwrap()), Code::Ok);
+        drop(open);
+        assert_eq!(
+            code_of(&call("JobService/StopJob", "answer").await.unwrap()),
+            Code::Ok
+        );
+    }
 }

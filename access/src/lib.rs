@@ -15,6 +15,7 @@ mod server;
 mod target;
 mod web;
 
+pub use audit::CreatedJobs;
 pub use client::{client_credentials, plain_text_warning, tls_material};
 pub use error::AccessError;
 pub use grpc::GrpcLayer;

@@ -108,7 +108,7 @@ impl KeyCache {
             match shared.fetch().await {
                 Ok(keys) => *shared.fetched.lock() = Some((keys, Instant::now())),
                 Err(error) => tracing::warn!(
-                    error = &error as &dyn std::error::Error,
+                    error = with_causes(&error),
                     "failed to fetch the signing keys of the OIDC issuer {}",
                     shared.issuer
                 ),
@@ -155,6 +155,13 @@ impl Shared {
             }
         }
         serde_json::from_slice(&body).map_err(|error| invalid(url, error))
+    }
+}
+
+fn with_causes(error: &dyn std::error::Error) -> String {
+    match error.source() {
+        Some(cause) => format!("{error}: {}", with_causes(cause)),
+        None => error.to_string(),
     }
 }
 

@@ -28,7 +28,7 @@ fn submit(site: &Site, address: &str, script: &str, parallelism: &str) -> String
 
 fn checkpointed(site: &Site) -> String {
     format!(
-        "SET 'pipeline.name' = 'counts'; SET 'execution.checkpointing.interval' = '300 ms';
+        "SET 'execution.checkpointing.interval' = '300 ms';
          SET 'execution.checkpointing.dir' = '{}'; {ENDLESS}",
         site.path("checkpoints").display()
     )
@@ -103,7 +103,7 @@ fn a_job_runs_on_two_task_managers_through_a_follower_and_is_audited() {
     );
     assert_eq!(summary(&lines, "RescaleJob"), [format!("ci job/{job} ok")]);
     assert!(
-        summary(&lines, "SubmitJob").contains(&"ci job/counts ok".to_owned()),
+        summary(&lines, "SubmitJob").contains(&format!("ci job/{job} ok")),
         "{lines:?}"
     );
     assert!(summary(&lines, "GetJob").is_empty());

@@ -12,7 +12,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tonic::Code;
+use weir_tests::cluster::free_port;
 use weir_tests::eventually::eventually;
+use weir_tests::process::Process;
+use weir_tests::tls::write_certificates;
 
 use super::site::*;
 
@@ -233,4 +236,48 @@ fn jwts_are_validated_mapped_to_roles_and_survive_key_rotation() {
 
     drop(issuer.runtime);
     assert_eq!(call(address, &rotated, LIST_JOBS).code(), Code::Ok);
+}
+
+#[test]
+fn an_https_issuer_must_have_a_trusted_certificate() {
+    let site = Site::new();
+    let key = Key::new(&site, "ec", "ES256");
+    let host = format!("127.0.0.1:{}", free_port());
+    let url = format!("https://{host}");
+    write_certificates(&site.path("www")).unwrap();
+    std::fs::create_dir(site.path("www/.well-known")).unwrap();
+    let discovery = json!({"issuer": url, "jwks_uri": format!("{url}/keys")});
+    site.write(
+        "www/.well-known/openid-configuration",
+        discovery.to_string(),
+    );
+    site.write("www/keys", json!({"keys": [key.jwk()]}).to_string());
+    let mut server = Command::new("openssl");
+    server.args([
+        "s_server", "-WWW", "-cert", "cert.pem", "-key", "key.pem", "-accept", &host,
+    ]);
+    let _server = Process::start(
+        server.current_dir(site.path("www")),
+        &site.path("issuer.log"),
+    )
+    .unwrap();
+    eventually("the issuer listens", WAIT, || {
+        std::net::TcpStream::connect(&host).ok()
+    })
+    .unwrap();
+    let user = bearer(&key.sign(&json!({"iss": url, "aud": "weir", "exp": u32::MAX, "sub": "a"})));
+
+    for (ca, expected) in [
+        (Some(site.path("www/ca.pem")), Code::Ok),
+        (None, Code::Unauthenticated),
+    ] {
+        let mut auth = site.tokens();
+        let roles = json!([{"claim": "sub", "value": "a", "role": "viewer"}]);
+        auth["oidc"] = json!({"issuer": url, "audience": "weir", "ca": ca, "roles": roles});
+        let cluster = site.cluster(json!({"auth": auth}), 1, 0);
+        describe(&cluster.addresses[0], &bearer(VIEWER));
+        let status = call(&cluster.addresses[0], &user, LIST_JOBS);
+        assert_eq!(status.code(), expected, "{status:?}");
+        assert_eq!(cluster.logs_contain("UnknownIssuer"), ca.is_none());
+    }
 }
