@@ -8,9 +8,11 @@ use std::process::Command;
 
 use weir_tests::cluster::free_port;
 use weir_tests::eventually::eventually;
+use weir_tests::kafka::create_topic;
 use weir_tests::said::{Said, said};
 use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
 use weir_tests::services;
+use weir_tests::tls::write_certificates;
 
 /// Part of every planted secret. No escaping changes it.
 const PLANTED: &str = "Pl4nted";
@@ -199,6 +201,50 @@ fn errors_that_quote_an_option_show_the_reference() {
     answers.push(service.weir(&["list", "--format", "json"]));
     assert!(service.log_text().contains("${secret:wrong}"));
     assert_no_leak(&service, &answers);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn kafka_logs_in_with_a_secret_in_its_jaas_configuration() {
+    let (tls, volume) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    write_certificates(tls.path()).unwrap();
+    let kafka = services::SecuredKafka::start("secret-references", tls.path()).unwrap();
+    create_topic(&kafka.service.address(), "t", 1).unwrap();
+    let login = |password: &str| {
+        format!(
+            "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"alice\" password=\"{password}\";"
+        )
+    };
+    mount(volume.path(), "wrong", FIRST);
+    let whole = login("alice-secret");
+    let environment = [
+        ("TEST_SECRET_ALICE", "alice-secret"),
+        ("TEST_SECRET_JAAS", &whole),
+    ];
+    let service = start(volume.path(), "text", &environment);
+    let run = |jaas: &str, statement: &str| {
+        let script = format!(
+            "SET 'execution.checkpointing.interval' = '200 ms';
+             CREATE TABLE t (id INT) WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json',
+               'properties.bootstrap.servers' = '{}', 'properties.security.protocol' = 'SASL_SSL',
+               'properties.ssl.truststore.location' = '{}', 'properties.sasl.mechanism' = 'SCRAM-SHA-512',
+               'properties.sasl.jaas.config' = '{jaas}', 'sink.delivery-guarantee' = 'exactly-once',
+               'sink.transactional-id-prefix' = 't', 'scan.startup.mode' = 'earliest-offset',
+               'scan.bounded.mode' = 'latest-offset'); {statement}",
+            kafka.sasl,
+            tls.path().join("ca.pem").display()
+        );
+        service.weir(&["sql", "--format", "csv", "-e", &script])
+    };
+    run(&login("${secret:alice}"), "INSERT INTO t VALUES (42)").fine();
+    assert_eq!(run("${secret:jaas}", "SELECT id FROM t").fine(), "id\n42\n");
+    let refused = run(&login("${secret:wrong}"), "SELECT id FROM t");
+    refused.refuses(&["SASL authentication failed"]);
+    assert_no_leak(&service, &[refused]);
+    assert_eq!(
+        files_with(service.dir.path(), "alice-secret"),
+        [Path::new(""); 0]
+    );
 }
 
 #[test]
