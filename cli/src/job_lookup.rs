@@ -1,4 +1,4 @@
-//! Finds the job that a user means by an ID, an ID prefix or a name.
+//! Finds the job that a user means by an ID, an ID prefix, its name or its application's name.
 
 use weir_common::ids::JobId;
 use weir_proto::v1::JobSummary;
@@ -19,11 +19,12 @@ fn select<'a>(jobs: &'a [JobSummary], wanted: &str) -> anyhow::Result<&'a JobSum
     // An unset shell variable must not match every job.
     anyhow::ensure!(!wanted.is_empty(), "the job ID or name is empty");
     // An upgrade leaves ended jobs with the same name behind. Only the newest one can be meant.
-    let named = || jobs.iter().filter(|job| job.name == wanted);
+    let has_name = |job: &&JobSummary| job.name == wanted || job.application == wanted;
+    let named = || jobs.iter().filter(has_name);
     let newest_ended = named().next_back().filter(|_| named().all(has_ended));
     let matches = |job: &&JobSummary| {
         let is_current = !has_ended(job) || newest_ended == Some(job);
-        job.job_id.starts_with(wanted) || (job.name == wanted && is_current)
+        job.job_id.starts_with(wanted) || (has_name(job) && is_current)
     };
     let candidates: Vec<_> = jobs.iter().filter(matches).collect();
     match candidates[..] {
@@ -60,6 +61,7 @@ mod tests {
         let jobs = jobs.map(|(id, name, state)| JobSummary {
             job_id: id.to_owned(),
             name: name.to_owned(),
+            application: if id == "d1" { "shop" } else { "" }.to_owned(),
             state: state.into(),
             ..JobSummary::default()
         });
@@ -72,6 +74,7 @@ mod tests {
         assert_eq!(found("orders").unwrap(), "a2");
         assert_eq!(found("old").unwrap(), "c1");
         assert_eq!(found("d").unwrap(), "d1");
+        assert_eq!(found("shop").unwrap(), "d1");
     }
 
     #[test]

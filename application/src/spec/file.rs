@@ -104,7 +104,7 @@ pub enum Isolation {
 impl ApplicationFile {
     /// Parses YAML or JSON. Checks the keys and types; [`Self::to_spec`] checks the values.
     pub fn from_yaml(text: &str) -> Result<Self, SpecError> {
-        yaml::parse(text).map_err(|error| error.located(text))
+        yaml::parse(text)
     }
 
     /// The validated spec. It leaves out `sql`, which a request carries as its `code`.

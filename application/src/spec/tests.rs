@@ -215,6 +215,11 @@ fn an_incomplete_document_is_rejected() {
         ("", "expected an application file"),
         ("SELECT 1;", "expected an application file"),
         ("code: a.sql", "name: is required"),
+        (
+            "name:\u{a0}a\ncode: b",
+            "line 1 contains a non-breaking space",
+        ),
+        ("```yaml\nname: a", "remove the Markdown code fence"),
         ("name: a", "code: is required"),
         ("name: a\ncode: a.JAR", "is a jar"),
         ("name: a\ncode: |\n  SELECT\n  1", "use the field 'sql'"),

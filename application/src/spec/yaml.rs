@@ -17,6 +17,16 @@ use super::{ApplicationFile, SpecError};
 const SUGGESTION_DISTANCE: usize = 3;
 
 pub(super) fn parse(text: &str) -> Result<ApplicationFile, SpecError> {
+    deserialize(text).map_err(|mut error| {
+        // They come with text copied from a web page, and look like spaces.
+        if let Some(index) = text.lines().position(|line| line.contains('\u{a0}')) {
+            error.message += &format!(" (line {} contains a non-breaking space)", index + 1);
+        }
+        error.located(text)
+    })
+}
+
+fn deserialize(text: &str) -> Result<ApplicationFile, SpecError> {
     let mut documents = serde_yaml::Deserializer::from_str(text);
     let outline = documents.next().map(Node::deserialize).transpose();
     let outline = outline.map_err(|error| syntax_error(&error, text))?;
@@ -56,6 +66,8 @@ fn syntax_error(error: &serde_yaml::Error, text: &str) -> SpecError {
     let source = source.unwrap_or_default();
     if source.trim_start_matches(' ').starts_with('\t') {
         message.push_str("; indent with spaces instead of tabs");
+    } else if source.starts_with("```") {
+        message.push_str("; remove the Markdown code fence");
     } else if source.contains(": *") || source.contains(": @") {
         message.push_str("; put quotes around a value that begins with '*' or '@'");
     }
@@ -77,9 +89,9 @@ fn check(node: &Node, schema: &Value, field: &[&str]) -> Result<(), SpecError> {
         Node::Null => "a value; use quotes for an empty value or the text \"null\"",
         _ if allows("object") => "a mapping of keys to values",
         Node::Boolean if allows("boolean") => return Ok(()),
-        _ if allows("boolean") => "true or false",
+        _ if allows("boolean") => "true or false, without quotes",
         Node::Count if allows("integer") => return Ok(()),
-        _ if allows("integer") => "a positive whole number",
+        _ if allows("integer") => "a positive whole number, without quotes",
         Node::Mapping(_) => "a single value, but found a mapping; join nested keys with dots",
         Node::Sequence => "a single value, but found a list; put quotes around it if it is text",
         Node::Boolean | Node::Count | Node::Scalar => return Ok(()),

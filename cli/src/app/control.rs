@@ -10,8 +10,8 @@ use super::api::request_id;
 use super::args::{
     DeleteArgs, DeleteSnapshotArgs, RollbackArgs, SnapshotArgs, StartArgs, StopArgs,
 };
-use super::json;
 use super::wait::{Command, has_succeeded};
+use super::{json, text};
 use crate::args::OutputFormat;
 use crate::terminal::notice;
 
@@ -52,6 +52,7 @@ pub async fn rollback(config: &Config, args: RollbackArgs) -> anyhow::Result<()>
         allow_repeated_output: args.allow_repeated_output,
     };
     let response = command.api.rollback_application(request).await?;
+    text::warn(&response.warnings);
     command.complete(response.operation).await
 }
 

@@ -90,6 +90,13 @@ impl Definition {
                     let message = format!("cannot read {}: {error}", path.display());
                     self.locate(SpecError::new(&["code"], message))
                 })?,
+            (_, _, Some(url)) if !url.to_string_lossy().starts_with("s3://") => {
+                let message = format!(
+                    "expected a path or an s3:// URL, but found {}",
+                    url.display()
+                );
+                return Err(self.locate(SpecError::new(&["code"], message)));
+            }
             _ => return Ok(Vec::new()),
         };
         let path = self.script_path().unwrap_or_else(|| self.path.clone());
@@ -156,7 +163,6 @@ impl Definition {
     }
 }
 
-/// The job manager reads such code, or says that it does not support the scheme.
 fn is_remote(location: &str) -> bool {
     location.contains("://") && !location.starts_with("file://")
 }

@@ -35,17 +35,17 @@ pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
     };
     let response = api.deploy_application(request).await;
     let response = response.map_err(|error| definition.explain(error))?;
-    for warning in &response.warnings {
-        notice(&format!("warning: {warning}"));
-    }
-    let fields = json::deployment(&response, args.dry_run);
+    text::warn(&response.warnings);
+    let fields = json::deployment(&name, &response, args.dry_run);
     let format = args.cluster.format;
-    if !args.dry_run {
-        announce(&name, &response);
-    } else if format == OutputFormat::Text {
-        writeln!(stdout(), "{}", text::dry_run(&name, &response))?;
+    if args.dry_run {
+        match format {
+            OutputFormat::Text => writeln!(stdout(), "{}", text::dry_run(&name, &response))?,
+            OutputFormat::Json => writeln!(stdout(), "{fields}")?,
+        }
         return Ok(());
     }
+    announce(&name, &response);
     let mut command = Command::with_api(api, name, format, args.wait);
     let operation = command.follow(response.operation).await?;
     command.report(operation, fields).await
@@ -90,6 +90,10 @@ fn announce(name: &str, response: &v1::DeployApplicationResponse) {
         Change::Policy => format!("Updating {name} to version {version} without a restart."),
         Change::Update | Change::Unspecified => format!("Updating {name} to version {version}."),
     });
+    // Without any state, every operator begins empty, which is no news.
+    if response.effects.iter().all(|it| it.action == "rebuild") {
+        return;
+    }
     for effect in response.effects.iter().filter(|it| it.action != "keep") {
         let v1::StateEffect {
             operator,

@@ -119,10 +119,11 @@ pub fn snapshot(snapshot: &v1::ApplicationSnapshot) -> Value {
     })
 }
 
-/// Without the name and the operation.
-pub fn deployment(response: &v1::DeployApplicationResponse, dry_run: bool) -> Value {
+pub fn deployment(name: &str, response: &v1::DeployApplicationResponse, dry_run: bool) -> Value {
     let effect = |effect: &v1::StateEffect| json!({ "operator": effect.operator, "action": effect.action, "reason": effect.reason });
     json!({
+        "name": name,
+        "operation": response.operation.as_ref().map(operation),
         "change": short(response.change().as_str_name()),
         "version": response.version,
         "dry_run": dry_run,

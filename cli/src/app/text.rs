@@ -12,7 +12,7 @@ use crate::jobs::state_name;
 use crate::listing::{fit, lines, table, time};
 use crate::status::units::{bytes, duration};
 use crate::status::wrap;
-use crate::terminal::Stream;
+use crate::terminal::{Stream, notice};
 
 const DEFAULT_COLUMNS: usize = 80;
 
@@ -33,8 +33,14 @@ pub fn wrapped(line: &str) -> String {
     wrap(&printable(line), Stream::Stderr.size().map(|it| it.columns))
 }
 
+pub fn warn(warnings: &[String]) {
+    for warning in warnings {
+        notice(&wrapped(&format!("warning: {warning}")));
+    }
+}
+
 pub fn applications(applications: &[v1::ApplicationSummary]) -> String {
-    let mut table = table(&["NAME", "STATUS", "HEALTH", "VERSION", "SLOTS", "LAG"]);
+    let mut table = table(&["NAME", "STATUS", "HEALTH", "VERSION", "PARALLELISM", "LAG"]);
     for summary in applications {
         let is_stopped = summary.status() == v1::ApplicationStatus::Ready;
         table.add_row([
@@ -53,7 +59,7 @@ pub fn applications(applications: &[v1::ApplicationSummary]) -> String {
             summary.lag_ms.map_or_else(dash, duration),
         ]);
     }
-    render(table, 0)
+    render_named(table)
 }
 
 pub fn status(response: &v1::GetApplicationResponse) -> String {
@@ -61,44 +67,8 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
     let version = response.version.clone().unwrap_or_default();
     let spec = version.spec.unwrap_or_default();
     let health = summary.health.clone().unwrap_or_default();
-    let ago = |ms: i64| {
-        let age_ms = u64::try_from(response.now_ms.saturating_sub(ms)).unwrap_or(0);
-        format!("{} ago", duration(age_ms))
-    };
-    let snapshot = response.latest_snapshot.as_ref();
-    let snapshot = snapshot.map(|it| {
-        format!(
-            "{}, {}, {}",
-            it.name,
-            bytes(it.state_bytes),
-            ago(it.created_ms)
-        )
-    });
-    let job = response.job.clone().unwrap_or_default();
-    let checkpoints = job.checkpoints.iter().filter(|it| !it.savepoint);
-    let checkpoint = checkpoints.max_by_key(|it| it.checkpoint_id);
-    let checkpoint = checkpoint.map(|it| {
-        format!(
-            "{}, {}, {}",
-            it.checkpoint_id,
-            bytes(it.state_bytes),
-            ago(it.completed_ms)
-        )
-    });
-    let schedule = spec.snapshots.as_ref().map(|it| it.schedule.as_str());
-    let schedule = schedule.filter(|it| !it.is_empty());
-    let schedule = schedule.map(|it| format!("{it} (UTC), keeps {}", spec.snapshots_kept()));
-    let operation = response.operation.clone().unwrap_or_default();
-    let latest = response.operation.as_ref();
-    let latest = latest.map(|it| {
-        format!(
-            "{}, {}, began {}",
-            title(it),
-            result(it),
-            ago(it.started_ms)
-        )
-    });
-    let fields = [
+    let job = response.job.as_ref().and_then(|it| it.job.as_ref());
+    let mut fields = vec![
         ("description", spec.description.clone()),
         ("managed by", summary.owner.clone()),
         ("health", words(condition_name(&health))),
@@ -108,21 +78,59 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
         ("code", spec.code.clone()),
         ("parallelism", parallelism(&summary, &spec)),
         ("autoscaler", response.autoscaling.clone()),
-        ("job", job.job.as_ref().map(job_line).unwrap_or_default()),
-        ("latest checkpoint", checkpoint.unwrap_or_default()),
-        ("latest snapshot", snapshot.unwrap_or_default()),
-        ("snapshot schedule", schedule.unwrap_or_default()),
-        ("latest operation", latest.unwrap_or_default()),
-        ("  step", current_step(&operation)),
-        ("  error", operation.error),
+        ("job", job.map(job_line).unwrap_or_default()),
     ];
+    fields.extend(backups(response, &spec));
+    if let Some(operation) = &response.operation {
+        let (title, result) = (title(operation), result(operation));
+        let began = ago(response, operation.started_ms);
+        fields.extend([
+            (
+                "latest operation",
+                format!("{title}, {result}, began {began}"),
+            ),
+            ("  step", current_step(operation)),
+            ("  error", operation.error.clone()),
+        ]);
+    }
     let columns = Stream::Stdout.size().map(|size| size.columns);
     let fields = fields.into_iter().filter(|(_, value)| !value.is_empty());
     let fields = fields.map(|(label, value)| format!("{label}: {}", printable(&value)));
     let all = std::iter::once(headline(&summary)).chain(fields);
-    all.map(|line| wrap(&line, columns))
-        .collect::<Vec<_>>()
-        .join("\n")
+    Vec::from_iter(all.map(|line| wrap(&line, columns))).join("\n")
+}
+
+fn backups(
+    response: &v1::GetApplicationResponse,
+    spec: &v1::ApplicationSpec,
+) -> Vec<(&'static str, String)> {
+    let describe = |name: &str, size, ms| format!("{name}, {}, {}", bytes(size), ago(response, ms));
+    let mut fields = Vec::new();
+    let checkpoints = response.job.iter().flat_map(|job| &job.checkpoints);
+    let checkpoints = checkpoints.filter(|it| !it.savepoint);
+    if let Some(it) = checkpoints.max_by_key(|it| it.checkpoint_id) {
+        let id = it.checkpoint_id.to_string();
+        fields.push((
+            "latest checkpoint",
+            describe(&id, it.state_bytes, it.completed_ms),
+        ));
+    }
+    if let Some(it) = &response.latest_snapshot {
+        fields.push((
+            "latest snapshot",
+            describe(&it.name, it.state_bytes, it.created_ms),
+        ));
+    }
+    if let Some(it) = spec.snapshots.as_ref().filter(|it| !it.schedule.is_empty()) {
+        let schedule = format!("{} (UTC), keeps {}", it.schedule, spec.snapshots_kept());
+        fields.push(("snapshot schedule", schedule));
+    }
+    fields
+}
+
+fn ago(response: &v1::GetApplicationResponse, time_ms: i64) -> String {
+    let age_ms = u64::try_from(response.now_ms.saturating_sub(time_ms)).unwrap_or(0);
+    format!("{} ago", duration(age_ms))
 }
 
 fn parallelism(summary: &v1::ApplicationSummary, spec: &v1::ApplicationSpec) -> String {
@@ -193,7 +201,7 @@ pub fn history(response: &v1::GetHistoryResponse) -> String {
     for operation in &response.operations {
         let took = u64::try_from(operation.ended_ms.saturating_sub(operation.started_ms));
         let mut details = vec![title(operation)];
-        if !operation.requested_by.is_empty() {
+        if !["", "anonymous"].contains(&operation.requested_by.as_str()) {
             details[0] += &format!(" by {}", operation.requested_by);
         }
         details.extend(
@@ -246,7 +254,7 @@ pub fn snapshots(snapshots: &[v1::ApplicationSnapshot]) -> String {
             },
         ]);
     }
-    render(table, 0)
+    render_named(table)
 }
 
 pub fn dry_run(name: &str, response: &v1::DeployApplicationResponse) -> String {
@@ -286,6 +294,14 @@ fn render(mut table: Table, wrapping: usize) -> String {
         u16::try_from(columns).unwrap_or(u16::MAX),
     );
     lines(table).join("\n")
+}
+
+/// For a table that begins with names. They stay whole in a pipe, where scripts look for them.
+fn render_named(table: Table) -> String {
+    match Stream::Stdout.size() {
+        Some(_) => render(table, 0),
+        None => lines(table).join("\n"),
+    }
 }
 
 /// `RESTART_LOOP` as `restart loop`.

@@ -126,27 +126,30 @@ impl Command {
         operation: Option<v1::ApplicationOperation>,
         mut fields: Value,
     ) -> anyhow::Result<()> {
-        let failure = operation.as_ref().and_then(|it| failure(&self.name, it));
+        let name = self.name.clone();
+        let json = operation.as_ref().map(json::operation);
+        let operation = operation.unwrap_or_default();
+        let outcome = match failure(&name, &operation) {
+            Some(failure) => Err(failure),
+            None => self.outcome(&operation).await,
+        };
         if self.format == OutputFormat::Json {
-            fields["name"] = self.name.clone().into();
-            fields["operation"] = operation.as_ref().map(json::operation).into();
+            fields["name"] = name.into();
+            fields["operation"] = json.into();
             writeln!(stdout(), "{fields}")?;
-        } else if failure.is_none() {
-            let outcome = self.outcome(operation.unwrap_or_default()).await?;
+        } else if let Ok(outcome) = &outcome {
             writeln!(stdout(), "{outcome}")?;
         }
-        failure.map_or(Ok(()), Err)
+        outcome.map(drop)
     }
 
-    async fn outcome(&mut self, operation: v1::ApplicationOperation) -> anyhow::Result<String> {
+    /// Fails if the job that the operation has started has failed already.
+    async fn outcome(&mut self, operation: &v1::ApplicationOperation) -> anyhow::Result<String> {
         let (name, snapshot) = (&self.name, &operation.snapshot);
         let suffix = match (operation.status(), operation.kind()) {
             (Status::InProgress, kind) => {
-                let kind = text::kind(kind);
-                return Ok(format!(
-                    "{name}: {kind} in progress (operation {})",
-                    operation.id
-                ));
+                let (kind, id) = (text::kind(kind), operation.id);
+                return Ok(format!("{name}: {kind} in progress (operation {id})"));
             }
             (_, Kind::Delete) => return Ok(format!("{name}: deleted")),
             (_, Kind::DeleteSnapshot) => return Ok(format!("{name}: deleted snapshot {snapshot}")),
@@ -154,8 +157,13 @@ impl Command {
             _ => String::new(),
         };
         let call = async |api: &mut Api| api.application(name).await;
-        let summary = self.api.through_outage(call).await?.application;
-        Ok(text::headline(&summary.unwrap_or_default()) + &suffix)
+        let response = self.api.through_outage(call).await?;
+        let job = response.job.and_then(|it| it.job).unwrap_or_default();
+        let is_new = has_succeeded(operation) && job.submitted_ms >= operation.started_ms;
+        if is_new && job.state() == v1::JobState::Failed {
+            anyhow::bail!("{name} started, but its job has failed: {}", job.error);
+        }
+        Ok(text::headline(&response.application.unwrap_or_default()) + &suffix)
     }
 }
 
@@ -165,7 +173,7 @@ pub fn has_succeeded(operation: &v1::ApplicationOperation) -> bool {
 
 fn failure(name: &str, operation: &v1::ApplicationOperation) -> Option<anyhow::Error> {
     let outcome = match operation.status() {
-        Status::InProgress | Status::Successful => return None,
+        Status::Unspecified | Status::InProgress | Status::Successful => return None,
         Status::Cancelled => "was cancelled".to_owned(),
         _ if operation.rolled_back => {
             format!(
@@ -173,7 +181,7 @@ fn failure(name: &str, operation: &v1::ApplicationOperation) -> Option<anyhow::E
                 operation.from_version
             )
         }
-        Status::Failed | Status::Unspecified => "failed".to_owned(),
+        Status::Failed => "failed".to_owned(),
     };
     let kind = text::kind(operation.kind());
     Some(match operation.error.as_str() {

@@ -3,6 +3,7 @@
 //! - Every `sql` block is planned in this process, which opens no connection and starts no job.
 //! - If `Output:` and a `text` block follow, the block is also run and its rows are compared.
 //!   Earlier runnable INSERTs of the page run first, so that a page can write its sample data.
+//! - A `sql application` block uses runtime properties, and is not planned here.
 //! - Each line of a `sql refused` block must be rejected as unsupported.
 
 use std::path::Path;
@@ -167,13 +168,13 @@ fn sql_examples_plan_and_print_their_output() {
 }
 
 #[test]
-fn the_readme_shows_the_example_file() {
-    let file = std::fs::read_to_string(repository().join("examples/top.sql")).unwrap();
+fn the_readme_shows_the_example_files() {
     let blocks = Page::read("README.md").blocks;
-    let index = blocks.iter().position(|block| block.code == file);
-    let output = &blocks[index.expect("README.md must contain examples/top.sql") + 1];
-    assert!(is_output(output), "the example's output must follow it");
-    assert!(output.code.lines().all(|line| line.len() <= 80));
+    for path in ["examples/orders.yaml", "examples/orders.sql"] {
+        let file = std::fs::read_to_string(repository().join(path)).unwrap();
+        let is_shown = blocks.iter().any(|block| block.code == file);
+        assert!(is_shown, "README.md must contain {path}");
+    }
 }
 
 #[test]

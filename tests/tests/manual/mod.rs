@@ -1,5 +1,6 @@
 //! Checks the manual: links, anchors, SQL examples and the keys in the settings reference.
 
+mod application;
 mod examples;
 mod links;
 mod output;
