@@ -1,7 +1,7 @@
 //! The lifetime of the local copies of checkpoint files, one directory per job.
 //!
 //! Copies only save a download, so deleting them is always safe. They are deleted when their job
-//! ends. Those of a job that runs elsewhere are deleted after an hour, or when space is short.
+//! ends, unless the next job of its application inherits them. Those of a job that runs elsewhere are deleted after an hour, or when space is short.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -26,6 +26,9 @@ const ASK_EVERY: Duration = Duration::from_secs(5);
 const KEPT_FOR: Duration = Duration::from_secs(3600);
 /// Long enough for a job that restarts on this task manager.
 const KEPT_IF_SHORT: Duration = Duration::from_secs(10);
+
+/// Long enough for the next job of an application to be deployed.
+const KEPT_FOR_HEIR: Duration = Duration::from_secs(3);
 
 /// The copies of all jobs.
 pub struct Copies {
@@ -53,6 +56,15 @@ impl Copies {
     pub fn release(&self, job: &JobId) -> PathBuf {
         self.opened.lock().remove(job);
         self.folder_of(job)
+    }
+
+    /// Passes the copies of a job that is not here to one that restores its snapshot. Their names
+    /// are unique and their checksums are compared, so a wrong copy is never used.
+    pub fn inherit(&self, from: &JobId, to: &JobId) {
+        // The rename fails if there are no copies, or if the heir has its own.
+        if from != to && std::fs::rename(self.folder_of(from), self.folder_of(to)).is_ok() {
+            self.opened.lock().remove(from);
+        }
     }
 
     fn folder_of(&self, job: &JobId) -> PathBuf {
@@ -86,6 +98,12 @@ impl Unused {
         let expired = self.0.iter().filter(|(_, since)| now - **since >= kept_for);
         expired.map(|(job, _)| job.clone()).collect()
     }
+
+    fn has_lasted(&self, job: &JobId, now: Instant, duration: Duration) -> bool {
+        self.0
+            .get(job)
+            .is_some_and(|since| now - *since >= duration)
+    }
 }
 
 /// Deletes unused copies, for as long as it is polled.
@@ -102,6 +120,7 @@ pub async fn evict(node: Arc<Node>) {
         jobs.retain(|job| !node.has_job(job));
         let now = Instant::now();
         let mut doomed = unused.expired(&jobs, now, is_short);
+        jobs.retain(|job| unused.has_lasted(job, now, KEPT_FOR_HEIR));
         if !jobs.is_empty() && now >= ask_at {
             ask_at = now + ASK_EVERY;
             doomed.extend(ended(&node, &jobs).await.unwrap_or_default());

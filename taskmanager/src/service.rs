@@ -166,6 +166,12 @@ impl TaskManagerControl for Service {
     async fn deploy(&self, request: Request<v1::DeployRequest>) -> Answer<v1::DeployResponse> {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "deploy")?;
+        let manifest = request.restore.as_ref().and_then(|it| it.manifest.as_ref());
+        if let Some(writer) = manifest.and_then(|it| it.job_id.parse().ok())
+            && !self.node.has_job(&writer)
+        {
+            self.node.all_copies.inherit(&writer, &key.job);
+        }
         let deployed = self.node.deploy(key, request).await;
         deployed.map_err(|error| status_of(&error))?;
         Ok(Response::new(v1::DeployResponse {}))
@@ -278,11 +284,16 @@ impl TaskManagerControl for Service {
     }
 
     async fn finish(&self, request: Request<v1::FinishRequest>) -> Answer<v1::FinishResponse> {
-        let key = self.command(request.into_inner().fence.as_ref(), "finish")?;
+        let request = request.into_inner();
+        let key = self.command(request.fence.as_ref(), "finish")?;
         self.commit_without_checkpoint(&key).await?;
         let regions = self.node.regions(&key);
         let kept = BTreeSet::new();
-        self.node.end(&key, &kept, Ending::Finished).await;
+        let ending = match request.keep_local_copies {
+            true => Ending::Suspended,
+            false => Ending::Finished,
+        };
+        self.node.end(&key, &kept, ending).await;
         let statuses = regions.iter().flat_map(|region| region.status().subtasks);
         let subtasks = statuses.collect();
         Ok(Response::new(v1::FinishResponse { subtasks }))

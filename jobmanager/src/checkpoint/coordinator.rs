@@ -90,6 +90,11 @@ impl Coordinator {
         self.hasten();
     }
 
+    /// The next periodic checkpoint is due at this time, if there are any.
+    pub fn postpone(&mut self, until_ms: i64) {
+        self.due_ms = self.due_ms.map(|_| until_ms);
+    }
+
     /// No periodic ones from here on: the job is about to end.
     pub fn stop_periodic(&mut self) {
         self.due_ms = None;
@@ -411,6 +416,9 @@ impl Coordinator {
             Purpose::Savepoint { ticket, .. } => {
                 out.push(Request::Answer(ticket, Err(reason)));
                 None
+            }
+            Purpose::Stop { base } if base.is_empty() => {
+                Some(format!("the final checkpoint failed: {reason}"))
             }
             Purpose::Stop { .. } => Some(format!("stop with savepoint failed: {reason}")),
             Purpose::Final => {

@@ -183,7 +183,7 @@ pub async fn choose_restore(
     };
     let refused =
         |reason: &dyn std::fmt::Display| format!("cannot start from {submitted}: {reason}");
-    let mut from = open_savepoint(s3, submitted)
+    let mut from = open_named(s3, submitted, verify)
         .await
         .map_err(|error| (refused(&error), !error.is_damage()))?;
     let graph = job.graph.clone().unwrap_or_default();
@@ -228,8 +228,16 @@ async fn open(
 
 /// Opens what a user named. Its files are verified.
 pub async fn open_savepoint(s3: &S3Config, path: &str) -> Result<v1::RestoreFrom, SnapshotError> {
+    open_named(s3, path, Verify::Checksums).await
+}
+
+async fn open_named(
+    s3: &S3Config,
+    path: &str,
+    verify: Verify,
+) -> Result<v1::RestoreFrom, SnapshotError> {
     let located = locate(path, s3).await?;
-    let manifest = examine(&located.base, &located.candidate, Verify::Checksums).await?;
+    let manifest = examine(&located.base, &located.candidate, verify).await?;
     Ok(v1::RestoreFrom {
         base: located.base.url().to_owned(),
         manifest: Some(manifest),

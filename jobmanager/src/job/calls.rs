@@ -86,10 +86,13 @@ pub(super) fn of(
                 Ok(Some(Input::Prepared(number)))
             })
         }
-        Action::Finish => Box::pin(async move {
-            let result = io::finish(&leader.task_managers, &attempt, base.is_empty()).await;
-            Ok(Some(Input::Finished(number, result)))
-        }),
+        Action::Finish => {
+            let (flushes, keeps_copies) = (base.is_empty(), context.has_successor);
+            Box::pin(async move {
+                let finished = io::finish(&leader.task_managers, &attempt, flushes, keeps_copies);
+                Ok(Some(Input::Finished(number, finished.await)))
+            })
+        }
         Action::Checkpoint(request) => {
             let (graph, commits) = (Arc::clone(&context.graph), context.is_transactional);
             Box::pin(async move {

@@ -1,13 +1,14 @@
 //! Carries out what a job asks for: one task a job, whose calls and log entries run beside it and come back as inputs.
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
-use tokio::time::MissedTickBehavior;
+use tokio::time::Instant;
 use weir_common::ids::JobId;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
@@ -16,7 +17,7 @@ use super::Job;
 use super::action::{Action, Input, Output};
 use super::calls::{self, Gone, Outgoing};
 use super::status::JobStatus;
-use crate::checkpoint::coordinator::Ticket;
+use crate::checkpoint::coordinator::{Event, Ticket};
 use crate::checkpoint::storage;
 use crate::error::Undelivered;
 use crate::leadership::Leadership;
@@ -29,6 +30,7 @@ const MAILBOX: usize = 4096;
 /// How long a sender waits for room among them: less than a task manager waits for its answer.
 const SEND_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 10_000 });
 const TICK: Duration = Duration::from_millis(20);
+const QUIET_TICK_MAX: Duration = Duration::from_millis(250);
 /// Before a job is read again whose entry has an unknown fate.
 const RELOAD_DELAY: Duration = Duration::from_millis(500);
 /// How long a user's request waits for a new leader to hear of the job's subtasks, which tell it with their next heartbeats.
@@ -124,6 +126,8 @@ enum Course {
 pub struct Driver {
     leader: Arc<Leadership>,
     job_id: JobId,
+    /// Empty for a plain job.
+    application: String,
     checkpoint_base: String,
     mailbox: mpsc::Receiver<Message>,
     status: watch::Sender<JobStatus>,
@@ -148,6 +152,7 @@ impl Driver {
             leader,
             checkpoint_base: storage::base_of(&record.checkpoint_directory, &job_id),
             job_id,
+            application: record.application.clone(),
             mailbox,
             status,
             calls: JoinSet::new(),
@@ -201,6 +206,13 @@ impl Driver {
             }
         }
         self.answer_all();
+        self.wake_application();
+    }
+
+    fn wake_application(&self) {
+        if !self.application.is_empty() {
+            self.leader.applications.wake(&self.application);
+        }
     }
 
     /// Those that the log names, and no others that were found for an attempt that it does not have.
@@ -226,8 +238,7 @@ impl Driver {
     async fn drive(&mut self, job: &mut Job) -> Course {
         let mut resources = self.leader.resources();
         resources.mark_changed();
-        let mut tick = tokio::time::interval(TICK);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = pin!(tokio::time::sleep(Duration::ZERO));
         loop {
             let input = tokio::select! {
                 message = self.mailbox.recv() => match message {
@@ -250,13 +261,24 @@ impl Driver {
                     let open = self.leader.members.lock().open_to(job.context().applicant());
                     Input::Resources(open)
                 }
-                _ = tick.tick() => Input::Tick,
+                () = &mut tick => Input::Tick,
             };
             let is_tick = matches!(input, Input::Tick);
+            if matches!(
+                input,
+                Input::Recorded(..) | Input::Checkpoint(_, Event::Recorded { .. })
+            ) {
+                self.wake_application();
+            }
             let actions = job.step(self.leader.monotonic_ms(), rand::random(), input);
             match self.carry_out(job, actions, is_tick) {
                 Course::On => {}
                 course => return course,
+            }
+            // Any other input may start something that the next tick continues.
+            let due = Instant::now() + if is_tick { tick_interval(job) } else { TICK };
+            if is_tick || due < tick.deadline() {
+                tick.as_mut().reset(due);
             }
         }
     }
@@ -291,7 +313,7 @@ impl Driver {
             match action {
                 Action::AllocateSlots(wanted) => {
                     let context = job.context();
-                    let (former, kept) = (&context.slots, context.kept.slots());
+                    let (former, kept) = (context.former_slots(), context.kept.slots());
                     let mut members = self.leader.members.lock();
                     let allocated = members.allocate(context.applicant(), wanted, former, kept);
                     drop(members);
@@ -390,6 +412,16 @@ impl Driver {
         for (_, reply) in self.savepoints.drain() {
             let _ = reply.send(Err(why.clone()));
         }
+    }
+}
+
+/// A job that only waits for its next checkpoint needs few ticks, and there may be hundreds.
+fn tick_interval(job: &Job) -> Duration {
+    let checkpoint = job.context().graph.checkpoint.as_ref();
+    match checkpoint.map_or(0, |it| it.interval_ms) {
+        _ if !job.is_quiet() => TICK,
+        0 => QUIET_TICK_MAX,
+        interval_ms => Duration::from_millis(interval_ms / 40).clamp(TICK, QUIET_TICK_MAX),
     }
 }
 

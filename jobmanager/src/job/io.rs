@@ -314,6 +314,7 @@ pub async fn finish(
     pool: &TaskManagers,
     attempt: &Attempt,
     flushes: bool,
+    keep_local_copies: bool,
 ) -> Result<Vec<v1::SubtaskStatus>, String> {
     let timeout = match flushes {
         true => FLUSH_TIMEOUT,
@@ -325,6 +326,7 @@ pub async fn finish(
         .on_all(|_, address| async move {
             let request = v1::FinishRequest {
                 fence: Some(attempt.fence.clone()),
+                keep_local_copies,
             };
             let mut client = pool.client(address)?;
             let answer = call("Finish", timeout, client.finish(request)).await?;

@@ -15,6 +15,7 @@ mod io;
 mod kept;
 pub mod placement;
 mod prepare;
+mod probation;
 mod relocation;
 mod snapshots;
 pub mod states;
@@ -91,6 +92,12 @@ pub struct Context {
     ///
     /// [`Restore::needs_checkpoint`]: crate::checkpoint::storage::Restore::needs_checkpoint
     needs_checkpoint: bool,
+    /// Keeps the job from committing while its application can still roll it back.
+    first_checkpoint_delay_ms: i64,
+    /// The job belongs to an application, whose next job may restore its last checkpoint.
+    has_successor: bool,
+    /// Where the job before it ran, and left local copies of its state.
+    preferred_slots: Vec<v1::SlotPlace>,
     /// How often [`Action::TearDown`] was asked for and is not done.
     tear_downs: u32,
     /// What runs on while the rest of the job starts anew; nothing while all of it runs.
@@ -183,6 +190,14 @@ impl Context {
         self.kept.lose(&self.slots, hit)
     }
 
+    /// The slots that the next attempt should get if they are free.
+    pub fn former_slots(&self) -> &[v1::SlotPlace] {
+        match self.attempt {
+            0 => &self.preferred_slots,
+            _ => &self.slots,
+        }
+    }
+
     /// Slots of what runs on after a failure.
     pub fn slots_kept(&self) -> &[v1::SlotPlace] {
         self.slots.get(..self.kept.slots()).unwrap_or_default()
@@ -233,7 +248,17 @@ impl Job {
             attempt: record.attempt,
             slots: Arc::new(Placement::new(record.slots.clone())),
             deployed: record.attempt > 0,
-            verify: Verify::Checksums,
+            // An application has no older state to fall back to, and its output is paused.
+            verify: match record.pinned && record.attempt == 0 {
+                true => Verify::Sizes,
+                false => Verify::Checksums,
+            },
+            first_checkpoint_delay_ms: match record.checkpoints.is_empty() {
+                true => adaptive::milliseconds(record.first_checkpoint_delay_ms),
+                false => 0,
+            },
+            has_successor: record.pinned,
+            preferred_slots: record.preferred_slots.clone(),
             tear_downs: 0,
             kept: Kept::default(),
             rescaling: false,
@@ -269,6 +294,11 @@ impl Job {
             self.state = Some(state.on(&mut self.context, input));
         }
         std::mem::take(&mut self.context.out)
+    }
+
+    /// Whether it runs with no snapshot in progress.
+    pub fn is_quiet(&self) -> bool {
+        matches!(&self.state, Some(State::Running(running)) if running.is_quiet())
     }
 
     /// What an observer sees.

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weir_common::backoff::Backoff;
+use weir_common::config::S3Config;
 use weir_common::ids::{CheckpointId, JobId};
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
-use weir_snapshot::SnapshotError;
 use weir_snapshot::store::CALL_TIMEOUT;
+use weir_snapshot::{SnapshotError, Store};
 
 use super::Leadership;
 use crate::checkpoint::storage;
@@ -118,6 +119,9 @@ impl Leadership {
             if !leader.has_swept(&job, &base).await {
                 return;
             }
+            if job.cleaning && !job.application.is_empty() {
+                remove_if_empty(&leader.s3, &base).await;
+            }
             tokio::time::sleep(LATE_WRITES).await;
             if !leader.has_swept(&job, &base).await || !job.cleaning {
                 return;
@@ -132,7 +136,13 @@ impl Leadership {
     /// Sweeps after an ended job. False if a retained checkpoint is damaged.
     async fn has_swept(&self, job: &v1::JobRecord, base: &str) -> bool {
         let what = format!("unused checkpoint files under {base}");
-        let sweep = || storage::sweep(&self.s3, job, base);
+        let sweep = || async {
+            match storage::sweep(&self.s3, job, base).await {
+                // Its application has released or deleted the checkpoints meanwhile.
+                Err(SnapshotError::NotFound { .. }) if job.pinned => Ok(0),
+                swept => swept,
+            }
+        };
         delete_owed(&job.job_id, &what, sweep).await.is_some()
     }
 
@@ -144,6 +154,15 @@ impl Leadership {
             failures = failures.saturating_add(1);
             tokio::time::sleep(OWED.delay_jittered(failures)).await;
         }
+    }
+}
+
+/// An application's jobs would otherwise leave one empty directory each.
+async fn remove_if_empty(s3: &S3Config, base: &str) {
+    if let Ok(store) = Store::open(base, s3)
+        && let Some(folder) = store.local_folder()
+    {
+        let _ = tokio::fs::remove_dir(folder).await;
     }
 }
 

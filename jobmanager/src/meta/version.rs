@@ -15,7 +15,8 @@ use super::MetaState;
 
 /// The version of a cluster that has never raised it, and of a process that reports none.
 pub const FIRST_CLUSTER_VERSION: u32 = 1;
-/// Adds job graph format 2, request digests, `JobRecord.restored_from` and fallbacks.
+/// Adds job graph format 2, request digests, `JobRecord.restored_from`, fallbacks, applications
+/// and the shared catalog.
 pub const CLUSTER_VERSION_2: u32 = 2;
 /// The newest cluster version that this build supports.
 pub const MAX_CLUSTER_VERSION: u32 = CLUSTER_VERSION_2;
@@ -85,6 +86,19 @@ pub fn required_version(command: &Command) -> u32 {
             jobs.iter().map(required_by_job).fold(digest, u32::max)
         }
         Command::RaiseClusterVersion(v1::RaiseClusterVersionCommand { version }) => *version,
+        Command::ChangeApplication(v1::ChangeApplicationCommand {
+            change: _,
+            job,
+            first_checkpoint_delay_ms: _,
+        }) => job
+            .iter()
+            .map(required_by_job)
+            .fold(CLUSTER_VERSION_2, u32::max),
+        Command::UpdateCatalog(v1::UpdateCatalogCommand {
+            request_id: _,
+            expected_revision: _,
+            changes: _,
+        }) => CLUSTER_VERSION_2,
         Command::StartAttempt(v1::StartAttemptCommand {
             job_id: _,
             attempt: _,
@@ -270,6 +284,12 @@ mod tests {
         };
         let mut fallback = command::at(0, Command::StartAttempt(start));
         assert_eq!(state.stamp(&mut fallback), too_low);
+        for new in [
+            Command::ChangeApplication(Default::default()),
+            Command::UpdateCatalog(Default::default()),
+        ] {
+            assert_eq!(state.stamp(&mut command::at(0, new)), too_low);
+        }
         for format in [0, 1] {
             let mut entry = submission(format, b"");
             state.stamp(&mut entry).unwrap();

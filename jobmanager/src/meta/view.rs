@@ -30,6 +30,9 @@ pub struct MetaState {
     /// Job managers by id; changed by Raft's own entries, not by commands.
     pub members: BTreeMap<u64, v1::JobManagerMember>,
     pub(super) jobs: BTreeMap<String, Arc<v1::JobRecord>>,
+    pub(super) applications: BTreeMap<String, Arc<v1::ApplicationRecord>>,
+    /// The shared catalog.
+    pub catalog: Arc<v1::CatalogRecord>,
     /// 0 until the version is first raised.
     pub(super) cluster_version: u32,
 }
@@ -66,6 +69,16 @@ impl MetaState {
         self.jobs.values()
     }
 
+    /// An application by its name.
+    pub fn application(&self, name: &str) -> Option<Arc<v1::ApplicationRecord>> {
+        self.applications.get(name).cloned()
+    }
+
+    /// All applications, ordered by name.
+    pub fn applications(&self) -> impl Iterator<Item = &Arc<v1::ApplicationRecord>> {
+        self.applications.values()
+    }
+
     /// The jobs that a submission made. An empty request ID matches none.
     pub fn jobs_of_request(&self, request_id: &str) -> Vec<Arc<v1::JobRecord>> {
         self.jobs
@@ -81,6 +94,8 @@ impl MetaState {
             format_version: self.cluster_version(),
             jobs: self.jobs.values().map(|job| (**job).clone()).collect(),
             members: self.members.values().cloned().collect(),
+            applications: self.applications().map(|it| (**it).clone()).collect(),
+            catalog: (self.catalog.revision > 0).then(|| (*self.catalog).clone()),
         }
         .encode_to_vec()
     }
@@ -98,6 +113,12 @@ impl MetaState {
         };
         Ok(Self {
             cluster_version,
+            applications: snapshot
+                .applications
+                .into_iter()
+                .map(|application| (application.name.clone(), Arc::new(application)))
+                .collect(),
+            catalog: Arc::new(snapshot.catalog.unwrap_or_default()),
             members: snapshot
                 .members
                 .into_iter()

@@ -312,7 +312,10 @@ impl Worker {
     }
 
     pub async fn finish(&self, fence: v1::Fence) -> Result<(), Status> {
-        let request = v1::FinishRequest { fence: Some(fence) };
+        let request = v1::FinishRequest {
+            fence: Some(fence),
+            keep_local_copies: false,
+        };
         self.client.clone().finish(request).await.map(|_| ())
     }
 }

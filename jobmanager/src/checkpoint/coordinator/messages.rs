@@ -34,7 +34,7 @@ pub enum Purpose {
     },
     /// A user wants the job to end behind one.
     Stop {
-        /// The savepoint's own folder.
+        /// The savepoint's own folder. Empty: the job ends behind a checkpoint.
         base: String,
     },
 }
@@ -53,13 +53,9 @@ impl Purpose {
 
     /// What it is on the object store.
     pub fn kind(&self) -> v1::SnapshotKind {
-        match self {
-            Self::Savepoint { .. } | Self::Stop { .. } => v1::SnapshotKind::Savepoint,
-            Self::Periodic
-            | Self::Final
-            | Self::Rescale
-            | Self::Relocate
-            | Self::AfterSavepoint { .. } => v1::SnapshotKind::Checkpoint,
+        match self.savepoint_base() {
+            "" => v1::SnapshotKind::Checkpoint,
+            _ => v1::SnapshotKind::Savepoint,
         }
     }
 

@@ -118,7 +118,10 @@ impl Reattaching {
         if self.recorded == v1::JobState::Stopping {
             let (base, request_id) = self.stop;
             // The old leader may have written a manifest into its folder: this one takes another.
-            let base = format!("{base}-{}", self.last_allocated_id + 1);
+            let base = match base.is_empty() {
+                true => base,
+                false => format!("{base}-{}", self.last_allocated_id + 1),
+            };
             return Stopping::resume(context, running, base, request_id);
         }
         running.after_report(context)

@@ -12,6 +12,7 @@ use super::{
 use crate::checkpoint::coordinator::{Coordinator, Event, Purpose, Request, Settings, Ticket};
 use crate::job::adaptive::ScaleUp;
 use crate::job::execution::{SILENT_HEARTBEATS, subtasks_of};
+use crate::job::probation::Probation;
 use crate::job::relocation::{self, Relocation};
 use crate::meta::command;
 use crate::parallelism::Rescale;
@@ -21,6 +22,7 @@ use crate::parallelism::Rescale;
 pub struct Running {
     pub(super) execution: Execution,
     pub(super) coordinator: Coordinator,
+    probation: Option<Probation>,
     ending: bool,
     /// What the checkpoint is for that is wanted or under way.
     next: Option<Change>,
@@ -85,9 +87,14 @@ impl Running {
         if std::mem::take(&mut context.needs_checkpoint) {
             coordinator.require_checkpoint();
         }
+        let probation = Probation::begin(context);
+        if let Some(probation) = &probation {
+            coordinator.postpone(probation.latest_ms);
+        }
         Self {
             execution,
             coordinator,
+            probation,
             ending: false,
             next: None,
             is_bringing: false,
@@ -133,6 +140,10 @@ impl Running {
             Change::Slots => "is scaling to the available slots",
         };
         Some(format!("the job {moves}; try again when that is complete"))
+    }
+
+    pub(in crate::job) fn is_quiet(&self) -> bool {
+        self.probation.is_none() && self.coordinator.progress().is_none()
     }
 
     /// What a user wants it to be rescaled to, if that is under way.
@@ -188,6 +199,11 @@ impl Running {
     }
 
     pub(super) fn on(mut self, context: &mut Context, input: Input) -> State {
+        let probation = self.probation.as_ref();
+        if let Some(due_ms) = probation.and_then(|it| it.end_after(&input, context.now_ms)) {
+            self.coordinator.postpone(due_ms);
+            self.probation = None;
+        }
         let result = match input {
             Input::Tick => return self.tick(context),
             Input::Checkpoint(attempt, event) if attempt == context.attempt => {

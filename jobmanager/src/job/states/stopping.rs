@@ -1,5 +1,7 @@
 //! STOPPING: a savepoint is taken with the sources stopped behind it; when it is complete and committed, the job ends.
 //!
+//! The job of an application has no savepoint directory here, and stops at a checkpoint instead.
+//!
 //! A failure before that means the job goes on: it is restarted from its newest checkpoint, and who wanted it stopped is told.
 
 use super::finished::Finished;
@@ -60,8 +62,16 @@ impl Stopping {
         }
     }
 
-    fn begin(self, context: &mut Context) -> State {
+    fn begin(mut self, context: &mut Context) -> State {
         let base = self.base.clone();
+        if base.is_empty() {
+            // The sources still run during this one, and it leaves little for the final checkpoint.
+            let ahead = Event::Wanted(Purpose::Periodic);
+            let requests = self.coordinator.step(context.now_ms, ahead);
+            if let Course::Failed(failure) = carry_out(context, requests) {
+                return self.failed(context, failure);
+            }
+        }
         self.coordinate(context, Event::Wanted(Purpose::Stop { base }))
     }
 

@@ -28,7 +28,11 @@ pub(super) fn apply(
         job.error = command.error.clone();
     }
     job.subtasks.clone_from(&command.subtasks);
-    job.cleaning = !keeps_checkpoints(job, wanted) && !job.checkpoint_directory.is_empty();
+    let keeps = job.pinned || keeps_checkpoints(job, wanted);
+    job.cleaning = !keeps && !job.checkpoint_directory.is_empty();
+    if job.pinned && !job.slots.is_empty() {
+        job.preferred_slots.clone_from(&job.slots);
+    }
     if is_version_2 {
         job.end_number = last_end.unwrap_or_default() + 1;
         job.vertices = vertices::of(job);
@@ -56,7 +60,7 @@ fn forget_oldest(state: &mut MetaState) {
     let mut ended: Vec<(u64, i64, String)> = state
         .jobs
         .values()
-        .filter(|job| has_ended(job.state()) && !job.cleaning)
+        .filter(|job| has_ended(job.state()) && !job.cleaning && !job.pinned)
         .map(|job| (job.end_number, job.ended_ms, job.job_id.clone()))
         .collect();
     ended.sort();

@@ -1,6 +1,7 @@
 //! One file a command. Each is a function of the state, the command and the time in it.
 
 mod begin_checkpoint;
+mod change_application;
 mod complete_checkpoint;
 mod end_job;
 mod job_cleaned;
@@ -10,6 +11,8 @@ mod savepoint_deleted;
 mod set_job_state;
 mod start_attempt;
 mod submit_jobs;
+
+use std::sync::Arc;
 
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
@@ -31,6 +34,12 @@ impl MetaState {
             Some(Command::RescaleJob(c)) => rescale_job::apply(self, c),
             Some(Command::SavepointDeleted(c)) => savepoint_deleted::apply(self, c),
             Some(Command::RaiseClusterVersion(c)) => raise_cluster_version::apply(self, c),
+            Some(Command::ChangeApplication(c)) => change_application::apply(self, c, now_ms),
+            Some(Command::UpdateCatalog(c)) => {
+                crate::catalog::apply(Arc::make_mut(&mut self.catalog), c)
+                    .map(|()| Outcome::Done)
+                    .map_err(|error| Refusal(error.to_string()))
+            }
             // `read_entry` keeps such entries away from here.
             None => Err(Refusal("the entry has no command".to_owned())),
         }

@@ -25,34 +25,40 @@ pub(super) fn apply(
         return Err(Refusal(format!("job id {} is taken", taken.job_id)));
     }
     for new in &command.jobs {
-        let graph = new.graph.clone().unwrap_or_default();
-        let restored_from = match state.cluster_version() >= CLUSTER_VERSION_2 {
-            true => new.from_savepoint.clone(),
-            false => String::new(),
-        };
         let record = v1::JobRecord {
-            job_id: new.job_id.clone(),
             request_id: command.request_id.clone(),
             request_digest: command.request_digest.clone(),
-            restored_from,
-            name: graph.name.clone(),
-            checkpoint_directory: graph
-                .checkpoint
-                .as_ref()
-                .map(|checkpoint| checkpoint.directory.clone())
-                .unwrap_or_default(),
-            graph: Some(graph),
-            state: v1::JobState::Created.into(),
-            next_checkpoint_id: 1,
-            from_savepoint: new.from_savepoint.clone(),
-            allow_non_restored_state: new.allow_non_restored_state,
-            claim_mode: new.claim_mode,
-            submitted_ms: now_ms,
-            ..Default::default()
+            ..record_of(state, new, now_ms)
         };
         state.jobs.insert(new.job_id.clone(), Arc::new(record));
     }
     Ok(Outcome::Jobs(
         command.jobs.iter().map(|job| job.job_id.clone()).collect(),
     ))
+}
+
+pub(super) fn record_of(state: &MetaState, new: &v1::NewJob, now_ms: i64) -> v1::JobRecord {
+    let graph = new.graph.clone().unwrap_or_default();
+    let restored_from = match state.cluster_version() >= CLUSTER_VERSION_2 {
+        true => new.from_savepoint.clone(),
+        false => String::new(),
+    };
+    v1::JobRecord {
+        job_id: new.job_id.clone(),
+        restored_from,
+        name: graph.name.clone(),
+        checkpoint_directory: graph
+            .checkpoint
+            .as_ref()
+            .map(|checkpoint| checkpoint.directory.clone())
+            .unwrap_or_default(),
+        graph: Some(graph),
+        state: v1::JobState::Created.into(),
+        next_checkpoint_id: 1,
+        from_savepoint: new.from_savepoint.clone(),
+        allow_non_restored_state: new.allow_non_restored_state,
+        claim_mode: new.claim_mode,
+        submitted_ms: now_ms,
+        ..Default::default()
+    }
 }

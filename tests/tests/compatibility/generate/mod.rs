@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use weir_tests::said::weir_says;
 
 use crate::compatibility::release::{copy, data};
-use crate::compatibility::{connectors, interface, job_manager};
+use crate::compatibility::{applications, connectors, interface, job_manager};
 
 fn variable(name: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| panic!("set {name}; see tests/data/README.md"))
@@ -62,6 +62,12 @@ fn job_managers() {
         let record = |fixture: &Path| job_manager::record(fixture, checkpoints);
         store(&format!("jobmanager/{name}"), record, job_manager::resume);
     }
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn application_records() {
+    store("applications", applications::record, applications::resume);
 }
 
 #[test]

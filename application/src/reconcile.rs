@@ -1,0 +1,141 @@
+//! The life cycle of an application, as pure functions over its record.
+//!
+//! [`accept`] queues an operation. [`step`] compares the record with the world and returns either a
+//! change for the Raft log or the effects that should be running. It remembers nothing between
+//! calls, so a new leader continues an operation by calling it again.
+//!
+//! Output stays exact because of three rules:
+//!
+//! 1. A job is submitted in the log entry that records it, and only after the job before it ended.
+//! 2. Sinks commit only checkpoints that are in the log, and a cancelled job completes no more. The
+//!    last checkpoint of an ended job therefore matches the committed output.
+//! 3. An update is rolled back only if its job has ended without a checkpoint.
+
+mod accept;
+mod capture;
+pub mod change;
+mod draft;
+mod launch;
+pub mod layout;
+mod record;
+mod request;
+mod retention;
+mod schedule;
+mod stop;
+mod switch;
+mod world;
+
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Kind;
+use weir_proto::v1::application_state::Ending;
+use weir_proto::v1::operation_progress::Step;
+
+pub use accept::{Accepted, accept};
+use draft::Draft;
+pub use record::RecordExt;
+pub use request::{Command, Deploy, Refusal, Request};
+use world::Pass;
+pub use world::{Decision, Effect, Limits, Observation, Outcome};
+
+/// Steps that one log entry may combine. Any further ones follow in the next entry.
+const STEPS_PER_ENTRY: usize = 32;
+
+/// Decides what to do next about an application.
+pub fn step(record: &v1::ApplicationRecord, observation: &Observation<'_>) -> Decision {
+    let mut pass = Pass::new(Draft::of(record), observation);
+    pass.follow_job();
+    pass.advance_captures();
+    pass.follow_schedule();
+    for _ in 0..STEPS_PER_ENTRY {
+        // After a submission, the observed job is no longer the application's.
+        if pass.submission.is_some() || pass.is_deleted || !pass.advance_queue() {
+            break;
+        }
+    }
+    if pass.is_deleted {
+        return Decision::Write(Box::new(v1::ChangeApplicationCommand {
+            change: Some(change::removal(record)),
+            ..Default::default()
+        }));
+    }
+    pass.settle();
+    pass.enforce_retention();
+    pass.into_decision(record)
+}
+
+impl Pass<'_> {
+    /// Records the end of the job, and releases the restore points that it has replaced.
+    fn follow_job(&mut self) {
+        if !self.draft.state.job_active {
+            return;
+        }
+        let job = self.job();
+        let state = &mut self.draft.state;
+        let latest = job.and_then(|job| record::latest_of_job(job, state.version));
+        let (ending, error) = match job.map(|job| (job.state(), &job.error)) {
+            Some((v1::JobState::Finished, _)) => (Ending::Finished, String::new()),
+            Some((v1::JobState::Canceled, _)) => (Ending::Stopped, String::new()),
+            Some((v1::JobState::Failed, error)) => (Ending::Failed, draft::shortened(error)),
+            None => (Ending::Failed, "the job's record is missing".to_owned()),
+            Some(_) => {
+                if latest.is_some() {
+                    state.resume = None;
+                    state.started_from = None;
+                }
+                return;
+            }
+        };
+        state.resume = latest.or(state.resume.take());
+        state.started_from = None;
+        state.job_active = false;
+        state.set_ending(ending);
+        state.error = error;
+    }
+
+    /// Advances the first operation by one step. Returns whether it has moved.
+    fn advance_queue(&mut self) -> bool {
+        let Some(mut progress) = self.draft.state.queue.first().cloned() else {
+            return false;
+        };
+        let before = progress.step();
+        let it = &mut progress;
+        match (it.kind(), before) {
+            (Kind::Stop | Kind::Delete, Step::Unspecified) => self.begin_stop(it),
+            (Kind::Snapshot, Step::Unspecified) => self.begin_snapshot(it),
+            (Kind::DeleteSnapshot, _) => self.delete_snapshot(it),
+            (_, Step::Unspecified) => self.begin_switch(it),
+            (_, Step::Check) => self.check(it),
+            (_, Step::Reserve) => self.reserve(it),
+            (_, Step::Rescale) => self.rescale(it),
+            (_, Step::Suspend) => self.suspend(it),
+            (_, Step::Cancel) => self.cancel(it),
+            (_, Step::Launch) => self.launch(it),
+            (_, Step::Await) => self.await_job(it),
+            (_, Step::Abort) => self.abort(it),
+            (_, Step::Snapshot) => self.await_snapshot(it),
+            (_, Step::Remove) => self.remove(it),
+        }
+        match self.draft.state.queue.first_mut() {
+            Some(first) if first.operation_id == progress.operation_id => {
+                first.clone_from(&progress);
+                self.hold_slots(&progress);
+                progress.step() != before
+            }
+            _ => true,
+        }
+    }
+
+    /// With no operation left, the desired state and the parallelism follow the facts.
+    fn settle(&mut self) {
+        let observed = self.job_parallelism();
+        let state = &mut self.draft.state;
+        if !state.queue.is_empty() {
+            return;
+        }
+        state.set_desired_state(match state.job_active || state.ending() == Ending::Failed {
+            true => v1::DesiredState::Running,
+            false => v1::DesiredState::Stopped,
+        });
+        state.parallelism = observed.unwrap_or(state.parallelism);
+    }
+}

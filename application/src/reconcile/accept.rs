@@ -1,0 +1,387 @@
+//! Turns a request into a queued operation, or refuses it.
+
+use weir_proto::v1;
+use weir_proto::v1::application_operation::{Kind, Status};
+use weir_proto::v1::application_snapshot::{Status as SnapshotStatus, Trigger};
+use weir_proto::v1::application_state::Ending;
+
+use super::draft::{Draft, shortened};
+use super::record::{changes_job, is_latest};
+use super::{Command, Deploy, RecordExt as _, Refusal, Request};
+use crate::spec::check_name;
+
+const QUEUE_MAX: usize = 8;
+const NAMED_SNAPSHOTS_MAX: usize = 1000;
+const REQUEST_ID_BYTES_MAX: usize = 256;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Accepted {
+    /// To append to the log. `None` if the request changes nothing.
+    pub change: Option<v1::ApplicationChange>,
+    /// The operation that fulfills the request, which may be an earlier one. `None` if there is
+    /// nothing to do.
+    pub operation: Option<v1::ApplicationOperation>,
+}
+
+enum Answer {
+    Queue(Box<v1::OperationProgress>),
+    Existing(u64),
+    Nothing,
+}
+
+/// For an application that does not exist, `record` has revision 0, its name and its directory.
+pub fn accept(
+    record: &v1::ApplicationRecord,
+    request: &Request,
+    now_ms: i64,
+) -> Result<Accepted, Refusal> {
+    if let Some(operation) = repeated(record, request)? {
+        return Ok(Accepted {
+            change: None,
+            operation: Some(operation.clone()),
+        });
+    }
+    let mut intake = Intake {
+        record,
+        draft: Draft::of(record),
+        request,
+        now_ms,
+    };
+    let operation = match intake.answer()? {
+        Answer::Queue(progress) => Some(intake.enqueue(*progress)?),
+        Answer::Existing(id) => record.operation(id).cloned(),
+        Answer::Nothing => None,
+    };
+    let change = intake.draft.into_change(record, now_ms);
+    Ok(Accepted { change, operation })
+}
+
+fn repeated<'a>(
+    record: &'a v1::ApplicationRecord,
+    request: &Request,
+) -> Result<Option<&'a v1::ApplicationOperation>, Refusal> {
+    if request.request_id.len() > REQUEST_ID_BYTES_MAX {
+        return Err(Refusal::Invalid(format!(
+            "the request ID is longer than {REQUEST_ID_BYTES_MAX} bytes"
+        )));
+    }
+    let Some(known) = record.operation_of_request(&request.request_id) else {
+        return Ok(None);
+    };
+    let is_same = match (&request.command, known.kind()) {
+        (Command::Snapshot(name), Kind::Snapshot) => name.is_empty() || *name == known.snapshot,
+        (Command::DeleteSnapshot(name), Kind::DeleteSnapshot) => *name == known.snapshot,
+        (Command::Isolate, Kind::Update)
+        | (Command::Deploy(_), Kind::Create | Kind::Update | Kind::Rescale | Kind::Start)
+        | (Command::Start(_), Kind::Start)
+        | (Command::Stop { .. }, Kind::Stop)
+        | (Command::Rollback { .. }, Kind::Rollback)
+        | (Command::Delete { .. }, Kind::Delete)
+        | (Command::Rescale(_), Kind::Rescale) => true,
+        _ => false,
+    };
+    match is_same {
+        true => Ok(Some(known)),
+        false => Err(Refusal::RequestIdReused(request.request_id.clone())),
+    }
+}
+
+struct Intake<'a> {
+    record: &'a v1::ApplicationRecord,
+    draft: Draft,
+    request: &'a Request,
+    now_ms: i64,
+}
+
+impl Intake<'_> {
+    fn answer(&mut self) -> Result<Answer, Refusal> {
+        let (name, command) = (self.record.name.clone(), &self.request.command);
+        let creates = matches!(command, Command::Deploy(it) if it.version.is_some());
+        if self.record.revision == 0 && !creates {
+            return Err(Refusal::NoApplication(name));
+        }
+        if let Some(last) = self.last_change().filter(|it| it.kind() == Kind::Delete) {
+            return match command {
+                Command::Delete { .. } => Ok(Answer::Existing(last.operation_id)),
+                _ => Err(Refusal::Deleting(name)),
+            };
+        }
+        match command {
+            Command::Deploy(deploy) => self.deploy(deploy),
+            Command::Start(restore) => self.start(restore),
+            Command::Stop { force } => Ok(self.stop(*force)),
+            Command::Rollback {
+                to_version,
+                restore,
+            } => self.rollback(*to_version, restore),
+            Command::Delete { keep_snapshots } => Ok(self.delete(*keep_snapshots)),
+            Command::Snapshot(name) => self.snapshot(name),
+            Command::DeleteSnapshot(name) => self.delete_snapshot(name),
+            Command::Rescale(parallelism) => self.rescale(*parallelism),
+            Command::Isolate => self.isolate(),
+        }
+    }
+
+    /// The last queued operation of a user that starts, stops or replaces the job.
+    fn last_change(&self) -> Option<&v1::OperationProgress> {
+        let mut queue = self.record.state().queue.iter();
+        queue.rfind(|it| changes_job(it.kind()) && !it.background)
+    }
+
+    /// Whether a job is active once the queued operations have succeeded.
+    fn will_run(&self) -> bool {
+        let state = self.record.state();
+        let changes = state.queue.iter().filter(|it| changes_job(it.kind()));
+        changes.fold(state.job_active, |runs, it| match it.kind() {
+            Kind::Stop | Kind::Delete => false,
+            _ => runs || !it.no_start,
+        })
+    }
+
+    fn deploy(&mut self, deploy: &Deploy) -> Result<Answer, Refusal> {
+        let (state, is_new) = (self.record.state(), self.record.revision == 0);
+        if !is_new && !deploy.owner.is_empty() && deploy.owner != state.owner {
+            let name = self.record.name.clone();
+            return Err(Refusal::OtherOwner(name, deploy.owner.clone()));
+        }
+        if deploy.expected_version != 0 && deploy.expected_version != state.version {
+            return Err(Refusal::VersionMismatch {
+                expected: deploy.expected_version,
+                current: state.version,
+            });
+        }
+        let is_latest = is_latest(&deploy.restore);
+        let mut progress = self.switch(Kind::Update, &deploy.restore)?;
+        progress.no_start = deploy.no_start;
+        let Some(version) = &deploy.version else {
+            return match (self.will_run(), deploy.no_start) {
+                (false, false) => self.start(&deploy.restore),
+                _ if is_latest => Ok(self.in_progress()),
+                _ => Ok(Answer::Queue(progress)),
+            };
+        };
+        let target = self.record.target_version();
+        if is_new {
+            progress.set_kind(Kind::Create);
+        } else if let Some(target) = target.filter(|it| it.number == deploy.same_plan_as) {
+            progress.same_plan_as = target.number;
+            if is_latest && self.will_run() && target.parallelism != version.parallelism {
+                progress.set_kind(Kind::Rescale);
+            }
+        }
+        progress.version = self.add_version(version.clone(), &deploy.owner);
+        Ok(Answer::Queue(progress))
+    }
+
+    fn add_version(&mut self, mut version: v1::ApplicationVersion, owner: &str) -> u64 {
+        let state = &mut self.draft.state;
+        state.last_version += 1;
+        version.number = state.last_version;
+        version.created_ms = self.now_ms;
+        version.created_by.clone_from(&self.request.requested_by);
+        if self.record.revision == 0 {
+            state.created_ms = self.now_ms;
+            state.version = version.number;
+            state.parallelism = version.parallelism;
+            state.owner = shortened(owner);
+        }
+        // The permission to drop state was given for another version.
+        if let Some(resume) = &mut state.resume {
+            resume.allow_non_restored_state = false;
+        }
+        if let Some(pending) = &mut state.pending_restore {
+            pending.allow_non_restored_state = false;
+        }
+        self.draft.versions.push(version);
+        self.draft.state.last_version
+    }
+
+    fn switch(
+        &self,
+        kind: Kind,
+        restore: &v1::Restore,
+    ) -> Result<Box<v1::OperationProgress>, Refusal> {
+        self.record.restore_point(restore, None)?;
+        let mut progress = progress(kind);
+        progress.restore = Some(restore.clone());
+        Ok(progress)
+    }
+
+    fn in_progress(&self) -> Answer {
+        let last = self.last_change();
+        last.map_or(Answer::Nothing, |it| Answer::Existing(it.operation_id))
+    }
+
+    fn start(&mut self, restore: &v1::Restore) -> Result<Answer, Refusal> {
+        match (self.will_run(), is_latest(restore)) {
+            (true, true) => Ok(self.in_progress()),
+            (true, false) => Err(Refusal::AlreadyRunning(self.record.name.clone())),
+            (false, _) => Ok(Answer::Queue(self.switch(Kind::Start, restore)?)),
+        }
+    }
+
+    fn stop(&mut self, force: bool) -> Answer {
+        let state = self.record.state();
+        match self.last_change() {
+            Some(last) if last.kind() == Kind::Stop && (last.force || !force) => {
+                return Answer::Existing(last.operation_id);
+            }
+            None if !state.job_active && state.ending() != Ending::Failed => {
+                return Answer::Nothing;
+            }
+            _ => {}
+        }
+        if force {
+            self.cancel_all("cancelled by a forced stop");
+        }
+        let mut progress = progress(Kind::Stop);
+        progress.force = force;
+        Answer::Queue(progress)
+    }
+
+    fn delete(&mut self, keep_snapshots: bool) -> Answer {
+        self.cancel_all("cancelled by the deletion of the application");
+        let mut progress = progress(Kind::Delete);
+        progress.force = true;
+        progress.keep_snapshots = keep_snapshots;
+        Answer::Queue(progress)
+    }
+
+    fn cancel_all(&mut self, reason: &str) {
+        for progress in &self.record.state().queue {
+            let id = progress.operation_id;
+            self.draft.add_error(id, reason);
+            self.draft.end(id, Status::Cancelled, self.now_ms);
+        }
+    }
+
+    fn rollback(&mut self, to_version: u64, restore: &v1::Restore) -> Result<Answer, Refusal> {
+        let state = self.record.state();
+        let version = match (to_version, state.previous_version) {
+            (0, 0) => return Err(Refusal::NoPreviousVersion),
+            (0, previous) => previous,
+            (chosen, _) => chosen,
+        };
+        if self.record.version(version).is_none() {
+            return Err(Refusal::NoVersion(version));
+        }
+        let mut progress = self.switch(Kind::Rollback, restore)?;
+        progress.version = version;
+        // A failed application is meant to run; a stopped one stays stopped.
+        progress.no_start = state.desired_state() != v1::DesiredState::Running;
+        Ok(Answer::Queue(progress))
+    }
+
+    fn snapshot(&mut self, name: &str) -> Result<Answer, Refusal> {
+        let name = match name {
+            "" => self.draft.new_snapshot_name("snapshot", self.now_ms),
+            name => name.to_owned(),
+        };
+        check_name(&name).map_err(|error| Refusal::Invalid(format!("snapshot: {error}")))?;
+        if self.draft.has_snapshot_name(&name) {
+            return Err(Refusal::SnapshotExists(name));
+        }
+        let snapshots = self.record.snapshots.iter();
+        if snapshots.filter(|it| it.trigger() == Trigger::User).count() >= NAMED_SNAPSHOTS_MAX {
+            return Err(Refusal::TooManySnapshots(NAMED_SNAPSHOTS_MAX));
+        }
+        if !self.will_run() {
+            return Err(Refusal::NotRunning(self.record.name.clone()));
+        }
+        let mut progress = progress(Kind::Snapshot);
+        progress.snapshot = name;
+        Ok(Answer::Queue(progress))
+    }
+
+    fn delete_snapshot(&mut self, name: &str) -> Result<Answer, Refusal> {
+        let Some(snapshot) = self.record.snapshot(name) else {
+            return Err(Refusal::NoSnapshot(name.to_owned()));
+        };
+        if snapshot.status() == SnapshotStatus::Creating {
+            return Err(Refusal::SnapshotNotReady(name.to_owned()));
+        }
+        if self.draft.starts_from(&snapshot.path) {
+            return Err(Refusal::SnapshotInUse(name.to_owned()));
+        }
+        if let Some(snapshot) = self.draft.snapshot_mut(name) {
+            snapshot.set_status(SnapshotStatus::Deleting);
+        }
+        let mut progress = progress(Kind::DeleteSnapshot);
+        name.clone_into(&mut progress.snapshot);
+        Ok(Answer::Queue(progress))
+    }
+
+    fn rescale(&mut self, parallelism: u32) -> Result<Answer, Refusal> {
+        let state = self.record.state();
+        if !state.queue.is_empty() {
+            return Err(Refusal::Busy(self.record.name.clone()));
+        }
+        if !state.job_active {
+            return Err(Refusal::NotRunning(self.record.name.clone()));
+        }
+        if parallelism == 0 {
+            let message = "the parallelism must be at least 1";
+            return Err(Refusal::Invalid(message.to_owned()));
+        }
+        if parallelism == state.parallelism {
+            return Ok(Answer::Nothing);
+        }
+        let mut progress = progress(Kind::Rescale);
+        progress.background = true;
+        progress.parallelism = parallelism;
+        Ok(Answer::Queue(progress))
+    }
+
+    /// The job moves by itself, so the operation only records the reason.
+    fn isolate(&mut self) -> Result<Answer, Refusal> {
+        if !std::mem::replace(&mut self.draft.state.dedicated, true) {
+            let mut progress = progress(Kind::Update);
+            progress.no_start = true;
+            let id = self.enqueue(*progress)?.id;
+            self.draft
+                .note(id, "moving to dedicated task managers", self.now_ms);
+            self.draft.end(id, Status::Successful, self.now_ms);
+        }
+        Ok(Answer::Nothing)
+    }
+
+    fn enqueue(
+        &mut self,
+        progress: v1::OperationProgress,
+    ) -> Result<v1::ApplicationOperation, Refusal> {
+        let state = &mut self.draft.state;
+        if state.queue.len() >= QUEUE_MAX {
+            return Err(Refusal::Busy(self.record.name.clone()));
+        }
+        match progress.kind() {
+            Kind::Stop | Kind::Delete => state.set_desired_state(v1::DesiredState::Stopped),
+            Kind::Create if progress.no_start => state.set_desired_state(v1::DesiredState::Stopped),
+            kind if changes_job(kind) && !progress.no_start => {
+                state.set_desired_state(v1::DesiredState::Running);
+            }
+            _ => {}
+        }
+        let current = self.record.target_version().map_or(0, |it| it.number);
+        let operation = v1::ApplicationOperation {
+            started_ms: self.now_ms,
+            requested_by: self.request.requested_by.clone(),
+            request_id: self.request.request_id.clone(),
+            reason: shortened(&self.request.reason),
+            from_version: current,
+            to_version: match progress.version {
+                0 => current,
+                version => version,
+            },
+            snapshot: progress.snapshot.clone(),
+            ..Default::default()
+        };
+        Ok(self.draft.enqueue(operation, progress))
+    }
+}
+
+fn progress(kind: Kind) -> Box<v1::OperationProgress> {
+    Box::new(v1::OperationProgress {
+        kind: kind.into(),
+        ..Default::default()
+    })
+}

@@ -1,0 +1,226 @@
+//! Creates snapshots: as a savepoint of the running job, or as a copy of an ended job's checkpoint.
+//!
+//! A capture outlives its operation, so that a cancelled operation leaves neither a stray
+//! directory nor a savepoint that the index does not list.
+
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Kind;
+use weir_proto::v1::application_snapshot::{Status, Trigger};
+use weir_proto::v1::operation_progress::Step;
+
+use super::world::{GRACE_MS, Pass};
+use super::{Effect, Outcome, layout};
+
+const SAVEPOINT_TRIES: u32 = 3;
+
+/// How a capture has ended: with the size of the state, or with an error.
+type Ended = Result<u64, String>;
+
+impl Pass<'_> {
+    pub(super) fn begin_snapshot(&mut self, progress: &mut v1::OperationProgress) {
+        if !self.draft.state.job_active {
+            return self.fail(progress, "the application is not running");
+        }
+        let trigger = match progress.background {
+            true => Trigger::Schedule,
+            false => Trigger::User,
+        };
+        let source = v1::RestorePoint {
+            job_id: self.job_id(),
+            version: self.draft.state.version,
+            created_ms: self.world.now_ms,
+            ..Default::default()
+        };
+        self.add_capture(progress.operation_id, &progress.snapshot, trigger, source);
+        self.finish_after_snapshot(progress);
+    }
+
+    /// Keeps the latest checkpoint as a snapshot, unless a snapshot has that state already.
+    pub(super) fn capture_checkpoint(
+        &mut self,
+        progress: &v1::OperationProgress,
+        trigger: Trigger,
+    ) {
+        let Some(point) = self.draft.state.resume.clone() else {
+            return;
+        };
+        let is_copy = |it: &v1::ApplicationSnapshot| {
+            matches!(it.trigger(), Trigger::Stop | Trigger::Update)
+                && it.created_ms == point.created_ms
+                && it.status() != Status::Deleting
+        };
+        if point.job_id.is_empty() || self.draft.snapshots.iter().any(is_copy) {
+            return;
+        }
+        let prefix = match trigger {
+            Trigger::Stop => "stop",
+            _ => "update",
+        };
+        let name = self.draft.new_snapshot_name(prefix, self.world.now_ms);
+        self.add_capture(progress.operation_id, &name, trigger, point);
+    }
+
+    fn add_capture(&mut self, id: u64, name: &str, trigger: Trigger, source: v1::RestorePoint) {
+        self.draft.snapshots.push(v1::ApplicationSnapshot {
+            name: name.to_owned(),
+            status: Status::Creating.into(),
+            trigger: trigger.into(),
+            path: layout::snapshot(&self.draft.state.directory, id, name, 0),
+            version: source.version,
+            created_ms: source.created_ms,
+            state_bytes: source.state_bytes,
+        });
+        self.draft.state.captures.push(v1::SnapshotProgress {
+            snapshot: name.to_owned(),
+            operation_id: id,
+            job_id: source.job_id,
+            checkpoint: source.path,
+            started_ms: self.world.now_ms,
+            ..Default::default()
+        });
+        self.draft
+            .edit(id, |operation| name.clone_into(&mut operation.snapshot));
+    }
+
+    fn capture_of(&self, progress: &v1::OperationProgress) -> Option<&v1::SnapshotProgress> {
+        let mut captures = self.draft.state.captures.iter();
+        captures.find(|it| it.operation_id == progress.operation_id)
+    }
+
+    pub(super) fn finish_after_snapshot(&mut self, progress: &mut v1::OperationProgress) {
+        let Some(capture) = self.capture_of(progress) else {
+            return self.finish(progress);
+        };
+        let description = format!("writing snapshot '{}'", capture.snapshot);
+        self.enter(progress, Step::Snapshot, &description);
+    }
+
+    pub(super) fn await_snapshot(&mut self, progress: &mut v1::OperationProgress) {
+        if self.capture_of(progress).is_none() {
+            return self.finish(progress);
+        }
+        match (self.gives_way_to(progress), progress.kind()) {
+            (None, _) => {}
+            (Some(successor), Kind::Snapshot) => self.supersede(progress, successor),
+            (Some(_), _) => self.finish(progress),
+        }
+    }
+
+    pub(super) fn advance_captures(&mut self) {
+        for mut capture in std::mem::take(&mut self.draft.state.captures) {
+            let snapshot = self.draft.snapshot_mut(&capture.snapshot);
+            let Some(snapshot) = snapshot.cloned() else {
+                continue;
+            };
+            let ended = match capture.checkpoint.is_empty() {
+                true => self.take_savepoint(&mut capture, &snapshot.path),
+                false => self.copy_checkpoint(&capture, &snapshot),
+            };
+            match ended {
+                None => self.draft.state.captures.push(capture),
+                Some(Ok(state_bytes)) => {
+                    if let Some(snapshot) = self.draft.snapshot_mut(&capture.snapshot) {
+                        snapshot.set_status(Status::Ready);
+                        snapshot.state_bytes = state_bytes;
+                    }
+                }
+                Some(Err(error)) => self.drop_capture(&capture, &snapshot, &error),
+            }
+        }
+    }
+
+    fn copy_checkpoint(
+        &mut self,
+        capture: &v1::SnapshotProgress,
+        snapshot: &v1::ApplicationSnapshot,
+    ) -> Option<Ended> {
+        // The copy would compete with the next job's restore and first checkpoint.
+        let first = self.draft.state.queue.first();
+        let is_switching = first.is_some_and(|it| {
+            it.operation_id == capture.operation_id && it.step() != Step::Snapshot
+        });
+        if is_switching && self.age_ms(capture.started_ms) < self.world.limits.stop_timeout_ms {
+            return None;
+        }
+        let effect = Effect::Copy {
+            from: capture.checkpoint.clone(),
+            to: snapshot.path.clone(),
+        };
+        match self.want_in_time(effect, capture.started_ms) {
+            Outcome::Pending(_) => None,
+            Outcome::Failed(error) => Some(Err(error)),
+            Outcome::Done | Outcome::Prepared(_) => Some(Ok(snapshot.state_bytes)),
+        }
+    }
+
+    /// A requested savepoint is bounded by the job's checkpoint timeout.
+    fn take_savepoint(&mut self, capture: &mut v1::SnapshotProgress, path: &str) -> Option<Ended> {
+        let job = self.job().filter(|job| job.job_id == capture.job_id);
+        let is_active = job.is_some() && self.draft.state.job_active;
+        let mut error = "the leader changed".to_owned();
+        if is_active && capture.term == self.world.term {
+            let (job_id, path) = (capture.job_id.clone(), path.to_owned());
+            match self.want(Effect::Savepoint { job_id, path }) {
+                Outcome::Pending(_) => return None,
+                Outcome::Failed(reason) => error = reason,
+                Outcome::Done | Outcome::Prepared(_) => {}
+            }
+        }
+        let mut recorded = job.iter().flat_map(|job| &job.checkpoints);
+        if let Some(savepoint) = recorded.find(|it| it.path == path) {
+            return Some(Ok(savepoint.state_bytes));
+        }
+        if !is_active {
+            return Some(Err("the job has ended".to_owned()));
+        }
+        if capture.term == 0 {
+            return self.request_savepoint(capture);
+        }
+        if capture.tries >= SAVEPOINT_TRIES {
+            return Some(Err(error));
+        }
+        self.discard_partial(path);
+        let (directory, name) = (&self.draft.state.directory, &capture.snapshot);
+        let next = layout::snapshot(directory, capture.operation_id, name, capture.tries);
+        self.draft.snapshot_mut(name)?.path = next;
+        capture.term = 0;
+        capture.started_ms = self.world.now_ms;
+        None
+    }
+
+    fn request_savepoint(&mut self, capture: &mut v1::SnapshotProgress) -> Option<Ended> {
+        if self.job_state() == v1::JobState::Running {
+            capture.term = self.world.term;
+            capture.tries += 1;
+            return None;
+        }
+        let patience_ms = match self.successor() {
+            Some(_) => GRACE_MS,
+            None => self.world.limits.stop_timeout_ms,
+        };
+        let error = "the job is not running; 'weir app status' shows why";
+        (self.age_ms(capture.started_ms) >= patience_ms).then(|| Err(error.to_owned()))
+    }
+
+    fn drop_capture(
+        &mut self,
+        capture: &v1::SnapshotProgress,
+        snapshot: &v1::ApplicationSnapshot,
+        error: &str,
+    ) {
+        let (id, name) = (capture.operation_id, &snapshot.name);
+        self.discard_partial(&snapshot.path);
+        self.draft.snapshots.retain(|it| it.name != *name);
+        let error = format!("failed to write snapshot '{name}': {error}");
+        match snapshot.trigger() {
+            // The update itself does not depend on its snapshot.
+            Trigger::Update => self.draft.note(id, &error, self.world.now_ms),
+            Trigger::Stop => {
+                let error = format!("{error}; the application is stopped and keeps its checkpoint");
+                self.draft.add_error(id, &error);
+            }
+            _ => return self.draft.add_error(id, &error),
+        }
+        self.draft.edit(id, |operation| operation.snapshot.clear());
+    }
+}

@@ -1,0 +1,168 @@
+//! A working copy of a record, with the edits that requests and steps share.
+
+use chrono::DateTime;
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Status;
+use weir_proto::v1::restore::Kind as RestoreKind;
+
+use super::{RecordExt as _, change, layout};
+
+/// Errors and reasons are cut to this length, which bounds the size of a record.
+const TEXT_BYTES_MAX: usize = 4096;
+const STEPS_MAX: usize = 32;
+
+pub(super) struct Draft {
+    pub name: String,
+    pub state: v1::ApplicationState,
+    pub versions: Vec<v1::ApplicationVersion>,
+    pub operations: Vec<v1::ApplicationOperation>,
+    pub snapshots: Vec<v1::ApplicationSnapshot>,
+}
+
+impl Draft {
+    pub fn of(record: &v1::ApplicationRecord) -> Self {
+        Self {
+            name: record.name.clone(),
+            state: record.state().clone(),
+            versions: record.versions.clone(),
+            operations: record.operations.clone(),
+            snapshots: record.snapshots.clone(),
+        }
+    }
+
+    /// `None` if the draft equals the record that it was made from.
+    pub fn into_change(
+        self,
+        before: &v1::ApplicationRecord,
+        now_ms: i64,
+    ) -> Option<v1::ApplicationChange> {
+        let mut after = v1::ApplicationRecord {
+            name: self.name,
+            revision: before.revision,
+            state: Some(self.state),
+            versions: self.versions,
+            operations: self.operations,
+            snapshots: self.snapshots,
+        };
+        if after == *before {
+            return None;
+        }
+        after.state.get_or_insert_default().updated_ms = now_ms;
+        Some(change::between(before, &after))
+    }
+
+    pub fn version(&self, number: u64) -> Option<&v1::ApplicationVersion> {
+        self.versions.iter().find(|it| it.number == number)
+    }
+
+    pub fn spec(&self, number: u64) -> Option<&v1::ApplicationSpec> {
+        self.version(number)?.spec.as_ref()
+    }
+
+    pub fn snapshot_mut(&mut self, name: &str) -> Option<&mut v1::ApplicationSnapshot> {
+        self.snapshots.iter_mut().find(|it| it.name == name)
+    }
+
+    /// Edits an operation unless it has ended.
+    pub fn edit(&mut self, id: u64, edit: impl FnOnce(&mut v1::ApplicationOperation)) {
+        let is_open = |it: &&mut v1::ApplicationOperation| it.status() == Status::InProgress;
+        let operation = self.operations.iter_mut().find(|it| it.id == id);
+        if let Some(operation) = operation.filter(is_open) {
+            edit(operation);
+        }
+    }
+
+    /// Appends an operation to the queue, and returns it with its ID and status set.
+    pub fn enqueue(
+        &mut self,
+        mut operation: v1::ApplicationOperation,
+        mut progress: v1::OperationProgress,
+    ) -> v1::ApplicationOperation {
+        self.state.last_operation_id += 1;
+        operation.id = self.state.last_operation_id;
+        operation.kind = progress.kind;
+        operation.set_status(Status::InProgress);
+        progress.operation_id = operation.id;
+        self.state.queue.push(progress);
+        self.operations.push(operation.clone());
+        operation
+    }
+
+    /// Shows a step in the operation's history.
+    pub fn note(&mut self, id: u64, description: &str, now_ms: i64) {
+        self.edit(id, |operation| {
+            if operation.steps.len() < STEPS_MAX {
+                operation.steps.push(v1::OperationStep {
+                    description: shortened(description),
+                    started_ms: now_ms,
+                });
+            }
+        });
+    }
+
+    /// Adds to the operation's error. The operation fails when it ends.
+    pub fn add_error(&mut self, id: u64, error: &str) {
+        self.edit(id, |operation| {
+            if !operation.error.is_empty() {
+                operation.error.push_str("; ");
+            }
+            operation.error.push_str(&shortened(error));
+        });
+    }
+
+    pub fn has_error(&self, id: u64) -> bool {
+        let mut operations = self.operations.iter();
+        operations.any(|it| it.id == id && !it.error.is_empty())
+    }
+
+    pub fn end(&mut self, id: u64, status: Status, now_ms: i64) {
+        self.edit(id, |operation| {
+            operation.set_status(status);
+            operation.ended_ms = now_ms;
+        });
+        self.state.queue.retain(|it| it.operation_id != id);
+    }
+
+    /// Whether a snapshot has this name, or will get it.
+    pub fn has_snapshot_name(&self, name: &str) -> bool {
+        self.snapshots.iter().any(|it| it.name == name)
+            || self.state.queue.iter().any(|it| it.snapshot == name)
+    }
+
+    /// An unused name such as `update-20260102-030405`.
+    pub fn new_snapshot_name(&self, prefix: &str, now_ms: i64) -> String {
+        let time = DateTime::from_timestamp_millis(now_ms).unwrap_or_default();
+        let stem = format!("{prefix}-{}", time.format("%Y%m%d-%H%M%S"));
+        let (mut name, mut number) = (stem.clone(), 1);
+        while self.has_snapshot_name(&name) {
+            number += 1;
+            name = format!("{stem}-{number}");
+        }
+        name
+    }
+
+    /// Whether a job starts or may start from the savepoint at this path.
+    pub fn starts_from(&self, path: &str) -> bool {
+        let state = &self.state;
+        let mut points = state.resume.iter().chain(&state.started_from);
+        let queued = state.queue.iter().filter_map(|it| it.restore.as_ref());
+        let mut restores = queued.chain(&state.pending_restore);
+        points.any(|point| layout::is_same(&point.path, path))
+            || restores.any(|restore| match restore.kind() {
+                RestoreKind::Savepoint => layout::is_same(&restore.source, path),
+                RestoreKind::Snapshot => {
+                    let mut snapshots = self.snapshots.iter();
+                    snapshots.any(|it| it.name == restore.source && it.path == path)
+                }
+                _ => false,
+            })
+    }
+}
+
+pub(super) fn shortened(text: &str) -> String {
+    if text.len() <= TEXT_BYTES_MAX {
+        return text.to_owned();
+    }
+    let end = (0..=TEXT_BYTES_MAX).rfind(|end| text.is_char_boundary(*end));
+    format!("{}...", &text[..end.unwrap_or(0)])
+}

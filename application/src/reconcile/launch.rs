@@ -1,0 +1,237 @@
+//! Starts a job, watches it until the operation has succeeded, and rolls a failed update back.
+
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Kind;
+use weir_proto::v1::application_snapshot::Trigger;
+use weir_proto::v1::application_state::Ending;
+use weir_proto::v1::operation_progress::Step;
+use weir_proto::v1::restore::Kind as RestoreKind;
+
+use super::world::Pass;
+use super::{Effect, Outcome, record};
+use crate::spec::SpecExt as _;
+
+/// A start is reported as failed after so many failures in a row. The job keeps trying.
+const START_FAILURES_MAX: u32 = 3;
+
+impl Pass<'_> {
+    pub(super) fn enter_launch(&mut self, progress: &mut v1::OperationProgress) {
+        if !matches!(progress.kind(), Kind::Start | Kind::Create) {
+            self.capture_checkpoint(progress, Trigger::Update);
+        }
+        let description = format!("starting version {}", progress.version);
+        self.enter(progress, Step::Launch, &description);
+    }
+
+    /// The state is checked again here, because the old job has changed it since the first check.
+    pub(super) fn launch(&mut self, progress: &mut v1::OperationProgress) {
+        debug_assert!(!self.draft.state.job_active);
+        let restore = progress.restore.clone().unwrap_or_default();
+        let point = record::resolve(&self.draft.state, &self.draft.snapshots, &restore, None);
+        match (point, self.prepare(progress, restore)) {
+            (Ok(point), Outcome::Prepared(graph)) => {
+                self.submit(progress, v1::JobGraph::clone(&graph), point);
+            }
+            (Err(refusal), _) => self.give_up(progress, &refusal.to_string()),
+            (_, Outcome::Failed(error)) => self.give_up(progress, &error),
+            _ => {
+                if let Some(successor) = self.gives_way_to(progress) {
+                    self.supersede(progress, successor);
+                }
+            }
+        }
+    }
+
+    fn submit(
+        &mut self,
+        progress: &mut v1::OperationProgress,
+        graph: v1::JobGraph,
+        point: Option<v1::RestorePoint>,
+    ) {
+        let spec = self.draft.spec(progress.version);
+        // Without periodic checkpoints, the probation would never end.
+        let checkpoints = graph
+            .checkpoint
+            .as_ref()
+            .is_some_and(|it| it.interval_ms > 0);
+        if !checkpoints || !spec.is_some_and(|spec| spec.rolls_back_automatically()) {
+            progress.fallback = None;
+        }
+        progress.on_probation = progress.fallback.is_some();
+        let delay_ms = match progress.on_probation {
+            true => self.world.limits.rollback_window_ms,
+            false => 0,
+        };
+        let from = point.clone().unwrap_or_default();
+        let snapshot = self.draft.snapshots.iter().find(|it| it.path == from.path);
+        if let Some(name) = snapshot.map(|it| it.name.clone()) {
+            self.draft.edit(progress.operation_id, |operation| {
+                if operation.snapshot.is_empty() {
+                    operation.snapshot = name;
+                }
+            });
+        }
+        let job = v1::NewJob {
+            job_id: self.world.new_job_id.to_owned(),
+            graph: Some(graph),
+            from_savepoint: from.path,
+            allow_non_restored_state: from.allow_non_restored_state,
+            claim_mode: v1::ClaimMode::NoClaim.into(),
+        };
+        self.adopt(progress);
+        let state = &mut self.draft.state;
+        state.job_id.clone_from(&job.job_id);
+        state.job_active = true;
+        state.set_ending(Ending::Unspecified);
+        state.error.clear();
+        state.pending_restore = None;
+        if state.resume.is_none() && !progress.on_probation {
+            state.resume.clone_from(&point);
+        }
+        state.started_from = point;
+        self.submission = Some((job, delay_ms));
+        let description = match progress.on_probation {
+            true => format!(
+                "waiting for the first checkpoint of version {}",
+                progress.version
+            ),
+            false => "waiting for the job to run".to_owned(),
+        };
+        self.enter(progress, Step::Await, &description);
+    }
+
+    pub(super) fn await_job(&mut self, progress: &mut v1::OperationProgress) {
+        let version = progress.version;
+        if !self.draft.state.job_active {
+            let state = &self.draft.state;
+            let error = match state.ending() {
+                Ending::Finished => return self.has_started(progress),
+                Ending::Failed => format!("version {version} failed: {}", state.error),
+                _ => format!("the job of version {version} was cancelled"),
+            };
+            if self.job_has_checkpoint() {
+                progress.fallback = None;
+            }
+            return self.give_up(progress, &error);
+        }
+        let runs = self.job_state() == v1::JobState::Running && !progress.on_probation;
+        if runs || self.job_has_checkpoint() {
+            self.keep_start_point();
+            return self.has_started(progress);
+        }
+        match progress.on_probation {
+            true => self.watch_probation(progress),
+            false => self.watch_start(progress),
+        }
+    }
+
+    /// Any failure ends the probation. After a restart, a new source that starts at "latest" would
+    /// look up its position again and skip rows.
+    fn watch_probation(&mut self, progress: &mut v1::OperationProgress) {
+        let version = progress.version;
+        let error = if let Some(job) = self.job().filter(|job| job.restarts > 0) {
+            format!("version {version} failed: {}", job.error)
+        } else if let Some(successor) = self.gives_way_to(progress) {
+            format!("version {version} had no checkpoint yet when operation {successor} was due")
+        } else if self.is_overdue(progress.step_started_ms) {
+            self.timed_out(&format!("version {version} completed no checkpoint"))
+        } else {
+            return;
+        };
+        self.draft.add_error(progress.operation_id, &error);
+        let description = format!("cancelling version {version}");
+        self.enter(progress, Step::Abort, &description);
+    }
+
+    fn watch_start(&mut self, progress: &mut v1::OperationProgress) {
+        if let Some(successor) = self.gives_way_to(progress) {
+            self.keep_start_point();
+            return self.supersede(progress, successor);
+        }
+        let cause = match self.job() {
+            Some(job) if job.restarts >= START_FAILURES_MAX => job.error.clone(),
+            _ if !self.is_overdue(progress.step_started_ms) => return,
+            _ if self.world.job_waits => self.timed_out("the job is waiting for slots"),
+            _ => self.timed_out(""),
+        };
+        let (version, name) = (progress.version, &self.draft.name);
+        let error = format!(
+            "version {version} has not started: {cause}; it keeps trying until you deploy a \
+             correction or run 'weir app stop {name}'"
+        );
+        self.keep_start_point();
+        self.draft.add_error(progress.operation_id, &error);
+        self.finish_after_snapshot(progress);
+    }
+
+    /// The job stays, so the state that it replaces is no longer the latest.
+    fn keep_start_point(&mut self) {
+        let state = &mut self.draft.state;
+        state.resume.clone_from(&state.started_from);
+    }
+
+    fn has_started(&mut self, progress: &mut v1::OperationProgress) {
+        self.draft.edit(progress.operation_id, |operation| {
+            operation.rolled_back = !operation.error.is_empty();
+        });
+        self.finish_after_snapshot(progress);
+    }
+
+    /// Cancels the job first, because it may complete a checkpoint until then.
+    pub(super) fn abort(&mut self, progress: &mut v1::OperationProgress) {
+        if self.draft.state.job_active {
+            let job_id = self.job_id();
+            self.want(Effect::Cancel { job_id });
+            return;
+        }
+        if !self.job_has_checkpoint() {
+            return self.roll_back(progress);
+        }
+        self.draft
+            .edit(progress.operation_id, |operation| operation.error.clear());
+        progress.fallback = None;
+        progress.restore = Some(latest_state());
+        let description = format!(
+            "restarting version {}, because it has recovered and committed output",
+            progress.version
+        );
+        self.enter(progress, Step::Launch, &description);
+    }
+
+    /// The operation's version cannot run, and no job is active.
+    fn give_up(&mut self, progress: &mut v1::OperationProgress, error: &str) {
+        self.draft.add_error(progress.operation_id, error);
+        self.roll_back(progress);
+    }
+
+    fn roll_back(&mut self, progress: &mut v1::OperationProgress) {
+        let state = &mut self.draft.state;
+        let Some(fallback) = progress.fallback.take() else {
+            // The application ran before this operation, so it is not merely stopped.
+            if progress.restarts_job && state.ending() != Ending::Failed {
+                state.set_ending(Ending::Failed);
+                state.error = format!("operation {} failed to start a job", progress.operation_id);
+            }
+            return self.finish_after_snapshot(progress);
+        };
+        state.version = fallback.version;
+        state.previous_version = fallback.previous_version;
+        state.parallelism = fallback.parallelism;
+        state.next_snapshot_ms = 0;
+        progress.version = fallback.version;
+        progress.parallelism = fallback.parallelism;
+        progress.slots = progress.slots.min(fallback.parallelism);
+        progress.restore = Some(latest_state());
+        let description = format!("rolling back to version {}", fallback.version);
+        self.enter(progress, Step::Launch, &description);
+    }
+}
+
+/// For a version that has already run from the latest state, with whatever permission it needed.
+fn latest_state() -> v1::Restore {
+    v1::Restore {
+        kind: RestoreKind::Latest.into(),
+        source: String::new(),
+        allow_non_restored_state: true,
+    }
+}

@@ -1,0 +1,199 @@
+//! Reads an application's record.
+
+use std::sync::LazyLock;
+
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Kind;
+use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
+use weir_proto::v1::restore::Kind as RestoreKind;
+
+use super::Refusal;
+use crate::spec::SpecExt as _;
+
+/// Queries of a `v1::ApplicationRecord`. A `job` argument is the record of `state().job_id`.
+pub trait RecordExt {
+    fn state(&self) -> &v1::ApplicationState;
+    fn status(&self) -> v1::ApplicationStatus;
+    fn version(&self, number: u64) -> Option<&v1::ApplicationVersion>;
+    fn current_version(&self) -> Option<&v1::ApplicationVersion>;
+    /// The version that is current once the operations in progress have succeeded.
+    fn target_version(&self) -> Option<&v1::ApplicationVersion>;
+    fn operation(&self, id: u64) -> Option<&v1::ApplicationOperation>;
+    /// An empty request ID matches none.
+    fn operation_of_request(&self, request_id: &str) -> Option<&v1::ApplicationOperation>;
+    /// The operation that runs now.
+    fn active_operation(&self) -> Option<&v1::ApplicationOperation>;
+    fn snapshot(&self, name: &str) -> Option<&v1::ApplicationSnapshot>;
+    fn is_dedicated(&self) -> bool;
+    /// The newest state that matches the committed output.
+    fn latest_restore_point(&self, job: Option<&v1::JobRecord>) -> Option<v1::RestorePoint>;
+    /// The state that a job would start from now. `None`: it would start empty.
+    fn restore_point(
+        &self,
+        restore: &v1::Restore,
+        job: Option<&v1::JobRecord>,
+    ) -> Result<Option<v1::RestorePoint>, Refusal>;
+}
+
+impl RecordExt for v1::ApplicationRecord {
+    fn state(&self) -> &v1::ApplicationState {
+        static EMPTY: LazyLock<v1::ApplicationState> = LazyLock::new(Default::default);
+        self.state.as_ref().unwrap_or(&EMPTY)
+    }
+
+    fn status(&self) -> v1::ApplicationStatus {
+        use v1::ApplicationStatus as Status;
+        let state = self.state();
+        let Some(progress) = state.queue.iter().find(|it| changes_job(it.kind())) else {
+            return match state.job_active {
+                true => Status::Running,
+                false => Status::Ready,
+            };
+        };
+        let operation = self.operation(progress.operation_id);
+        let has_failed = operation.is_some_and(|it| !it.error.is_empty());
+        match progress.kind() {
+            Kind::Delete => Status::Deleting,
+            Kind::Stop if progress.force => Status::ForceStopping,
+            Kind::Stop => Status::Stopping,
+            Kind::Create | Kind::Start => Status::Starting,
+            Kind::Rescale if progress.background => Status::Autoscaling,
+            Kind::Rollback => Status::RollingBack,
+            _ if has_failed => Status::RollingBack,
+            _ => Status::Updating,
+        }
+    }
+
+    fn version(&self, number: u64) -> Option<&v1::ApplicationVersion> {
+        self.versions.iter().find(|it| it.number == number)
+    }
+
+    fn current_version(&self) -> Option<&v1::ApplicationVersion> {
+        self.version(self.state().version)
+    }
+
+    fn target_version(&self) -> Option<&v1::ApplicationVersion> {
+        let mut queued = self.state().queue.iter().rev().map(|it| it.version);
+        let number = queued.find(|version| *version != 0);
+        self.version(number.unwrap_or(self.state().version))
+    }
+
+    fn operation(&self, id: u64) -> Option<&v1::ApplicationOperation> {
+        self.operations.iter().find(|it| it.id == id)
+    }
+
+    fn operation_of_request(&self, request_id: &str) -> Option<&v1::ApplicationOperation> {
+        let mut operations = self.operations.iter();
+        operations.find(|it| !request_id.is_empty() && it.request_id == request_id)
+    }
+
+    fn active_operation(&self) -> Option<&v1::ApplicationOperation> {
+        self.operation(self.state().queue.first()?.operation_id)
+    }
+
+    fn snapshot(&self, name: &str) -> Option<&v1::ApplicationSnapshot> {
+        self.snapshots.iter().find(|it| it.name == name)
+    }
+
+    fn is_dedicated(&self) -> bool {
+        let spec = self.current_version().and_then(|it| it.spec.as_ref());
+        self.state().dedicated || spec.is_some_and(|spec| spec.is_dedicated())
+    }
+
+    fn latest_restore_point(&self, job: Option<&v1::JobRecord>) -> Option<v1::RestorePoint> {
+        latest(self.state(), job)
+    }
+
+    fn restore_point(
+        &self,
+        restore: &v1::Restore,
+        job: Option<&v1::JobRecord>,
+    ) -> Result<Option<v1::RestorePoint>, Refusal> {
+        resolve(self.state(), &self.snapshots, restore, job)
+    }
+}
+
+/// Whether an operation of this kind may start, stop or rescale the job.
+pub(super) fn changes_job(kind: Kind) -> bool {
+    !matches!(kind, Kind::Snapshot | Kind::DeleteSnapshot)
+}
+
+pub(super) fn is_latest(restore: &v1::Restore) -> bool {
+    matches!(
+        restore.kind(),
+        RestoreKind::Unspecified | RestoreKind::Latest
+    )
+}
+
+/// The job's newest checkpoint or savepoint. Sinks commit both.
+pub(super) fn latest_of_job(job: &v1::JobRecord, version: u64) -> Option<v1::RestorePoint> {
+    let newest = job.checkpoints.last()?;
+    Some(v1::RestorePoint {
+        path: newest.path.clone(),
+        job_id: match newest.savepoint {
+            true => String::new(),
+            false => job.job_id.clone(),
+        },
+        version,
+        created_ms: newest.completed_ms,
+        state_bytes: newest.state_bytes,
+        allow_non_restored_state: false,
+    })
+}
+
+pub(super) fn latest(
+    state: &v1::ApplicationState,
+    job: Option<&v1::JobRecord>,
+) -> Option<v1::RestorePoint> {
+    let active = job.filter(|job| state.job_active && job.job_id == state.job_id);
+    let own = active.and_then(|job| latest_of_job(job, state.version));
+    own.or_else(|| state.resume.clone())
+}
+
+pub(super) fn resolve(
+    state: &v1::ApplicationState,
+    snapshots: &[v1::ApplicationSnapshot],
+    requested: &v1::Restore,
+    job: Option<&v1::JobRecord>,
+) -> Result<Option<v1::RestorePoint>, Refusal> {
+    let restore = match (requested.kind(), &state.pending_restore) {
+        (RestoreKind::Unspecified, Some(pending)) => pending,
+        _ => requested,
+    };
+    let mut point = match restore.kind() {
+        RestoreKind::Unspecified | RestoreKind::Latest => latest(state, job),
+        RestoreKind::None => None,
+        RestoreKind::Snapshot => Some(of_snapshot(snapshots, &restore.source)?),
+        RestoreKind::Savepoint if restore.source.is_empty() => {
+            return Err(Refusal::Invalid("the savepoint path is empty".to_owned()));
+        }
+        RestoreKind::Savepoint => Some(v1::RestorePoint {
+            path: restore.source.clone(),
+            ..Default::default()
+        }),
+    };
+    if let Some(point) = &mut point {
+        point.allow_non_restored_state |=
+            requested.allow_non_restored_state || restore.allow_non_restored_state;
+    }
+    Ok(point)
+}
+
+fn of_snapshot(
+    snapshots: &[v1::ApplicationSnapshot],
+    name: &str,
+) -> Result<v1::RestorePoint, Refusal> {
+    match snapshots.iter().find(|it| it.name == name) {
+        None => Err(Refusal::NoSnapshot(name.to_owned())),
+        Some(it) if it.status() != SnapshotStatus::Ready => {
+            Err(Refusal::SnapshotNotReady(name.to_owned()))
+        }
+        Some(snapshot) => Ok(v1::RestorePoint {
+            path: snapshot.path.clone(),
+            version: snapshot.version,
+            created_ms: snapshot.created_ms,
+            state_bytes: snapshot.state_bytes,
+            ..Default::default()
+        }),
+    }
+}

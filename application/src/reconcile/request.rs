@@ -1,0 +1,94 @@
+//! Requests to change an application, and the reasons to refuse them.
+
+use weir_proto::v1;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Request {
+    /// A repeated ID returns the operation that it began. May be empty.
+    pub request_id: String,
+    pub requested_by: String,
+    /// Why Weir itself makes the request.
+    pub reason: String,
+    pub command: Command,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Command {
+    Deploy(Box<Deploy>),
+    Start(v1::Restore),
+    Stop {
+        force: bool,
+    },
+    /// Version 0 is the one that ran before the current one.
+    Rollback {
+        to_version: u64,
+        restore: v1::Restore,
+    },
+    Delete {
+        keep_snapshots: bool,
+    },
+    /// An empty name is generated.
+    Snapshot(String),
+    DeleteSnapshot(String),
+    /// The autoscaler's change of parallelism. It creates no version and waits for no operation.
+    Rescale(u32),
+    /// Gives the application task managers of its own. A later version with `isolation: shared`
+    /// undoes that.
+    Isolate,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Deploy {
+    /// `None` if the definition is unchanged. Its number, time and author are assigned.
+    pub version: Option<v1::ApplicationVersion>,
+    /// A version whose plan is the same apart from the parallelism, or 0.
+    pub same_plan_as: u64,
+    pub restore: v1::Restore,
+    pub no_start: bool,
+    /// If not 0, the request is refused unless this is the current version.
+    pub expected_version: u64,
+    /// See `DeployApplicationRequest.owner`.
+    pub owner: String,
+}
+
+/// A refused request has changed nothing.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    #[error("application '{0}' not found; 'weir app list' shows the applications")]
+    NoApplication(String),
+    #[error("application '{0}' already exists and is not managed by {1}")]
+    OtherOwner(String, String),
+    #[error("application '{0}' is being deleted")]
+    Deleting(String),
+    #[error("application '{0}' has operations in progress; try again when they have ended")]
+    Busy(String),
+    #[error("the current version is {current}, not {expected}")]
+    VersionMismatch { expected: u64, current: u64 },
+    #[error("version {0} not found; 'weir app history' lists the versions that are kept")]
+    NoVersion(u64),
+    #[error("no other version has run before the current one; choose a version with '--to'")]
+    NoPreviousVersion,
+    #[error("application '{0}' is not running; start it with 'weir app start {0}'")]
+    NotRunning(String),
+    #[error(
+        "application '{0}' is already running; stop it before starting it from different state"
+    )]
+    AlreadyRunning(String),
+    #[error("snapshot '{0}' not found; 'weir app snapshots' lists the snapshots")]
+    NoSnapshot(String),
+    #[error("snapshot '{0}' already exists; choose another name or delete it first")]
+    SnapshotExists(String),
+    #[error("snapshot '{0}' is still being created or is being deleted")]
+    SnapshotNotReady(String),
+    #[error(
+        "snapshot '{0}' is the state that the application starts from; it can be deleted after \
+         the application has completed a checkpoint"
+    )]
+    SnapshotInUse(String),
+    #[error("the application has reached the limit of {0} named snapshots; delete some first")]
+    TooManySnapshots(usize),
+    #[error("request ID '{0}' was already used for a different request; use a new request ID")]
+    RequestIdReused(String),
+    #[error("{0}")]
+    Invalid(String),
+}

@@ -1,0 +1,160 @@
+//! Bounds the histories, and deletes the files of what is dropped.
+
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Status as OperationStatus;
+use weir_proto::v1::application_snapshot::{Status, Trigger};
+use weir_proto::v1::operation_progress::Step;
+
+use super::world::Pass;
+use super::{Effect, Outcome, layout};
+use crate::spec::SpecExt as _;
+
+const VERSIONS_KEPT: usize = 20;
+/// Counted separately for users' operations and Weir's own, so that neither displaces the other.
+const OPERATIONS_KEPT: usize = 50;
+/// Snapshots taken on stop and update.
+const AUTOMATIC_SNAPSHOTS_KEPT: usize = 5;
+/// Reached only if the storage refuses deletions for a long time.
+const GARBAGE_MAX: usize = 256;
+/// A write that was under way may still take effect this long after it was abandoned.
+const LATE_WRITES_MS: i64 = 120_000;
+
+impl Pass<'_> {
+    pub(super) fn enforce_retention(&mut self) {
+        self.prune_versions();
+        self.prune_operations(true);
+        self.prune_operations(false);
+        let spec = self.draft.spec(self.draft.state.version);
+        if let Some(kept) = spec.map(|spec| spec.snapshots_kept() as usize) {
+            self.prune_snapshots(&[Trigger::Schedule], kept);
+        }
+        // Until an update has ended, it is not known which version is the previous one.
+        if self.draft.state.queue.is_empty() {
+            self.prune_snapshots(&[Trigger::Stop, Trigger::Update], AUTOMATIC_SNAPSHOTS_KEPT);
+        }
+        self.remove_snapshots();
+        self.remove_garbage();
+    }
+
+    fn prune_versions(&mut self) {
+        let state = &self.draft.state;
+        let mut needed = vec![state.version, state.previous_version];
+        for progress in &state.queue {
+            let fallback = progress.fallback.unwrap_or_default();
+            needed.extend([
+                progress.version,
+                fallback.version,
+                fallback.previous_version,
+            ]);
+        }
+        let surplus = self.draft.versions.len().saturating_sub(VERSIONS_KEPT);
+        let numbers = self.draft.versions.iter().map(|it| it.number);
+        let unneeded = numbers.filter(|it| !needed.contains(it));
+        let dropped: Vec<u64> = unneeded.take(surplus).collect();
+        self.draft
+            .versions
+            .retain(|it| !dropped.contains(&it.number));
+        for number in dropped {
+            let path = layout::version(&self.draft.state.directory, number);
+            self.discard(path, 0);
+        }
+    }
+
+    fn prune_operations(&mut self, by_weir: bool) {
+        let counts = |it: &v1::ApplicationOperation| {
+            let is_own = matches!(it.requested_by.as_str(), "autoscaler" | "schedule");
+            is_own == by_weir && it.status() != OperationStatus::InProgress
+        };
+        let operations = &mut self.draft.operations;
+        let ended = operations.iter().filter(|it| counts(it)).count();
+        let mut surplus = ended.saturating_sub(OPERATIONS_KEPT);
+        operations.retain(|operation| {
+            let is_dropped = surplus > 0 && counts(operation);
+            surplus -= usize::from(is_dropped);
+            !is_dropped
+        });
+    }
+
+    fn prune_snapshots(&mut self, triggers: &[Trigger], kept: usize) {
+        let snapshots = self.draft.snapshots.iter().rev();
+        let ready = snapshots.filter(|it| it.status() == Status::Ready);
+        let previous = self.draft.state.previous_version;
+        let for_rollback = ready.clone().find(|it| it.version == previous);
+        let surplus = ready.filter(|it| triggers.contains(&it.trigger()));
+        let dropped: Vec<String> = surplus
+            .skip(kept)
+            // The last snapshot of the previous version may be the only way back to it.
+            .filter(|it| it.trigger() == Trigger::Schedule || Some(*it) != for_rollback)
+            .filter(|it| !self.is_in_use(&it.path))
+            .map(|it| it.name.clone())
+            .collect();
+        for name in dropped {
+            if let Some(snapshot) = self.draft.snapshot_mut(&name) {
+                snapshot.set_status(Status::Deleting);
+            }
+        }
+    }
+
+    /// A savepoint is also the running job's restore point until its next checkpoint.
+    fn is_in_use(&self, path: &str) -> bool {
+        let latest = self.job().and_then(|job| job.checkpoints.last());
+        self.draft.starts_from(path) || latest.is_some_and(|it| it.path == path)
+    }
+
+    fn is_removed(&mut self, path: &str) -> bool {
+        let effect = Effect::Remove {
+            path: path.to_owned(),
+        };
+        !self.is_in_use(path) && !matches!(self.want(effect), Outcome::Pending(_))
+    }
+
+    fn remove_snapshots(&mut self) {
+        let snapshots = self.draft.snapshots.iter();
+        let deleting = snapshots.filter(|it| it.status() == Status::Deleting);
+        let paths: Vec<String> = deleting.map(|it| it.path.clone()).collect();
+        for path in paths {
+            if self.is_removed(&path) {
+                self.draft.snapshots.retain(|it| it.path != path);
+            }
+        }
+    }
+
+    fn remove_garbage(&mut self) {
+        let mut garbage = std::mem::take(&mut self.draft.state.garbage);
+        garbage.retain(|it| it.not_before_ms > self.world.now_ms || !self.is_removed(&it.path));
+        self.draft.state.garbage = garbage;
+    }
+
+    fn discard(&mut self, path: String, not_before_ms: i64) {
+        let garbage = &mut self.draft.state.garbage;
+        if garbage.len() >= GARBAGE_MAX {
+            garbage.remove(0);
+        }
+        garbage.push(v1::Garbage {
+            path,
+            not_before_ms,
+        });
+    }
+
+    /// Deletes the directory of a failed snapshot now, and again when no writer can be left.
+    pub(super) fn discard_partial(&mut self, path: &str) {
+        self.discard(path.to_owned(), 0);
+        self.discard(path.to_owned(), self.world.now_ms + LATE_WRITES_MS);
+    }
+
+    /// The request has marked the snapshot, and [`Self::remove_snapshots`] deletes it.
+    pub(super) fn delete_snapshot(&mut self, progress: &mut v1::OperationProgress) {
+        let name = progress.snapshot.clone();
+        if self.draft.snapshot_mut(&name).is_none() {
+            return self.finish(progress);
+        }
+        if progress.step() == Step::Unspecified {
+            let description = format!("deleting snapshot '{name}'");
+            return self.enter(progress, Step::Remove, &description);
+        }
+        if self.is_overdue(progress.step_started_ms) || self.gives_way_to(progress).is_some() {
+            let error = format!("snapshot '{name}' is not deleted yet; Weir keeps trying");
+            self.fail(progress, &error);
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Ends the job for a stop, an update or a deletion, and removes a deleted application's files.
+
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Kind;
+use weir_proto::v1::application_snapshot::{Status as SnapshotStatus, Trigger};
+use weir_proto::v1::application_state::Ending;
+use weir_proto::v1::operation_progress::Step;
+
+use super::world::{GRACE_MS, Pass};
+use super::{Effect, Outcome, layout};
+
+impl Pass<'_> {
+    pub(super) fn begin_stop(&mut self, progress: &mut v1::OperationProgress) {
+        match (self.draft.state.job_active, progress.force) {
+            (false, _) => self.after_stop(progress),
+            (true, false) => self.enter_suspend(progress),
+            (true, true) => self.enter(progress, Step::Cancel, "cancelling the job"),
+        }
+    }
+
+    pub(super) fn enter_suspend(&mut self, progress: &mut v1::OperationProgress) {
+        let state = &self.draft.state;
+        progress.fallback = Some(v1::Fallback {
+            version: state.version,
+            previous_version: state.previous_version,
+            parallelism: state.parallelism,
+        });
+        progress.restarts_job = progress.kind() != Kind::Stop;
+        let description = format!("stopping version {}", state.version);
+        self.enter(progress, Step::Suspend, &description);
+    }
+
+    /// Stops at a final checkpoint, which is incremental and so shortens the pause. The snapshot is
+    /// copied from it afterwards.
+    pub(super) fn suspend(&mut self, progress: &mut v1::OperationProgress) {
+        if !self.draft.state.job_active {
+            return self.after_stop(progress);
+        }
+        let age_ms = self.age_ms(progress.step_started_ms);
+        let is_down = match self.job_state() {
+            v1::JobState::Running | v1::JobState::Stopping => false,
+            v1::JobState::Restarting | v1::JobState::Cancelling => true,
+            _ => self.world.job_waits || age_ms >= GRACE_MS,
+        };
+        let why = if is_down || self.job_restarts() > progress.restarts {
+            "it is not running"
+        } else if age_ms >= self.world.limits.stop_timeout_ms {
+            "its final checkpoint timed out ('applications.stop_timeout_ms')"
+        } else {
+            let job_id = self.job_id();
+            self.want(Effect::Suspend { job_id });
+            return;
+        };
+        let description = format!("cancelling the job at its last checkpoint, because {why}");
+        self.enter(progress, Step::Cancel, &description);
+    }
+
+    /// Needs no timeout: a job's cancellation does not wait for unresponsive task managers.
+    pub(super) fn cancel(&mut self, progress: &mut v1::OperationProgress) {
+        if !self.draft.state.job_active {
+            return self.after_stop(progress);
+        }
+        let job_id = self.job_id();
+        self.want(Effect::Cancel { job_id });
+    }
+
+    fn after_stop(&mut self, progress: &mut v1::OperationProgress) {
+        let state = &mut self.draft.state;
+        state.set_ending(Ending::Stopped);
+        state.error.clear();
+        match progress.kind() {
+            Kind::Delete => {
+                state.captures.clear();
+                self.enter(progress, Step::Remove, "deleting the files");
+            }
+            Kind::Stop if progress.force => self.finish(progress),
+            Kind::Stop => {
+                self.capture_checkpoint(progress, Trigger::Stop);
+                self.finish_after_snapshot(progress);
+            }
+            _ => self.enter_launch(progress),
+        }
+    }
+
+    /// After the timeout the record is removed in any case, so that lost storage cannot keep an
+    /// application from being deleted.
+    pub(super) fn remove(&mut self, progress: &v1::OperationProgress) {
+        let state = &self.draft.state;
+        let mut paths = vec![state.directory.clone()];
+        if progress.keep_snapshots {
+            let directory = &state.directory;
+            paths = vec![layout::versions(directory), layout::checkpoints(directory)];
+            paths.extend(state.garbage.iter().map(|it| it.path.clone()));
+            let snapshots = self.draft.snapshots.iter();
+            let incomplete = snapshots.filter(|it| it.status() != SnapshotStatus::Ready);
+            paths.extend(incomplete.map(|it| it.path.clone()));
+        }
+        let mut is_done = true;
+        for path in paths {
+            let outcome = self.want_in_time(Effect::Remove { path }, progress.step_started_ms);
+            is_done &= !matches!(outcome, Outcome::Pending(_));
+        }
+        self.is_deleted = is_done;
+    }
+}

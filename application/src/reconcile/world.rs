@@ -1,0 +1,250 @@
+//! The reconciler's inputs and outputs, and the context of one pass.
+
+use std::sync::Arc;
+
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Status;
+use weir_proto::v1::operation_progress::Step;
+
+use super::draft::Draft;
+use super::record::changes_job;
+
+/// How long a job may be down before it counts as stuck rather than starting.
+pub(super) const GRACE_MS: i64 = 3000;
+
+/// See `ApplicationsConfig`.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    pub rollback_window_ms: u64,
+    pub stop_timeout_ms: i64,
+    pub step_timeout_ms: i64,
+}
+
+/// Work outside the log. Each is safe to repeat and to abandon.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Effect {
+    /// Loads a version's plan, applies the parallelism and checks that it can restore the state.
+    Prepare {
+        /// Tells the checks of different operations and steps apart.
+        key: (u64, i64),
+        version: u64,
+        parallelism: u32,
+        restore: v1::Restore,
+    },
+    /// Obtains slots, and keeps them while the effect is wanted.
+    Reserve {
+        operation: u64,
+        slots: u32,
+        dedicated: bool,
+    },
+    /// Stops a job at a final checkpoint. The job's record shows the result.
+    Suspend {
+        job_id: String,
+    },
+    /// Cancels a job. The job's record shows the result.
+    Cancel {
+        job_id: String,
+    },
+    Rescale {
+        operation: u64,
+        job_id: String,
+        parallelism: u32,
+    },
+    Savepoint {
+        job_id: String,
+        path: String,
+    },
+    /// Copies a checkpoint into a self-contained savepoint.
+    Copy {
+        from: String,
+        to: String,
+    },
+    /// Deletes a directory.
+    Remove {
+        path: String,
+    },
+}
+
+/// How far an effect has come under this leader.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Outcome {
+    /// It has not ended. The text says what it waits for, if that is known.
+    Pending(String),
+    Done,
+    Prepared(Arc<v1::JobGraph>),
+    /// Repeating it will not help.
+    Failed(String),
+}
+
+/// The world as the leader sees it.
+#[derive(Debug, Clone)]
+pub struct Observation<'a> {
+    pub now_ms: i64,
+    /// The leader's term, from 1.
+    pub term: u64,
+    pub limits: Limits,
+    /// The application's current or last job. It must be read after the outcomes.
+    pub job: Option<&'a v1::JobRecord>,
+    /// The job waits for slots.
+    pub job_waits: bool,
+    pub outcomes: &'a [(Effect, Outcome)],
+    /// For a job that this step submits.
+    pub new_job_id: &'a str,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Decision {
+    /// Append this to the log and step again. Running effects continue meanwhile.
+    Write(Box<v1::ChangeApplicationCommand>),
+    /// Start these effects unless they were started, and abandon and forget all others.
+    Run(Vec<Effect>),
+}
+
+/// One call of [`super::step`].
+pub(super) struct Pass<'a> {
+    pub draft: Draft,
+    pub world: &'a Observation<'a>,
+    /// The job to submit, and the delay of its first checkpoint.
+    pub submission: Option<(v1::NewJob, u64)>,
+    pub is_deleted: bool,
+    effects: Vec<Effect>,
+}
+
+impl<'a> Pass<'a> {
+    pub fn new(draft: Draft, world: &'a Observation<'a>) -> Self {
+        Self {
+            draft,
+            world,
+            submission: None,
+            is_deleted: false,
+            effects: Vec::new(),
+        }
+    }
+
+    pub fn into_decision(self, before: &v1::ApplicationRecord) -> Decision {
+        let Some(change) = self.draft.into_change(before, self.world.now_ms) else {
+            return Decision::Run(self.effects);
+        };
+        let (job, delay_ms) = self.submission.unzip();
+        Decision::Write(Box::new(v1::ChangeApplicationCommand {
+            change: Some(change),
+            job,
+            first_checkpoint_delay_ms: delay_ms.unwrap_or(0),
+        }))
+    }
+
+    /// Asks for an effect, and returns how far it has come.
+    pub fn want(&mut self, effect: Effect) -> Outcome {
+        let known = self.world.outcomes.iter().find(|(it, _)| *it == effect);
+        let outcome = known.map(|(_, outcome)| outcome.clone());
+        if !self.effects.contains(&effect) {
+            self.effects.push(effect);
+        }
+        outcome.unwrap_or(Outcome::Pending(String::new()))
+    }
+
+    /// Like [`Self::want`], but the effect fails after the step timeout.
+    pub fn want_in_time(&mut self, effect: Effect, since_ms: i64) -> Outcome {
+        match self.want(effect) {
+            Outcome::Pending(cause) if self.is_overdue(since_ms) => {
+                Outcome::Failed(self.timed_out(&cause))
+            }
+            outcome => outcome,
+        }
+    }
+
+    pub fn age_ms(&self, since_ms: i64) -> i64 {
+        self.world.now_ms.saturating_sub(since_ms)
+    }
+
+    pub fn is_overdue(&self, since_ms: i64) -> bool {
+        self.age_ms(since_ms) >= self.world.limits.step_timeout_ms
+    }
+
+    pub fn timed_out(&self, cause: &str) -> String {
+        let seconds = self.world.limits.step_timeout_ms / 1000;
+        let separator = if cause.is_empty() { "" } else { ": " };
+        format!("timed out after {seconds} s ('applications.step_timeout_ms'){separator}{cause}")
+    }
+
+    pub fn job(&self) -> Option<&'a v1::JobRecord> {
+        let job = self.world.job;
+        job.filter(|job| job.job_id == self.draft.state.job_id)
+    }
+
+    pub fn job_id(&self) -> String {
+        self.draft.state.job_id.clone()
+    }
+
+    pub fn job_state(&self) -> v1::JobState {
+        self.job().map(|job| job.state()).unwrap_or_default()
+    }
+
+    pub fn job_restarts(&self) -> u32 {
+        self.job().map_or(0, |job| job.restarts)
+    }
+
+    pub fn job_has_checkpoint(&self) -> bool {
+        self.job().is_some_and(|job| !job.checkpoints.is_empty())
+    }
+
+    /// `None` unless the job has a parallelism that a rescale sets.
+    pub fn job_parallelism(&self) -> Option<u32> {
+        let graph = self.job()?.graph.as_ref()?;
+        let scalable = graph.vertices.iter();
+        let scalable = scalable.filter(|it| !it.fixed_parallelism && !it.own_parallelism);
+        let parallelism = scalable.map(|it| it.parallelism).max();
+        parallelism.filter(|_| graph.adaptive.is_none())
+    }
+
+    /// The ID of a waiting operation that will stop or replace the job.
+    pub fn successor(&self) -> Option<u64> {
+        let mut waiting = self.draft.state.queue.iter().skip(1);
+        let successor = waiting.find(|it| changes_job(it.kind()));
+        successor.map(|it| it.operation_id)
+    }
+
+    /// The successor, if the step makes no progress and should give way to it.
+    pub fn gives_way_to(&self, progress: &v1::OperationProgress) -> Option<u64> {
+        let age_ms = self.age_ms(progress.step_started_ms);
+        let is_down = self.world.job_waits || self.job_restarts() > progress.restarts;
+        let is_stuck =
+            (is_down && age_ms >= GRACE_MS) || age_ms >= self.world.limits.stop_timeout_ms;
+        self.successor().filter(|_| is_stuck)
+    }
+
+    pub fn enter(&mut self, progress: &mut v1::OperationProgress, step: Step, description: &str) {
+        progress.set_step(step);
+        progress.step_started_ms = self.world.now_ms;
+        progress.restarts = self.job_restarts();
+        self.draft
+            .note(progress.operation_id, description, self.world.now_ms);
+    }
+
+    /// Ends the operation. It has failed if an error was added to it.
+    pub fn finish(&mut self, progress: &v1::OperationProgress) {
+        let id = progress.operation_id;
+        let status = match self.draft.has_error(id) {
+            true => Status::Failed,
+            false => Status::Successful,
+        };
+        self.draft.end(id, status, self.world.now_ms);
+    }
+
+    pub fn fail(&mut self, progress: &v1::OperationProgress, error: &str) {
+        self.draft.add_error(progress.operation_id, error);
+        self.finish(progress);
+    }
+
+    /// Ends the operation in favor of a later one.
+    pub fn supersede(&mut self, progress: &v1::OperationProgress, successor: u64) {
+        let id = progress.operation_id;
+        let status = match self.draft.has_error(id) {
+            true => Status::Failed,
+            false => Status::Cancelled,
+        };
+        let reason = format!("superseded by operation {successor}");
+        self.draft.add_error(id, &reason);
+        self.draft.end(id, status, self.world.now_ms);
+    }
+}

@@ -1,0 +1,8 @@
+//! Seeded tests of the reconciler in a simulated cluster.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod failover;
+mod jobs;
+mod operations;
+mod world;

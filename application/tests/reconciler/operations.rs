@@ -1,0 +1,283 @@
+//! The rules of single operations.
+
+use weir_application::reconcile::{Command, Deploy, RecordExt as _, Refusal};
+use weir_proto::v1::application_operation::Status;
+use weir_proto::v1::application_snapshot::Trigger;
+use weir_proto::v1::application_state::Ending;
+use weir_proto::v1::restore::Kind as RestoreKind;
+use weir_proto::v1::{self, ApplicationStatus};
+
+use crate::jobs::Code;
+use crate::world::{World, deploy, update};
+
+const STOP: Command = Command::Stop { force: false };
+
+fn restore(kind: RestoreKind, source: &str) -> v1::Restore {
+    v1::Restore {
+        kind: kind.into(),
+        source: source.to_owned(),
+        allow_non_restored_state: false,
+    }
+}
+
+fn succeed(world: &mut World, command: Command) -> v1::ApplicationOperation {
+    let operation = world.complete(command);
+    assert_eq!(operation.status(), Status::Successful, "{operation:?}");
+    operation
+}
+
+fn assert_output_continues(world: &mut World) {
+    let before = world.outside.committed;
+    world.run_until(|world| world.outside.committed > before);
+    assert_eq!(world.outside.inexact, 0);
+}
+
+fn count(world: &World, trigger: Trigger) -> usize {
+    let snapshots = world.record().snapshots.iter();
+    snapshots.filter(|it| it.trigger() == trigger).count()
+}
+
+fn autoscaled(max: u32) -> Deploy {
+    deploy(Code::Good, |spec| {
+        spec.autoscaling = Some(v1::AutoscalingSpec {
+            enabled: true,
+            max,
+            ..Default::default()
+        });
+    })
+}
+
+#[test]
+fn an_update_that_cannot_run_leaves_the_job_untouched() {
+    let too_wide = deploy(Code::Good, |spec| spec.parallelism = 9);
+    for (command, error) in [
+        (update(Code::Incompatible), "does not fit"),
+        (
+            Command::Deploy(too_wide.into()),
+            "the running job is unchanged",
+        ),
+    ] {
+        let mut world = World::running(1);
+        let job_id = world.state().job_id.clone();
+        let operation = world.complete(command);
+        assert!(
+            operation.error.contains(error) && !operation.rolled_back,
+            "{operation:?}"
+        );
+        assert_eq!((world.state().version, &world.state().job_id), (1, &job_id));
+        assert_output_continues(&mut world);
+    }
+}
+
+#[test]
+fn latest_prefers_a_checkpoint_that_is_newer_than_the_last_snapshot() {
+    let mut world = World::running(2);
+    succeed(&mut world, Command::Snapshot("old".to_owned()));
+    assert_output_continues(&mut world);
+    succeed(&mut world, Command::Stop { force: true });
+    succeed(&mut world, Command::Start(restore(RestoreKind::Latest, "")));
+    assert_output_continues(&mut world);
+}
+
+#[test]
+fn a_start_uses_the_chosen_state() {
+    let mut world = World::running(3);
+    succeed(&mut world, Command::Snapshot("mine".to_owned()));
+    let path = world.record().snapshot("mine").unwrap().path.clone();
+    world.outside.files.insert("/foreign".to_owned(), 1);
+    let named = restore(RestoreKind::Snapshot, "mine");
+    let refused = world.request(Command::Start(named.clone()));
+    assert_eq!(refused, Err(Refusal::AlreadyRunning("app".to_owned())));
+    for (restore, expected) in [
+        (named, path.as_str()),
+        (restore(RestoreKind::Savepoint, "/foreign"), "/foreign"),
+        (restore(RestoreKind::None, ""), ""),
+    ] {
+        succeed(&mut world, STOP);
+        succeed(&mut world, Command::Start(restore));
+        assert_eq!(world.active_job().unwrap().record.from_savepoint, expected);
+    }
+}
+
+#[test]
+fn a_deployment_without_a_start_remembers_the_state_and_protects_it() {
+    let mut world = World::running(4);
+    let snapshot = succeed(&mut world, STOP).snapshot;
+    let mut stored = deploy(Code::Good, |_| ());
+    (stored.no_start, stored.restore) = (true, restore(RestoreKind::Snapshot, &snapshot));
+    succeed(&mut world, Command::Deploy(stored.into()));
+    assert_eq!(
+        (world.record().status(), world.state().version),
+        (ApplicationStatus::Ready, 2)
+    );
+    let refused = world.request(Command::DeleteSnapshot(snapshot.clone()));
+    assert_eq!(refused, Err(Refusal::SnapshotInUse(snapshot.clone())));
+    assert_eq!(
+        succeed(&mut world, Command::Start(Default::default())).snapshot,
+        snapshot
+    );
+}
+
+#[test]
+fn a_finished_job_is_not_run_again() {
+    let mut world = World::new(5);
+    succeed(&mut world, update(Code::Bounded));
+    (0..500).for_each(|_| world.tick());
+    assert_eq!(world.record().status(), ApplicationStatus::Ready);
+    assert_eq!(world.state().ending(), Ending::Finished);
+    assert_eq!(world.state().desired_state(), v1::DesiredState::Stopped);
+    assert_eq!((world.jobs.len(), world.outside.committed), (1, 2));
+}
+
+#[test]
+fn a_corrected_deployment_continues_after_a_failure() {
+    let mut world = World::running(6);
+    world.active_job().unwrap().code = Code::Fatal;
+    world.run_until(|world| world.state().ending() == Ending::Failed);
+    assert_eq!(world.record().status(), ApplicationStatus::Ready);
+    assert_eq!(world.state().error, "bad row");
+    succeed(&mut world, update(Code::Good));
+    assert_output_continues(&mut world);
+}
+
+#[test]
+fn a_job_that_cannot_take_a_savepoint_can_be_updated_and_stopped() {
+    for code in [Code::CrashLoop, Code::Hanging] {
+        for command in [update(Code::Good), STOP] {
+            let mut world = World::running(7);
+            world.active_job().unwrap().code = code;
+            world.request(Command::Snapshot(String::new())).unwrap();
+            let operation = succeed(&mut world, command);
+            assert!(world.record().snapshot(&operation.snapshot).is_some());
+            world.request(Command::Start(Default::default())).unwrap();
+            assert_output_continues(&mut world);
+        }
+    }
+}
+
+#[test]
+fn a_start_that_waits_for_slots_gives_way_to_a_correction() {
+    let mut world = World::new(8);
+    let too_wide = deploy(Code::Good, |spec| spec.parallelism = 9);
+    world.request(Command::Deploy(too_wide.into())).unwrap();
+    succeed(&mut world, update(Code::Good));
+    assert_eq!(world.record().operations[0].status(), Status::Cancelled);
+    assert_output_continues(&mut world);
+}
+
+#[test]
+fn a_user_does_not_fail_because_of_the_autoscaler() {
+    // The second rescale never gets its slots.
+    for parallelism in [2, 9] {
+        let mut world = World::running(9);
+        world.request(Command::Rescale(parallelism)).unwrap();
+        assert_eq!(
+            world.request(Command::Rescale(3)),
+            Err(Refusal::Busy("app".to_owned()))
+        );
+        succeed(&mut world, update(Code::Good));
+        assert_output_continues(&mut world);
+    }
+}
+
+#[test]
+fn an_update_keeps_the_autoscaled_parallelism_within_its_bounds() {
+    let mut world = World::new(10);
+    succeed(&mut world, Command::Deploy(autoscaled(4).into()));
+    succeed(&mut world, Command::Rescale(4));
+    for (max, expected) in [(8, 4), (3, 3)] {
+        succeed(&mut world, Command::Deploy(autoscaled(max).into()));
+        assert_eq!(world.active_job().unwrap().parallelism(), expected);
+    }
+    let job_id = world.state().job_id.clone();
+    let mut fixed = deploy(Code::Good, |_| ());
+    fixed.same_plan_as = 3;
+    succeed(&mut world, Command::Deploy(fixed.into()));
+    assert_eq!(
+        (world.state().parallelism, &world.state().job_id),
+        (1, &job_id)
+    );
+}
+
+#[test]
+fn only_scheduled_snapshots_count_towards_their_retention() {
+    let mut world = World::running(11);
+    succeed(&mut world, Command::Snapshot("mine".to_owned()));
+    let mut policy = deploy(Code::Good, |spec| {
+        spec.snapshots = Some(v1::SnapshotsSpec {
+            schedule: "0 * * * *".to_owned(),
+            keep: 2,
+        });
+    });
+    policy.same_plan_as = 1;
+    succeed(&mut world, Command::Deploy(policy.into()));
+    for _ in 0..60 {
+        world.run_until(|world| world.state().next_snapshot_ms > world.now_ms);
+        let last = world.state().last_operation_id;
+        world.now_ms = world.state().next_snapshot_ms;
+        world.run_until(|world| world.state().last_operation_id > last);
+        world.assert_consistent();
+    }
+    assert_eq!(
+        (
+            count(&world, Trigger::Schedule),
+            count(&world, Trigger::User)
+        ),
+        (2, 1)
+    );
+    assert_eq!(world.record().operations.len(), 3 + 50);
+}
+
+#[test]
+fn isolation_lasts_until_a_version_asks_for_shared_task_managers() {
+    let mut world = World::running(15);
+    world.request(Command::Isolate).unwrap();
+    assert_eq!(world.record().operations[1].status(), Status::Successful);
+    succeed(&mut world, update(Code::Good));
+    assert!(world.record().is_dedicated());
+    let shared = deploy(Code::Good, |spec| spec.set_isolation(v1::Isolation::Shared));
+    succeed(&mut world, Command::Deploy(shared.into()));
+    assert!(!world.record().is_dedicated());
+}
+
+#[test]
+fn histories_are_bounded() {
+    let mut world = World::running(12);
+    succeed(&mut world, update(Code::Good));
+    for _ in 0..60 {
+        assert!(world.complete(update(Code::Fatal)).rolled_back);
+        assert_output_continues(&mut world);
+    }
+    world.assert_consistent();
+    let record = world.record();
+    assert_eq!((record.versions.len(), record.operations.len()), (20, 50));
+    assert!(record.version(1).is_some() && record.version(2).is_some());
+    // Five recent ones, and the last one of the previous version.
+    assert_eq!(count(&world, Trigger::Update), 6);
+    assert_eq!(record.snapshots[0].version, 1);
+}
+
+#[test]
+fn a_deletion_can_keep_the_snapshots_and_survives_lost_storage() {
+    let mut world = World::running(13);
+    succeed(&mut world, Command::Snapshot("mine".to_owned()));
+    let path = world.record().snapshots[0].path.clone();
+    let keep_snapshots = true;
+    world.request(Command::Delete { keep_snapshots }).unwrap();
+    assert_eq!(
+        world.request(STOP),
+        Err(Refusal::Deleting("app".to_owned()))
+    );
+    world.settle();
+    assert!(world.outside.files.keys().eq([&path]));
+
+    let mut world = World::running(14);
+    world.storage_is_down = true;
+    let error = world.complete(update(Code::Good)).error;
+    assert!(
+        error.contains("timed out") && error.contains("storage is down"),
+        "{error}"
+    );
+    world.request(Command::Delete { keep_snapshots }).unwrap();
+    world.run_until(|world| world.record.is_none());
+}

@@ -1,0 +1,404 @@
+//! A simulated cluster: the log, a leader that can die at any moment, and the effects.
+
+use std::sync::Arc;
+
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+use weir_application::reconcile::{
+    self, Command, Decision, Deploy, Effect, Limits, Observation, Outcome, RecordExt as _, Refusal,
+    Request, change, layout,
+};
+use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
+use weir_proto::v1::{self, JobState};
+
+use crate::jobs::{Code, Job, Outside};
+
+const LIMITS: Limits = Limits {
+    rollback_window_ms: 3000,
+    stop_timeout_ms: 10_000,
+    step_timeout_ms: 30_000,
+};
+const EVENTS_MAX: usize = 50_000;
+
+pub struct World {
+    pub random: StdRng,
+    pub now_ms: i64,
+    pub record: Option<v1::ApplicationRecord>,
+    pub jobs: Vec<Job>,
+    pub outside: Outside,
+    pub slots: u32,
+    /// Every storage call fails while this is set.
+    pub storage_is_down: bool,
+    term: u64,
+    effects: Vec<(Effect, Outcome)>,
+    /// Proposals whose answers were lost. The log may still get them.
+    in_flight: Vec<v1::ChangeApplicationCommand>,
+    counter: u64,
+}
+
+pub fn deploy(code: Code, change: impl FnOnce(&mut v1::ApplicationSpec)) -> Deploy {
+    let mut spec = v1::ApplicationSpec {
+        description: code.name(),
+        parallelism: 1,
+        ..Default::default()
+    };
+    change(&mut spec);
+    Deploy {
+        version: Some(v1::ApplicationVersion {
+            parallelism: spec.parallelism,
+            spec: Some(spec),
+            ..Default::default()
+        }),
+        ..Default::default()
+    }
+}
+
+pub fn update(code: Code) -> Command {
+    Command::Deploy(Box::new(deploy(code, |_| ())))
+}
+
+impl World {
+    pub fn new(seed: u64) -> Self {
+        Self {
+            random: StdRng::seed_from_u64(seed),
+            now_ms: 1_700_000_000_000,
+            record: None,
+            jobs: Vec::new(),
+            outside: Outside::default(),
+            slots: 4,
+            storage_is_down: false,
+            term: 1,
+            effects: Vec::new(),
+            in_flight: Vec::new(),
+            counter: 0,
+        }
+    }
+
+    /// With version 1 running and some output committed.
+    pub fn running(seed: u64) -> Self {
+        let mut world = Self::new(seed);
+        world.complete(update(Code::Good));
+        world.run_until(|world| world.outside.committed > 3);
+        world
+    }
+
+    pub fn record(&self) -> &v1::ApplicationRecord {
+        self.record.as_ref().unwrap()
+    }
+
+    pub fn state(&self) -> &v1::ApplicationState {
+        self.record().state()
+    }
+
+    pub fn active_job(&mut self) -> Option<&mut Job> {
+        self.jobs.iter_mut().find(|job| !job.has_ended())
+    }
+
+    /// Sends the request twice, as a client does that has lost the answer.
+    pub fn request(&mut self, mut command: Command) -> Result<Option<u64>, Refusal> {
+        self.counter += 1;
+        if let Command::Deploy(deploy) = &mut command
+            && let Some(version) = &mut deploy.version
+        {
+            version.plan_sha256 = self.counter.to_string();
+        }
+        let requested_by = match command {
+            Command::Rescale(_) => "autoscaler",
+            _ => "user",
+        };
+        let request = Request {
+            request_id: format!("request-{}", self.counter),
+            requested_by: requested_by.to_owned(),
+            reason: String::new(),
+            command,
+        };
+        let record = self.record.clone().unwrap_or(v1::ApplicationRecord {
+            name: "app".to_owned(),
+            state: Some(v1::ApplicationState {
+                directory: format!("/app-{}", self.counter),
+                ..Default::default()
+            }),
+            ..Default::default()
+        });
+        let accepted = reconcile::accept(&record, &request, self.now_ms)?;
+        if let Some(change) = accepted.change {
+            for version in &change.versions {
+                let directory = layout::version(&record.state().directory, version.number);
+                self.outside.files.insert(format!("{directory}/plan"), 0);
+            }
+            assert!(self.append(&v1::ChangeApplicationCommand {
+                change: Some(change),
+                ..Default::default()
+            }));
+        }
+        let again = reconcile::accept(self.record(), &request, self.now_ms).unwrap();
+        assert_eq!(again.change, None);
+        assert!(accepted.operation.is_none() || accepted.operation == again.operation);
+        Ok(accepted.operation.map(|it| it.id))
+    }
+
+    pub fn complete(&mut self, command: Command) -> v1::ApplicationOperation {
+        let id = self.request(command).unwrap().unwrap();
+        self.settle();
+        self.record().operation(id).unwrap().clone()
+    }
+
+    /// Returns whether the log has accepted the command.
+    fn append(&mut self, command: &v1::ChangeApplicationCommand) -> bool {
+        let change = command.change.as_ref().unwrap();
+        let Ok(after) = change::apply(self.record.as_ref(), change) else {
+            return false;
+        };
+        if command.job.is_some() || after.is_none() {
+            assert!(self.active_job().is_none(), "a job is still active");
+        }
+        self.record = after;
+        if let Some(new) = &command.job {
+            self.jobs.push(Job::new(new, &self.outside));
+        }
+        let record = self.record.as_ref();
+        let is_needed = |id: &str| record.is_some_and(|it| change::needs_job(it, id));
+        for job in self
+            .jobs
+            .extract_if(.., |job| !is_needed(&job.record.job_id))
+        {
+            assert!(job.has_ended(), "a running job has no owner");
+            self.outside.remove(&job.directory());
+        }
+        true
+    }
+
+    pub fn kill_leader(&mut self) {
+        // Its last decision may or may not have reached the log.
+        if let Some(Decision::Write(command)) = self.decide()
+            && self.random.random()
+        {
+            self.append(&command);
+        }
+        for (effect, outcome) in std::mem::take(&mut self.effects) {
+            let is_pending = matches!(outcome, Outcome::Pending(_));
+            match (effect, self.random.random_range(0..3)) {
+                (effect, 0) if is_pending => drop(self.perform(&effect)),
+                (Effect::Savepoint { path, .. } | Effect::Copy { to: path, .. }, 1)
+                    if is_pending =>
+                {
+                    self.outside.files.insert(format!("{path}/part"), 0);
+                }
+                _ => {}
+            }
+        }
+        self.in_flight.clear();
+        self.term += 1;
+    }
+
+    fn decide(&mut self) -> Option<Decision> {
+        self.counter += 1;
+        let record = self.record.as_ref()?;
+        let mut jobs = self.jobs.iter();
+        let job = jobs.find(|job| job.record.job_id == record.state().job_id);
+        let observation = Observation {
+            now_ms: self.now_ms,
+            term: self.term,
+            limits: LIMITS,
+            job: job.map(|job| &job.record),
+            job_waits: job.is_some_and(|job| !job.has_ended() && job.parallelism() > self.slots),
+            outcomes: &self.effects,
+            new_job_id: &format!("job-{}", self.counter),
+        };
+        Some(reconcile::step(record, &observation))
+    }
+
+    fn reconcile(&mut self) {
+        match self.decide() {
+            Some(Decision::Write(command)) => {
+                if self.random.random_ratio(9, 10) {
+                    assert!(self.append(&command));
+                }
+                if self.random.random_ratio(1, 4) {
+                    self.in_flight.push(*command);
+                }
+            }
+            Some(Decision::Run(wanted)) => {
+                self.effects.retain(|(effect, _)| wanted.contains(effect));
+                for effect in wanted {
+                    if !self.effects.iter().any(|(known, _)| *known == effect) {
+                        self.effects.push((effect, Outcome::Pending(String::new())));
+                    }
+                }
+            }
+            None => self.effects.clear(),
+        }
+    }
+
+    /// One random event.
+    pub fn tick(&mut self) {
+        self.now_ms += 10;
+        match self.random.random_range(0..10) {
+            0..4 => self.reconcile(),
+            4..7 if !self.effects.is_empty() => {
+                let index = self.random.random_range(0..self.effects.len());
+                if let (effect, Outcome::Pending(_)) = self.effects[index].clone() {
+                    self.effects[index].1 = self.perform(&effect);
+                }
+            }
+            7 => {
+                if let Some(command) = self.in_flight.pop() {
+                    self.append(&command);
+                }
+            }
+            _ => {
+                for job in &mut self.jobs {
+                    job.advance(&mut self.outside, self.slots, self.now_ms);
+                }
+            }
+        }
+    }
+
+    fn perform(&mut self, effect: &Effect) -> Outcome {
+        let pending = Outcome::Pending(String::new());
+        match effect {
+            Effect::Prepare { .. } | Effect::Copy { .. } | Effect::Remove { .. }
+                if self.storage_is_down =>
+            {
+                return Outcome::Pending("the storage is down".to_owned());
+            }
+            Effect::Prepare {
+                version,
+                parallelism,
+                restore,
+                ..
+            } => return self.prepare(*version, *parallelism, restore),
+            Effect::Reserve { slots, .. } if *slots > self.slots => return pending,
+            Effect::Reserve { .. } => {}
+            Effect::Copy { from, to } => match self.outside.files.get(from) {
+                Some(position) => drop(self.outside.files.insert(to.clone(), *position)),
+                None => return Outcome::Failed(format!("{from} is gone")),
+            },
+            Effect::Remove { path } => self.outside.remove(path),
+            Effect::Suspend { job_id }
+            | Effect::Cancel { job_id }
+            | Effect::Rescale { job_id, .. }
+            | Effect::Savepoint { job_id, .. } => return self.ask_job(job_id, effect),
+        }
+        Outcome::Done
+    }
+
+    fn ask_job(&mut self, job_id: &str, effect: &Effect) -> Outcome {
+        let mut active = self.jobs.iter_mut().filter(|job| !job.has_ended());
+        let Some(job) = active.find(|job| job.record.job_id == job_id) else {
+            return Outcome::Failed("the job has ended".to_owned());
+        };
+        match effect {
+            Effect::Cancel { .. } => job.record.set_state(JobState::Cancelling),
+            Effect::Suspend { .. } if job.can_snapshot() => {
+                job.finish(&mut self.outside, self.now_ms)
+            }
+            Effect::Suspend { .. } => return Outcome::Pending(String::new()),
+            // Stands for the checkpoint timeout.
+            _ if job.code == Code::Hanging && job.runs() && self.random.random_ratio(999, 1000) => {
+                return Outcome::Pending(String::new());
+            }
+            _ if !job.can_snapshot() => {
+                return Outcome::Failed("the job is not running".to_owned());
+            }
+            Effect::Savepoint { path, .. } => {
+                job.snapshot(&mut self.outside, Some(path), self.now_ms)
+            }
+            Effect::Rescale { parallelism, .. } => {
+                job.snapshot(&mut self.outside, None, self.now_ms);
+                job.record.graph.as_mut().unwrap().vertices[0].parallelism = *parallelism;
+            }
+            _ => unreachable!(),
+        }
+        Outcome::Done
+    }
+
+    fn prepare(&self, number: u64, parallelism: u32, restore: &v1::Restore) -> Outcome {
+        let Some(record) = &self.record else {
+            return Outcome::Failed("deleted".to_owned());
+        };
+        let directory = &record.state().directory;
+        let plan = format!("{}/plan", layout::version(directory, number));
+        if !self.outside.files.contains_key(&plan) {
+            return Outcome::Failed(format!("{plan} is gone"));
+        }
+        let code = &record
+            .version(number)
+            .unwrap()
+            .spec
+            .as_ref()
+            .unwrap()
+            .description;
+        let job = self.jobs.last().map(|job| &job.record);
+        let has_state = matches!(record.restore_point(restore, job), Ok(Some(_)));
+        if has_state && Code::named(code) == Code::Incompatible && !restore.allow_non_restored_state
+        {
+            return Outcome::Failed("the state does not fit".to_owned());
+        }
+        Outcome::Prepared(Arc::new(v1::JobGraph {
+            name: code.clone(),
+            vertices: vec![v1::Vertex {
+                parallelism,
+                ..Default::default()
+            }],
+            checkpoint: Some(v1::CheckpointConfig {
+                interval_ms: 10_000,
+                directory: layout::checkpoints(directory),
+                ..Default::default()
+            }),
+            ..Default::default()
+        }))
+    }
+
+    pub fn run_until(&mut self, condition: impl Fn(&Self) -> bool) {
+        for _ in 0..EVENTS_MAX {
+            if condition(self) {
+                return;
+            }
+            self.tick();
+        }
+        panic!("stuck: {:#?}\n{:#?}", self.record, self.effects);
+    }
+
+    /// Whether no operation is in progress and no file waits for its deletion.
+    pub fn is_idle(&self) -> bool {
+        self.record.as_ref().is_none_or(|record| {
+            let state = record.state();
+            let mut snapshots = record.snapshots.iter();
+            state.queue.is_empty() && snapshots.all(|it| it.status() == SnapshotStatus::Ready)
+        })
+    }
+
+    pub fn settle(&mut self) {
+        self.run_until(Self::is_idle);
+    }
+
+    /// Settles, and checks that the store holds exactly what the record refers to.
+    pub fn assert_consistent(&mut self) {
+        let has_garbage =
+            |world: &Self| world.record.iter().any(|it| !it.state().garbage.is_empty());
+        self.settle();
+        if has_garbage(self) {
+            self.now_ms += 600_000;
+        }
+        self.run_until(|world| world.is_idle() && !has_garbage(world));
+        let mut expected: Vec<String> = self.jobs.iter().map(Job::directory).collect();
+        if let Some(record) = &self.record {
+            let versions = record.versions.iter();
+            expected
+                .extend(versions.map(|it| layout::version(&record.state().directory, it.number)));
+            for snapshot in &record.snapshots {
+                assert!(
+                    self.outside.files.contains_key(&snapshot.path),
+                    "{snapshot:?}"
+                );
+                expected.push(snapshot.path.clone());
+            }
+        }
+        for path in self.outside.files.keys() {
+            let is_in = |it: &String| path == it || path.starts_with(&format!("{it}/"));
+            assert!(expected.iter().any(is_in), "{path} has leaked");
+        }
+        assert!(self.jobs.len() <= 2, "{} jobs are pinned", self.jobs.len());
+    }
+}

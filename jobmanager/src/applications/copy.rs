@@ -1,0 +1,119 @@
+//! Copies a checkpoint into a self-contained savepoint.
+
+use std::collections::BTreeMap;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use weir_common::config::S3Config;
+use weir_proto::v1;
+use weir_snapshot::{Located, Publication, SnapshotError, Store, commit, manifest, paths};
+
+const PARALLEL_COPIES: usize = 4;
+
+/// `from` and `to` are in the directory of one application. Safe to repeat: the result is the same,
+/// and the manifest is written last.
+pub(super) async fn to_savepoint(s3: &S3Config, from: &str, to: &str) -> Result<(), SnapshotError> {
+    let source = weir_snapshot::locate(from, s3).await?;
+    let target = Store::open(to, s3)?;
+    // Subtasks may share a file.
+    let files: BTreeMap<&str, &v1::FileRef> = manifest::files(&source.manifest)
+        .map(|file| (file.path.as_str(), file))
+        .collect();
+    let copies: Vec<_> = files
+        .into_values()
+        .map(|file| copy_file(s3, &source, &target, file))
+        .collect();
+    let copies = stream::iter(copies).buffer_unordered(PARALLEL_COPIES);
+    copies.try_collect::<()>().await?;
+
+    let manifest_path = &source.candidate.manifest_path;
+    let status = commit::read_status(&source.base, manifest_path, &source.manifest).await?;
+    let savepoint = as_savepoint(source.manifest.clone());
+    if status == v1::CommitStatus::Confirmed {
+        let marker = commit::marker(&savepoint.job_id, savepoint.checkpoint_id);
+        target.put(paths::COMMITTED, marker).await?;
+    }
+    match weir_snapshot::publish(&target, paths::METADATA, &savepoint).await? {
+        Publication::Ours => Ok(()),
+        Publication::Other(_) => Err(SnapshotError::Damaged {
+            url: target.url_of(paths::METADATA),
+            reason: "the directory contains another snapshot".to_owned(),
+        }),
+    }
+}
+
+async fn copy_file(
+    s3: &S3Config,
+    source: &Located,
+    target: &Store,
+    file: &v1::FileRef,
+) -> Result<(), SnapshotError> {
+    let (path, url) = (
+        path_in_savepoint(&file.path),
+        source.base.url_of(&file.path),
+    );
+    if target
+        .head(&path)
+        .await?
+        .is_some_and(|it| it.size_bytes == file.size_bytes)
+    {
+        return Ok(());
+    }
+    // A local checkpoint may be a hard link into a live database, so its bytes are copied.
+    if let Some(folder) = source.base.local_folder() {
+        if !source.base.exists(&file.path).await? {
+            return Err(SnapshotError::NotFound { url });
+        }
+        let copied = target.put_file(&path, &folder.join(&file.path)).await?;
+        return copied.expect(file, || url);
+    }
+    let to = target.url_of(&path);
+    let (parent, from, to) = split_at_common_parent(&url, &to);
+    Store::open(parent, s3)?.copy(from, to).await
+}
+
+/// The longest directory that two URLs share, and their paths within it.
+fn split_at_common_parent<'a>(left: &'a str, right: &'a str) -> (&'a str, &'a str, &'a str) {
+    let same = left.bytes().zip(right.bytes()).take_while(|(a, b)| a == b);
+    let slashes = same.enumerate().filter(|(_, (byte, _))| *byte == b'/');
+    match slashes.last() {
+        Some((at, _)) => (&left[..at], &left[at + 1..], &right[at + 1..]),
+        None => ("", left, right),
+    }
+}
+
+/// The names of a checkpoint's files are unique without their directory.
+fn path_in_savepoint(path: &str) -> String {
+    format!("files/{}", path.rsplit('/').next().unwrap_or(path))
+}
+
+fn as_savepoint(mut manifest: v1::Manifest) -> v1::Manifest {
+    manifest.set_kind(v1::SnapshotKind::Savepoint);
+    for operator in &mut manifest.operators {
+        let keyed = operator.keyed.iter_mut().flat_map(|keyed| &mut keyed.files);
+        let in_flight = match operator
+            .in_flight
+            .as_mut()
+            .and_then(|it| it.content.as_mut())
+        {
+            Some(v1::in_flight::Content::File(file)) => Some(file),
+            _ => None,
+        };
+        for file in keyed.chain(in_flight).filter(|file| !file.path.is_empty()) {
+            file.path = path_in_savepoint(&file.path);
+        }
+    }
+    manifest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn urls_are_split_at_a_directory() {
+        assert_eq!(
+            split_at_common_parent("s3://b/app/state/a", "s3://b/app/snapshots/a"),
+            ("s3://b/app", "state/a", "snapshots/a")
+        );
+    }
+}

@@ -1,0 +1,181 @@
+//! The object store of applications: its location, and the code and plans in it.
+//!
+//! See [`layout`] for the directories.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message as _;
+use sha2::{Digest as _, Sha256};
+use tonic::Status;
+use weir_application::reconcile::{RecordExt as _, layout};
+use weir_common::config::S3Config;
+use weir_proto::v1;
+use weir_snapshot::{SnapshotError, Store};
+
+use crate::leadership::Leadership;
+
+/// Shorter than the time for which clients wait for a deployment.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
+const CHECKPOINT_DIRECTORY_KEYS: [&str; 2] =
+    ["execution.checkpointing.dir", "state.checkpoints.dir"];
+
+#[derive(Debug, thiserror::Error)]
+pub enum StorageError {
+    #[error(
+        "applications need storage that all job managers and task managers share: set \
+         'applications.storage' in the job managers' configuration to an s3:// URL or a shared \
+         directory"
+    )]
+    NotConfigured,
+    #[error("cannot write to the applications' storage ('applications.storage'): {0}")]
+    NotWritable(SnapshotError),
+    #[error(transparent)]
+    Store(#[from] SnapshotError),
+}
+
+impl StorageError {
+    /// Whether another try may succeed without a change of the configuration or the files.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            Self::NotConfigured => false,
+            Self::NotWritable(error) | Self::Store(error) => {
+                !error.is_damage() && !matches!(error, SnapshotError::Url { .. })
+            }
+        }
+    }
+}
+
+impl From<StorageError> for Status {
+    fn from(error: StorageError) -> Self {
+        // Clients retry UNAVAILABLE, which would hide a directory that is not writable.
+        let is_local = matches!(
+            error,
+            StorageError::NotWritable(SnapshotError::Local { .. } | SnapshotError::NoSpace { .. })
+        );
+        match error.is_transient() && !is_local {
+            true => Self::unavailable(error.to_string()),
+            false => Self::failed_precondition(error.to_string()),
+        }
+    }
+}
+
+/// The URL under which new applications get their directories.
+pub fn root(leader: &Leadership) -> Result<String, StorageError> {
+    let config = &leader.config;
+    let mut defaults = CHECKPOINT_DIRECTORY_KEYS.iter();
+    let checkpoints = defaults.find_map(|key| config.job_defaults.get(*key));
+    let location = match (&config.applications.storage, checkpoints) {
+        (Some(storage), _) => storage.clone(),
+        (None, Some(directory)) if !directory.is_empty() => {
+            format!("{}/applications", directory.trim_end_matches('/'))
+        }
+        (None, _) if is_one_machine(leader) => {
+            let directory = config.jobmanager.data_dir.join("applications");
+            directory.to_string_lossy().into_owned()
+        }
+        (None, _) => return Err(StorageError::NotConfigured),
+    };
+    let store = Store::open(&location, &leader.s3).map_err(StorageError::NotWritable)?;
+    Ok(store.url().trim_end_matches('/').to_owned())
+}
+
+fn is_one_machine(leader: &Leadership) -> bool {
+    fn host(address: &str) -> &str {
+        address.rsplit_once(':').map_or(address, |(host, _)| host)
+    }
+    let own = host(&leader.raft.own().address);
+    let is_here = |address: &str| {
+        let is_loopback = address
+            .parse::<SocketAddr>()
+            .is_ok_and(|it| it.ip().is_loopback());
+        is_loopback || host(address) == "localhost" || host(address) == own
+    };
+    if leader.raft.members().len() > 1 {
+        return false;
+    }
+    let members = leader.members.lock();
+    let addresses: Vec<&str> = members.iter().map(|(_, it)| it.address.as_str()).collect();
+    match addresses.is_empty() {
+        // Task managers that come later may be anywhere, unless they cannot reach this process.
+        true => leader.config.jobmanager.bind.ip().is_loopback(),
+        false => addresses.into_iter().all(is_here),
+    }
+}
+
+/// In hexadecimal digits.
+pub fn sha256(content: &[u8]) -> String {
+    hex::encode(Sha256::digest(content))
+}
+
+/// Stores the code and the plan of a version under their hashes.
+pub(super) async fn store_version(
+    s3: &S3Config,
+    directory: &str,
+    number: u64,
+    files: &[Bytes],
+) -> Result<(), StorageError> {
+    let url = layout::version(directory, number);
+    let write = async {
+        let store = Store::open(&url, s3)?;
+        for content in files {
+            store.put(&sha256(content), content.clone()).await?;
+        }
+        Ok(())
+    };
+    let written = tokio::time::timeout(WRITE_TIMEOUT, write).await;
+    let timed_out = || SnapshotError::Timeout {
+        action: "write",
+        url: url.clone(),
+        seconds: WRITE_TIMEOUT.as_secs(),
+    };
+    let written = written.unwrap_or_else(|_| Err(timed_out()));
+    written.map_err(StorageError::NotWritable)
+}
+
+/// The graph as it was planned, before the parallelism and the directories are applied.
+pub async fn load_plan(
+    s3: &S3Config,
+    record: &v1::ApplicationRecord,
+    version: &v1::ApplicationVersion,
+) -> Result<v1::JobGraph, StorageError> {
+    let store = Store::open(
+        &layout::version(&record.state().directory, version.number),
+        s3,
+    )?;
+    let content = load(&store, &version.plan_sha256).await?;
+    let graph = v1::JobGraph::decode(content).map_err(|error| SnapshotError::Damaged {
+        url: store.url_of(&version.plan_sha256),
+        reason: error.to_string(),
+    });
+    Ok(graph?)
+}
+
+async fn load(store: &Store, hash: &str) -> Result<Bytes, SnapshotError> {
+    let content = store.get(hash).await?;
+    match sha256(&content) == hash {
+        true => Ok(content),
+        false => Err(SnapshotError::Damaged {
+            url: store.url_of(hash),
+            reason: "its content does not match its SHA-256".to_owned(),
+        }),
+    }
+}
+
+/// Deletes a directory with all its content. An absent one is no error.
+pub(super) async fn remove(s3: &S3Config, url: &str) -> Result<(), StorageError> {
+    let store = Store::open(url, s3)?;
+    if let Some(folder) = store.local_folder() {
+        return match tokio::fs::remove_dir_all(folder).await {
+            Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
+                let context = format!("cannot delete {}", folder.display());
+                Err(SnapshotError::Local { context, source }.into())
+            }
+            _ => Ok(()),
+        };
+    }
+    let listed = store.list("").await?;
+    let paths: Vec<String> = listed.into_iter().map(|object| object.path).collect();
+    Ok(store.delete(&paths).await?)
+}
