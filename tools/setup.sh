@@ -15,6 +15,7 @@ ls /usr/lib/llvm-*/lib/libclang.so >/dev/null 2>&1 || packages+=(libclang-dev)
 # For librdkafka. The workspace builds it with Kerberos.
 want pkg-config pkg-config
 want libssl-dev /usr/include/openssl/ssl.h
+want openssl /usr/bin/openssl
 want zlib1g-dev /usr/include/zlib.h
 [ "${1:-build}" = build ] || want libsasl2-dev /usr/include/sasl/sasl.h
 if [ "${1:-build}" = test ]; then
@@ -25,6 +26,8 @@ if [ "${1:-build}" = test ]; then
   want nodejs node
   want npm npm
   want zstd zstd
+  # With micromamba, tests/services/kube.sh installs etcd itself.
+  command -v micromamba >/dev/null || want etcd-server etcd
   compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || packages+=(postgresql)
   want mariadb-server-core mariadbd
   want mariadb-client-core mariadb

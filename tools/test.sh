@@ -9,7 +9,7 @@ nextest() { cargo nextest run --locked --workspace --exclude weir-fuzz --lib --b
 nextest --no-run
 
 # Installed here so that a first run does not spend a test's time limit on downloads.
-for service in kafka s3 kinesis dynamodb glue ministack; do
+for service in kafka s3 kinesis dynamodb glue ministack kube; do
   "tests/services/$service.sh" install >/dev/null
 done
 tests/services/helm.sh >/dev/null

@@ -1,7 +1,12 @@
 //! One YAML file, every key overridable by environment (`WEIR_` and `__` between levels: `WEIR_TASKMANAGER__SLOTS=4`) and by flag.
 //! Unknown keys are refused with the nearest known one.
 
+mod applications;
+mod auth;
+mod autoscaler;
 mod file;
+mod job_access;
+mod provisioner;
 mod values;
 
 use std::collections::BTreeMap;
@@ -13,6 +18,12 @@ use figment::providers::{Env, Serialized};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::telemetry::LogFormat;
+
+pub use applications::*;
+pub use auth::*;
+pub use autoscaler::*;
+pub use job_access::*;
+pub use provisioner::*;
 
 /// What a process of the cluster is told.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -36,6 +47,18 @@ pub struct Config {
     /// Defaults for jobs, under Flink's keys ("execution.checkpointing.interval": "10 s").
     #[serde(deserialize_with = "texts")]
     pub job_defaults: BTreeMap<String, String>,
+    /// Storage and timeouts of applications.
+    pub applications: ApplicationsConfig,
+    /// Timing of the autoscaler.
+    pub autoscaler: AutoscalerConfig,
+    /// Task managers that the leader starts and stops.
+    pub provisioner: ProvisionerConfig,
+    /// Authentication and roles.
+    pub auth: AuthConfig,
+    /// Sources of the secrets that option values refer to.
+    pub secrets: SecretsConfig,
+    /// Local paths that jobs may use.
+    pub local_paths: LocalPathsConfig,
 }
 
 /// A job's option as it may stand in the file: Flink's has numbers and `true` without quotes.
@@ -79,10 +102,12 @@ pub struct LogConfig {
 pub struct TlsConfig {
     /// Certificate of the authority that peers must be signed by.
     pub ca: PathBuf,
-    /// This process' certificate chain.
-    pub certificate: PathBuf,
+    /// This process' certificate chain. A client that authenticates with a token needs none.
+    #[serde(default)]
+    pub certificate: Option<PathBuf>,
     /// Its private key.
-    pub key: PathBuf,
+    #[serde(default)]
+    pub key: Option<PathBuf>,
     /// Name that peers' certificates carry; default: the host that is called.
     #[serde(default)]
     pub server_name: Option<String>,
@@ -161,6 +186,10 @@ pub struct TaskManagerConfig {
     /// What uploads of snapshots may take of the network together, in bytes a second; 0: all that there is.
     #[serde(deserialize_with = "values::bytes")]
     pub upload_bytes_per_second: u64,
+    /// The application that it is dedicated to. Absent: shared.
+    pub pool: Option<String>,
+    /// Its name at the provisioner that started it.
+    pub instance: Option<String>,
 }
 
 /// S3 access. Empty values fall back to the AWS environment variables.
@@ -222,6 +251,12 @@ impl Default for Config {
             taskmanager: TaskManagerConfig::default(),
             s3: S3Config::default(),
             job_defaults: BTreeMap::new(),
+            applications: ApplicationsConfig::default(),
+            autoscaler: AutoscalerConfig::default(),
+            provisioner: ProvisionerConfig::default(),
+            auth: AuthConfig::default(),
+            secrets: SecretsConfig::default(),
+            local_paths: LocalPathsConfig::default(),
         }
     }
 }
@@ -269,6 +304,8 @@ impl Default for TaskManagerConfig {
             drain_timeout_ms: 60_000,
             isolation_timeout_ms: 60_000,
             upload_bytes_per_second: 0,
+            pool: None,
+            instance: None,
         }
     }
 }
@@ -297,7 +334,17 @@ impl Config {
         flags: &[(String, String)],
         check: impl Fn(&str, &str) -> Result<(), E>,
     ) -> Result<Self, ConfigError> {
-        let mut figment = Figment::from(Serialized::defaults(Self::default()));
+        Self::default().overridden(file, flags, check)
+    }
+
+    /// Like [`Self::load_checked`], with `self` as the defaults.
+    pub fn overridden<E: std::fmt::Display>(
+        self,
+        file: Option<&Path>,
+        flags: &[(String, String)],
+        check: impl Fn(&str, &str) -> Result<(), E>,
+    ) -> Result<Self, ConfigError> {
+        let mut figment = Figment::from(Serialized::defaults(self));
         if let Some(path) = file {
             if !path.is_file() {
                 return Err(ConfigError::Missing(path.to_owned()));
@@ -339,9 +386,10 @@ impl Config {
             })?;
             figment = figment.merge(Serialized::default(key, value));
         }
-        let config: Self = figment
+        let mut config: Self = figment
             .extract()
             .map_err(|error| ConfigError::Invalid(describe(&error)))?;
+        config.local_paths.config_file = file.map(Path::to_owned);
         for (key, value) in &config.job_defaults {
             check(key, value).map_err(|error| {
                 let place = place(job_default_source(&figment, key));

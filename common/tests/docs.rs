@@ -80,8 +80,8 @@ fn every_key_is_on_the_page_with_its_default() {
     assert_eq!(defaults.remove("tls").as_deref(), Some("none"));
     let tls = TlsConfig {
         ca: PathBuf::new(),
-        certificate: PathBuf::new(),
-        key: PathBuf::new(),
+        certificate: None,
+        key: None,
         server_name: None,
     };
     let Value::Object(tls) = serde_json::to_value(&tls).unwrap() else {

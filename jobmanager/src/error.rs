@@ -27,9 +27,9 @@ pub enum JobManagerError {
     /// Raft's log, thread or network.
     #[error(transparent)]
     Raft(#[from] crate::raft::node::StartError),
-    /// Certificates.
+    /// Certificates, tokens or roles.
     #[error(transparent)]
-    Transport(#[from] weir_proto::transport::TransportError),
+    Access(#[from] weir_access::AccessError),
     /// The gRPC server.
     #[error("gRPC server: {0}")]
     Server(String),

@@ -13,12 +13,15 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use weir_common::clock::Clock;
-use weir_common::config::S3Config;
+use weir_common::config::{Config, S3Config};
 use weir_common::ids::{CheckpointId, JobId};
 use weir_common::metric_names;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
+use weir_provisioner::Backend;
 
+use crate::applications::Applications;
+use crate::autoscaling::Autoscaling;
 use crate::checkpoint::retention;
 use crate::job::Limits;
 use crate::job::action::Input;
@@ -28,6 +31,8 @@ use crate::members::{Avoidance, Members};
 use crate::membership;
 use crate::meta::view::{has_ended, newest_checkpoint_id, state_name};
 use crate::meta::{Outcome, command};
+use crate::monitor::applications::ApplicationMonitor;
+use crate::provisioning::Provisioning;
 use crate::raft::network::Links;
 use crate::raft::{ProposeError, RaftHandle};
 use crate::reachability::{Reach, supervise};
@@ -41,6 +46,10 @@ const LEASE_TICK: Duration = Duration::from_millis(50);
 pub struct Surroundings {
     /// Name of the cluster.
     pub cluster_id: String,
+    /// The process's configuration.
+    pub config: Arc<Config>,
+    /// Starts and stops task managers. Absent if they are all started by hand.
+    pub backend: Option<Arc<dyn Backend>>,
     /// The log.
     pub raft: RaftHandle,
     /// To job managers that are no members yet.
@@ -68,6 +77,14 @@ pub struct Leadership {
     pub term: u64,
     /// Registered task managers.
     pub members: Mutex<Members>,
+    /// The tasks that drive applications.
+    pub applications: Applications,
+    /// The health and recent log lines of applications.
+    pub application_monitor: ApplicationMonitor,
+    /// The autoscaler's observations and decisions.
+    pub autoscaling: Autoscaling,
+    /// Demand for slots, and the provisioner's progress.
+    pub provisioning: Provisioning,
     jobs: RwLock<HashMap<String, JobHandle>>,
     /// Ids of task managers to which a call is open.
     watched: Mutex<HashSet<String>>,
@@ -95,9 +112,13 @@ impl Leadership {
     /// Takes all jobs over.
     pub fn begin(surroundings: Surroundings, term: u64) -> Arc<Self> {
         let leader = Arc::new(Self {
-            members: Mutex::new(Members::new(surroundings.avoidance)),
+            members: Mutex::new(crate::provisioning::members(&surroundings)),
             surroundings,
             term,
+            applications: Applications::default(),
+            application_monitor: ApplicationMonitor::default(),
+            autoscaling: Autoscaling::default(),
+            provisioning: Provisioning::default(),
             jobs: RwLock::new(HashMap::new()),
             watched: Mutex::default(),
             deleting: Mutex::default(),
@@ -124,6 +145,10 @@ impl Leadership {
         leader.spawn(supervise::task_managers(Arc::clone(&leader)));
         leader.spawn(supervise::storage(Arc::clone(&leader)));
         leader.spawn(crate::monitor::run(Arc::clone(&leader)));
+        leader.spawn(crate::monitor::applications::run(Arc::clone(&leader)));
+        leader.spawn(crate::applications::run(Arc::clone(&leader)));
+        leader.spawn(crate::autoscaling::run(Arc::clone(&leader)));
+        leader.spawn(crate::provisioning::run(Arc::clone(&leader)));
         leader
     }
 
@@ -163,7 +188,8 @@ impl Leadership {
         self.raft.propose(entry).await
     }
 
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    /// Runs a task until it ends or the leadership does.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let stop = self.stop.clone();
         self.tasks.spawn(async move {
             stop.run_until_cancelled(task).await;
@@ -176,6 +202,7 @@ impl Leadership {
             tracing::error!(job = %record.job_id, "ignoring a job with an invalid ID");
             return;
         };
+        crate::provisioning::admit(self, record);
         let mut jobs = self.jobs.write();
         if jobs.contains_key(job_id.as_str()) {
             return;
@@ -211,7 +238,8 @@ impl Leadership {
         let holders = self.members.lock().holders(task_manager_id);
         let stuck = holders.iter().find_map(|job_id| {
             let why = self.job(job_id)?.status().stuck;
-            (!why.is_empty()).then(|| format!("job {job_id} {why}"))
+            let is_stuck = !why.is_empty() && !crate::provisioning::expects_slots(self, job_id);
+            is_stuck.then(|| format!("job {job_id} {why}"))
         });
         (holders.is_empty(), stuck.unwrap_or_default())
     }

@@ -7,10 +7,14 @@
 
 mod alignment;
 mod api;
+mod applications;
+mod autoscaling;
+mod catalog;
 pub mod checkpoint;
 mod diagnosis;
 mod error;
 mod job;
+mod job_paths;
 mod leader;
 mod leadership;
 mod lease_clock;
@@ -19,6 +23,7 @@ mod membership;
 pub mod meta;
 mod monitor;
 mod parallelism;
+mod provisioning;
 mod raft;
 mod reachability;
 mod restart_policy;

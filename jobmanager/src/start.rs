@@ -10,22 +10,28 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::transport::Server;
+use weir_access::ServerAccess;
 use weir_common::clock::Clock;
 use weir_common::config::{Config, JobManagerConfig};
 use weir_common::limits;
-use weir_proto::transport::{self, TlsMaterial};
+use weir_proto::transport;
+use weir_proto::v1::application_service_server::ApplicationServiceServer;
+use weir_proto::v1::catalog_service_server::CatalogServiceServer;
 use weir_proto::v1::job_manager_control_server::JobManagerControlServer;
 use weir_proto::v1::job_service_server::JobServiceServer;
 use weir_proto::v1::presence_server::PresenceServer;
 use weir_proto::v1::raft_transport_server::RaftTransportServer;
 use weir_proto::v1::result_service_server::ResultServiceServer;
+use weir_provisioner::Backend;
 
+use crate::api::applications::ApplicationApi;
 use crate::api::control_service::ControlService;
 use crate::api::forward::Forwarding;
 use crate::api::job_service::Jobs;
 use crate::api::presence_service::PresenceService;
 use crate::api::raft_service::RaftService;
 use crate::api::results::Results;
+use crate::catalog::Catalogs;
 use crate::error::JobManagerError;
 use crate::job::Limits;
 use crate::leader::Leader;
@@ -65,6 +71,14 @@ impl JobManager {
     /// Opens the data folder, listens and takes part in Raft. Returns once it serves; whether anyone leads is another question
     /// (see [`JobManagerHandle::wait_for_leader`]).
     pub async fn start(config: Config) -> Result<JobManagerHandle, JobManagerError> {
+        Self::start_with(config, None).await
+    }
+
+    /// Like [`Self::start`]. While it leads, it provisions task managers through `backend`.
+    pub async fn start_with(
+        config: Config,
+        backend: Option<Arc<dyn Backend>>,
+    ) -> Result<JobManagerHandle, JobManagerError> {
         let settings = &config.jobmanager;
         let listener = listen(settings.bind).await?;
         let address = listener
@@ -75,15 +89,7 @@ impl JobManager {
             Some(own) => own.clone(),
             None => advertised(settings, address),
         };
-        let tls = match &config.tls {
-            Some(tls) => Some(TlsMaterial::read(
-                &tls.ca,
-                &tls.certificate,
-                &tls.key,
-                tls.server_name.clone(),
-            )?),
-            None => None,
-        };
+        let access = ServerAccess::job_manager(&config.auth, config.tls.as_ref(), address)?;
         let who = Who {
             cluster_id: config.cluster_id.clone(),
             id: settings.id,
@@ -100,14 +106,14 @@ impl JobManager {
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let links = Links {
             cluster_id: config.cluster_id.clone(),
-            tls: tls.clone(),
+            credentials: access.credentials.clone(),
             tasks: tasks.clone(),
             stop: stop.clone(),
             runtime: tokio::runtime::Handle::current(),
         };
         let has_state = log.has_state();
         let (node, raft) = RaftNode::start(log, who, links.clone())?;
-        let surroundings = surroundings(&config, &raft, &links, tls.clone());
+        let surroundings = surroundings(&config, backend, &raft, &links);
         if !has_state {
             let now_ms = u64::try_from(Clock::System.now_ms()).unwrap_or(1).max(1);
             let coming_in = entry::come_in(raft.clone(), links.clone(), now_ms);
@@ -140,7 +146,7 @@ impl JobManager {
             },
             results,
         };
-        let server = services.serve(listener, links)?;
+        let server = services.serve(listener, links, &access)?;
         tracing::info!(%address, cluster = %config.cluster_id, id = settings.id, "job manager started");
         if alone {
             tokio::select! {
@@ -212,18 +218,20 @@ fn members(
 
 fn surroundings(
     config: &Config,
+    backend: Option<Arc<dyn Backend>>,
     raft: &RaftHandle,
     links: &Links,
-    tls: Option<TlsMaterial>,
 ) -> Surroundings {
     let settings = &config.jobmanager;
     let ms = |value: u64| i64::try_from(value).unwrap_or(i64::MAX / 4);
     Surroundings {
         cluster_id: config.cluster_id.clone(),
+        config: Arc::new(config.clone()),
+        backend,
         raft: raft.clone(),
         links: links.clone(),
         s3: config.s3.clone(),
-        task_managers: Arc::new(TaskManagers::new(tls)),
+        task_managers: Arc::new(TaskManagers::new(links.credentials.clone())),
         clock: Clock::System,
         limits: Limits {
             slot_timeout_ms: ms(settings.slot_timeout_ms),
@@ -253,6 +261,7 @@ impl Services {
         self,
         listener: TcpListener,
         links: Links,
+        access: &ServerAccess,
     ) -> Result<JoinHandle<Result<(), tonic::transport::Error>>, JobManagerError> {
         let failed = |error: &dyn std::fmt::Display| JobManagerError::Server(error.to_string());
         let reflection = tonic_reflection::server::Builder::configure()
@@ -262,12 +271,21 @@ impl Services {
             .map_err(|error| failed(&error))?;
         let (_, health) = tonic_health::server::health_reporter();
         let bytes = limits::CONTROL_MESSAGE_BYTES;
+        let catalogs = CatalogServiceServer::new(Catalogs::new(self.jobs.leader.clone()))
+            .max_decoding_message_size(bytes);
+        let catalogs = Forwarding::new(catalogs, self.raft.raft.clone(), links.clone());
+        let leader = self.jobs.leader.clone();
+        let applications = ApplicationServiceServer::new(ApplicationApi { leader })
+            .max_decoding_message_size(bytes)
+            .max_encoding_message_size(bytes);
+        let applications = Forwarding::new(applications, self.raft.raft.clone(), links.clone());
         let jobs = JobServiceServer::new(self.jobs)
             .max_decoding_message_size(bytes)
             // Rows of a query are among its answers.
             .max_encoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);
         let jobs = Forwarding::new(jobs, self.raft.raft.clone(), links.clone());
         let router = Server::builder()
+            .layer(access.layer.clone())
             .http2_keepalive_interval(Some(KEEP_ALIVE))
             .http2_keepalive_timeout(Some(KEEP_ALIVE))
             .add_service(reflection)
@@ -284,12 +302,14 @@ impl Services {
                     .max_encoding_message_size(bytes),
             )
             .add_service(jobs)
+            .add_service(applications)
+            .add_service(catalogs)
             .add_service(
                 ResultServiceServer::from_arc(self.results)
                     .max_decoding_message_size(limits::EXCHANGE_MESSAGE_BYTES),
             );
         Ok(tokio::spawn(router.serve_with_incoming_shutdown(
-            transport::incoming(listener, links.tls),
+            access.incoming(listener),
             links.stop.cancelled_owned(),
         )))
     }

@@ -8,6 +8,7 @@ mod examples;
 mod manual;
 mod recovery;
 mod savepoints;
+mod service;
 mod sql;
 mod unaligned;
 mod usage;

@@ -140,6 +140,7 @@ impl FakeTaskManager {
             draining: false,
             version: weir_proto::WEIR_VERSION.to_owned(),
             max_job_graph_version: weir_proto::JOB_GRAPH_VERSION,
+            ..Default::default()
         };
         let call = client.register_task_manager(request);
         let answer = tokio::time::timeout(CALL_TIMEOUT, call).await.ok()?.ok()?;
@@ -158,7 +159,7 @@ impl FakeTaskManager {
                 leader_term: 0,
                 running: self.running(),
                 draining: false,
-                aligned: Vec::new(),
+                ..Default::default()
             };
             let started = Instant::now();
             let call = client.heartbeat(request);

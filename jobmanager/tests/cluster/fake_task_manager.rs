@@ -167,7 +167,7 @@ impl Node {
                 leader_term: 0,
                 running: self.running(),
                 draining: self.seen.lock().draining,
-                aligned: Vec::new(),
+                ..Default::default()
             };
             match client.heartbeat(request).await {
                 Ok(answer) => {

@@ -1,0 +1,15 @@
+//! The managed service: applications, provisioning, autoscaling, access and the shared catalog.
+
+mod access;
+mod autoscaling;
+mod backups;
+mod catalog;
+mod failover;
+mod files;
+mod health;
+mod kubernetes;
+mod life_cycle;
+mod provisioning;
+mod refusals;
+mod secrets;
+mod serve;
