@@ -25,6 +25,8 @@ struct Suspect {
     crashes: u32,
     last_ms: i64,
     pool: Option<String>,
+    /// Identifies the split that put it in its pool.
+    split: Option<u64>,
     is_culprit: bool,
 }
 
@@ -51,6 +53,7 @@ impl Suspects {
         if self.threshold == 0 {
             return;
         }
+        self.clear_other_groups(owners);
         let mut repeated = Vec::new();
         for owner in owners {
             let suspect = self.owners.entry(owner.clone()).or_default();
@@ -68,10 +71,25 @@ impl Suspects {
         }
     }
 
+    /// A crash in one group of a split clears the other groups.
+    fn clear_other_groups(&mut self, hit: &BTreeSet<String>) {
+        let splits: BTreeSet<u64> = (hit.iter())
+            .filter_map(|owner| self.owners.get(owner)?.split)
+            .collect();
+        let pools: BTreeSet<String> = (hit.iter())
+            .filter_map(|owner| self.owners.get(owner)?.pool.clone())
+            .collect();
+        self.owners.retain(|_, suspect| {
+            let is_sibling = suspect.split.is_some_and(|split| splits.contains(&split));
+            !is_sibling || suspect.pool.as_ref().is_some_and(|it| pools.contains(it))
+        });
+    }
+
     /// The culprit moves to the pool of its own name, and the other suspects are cleared.
     fn convict(&mut self, owner: &str, crashes: u32) {
         if let Some(suspect) = self.owners.get_mut(owner) {
             suspect.is_culprit = true;
+            suspect.split = None;
             suspect.pool = Some(owner.to_owned());
         }
         self.owners.retain(|_, suspect| suspect.is_culprit);
@@ -92,6 +110,7 @@ impl Suspects {
             if let Some(suspect) = self.owners.get_mut(*owner) {
                 // No application name contains a slash.
                 suspect.pool = Some(format!("quarantine/{number}"));
+                suspect.split = Some(self.pools_created);
             }
         }
         self.pools_created += groups.min(owners.len() as u64);

@@ -6,6 +6,7 @@
 
 mod child;
 mod directory;
+mod huge_pages;
 mod launch;
 mod supervisor;
 

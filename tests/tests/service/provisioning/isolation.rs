@@ -75,12 +75,10 @@ fn an_application_that_keeps_crashing_a_task_manager_is_moved_to_its_own() -> an
     };
     (0..3).for_each(|_| crash());
     service.wait_until("guilty", "it is isolated", |it| it["dedicated"] == true)?;
-    assert!(
-        service
-            .app(&["history", "guilty"])
-            .fine()
-            .contains("crashed 3 times")
-    );
+    eventually("the log has the reason", TIMEOUT, || {
+        let logs = service.app(&["logs", "guilty"]).out;
+        logs.contains("crashed 3 times").then_some(())
+    })?;
     assert_eq!(host(&service, "guilty")["pool"], "guilty");
 
     let is_shared = || host(&service, "innocent")["pool"].is_null().then_some(());
