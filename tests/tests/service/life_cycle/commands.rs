@@ -1,8 +1,9 @@
 //! The behavior of `weir app` itself: waiting, interrupts, flags and output.
 
 use nix::sys::signal::Signal;
+use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
-use weir_tests::process::Process;
+use weir_tests::process::{Process, weir};
 use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
 
 const SCRIPT: &str = "
@@ -56,6 +57,32 @@ fn a_wait_can_be_interrupted_and_survives_a_restart_of_the_service() {
     assert_eq!(exit_code(&mut patient), 0, "{}", patient.log_text());
     wait_for_text(&patient, "patient: RUNNING, version 1");
     service.wait_until_running("interrupted").unwrap();
+}
+
+#[test]
+fn a_wait_survives_a_change_of_the_leader() {
+    let storage = tempfile::tempdir().unwrap();
+    let path = storage.path().display().to_string();
+    let mut cluster = Cluster::start(ClusterOptions {
+        job_managers: 3,
+        slots: 1,
+        job_manager_conf: vec![("applications.storage".to_owned(), path)],
+        ..ClusterOptions::default()
+    })
+    .unwrap();
+    let dir = cluster.dir.path().to_owned();
+    std::fs::write(dir.join("job.sql"), SCRIPT).unwrap();
+    let mut command = weir();
+    command.args(["app", "deploy", "job.sql", "--jobmanager"]);
+    command.arg(cluster.addresses.join(",")).current_dir(&dir);
+    let mut deploy = Process::start(&mut command, &dir.join("deploy.out")).unwrap();
+    wait_for_text(&deploy, "Creating");
+
+    cluster.kill_job_manager(cluster.leader().unwrap());
+    cluster.task_managers.push(None);
+    cluster.start_task_manager(0).unwrap();
+    assert_eq!(exit_code(&mut deploy), 0, "{}", deploy.log_text());
+    wait_for_text(&deploy, "job: RUNNING, version 1");
 }
 
 #[test]
