@@ -58,6 +58,8 @@ struct Shared {
     failure: Mutex<Option<(Instant, Failure)>>,
     /// A broker has answered, so the security options are right.
     has_connected: AtomicBool,
+    /// Attributes librdkafka's log lines to the job.
+    span: tracing::Span,
 }
 
 impl ClientEvents {
@@ -66,6 +68,7 @@ impl ClientEvents {
             settings: settings.clone(),
             failure: Mutex::default(),
             has_connected: AtomicBool::new(false),
+            span: tracing::Span::current(),
         }))
     }
 
@@ -177,6 +180,7 @@ impl ClientContext for ClientEvents {
     const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
 
     fn log(&self, level: RDKafkaLogLevel, facility: &str, message: &str) {
+        let _job = self.0.span.enter();
         let message = failure::without_thread(message);
         if let Some(failure) = Failure::from_log(facility, message, self.has_connected()) {
             tracing::warn!("kafka: {}", failure.message);

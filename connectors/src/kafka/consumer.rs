@@ -1,6 +1,7 @@
 //! The source's librdkafka client: its configuration, its events and its blocking requests.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -70,6 +71,7 @@ fn new_topic_id(message: &str) -> Option<(String, String)> {
 pub struct Consumer {
     pub records: BatchConsumer<Context>,
     events: ClientEvents,
+    cluster_id: OnceLock<Option<String>>,
     is_login_refused: AtomicBool,
     is_group_denied: AtomicBool,
     is_cancelled: AtomicBool,
@@ -99,6 +101,7 @@ impl Consumer {
         Ok(Self {
             records: BatchConsumer::new(base),
             events,
+            cluster_id: OnceLock::new(),
             is_login_refused: AtomicBool::new(false),
             is_group_denied: AtomicBool::new(false),
             is_cancelled: AtomicBool::new(false),
@@ -186,6 +189,13 @@ impl Consumer {
             }
         }
         Ok(found)
+    }
+
+    /// Known after [`Self::list`].
+    pub fn cluster_id(&self) -> Option<&String> {
+        let client = self.records.base.client();
+        let fetch = || client.fetch_cluster_id(Duration::from_secs(1));
+        self.cluster_id.get_or_init(fetch).as_ref()
     }
 
     /// The first position of each partition at or after `time`, which is a timestamp, the beginning or the end. `None` if no record is that new.

@@ -107,9 +107,10 @@ impl Discovery {
             .flat_map(|(topic, count)| (0..*count).map(move |n| (topic.clone(), n)));
         let own = all.filter(|(topic, n)| owner(topic, *n, self.parallelism) == self.subtask);
         let (mut splits, mut initial, mut added) = (Vec::new(), Vec::new(), Vec::new());
+        let cluster_id = consumer.cluster_id();
         for (topic, n) in own.filter(|partition| !known.contains(partition)) {
             match self.restored.split(&topic, n) {
-                Some(split) => splits.push(split.clone()),
+                Some(split) => splits.push(split.on_cluster(cluster_id)),
                 None if is_first && !self.restored.has_appeared(&topic, n) => {
                     initial.push((topic, n))
                 }
@@ -134,6 +135,7 @@ impl Discovery {
                 stop_offset,
                 leader_epoch: start.1,
                 topic_id: None,
+                cluster_id: cluster_id.cloned(),
             }),
         );
         splits.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));

@@ -31,7 +31,9 @@ const QUEUE: usize = 8;
 const MESSAGES: usize = 512;
 /// The interval of the periodic work. Records never wait for it.
 const TICK: Duration = Duration::from_millis(50);
-/// How often the brokers are asked about partitions that are not being fetched, because of backpressure or errors.
+/// How often the end offsets are looked up under backpressure. The autoscaler derives the input rate from them.
+const ENDS_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the brokers are asked about partitions that are not being fetched because of errors.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long closing waits for the last commit and the connections.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -129,7 +131,8 @@ impl<T: Send + 'static> Task<T> {
     fn spawn(name: &str, work: impl FnOnce() -> T + Send + 'static) -> Result<Self> {
         let (sender, result) = bounded(1);
         let thread = std::thread::Builder::new().name(name.to_owned());
-        let spawned = thread.spawn(move || drop(sender.send(work())));
+        let span = tracing::Span::current();
+        let spawned = thread.spawn(move || drop(sender.send(span.in_scope(work))));
         spawned.map_err(|error| Error::io("cannot start a Kafka thread", error))?;
         Ok(Self(result))
     }
@@ -415,7 +418,7 @@ impl Worker {
         for (partition, (end, _)) in ends.and_then(Result::ok).unwrap_or_default() {
             self.partitions.set_end(&partition, end);
         }
-        if self.measuring.is_none() && self.ends_at.elapsed() >= CHECK_INTERVAL {
+        if self.measuring.is_none() && self.ends_at.elapsed() >= ENDS_INTERVAL {
             self.ends_at = Instant::now();
             let open = self
                 .partitions

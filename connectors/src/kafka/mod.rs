@@ -50,6 +50,7 @@ use decode::RecordDecoder;
 use encode::RecordEncoder;
 use options::{Guarantee, SinkOptions, SourceOptions, Stop};
 use record::RecordFormat;
+pub(crate) use security::key_tab;
 
 pub(crate) const SECRETS: &[SecretOption] = &[
     SecretOption::Value("properties.sasl.jaas.config"),

@@ -46,7 +46,7 @@ impl ResetPolicy {
             _ => return Ok(()),
         };
         Err(Error::Data(format!(
-            "kafka: topic '{}' was deleted and created again, or is on another cluster, so offset \
+            "kafka: topic '{}' was deleted and created again, so offset \
              {} of partition {} is no longer valid. {remedy}",
             split.topic, split.next_offset, split.partition
         )))

@@ -156,6 +156,7 @@ mod tests {
         let split = Split {
             leader_epoch: Some(3),
             topic_id: Some("a+/b".into()),
+            cluster_id: Some("c-d".into()),
             ..plain(42)
         };
         let mut items = Restored::default().items(std::slice::from_ref(&split), true);

@@ -246,6 +246,11 @@ impl SourceReader for KafkaSource {
         ))
     }
 
+    fn split_count(&self) -> Option<usize> {
+        let open = self.splits.iter().filter(|split| !split.is_finished());
+        self.is_discovered.then(|| open.count())
+    }
+
     fn pending_records(&self) -> Option<u64> {
         self.lag.pending()
     }

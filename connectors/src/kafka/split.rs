@@ -24,6 +24,8 @@ pub struct Split {
     pub leader_epoch: Option<i32>,
     /// It shows whether the topic was recreated.
     pub topic_id: Option<String>,
+    /// The cluster that the leader epoch and the topic ID belong to.
+    pub cluster_id: Option<String>,
 }
 
 /// Flink's rule: the partitions of a topic are dealt out in turn, beginning at a subtask that depends on the topic.
@@ -50,7 +52,24 @@ impl Split {
             .is_some_and(|count| self.partition < *count)
     }
 
-    /// An additional item of the snapshot with the leader epoch and the topic ID.
+    /// The split as it continues on a cluster. As in Flink, offsets carry over to a replica of the
+    /// topic on another cluster, where the topic ID and the epochs are unrelated.
+    pub fn on_cluster(&self, cluster_id: Option<&String>) -> Self {
+        let mut split = self.clone();
+        let old = std::mem::replace(&mut split.cluster_id, cluster_id.cloned());
+        if old.is_some() && old != split.cluster_id {
+            tracing::warn!(
+                topic = split.topic,
+                partition = split.partition,
+                offset = split.next_offset,
+                "kafka: the snapshot is from another cluster; continuing at its offsets"
+            );
+            (split.leader_epoch, split.topic_id) = (None, None);
+        }
+        split
+    }
+
+    /// An additional item of the snapshot with the leader epoch and the topic and cluster IDs.
     ///
     /// The item of a split cannot be extended, because it ends with the topic. The annotation therefore looks like a split of a topic that does
     /// not exist, which older releases can restore during a rolling upgrade.
@@ -61,6 +80,7 @@ impl Split {
             Some(&self.topic),
             epoch.as_deref(),
             self.topic_id.as_deref(),
+            self.cluster_id.as_deref(),
         ];
         let topic = fields
             .map(Option::unwrap_or_default)
@@ -81,6 +101,7 @@ impl Split {
             topic: fields.next()?.to_owned(),
             leader_epoch: fields.next().and_then(|epoch| epoch.parse().ok()),
             topic_id: fields.next().filter(|id| !id.is_empty()).map(str::to_owned),
+            cluster_id: fields.next().filter(|id| !id.is_empty()).map(str::to_owned),
             ..*self
         })
     }
@@ -120,8 +141,7 @@ impl Split {
             next_offset: i64::from_le_bytes(long(5..13)?),
             stop_offset: i64::from_le_bytes(long(13..21)?),
             topic: String::from_utf8(topic.to_vec()).map_err(|_| broken())?,
-            leader_epoch: None,
-            topic_id: None,
+            ..Self::default()
         })
     }
 }

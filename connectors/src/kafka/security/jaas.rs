@@ -13,6 +13,11 @@ pub fn error(problem: &str) -> Error {
     Error::Config(format!("kafka: option '{JAAS}': {problem}"))
 }
 
+/// The Kerberos keytab file that a JAAS configuration names.
+pub fn key_tab(config: &str) -> Option<String> {
+    LoginModule::parse(config)?.options.remove("keyTab")
+}
+
 /// One login module with its options.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LoginModule {

@@ -15,6 +15,7 @@ use weir_dataflow::{Error, Result};
 
 use crate::options::OptionReader;
 use jaas::LoginModule;
+pub use jaas::key_tab;
 use kerberos::Kerberos;
 pub use sasl::authenticate;
 use scram::Hash;

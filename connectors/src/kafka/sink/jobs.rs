@@ -56,10 +56,9 @@ impl Jobs {
         address: &str,
         job: &JobId,
     ) -> std::result::Result<v1::GetJobResponse, Status> {
-        let tls = self.managers.tls.as_ref();
-        let channel =
-            weir_proto::transport::connect_with(address, tls, |it| it.timeout(CALL_TIMEOUT))
-                .map_err(|error| Status::unavailable(error.to_string()))?;
+        let channel = (self.managers.credentials)
+            .connect_with(address, |it| it.timeout(CALL_TIMEOUT))
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         let mut client = JobServiceClient::new(channel)
             .max_decoding_message_size(weir_common::limits::EXCHANGE_MESSAGE_BYTES);
         let job_id = job.to_string();

@@ -1,7 +1,8 @@
 //! Offsets of the kafka and upsert-kafka sources, and pending transactions of both sinks.
 //!
 //! A transaction lives in the broker. The test opens it again on a new broker, with the producer
-//! id and the records that it had at the savepoint. Only the resumed job can commit it.
+//! id and the records that it had at the savepoint. Only the resumed job can commit it. The new broker
+//! is another cluster, so the sources must keep their offsets although the topic IDs differ.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -67,8 +68,8 @@ fn script(brokers: &str) -> String {
 }
 
 /// A broker of its own, because producer ids must count from 0.
-fn broker() -> Service {
-    let kafka = Service::kafka("compatibility").unwrap();
+fn broker(cluster_id: &str) -> Service {
+    let kafka = Service::kafka_in("compatibility", &[("KAFKA_CLUSTER_ID", cluster_id)]).unwrap();
     for (topic, partitions) in [("numbers", 3), ("prices", 1), ("copies", 1), ("totals", 1)] {
         create_topic(&kafka.address(), topic, partitions).unwrap();
     }
@@ -112,7 +113,7 @@ fn committed(brokers: &str, topic: &str) -> Vec<Record> {
 }
 
 pub fn record(fixture: &Path) {
-    let kafka = broker();
+    let kafka = broker("WeirRecordingClusterAA");
     let brokers = kafka.address();
     let input = client(&brokers, None);
     send(&input, "numbers", 3, (0..30).map(number));
@@ -147,6 +148,13 @@ fn transactions(fixture: &Path) -> BTreeMap<i64, String> {
     items.map(|item| transaction(item)).collect()
 }
 
+/// The records that a sink had written at the savepoint.
+fn written(fixture: &Path, topic: &str) -> Vec<Record> {
+    let lines = lines(&fixture.join(format!("{topic}.jsonl")));
+    let records = lines.iter().map(|line| serde_json::from_str(line).unwrap());
+    records.collect()
+}
+
 fn reopen_transactions(brokers: &str, fixture: &Path) {
     let transactions = transactions(fixture);
     assert_eq!(transactions.len(), SINKS.len());
@@ -157,18 +165,23 @@ fn reopen_transactions(brokers: &str, fixture: &Path) {
         client.init_transactions(WAIT).unwrap();
         if let Some(topic) = SINKS.into_iter().find(|topic| id.starts_with(topic)) {
             client.begin_transaction().unwrap();
-            let lines = lines(&fixture.join(format!("{topic}.jsonl")));
-            let records = lines.iter().map(|line| serde_json::from_str(line).unwrap());
-            send(&client, topic, 1, records);
+            send(&client, topic, 1, written(fixture, topic));
         }
     }
 }
 
 pub fn resume(fixture: &Path) {
-    let kafka = broker();
+    let kafka = broker("WeirResumingClusterAAA");
     let brokers = kafka.address();
-    reopen_transactions(&brokers, fixture);
+    if !fixture.join("savepoint/_committed").exists() {
+        reopen_transactions(&brokers, fixture);
+    }
     let input = client(&brokers, None);
+    if fixture.join("savepoint/_committed").exists() {
+        for topic in SINKS {
+            send(&input, topic, 1, written(fixture, topic));
+        }
+    }
     let already_read = |count| vec![(Some("{}".to_owned()), Some(ALREADY_READ.to_owned())); count];
     send(&input, "numbers", 3, already_read(30));
     send(&input, "numbers", 3, (30..60).map(number));
