@@ -151,7 +151,13 @@ fn shortage(seen: &Observation<'_>) -> Option<ApplicationHealth> {
 }
 
 fn not_running(seen: &Observation<'_>) -> Option<ApplicationHealth> {
+    let has_no_checkpoint = seen.checkpoint_interval_ms > 0 && seen.job.checkpoints.is_empty();
     let cause = match (seen.state(), &seen.job.failure) {
+        // A job that cannot reach its source counts as running until its next timeout.
+        (JobState::Running, Some(failure)) if has_no_checkpoint => format!(
+            "the job has restarted and has yet to complete a checkpoint; last failure{}",
+            restarts::describe(failure)
+        ),
         _ if seen.is_running() => return None,
         (JobState::Cancelling, _) => "the job is being cancelled".to_owned(),
         (_, Some(failure)) => format!(

@@ -167,6 +167,18 @@ fn a_restart_loop_names_the_operator_and_lasts_until_the_job_is_stable() {
 }
 
 #[test]
+fn a_job_that_has_only_failed_is_not_healthy() {
+    let mut scene = Scene::running();
+    scene.completes_checkpoints = false;
+    scene.crash_after(10);
+    scene.enter(JobState::Running);
+    assert_says(&scene.run(12), "yet to complete a checkpoint", "");
+    scene.completes_checkpoints = true;
+    scene.run(10);
+    scene.assert_one_spell_of(Condition::NotRunning);
+}
+
+#[test]
 fn a_new_leader_continues_a_restart_loop_but_ignores_old_restarts() {
     let mut scene = Scene::running();
     for _ in 0..3 {

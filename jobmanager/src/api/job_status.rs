@@ -33,7 +33,17 @@ pub fn summary(record: &v1::JobRecord, status: Option<&JobStatus>) -> v1::JobSum
 
 /// Everything about a job.
 pub fn details(leader: &Leadership, record: &v1::JobRecord) -> v1::GetJobResponse {
-    let status = leader.job(&record.job_id).map(|job| job.status());
+    let mut status = leader.job(&record.job_id).map(|job| job.status());
+    // For an application, the provisioner's reason is the next step of its health.
+    if let Some(status) = status
+        .as_mut()
+        .filter(|it| it.accepts.is_none() && !it.waiting.is_empty())
+        && record.application.is_empty()
+        && leader.backend.is_some()
+        && let Some(reason) = crate::provisioning::explain(leader, &record.job_id)
+    {
+        status.waiting = reason;
+    }
     let subtasks = match (&status, &record.graph) {
         (Some(status), Some(graph)) => subtasks(leader, graph, &record.job_id, status),
         _ => record.subtasks.clone(),

@@ -2,12 +2,15 @@
 
 mod grpc;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 use weir_proto::transport::connect;
 use weir_proto::v1::application_service_client::ApplicationServiceClient;
-use weir_tests::service::Service;
+use weir_tests::cluster::free_port;
+use weir_tests::eventually::eventually;
+use weir_tests::said::said;
+use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
 
 const TABLES: &str = "CREATE TABLE clicks (page INT, visitor INT) WITH ('connector' = 'datagen',
     'rows-per-second' = '${input.rate}', 'fields.page.min' = '1', 'fields.page.max' = '9');
@@ -201,6 +204,11 @@ fn rollback_and_start_check_the_state_first() {
     write(&service, BY_VISITOR, "");
     let dry_run = deploy(&service, &["--dry-run", "--allow-non-restored-state"]);
     assert!(actions(&dry_run).contains(&"drop"), "{dry_run}");
+    let dry_run = deploy(&service, &["--dry-run", "--no-state"]);
+    assert_eq!(
+        actions(&dry_run),
+        ["rebuild", "rebuild", "rebuild", "drop", "drop"]
+    );
     deploy(&service, &["--allow-non-restored-state"]);
     service.wait_until("clicks", "state", has_rows).unwrap();
     service.app(&["snapshot", "clicks", "by-visitor"]).fine();
@@ -232,4 +240,53 @@ fn rollback_and_start_check_the_state_first() {
     service
         .app(&[&start[..], &["--allow-non-restored-state"]].concat())
         .fine();
+}
+
+#[test]
+fn a_password_in_the_properties_does_not_reach_a_viewer() {
+    const PASSWORD: &str = "planted-password";
+    let mut service = Service::stopped(ServiceOptions::default()).unwrap();
+    let token = |role: &str| format!("{role}-token-0123456789");
+    let tokens = ["viewer", "operator"]
+        .map(|role| json!({"name": role, "role": role, "file": service.write(role, token(role))}));
+    service.write("weir.yaml", json!({"auth": {"tokens": tokens}}).to_string());
+    service.options.arguments = vec!["--config".to_owned(), "weir.yaml".to_owned()];
+    service.restart().unwrap();
+    let run = |role: &str, arguments: &[&str]| {
+        let output = said(service.command(arguments).env("WEIR_TOKEN", token(role)));
+        output.fine().to_owned()
+    };
+    let script = format!(
+        "CREATE TABLE t (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '5');
+         CREATE TABLE o (n INT) WITH ('connector' = 'jdbc', 'table-name' = 'o', 'username' = 'weir',
+           'url' = 'jdbc:postgresql://127.0.0.1:{}/db', 'password' = '${{db.word}}');
+         INSERT INTO o SELECT n FROM t;",
+        free_port()
+    );
+    service.write("db.sql", script);
+    let property = format!("db.word={PASSWORD}");
+    let deploy = [
+        "app",
+        "deploy",
+        "db.sql",
+        "--name",
+        "db",
+        "--no-wait",
+        "--property",
+        &property,
+    ];
+    run("operator", &deploy);
+    let read = |role, command| run(role, &["app", command, "db", "--format", "json"]);
+    let has_failed = || {
+        read("viewer", "logs")
+            .contains("cannot connect")
+            .then_some(())
+    };
+    eventually("a connection failure", TIMEOUT, has_failed).unwrap();
+
+    assert!(read("operator", "status").contains(PASSWORD));
+    assert!(read("viewer", "status").contains("******"));
+    for command in ["status", "history", "logs"] {
+        assert!(!read("viewer", command).contains(PASSWORD), "{command}");
+    }
 }

@@ -165,6 +165,16 @@ impl State {
         self.manifest.max_parallelism
     }
 
+    /// The effects of starting without this state.
+    pub fn discarded(&self) -> Vec<v1::StateEffect> {
+        let nothing = v1::JobGraph::default();
+        let mut effects = effects(&nothing, Some(self)).unwrap_or_default();
+        for effect in &mut effects {
+            "the job starts without state".clone_into(&mut effect.reason);
+        }
+        effects
+    }
+
     pub fn check(&self, graph: &v1::JobGraph, restore: &v1::Restore) -> Result<(), Incompatible> {
         let may_drop = self.may_drop || restore.allow_non_restored_state;
         let fitted = fit(graph, self.manifest.clone(), may_drop);
@@ -173,25 +183,21 @@ impl State {
 }
 
 impl Incompatible {
-    /// With the remedies that `weir app COMMAND` offers.
+    /// An indented line for each operator, then the remedy that `weir app COMMAND` offers.
     pub fn explain(&self, command: &str) -> String {
-        let drop =
-            format!("to drop this state, run `weir app {command} --allow-non-restored-state`");
-        let mut text = self.0.replace(WAY_TO_DROP, &drop);
-        for change in ["sources", "expressions", "filters"] {
-            let key = format!("execution.state-recovery.allow-changed-{change}");
-            let advice = format!("add `{key}: true` under `settings:`");
-            text = text.replace(&format!("set '{key}' = 'true'"), &advice);
-        }
-        if !self.0.contains(WAY_TO_DROP) {
-            text += &format!("; to start without state, run `weir app {command} --no-state`");
-        }
-        in_application_terms(&text)
+        let remedy = match self.0.contains(WAY_TO_DROP) {
+            true => {
+                format!("to drop this state, run `weir app {command} --allow-non-restored-state`")
+            }
+            false => format!("to start without any state, run `weir app {command} --no-state`"),
+        };
+        format!("{}\n{remedy}", self.reasons())
     }
 
-    /// Without remedies.
+    /// An indented line for each operator.
     pub fn reasons(&self) -> String {
-        in_application_terms(&self.0.replace(&format!("; {WAY_TO_DROP}"), ""))
+        let reasons = in_application_terms(&self.0.replace(&format!("; {WAY_TO_DROP}"), ""));
+        Vec::from_iter(reasons.lines().map(|line| format!("  {line}"))).join("\n")
     }
 }
 
@@ -231,12 +237,27 @@ pub fn is_latest(restore: &v1::Restore) -> bool {
     matches!(restore.kind(), Kind::Unspecified | Kind::Latest)
 }
 
-/// The checks speak of a snapshot, but the state may be that of a running job.
+/// The checks are worded for `weir run` with a snapshot, but the state may be that of a running job.
 fn in_application_terms(text: &str) -> String {
-    text.replace("the snapshot has no state of it", "it has no state yet")
-        .replace("the snapshot has state of", "there is state of")
-        .replace("the snapshot belongs to", "the state belongs to")
-        .replace("the snapshot was taken with", "the state has")
+    const REWORDED: [(&str, &str); 7] = [
+        (
+            "; start without this snapshot, or use the query that created it",
+            "",
+        ),
+        ("the snapshot has no state of it", "it has no state yet"),
+        ("the snapshot has state of", "there is state of"),
+        ("the snapshot was taken with", "the state has"),
+        ("the state in the snapshot", "the state"),
+        (" since the snapshot", ""),
+        ("the snapshot", "the state"),
+    ];
+    let mut text = text.to_owned();
+    for change in ["sources", "expressions", "filters"] {
+        let key = format!("execution.state-recovery.allow-changed-{change}");
+        let advice = format!("add `{key}: true` under `settings:`");
+        text = text.replace(&format!("set '{key}' = 'true'"), &advice);
+    }
+    (REWORDED.iter()).fold(text, |text, (old, new)| text.replace(old, new))
 }
 
 fn check_restore(restore: &v1::Restore) -> Result<(), Status> {

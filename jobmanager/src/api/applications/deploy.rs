@@ -1,7 +1,7 @@
 //! DeployApplication. Everything that can be refused is refused before the Raft log.
 
 use tonic::Status;
-use weir_application::reconcile::{Command, Deploy, RecordExt};
+use weir_application::reconcile::{Command, Deploy, RecordExt, Refusal};
 use weir_application::spec::{self, SpecExt};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
@@ -12,7 +12,8 @@ use super::planning::{Candidate, invalid};
 use super::resume::check_isolation;
 use super::settings::Plan;
 use super::{Call, code};
-use crate::applications::{self, Artifacts, storage};
+use crate::applications::{self, Artifacts, RequestError, storage};
+use crate::leadership::Leadership;
 
 const OWNER_BYTES_MAX: usize = 1024;
 
@@ -21,6 +22,14 @@ struct Comparison {
     change: Change,
     /// The version whose job can keep running, or 0.
     same_plan_as: u64,
+}
+
+/// A deployment that has passed all checks.
+struct Checked {
+    plan: Plan,
+    restore: v1::Restore,
+    comparison: Comparison,
+    effects: Vec<v1::StateEffect>,
 }
 
 pub async fn deploy(
@@ -38,70 +47,89 @@ pub async fn deploy(
     {
         return repeated(record, operation, &spec, &script);
     }
-    let mut warnings = Vec::from_iter(check_preconditions(call, record, &request)?);
-    check_isolation(leader, &spec)?;
-
-    let restore = request.restore.take().unwrap_or_default();
-    let mut state = State::find(leader, record, &restore).await?;
-    let candidate = Candidate {
-        leader,
-        spec: &spec,
-        script: &script,
-        key_groups: state.as_ref().map(State::key_groups),
+    let warning = check_preconditions(call, record, &request)?;
+    let restore = request.restore.unwrap_or_default();
+    let checked = check(leader, record, &spec, &script, restore).await?;
+    let is_new = checked.comparison.change != Change::None;
+    let restarts = !is_latest(&checked.restore) && record.is_some_and(|it| it.state().job_active);
+    let change = if restarts {
+        Change::Update
+    } else {
+        checked.comparison.change
     };
-    let mut plan = candidate.plan().await?;
-    warnings.append(&mut plan.warnings);
-    let restore = with_settings(restore, &plan.graph);
-    let comparison = compare(&candidate, &plan, record).await?;
-    let is_new = comparison.change != Change::None;
-    if let Some(state) = &mut state {
-        state.may_drop &= !is_new;
-        check_state(state, &plan, &restore)?;
-    }
-    let restarts = !is_latest(&restore) && record.is_some_and(|it| it.state().job_active);
     let mut response = v1::DeployApplicationResponse {
-        change: if restarts {
-            Change::Update
-        } else {
-            comparison.change
-        }
-        .into(),
+        change: change.into(),
         version: expected_number(record, is_new),
         operation: None,
-        effects: effects(&plan.graph, state.as_ref())?,
-        warnings,
+        effects: checked.effects,
+        warnings: warning.into_iter().chain(checked.plan.warnings).collect(),
     };
     if request.dry_run {
         return Ok(response);
     }
-
     let deploy = Deploy {
         version: is_new.then(|| v1::ApplicationVersion {
             spec: Some(spec),
-            parallelism: plan.parallelism,
+            parallelism: checked.plan.parallelism,
             ..Default::default()
         }),
-        same_plan_as: comparison.same_plan_as,
-        restore,
+        same_plan_as: checked.comparison.same_plan_as,
+        restore: checked.restore,
         no_start: request.no_start,
         expected_version: request.expected_version,
         owner: request.owner,
     };
     let artifacts = is_new.then(|| Artifacts {
         code: script.into(),
-        plan: plan.graph,
+        plan: checked.plan.graph,
     });
     let request = call.request(Command::Deploy(Box::new(deploy)));
     response.operation = applications::deploy(leader, &call.name, request, artifacts).await?;
     // A concurrent deployment may have taken the expected number.
-    if let Some(operation) = response
-        .operation
-        .as_ref()
-        .filter(|it| is_new && it.to_version > 0)
+    if let Some(operation) = &response.operation
+        && is_new
+        && operation.to_version > 0
     {
         response.version = operation.to_version;
     }
     Ok(response)
+}
+
+/// Plans the script, and compares the plan with the application's state and latest version.
+async fn check(
+    leader: &Leadership,
+    record: Option<&v1::ApplicationRecord>,
+    spec: &v1::ApplicationSpec,
+    script: &str,
+    restore: v1::Restore,
+) -> Result<Checked, Status> {
+    check_isolation(leader, spec)?;
+    let mut state = State::find(leader, record, &restore).await?;
+    let candidate = Candidate {
+        leader,
+        spec,
+        script,
+        key_groups: state.as_ref().map(State::key_groups),
+    };
+    let plan = candidate.plan().await?;
+    let restore = with_settings(restore, &plan.graph);
+    let comparison = compare(&candidate, &plan, record).await?;
+    if let Some(state) = &mut state {
+        state.may_drop &= comparison.change == Change::None;
+        check_state(state, &plan, &restore)?;
+    }
+    let mut effects = effects(&plan.graph, state.as_ref())?;
+    if restore.kind() == v1::restore::Kind::None {
+        // Starting without state must also work if the state is unreadable.
+        let latest = State::find(leader, record, &v1::Restore::default()).await;
+        effects.extend(latest.iter().flatten().flat_map(State::discarded));
+    }
+    Ok(Checked {
+        plan,
+        restore,
+        comparison,
+        effects,
+    })
 }
 
 /// The driver checks these again atomically. Here they fail early, and in a dry run too. Returns a
@@ -128,6 +156,9 @@ fn check_preconditions(
         storage::root(&call.leader)?;
         return Ok(None);
     };
+    if record.status() == v1::ApplicationStatus::Deleting {
+        return Err(RequestError::from(Refusal::Deleting(name.clone())).into());
+    }
     match (record.state().owner.as_str(), request.owner.as_str()) {
         (owner, requester) if owner == requester => Ok(None),
         (owner, "") => Ok(Some(format!(
@@ -143,7 +174,7 @@ fn check_preconditions(
 fn check_state(state: &State, plan: &Plan, restore: &v1::Restore) -> Result<(), Status> {
     state.check(&plan.graph, restore).map_err(|incompatible| {
         Status::failed_precondition(format!(
-            "the new version cannot start from {}, so nothing was changed: {}",
+            "the new version cannot start from {}, so nothing was changed:\n{}",
             state.origin,
             incompatible.explain("deploy")
         ))

@@ -27,7 +27,7 @@ pub async fn start(
         if let Some(state) = State::find(&call.leader, Some(&record), &restore).await? {
             state.check(&graph, &restore).map_err(|incompatible| {
                 Status::failed_precondition(format!(
-                    "version {} cannot start from {}: {}",
+                    "version {} cannot start from {}:\n{}",
                     version.number,
                     state.origin,
                     incompatible.explain("start")
@@ -172,7 +172,7 @@ fn refusal(version: u64, reasons: &str, rewind: Option<Rewind>) -> Status {
         None => format!("no snapshot of version {version} is left"),
     };
     Status::failed_precondition(format!(
-        "version {version} cannot continue from the current state, so nothing was changed: \
+        "version {version} cannot continue from the current state, so nothing was changed:\n\
          {reasons}\n{rewinding}\nto drop the state that does not fit instead, deploy that version's \
          code with `weir app deploy --allow-non-restored-state`"
     ))
