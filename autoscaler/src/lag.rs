@@ -152,7 +152,8 @@ impl SubtaskLag {
         }
         if !is_held_up {
             self.drift_ms = 0.0;
-            return Some(0.0);
+            // A source that has never read a record may be unable to reach its system.
+            return (new.records_in > 0).then_some(0.0);
         }
         let advance_ms = new.watermark_ms?.saturating_sub(old.watermark_ms?) as f64;
         self.drift_ms = (self.drift_ms + elapsed_ms - advance_ms).max(0.0);
@@ -327,7 +328,9 @@ mod tests {
     #[test]
     fn other_sources_lag_by_the_time_that_their_watermark_loses() {
         let mut source = Source::default();
-        assert_eq!(source.run(6, |it| it.idle_ms += 1000), Some(0));
+        assert_eq!(source.run(9, |it| it.idle_ms += 1000), None);
+        source.counters.records_in = 1;
+        assert_eq!(source.run(3, |it| it.idle_ms += 1000), Some(0));
         assert_eq!(source.run(3, |it| it.backpressured_ms += 1000), None);
         let slow = |it: &mut Counters| {
             it.backpressured_ms += 1000;

@@ -4,6 +4,8 @@ use crate::observation::{Counters, Operator};
 
 /// A slot or subtask with this load has no capacity left.
 const SATURATED: f64 = 0.9;
+/// A lower load is too imprecise to divide by.
+const MIN_LOAD: f64 = 0.01;
 /// The assumed ratio of input to read rate of a source that is held up and reports no backlog.
 const UNKNOWN_DEMAND: f64 = 2.0;
 /// Bounds the ratio of input to read rate that is derived from the steps of `behind_ms`.
@@ -85,6 +87,8 @@ pub(crate) struct Load {
     pub utilization: f64,
     /// Whether the job cannot read faster.
     pub is_saturated: bool,
+    /// Raises the load of a saturated job to 1 if its limit is not measured, such as the network.
+    pub calibration: f64,
     /// Records per second that arrive at all sources.
     pub input: f64,
     /// Records per second that all sources read.
@@ -116,15 +120,26 @@ impl Load {
         }
         let occupied = operators.iter().flatten().map(SubtaskLoad::occupied);
         let utilization = highest(occupied.chain(slots)).min(1.0);
+        let is_saturated = utilization >= SATURATED || sources.iter().any(|it| it.is_held_up);
         Self {
             operators,
             utilization,
-            is_saturated: utilization >= SATURATED || sources.iter().any(|it| it.is_held_up),
+            is_saturated,
+            calibration: if is_saturated {
+                1.0 / utilization.max(MIN_LOAD)
+            } else {
+                1.0
+            },
             input: sources.iter().map(|it| it.input).sum(),
             read: sources.iter().map(|it| it.rate_in).sum(),
             backlog: sources.iter().map(|it| it.backlog).sum(),
             is_input_unknown: sources.iter().any(|it| it.is_input_unknown),
         }
+    }
+
+    /// Records per second that the sources would read at full load.
+    pub fn capacity(&self) -> f64 {
+        self.read / (self.utilization.max(MIN_LOAD) * self.calibration)
     }
 }
 

@@ -19,7 +19,7 @@ const MAX_DOUBLINGS: u32 = 4;
 struct Trial {
     from: u32,
     to: u32,
-    read_before: f64,
+    capacity_before: f64,
     expected_gain: f64,
     failing_since_ms: Option<u64>,
 }
@@ -75,7 +75,7 @@ impl Memory {
         self.trial = Some(Trial {
             from,
             to,
-            read_before: load.read,
+            capacity_before: load.capacity(),
             expected_gain: model.gain(from, to),
             failing_since_ms: None,
         });
@@ -87,7 +87,7 @@ impl Memory {
         let keep_ms = settings.retry_delay_ms * CAPACITY_RETRY_DELAYS;
         // Time on the CPU is visible at any load, so the model needs no help with it.
         self.capacity = (is_external || is_reversal).then(|| Capacity {
-            per_slot: load.read / f64::from(from),
+            per_slot: load.capacity() / f64::from(from),
             until_ms: now_ms + backoff(keep_ms, self.failed_scale_downs),
         });
     }
@@ -114,7 +114,7 @@ impl Memory {
         let Some(mut trial) = self.trial.take().filter(|it| it.to == parallelism) else {
             return Verdict::Accepted;
         };
-        let gain = load.read / trial.read_before;
+        let gain = load.capacity() / trial.capacity_before;
         let expected = trial.expected_gain - 1.0;
         if !load.is_saturated || expected < NOISE || gain - 1.0 >= MIN_SHARE_OF_GAIN * expected {
             self.failed_scale_ups = 0;
@@ -131,7 +131,7 @@ impl Memory {
         self.ceiling = Some(Ceiling {
             parallelism: keep,
             tried: trial.to,
-            read: load.read.max(trial.read_before),
+            read: load.read.max(trial.capacity_before),
             until_ms: now_ms + backoff(settings.retry_delay_ms, self.failed_scale_ups),
         });
         self.failed_scale_ups = self.failed_scale_ups.saturating_add(1);

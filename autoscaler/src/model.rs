@@ -155,7 +155,6 @@ fn inherit(inputs: &[&Stage<'_>], factor: impl Fn(&Stage<'_>) -> f64) -> f64 {
 pub(crate) struct Model<'a> {
     stages: Vec<Stage<'a>>,
     parallelism: u32,
-    /// Raises the measured load to 1 for a job that is saturated by something else, such as the network.
     calibration: f64,
 }
 
@@ -170,10 +169,7 @@ impl<'a> Model<'a> {
         Self {
             stages,
             parallelism: observation.parallelism.max(1),
-            calibration: match load.is_saturated {
-                true => 1.0 / load.utilization.max(0.01),
-                false => 1.0,
-            },
+            calibration: load.calibration,
         }
     }
 

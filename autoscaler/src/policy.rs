@@ -204,7 +204,7 @@ impl Autoscaler {
             self.saturated_since_ms.get_or_insert(it.now_ms);
             (self.lull, self.is_descending) = (None, false);
             // A rescale could not complete either, because its barrier would not get through.
-            if it.load.read <= 0.0 || self.window.silence_ms() > self.settings.window_ms / 2 {
+            if it.load.read <= 0.0 || self.window.is_silent(&self.settings) {
                 let (operator, _) = it.model.bottleneck();
                 return hold(Reason::Blocked(Obstacle::Stalled { operator }));
             }

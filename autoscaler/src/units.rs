@@ -24,7 +24,7 @@ impl fmt::Display for Millis {
         match self.0 {
             7_200_000.. => write!(f, "{:.0} h", seconds / 3600.0),
             120_000.. => write!(f, "{:.0} min", seconds / 60.0),
-            ms if ms >= 10_000 || ms % 1000 == 0 => write!(f, "{seconds:.0} s"),
+            ms if ms >= 10_000 || (ms + 50) % 1000 < 100 => write!(f, "{seconds:.0} s"),
             _ => write!(f, "{seconds:.1} s"),
         }
     }

@@ -56,11 +56,19 @@ impl Window {
         });
     }
 
-    /// How long no source has read a record.
-    pub fn silence_ms(&self) -> u64 {
-        let last_read = self.0.iter().rfind(|it| it.reads > 0).or(self.0.front());
-        let both = self.0.back().zip(last_read);
-        both.map_or(0, |(last, read)| last.at_ms.saturating_sub(read.at_ms))
+    /// Whether no source has read a record for half a window, and for longer than its batches take.
+    pub fn is_silent(&self, settings: &Settings) -> bool {
+        let (Some(first), Some(last)) = (self.0.front(), self.0.back()) else {
+            return false;
+        };
+        let reads = self.0.iter().rev().filter(|it| it.reads > 0);
+        let reads_ms: Vec<u64> = reads.map(|it| it.at_ms).take(3).collect();
+        let batch_ms = match reads_ms[..] {
+            [third, second, first] => (third - second).min(second - first),
+            _ => 0,
+        };
+        let silence_ms = last.at_ms - reads_ms.first().unwrap_or(&first.at_ms);
+        silence_ms > (settings.window_ms / 2).max(2 * batch_ms)
     }
 
     /// The average load in the window.
@@ -77,8 +85,10 @@ impl Window {
         let first = self.start(settings.window_ms, MIN_READS);
         let first = first.or_else(|| self.start(settings.window_ms * MAX_STRETCH, 0));
         let stretched = Load::between(graph, &first.ok_or(Gap::Filling)?.sample, &last.sample);
+        // The longer period may begin before the overload.
         Ok(Load {
             is_saturated: true,
+            calibration: load.calibration,
             ..stretched
         })
     }
@@ -112,4 +122,47 @@ fn stale_operator(first: &Entry, last: &Entry) -> Option<usize> {
     };
     let mut operators = first.sample.iter().zip(&last.sample);
     operators.position(|(old, new)| old.iter().zip(new).any(is_stale))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The capacity found in each second for a source that is idle for a minute, and then reads a
+    /// batch of 8000 records every 8 s.
+    fn capacities() -> Vec<f64> {
+        let settings = Settings {
+            window_ms: 10_000,
+            stabilization_ms: 0,
+            catch_up_ms: 0,
+            scale_down_delay_ms: 0,
+            retry_delay_ms: 0,
+            target_utilization: 0.7,
+        };
+        let (graph, mut window) = ([Operator::default()], Window::default());
+        let mut counters = Counters::default();
+        let mut capacities = Vec::new();
+        for second in 0..200 {
+            if second < 60 {
+                counters.idle_ms += 1000;
+            } else {
+                counters.external_wait_ms += 1000;
+                counters.records_in += if second % 8 == 4 { 8000 } else { 0 };
+            }
+            window.add(second * 1000, &graph, vec![vec![counters]], &settings);
+            let load = window.load(&graph, &settings).ok();
+            assert!(second < 76 || !window.is_silent(&settings), "{second}");
+            capacities.push(load.map_or(0.0, |it| it.capacity()));
+        }
+        assert_eq!(window.0.len(), 61);
+        capacities
+    }
+
+    #[test]
+    fn large_batches_and_an_idle_past_do_not_distort_the_capacity() {
+        let capacities = capacities();
+        let is_close = |it: &f64| (900.0..1250.0).contains(it);
+        // From the fifth batch on.
+        assert!(capacities[92..].iter().all(is_close), "{capacities:?}");
+    }
 }
