@@ -3,6 +3,11 @@
 //! Specs use the spelling of the application file. Statuses use that of Kubernetes, which tools
 //! such as `kubectl wait` rely on.
 
+#![allow(
+    clippy::duplicated_attributes,
+    reason = "several printer columns have the same type"
+)]
+
 mod application;
 mod snapshot;
 

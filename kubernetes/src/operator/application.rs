@@ -7,6 +7,7 @@ mod report;
 mod tests;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::jiff::Timestamp;
@@ -23,6 +24,9 @@ use crate::resources::{ApplicationStatus, Attempt, WeirApplication};
 use attempt::{Call, Observed};
 use desired::Desired;
 pub(super) use desired::{application_name, owner};
+
+/// An operation can wait for capacity for minutes.
+const STUCK_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) async fn reconcile(context: Arc<Context>, name: String) -> Result<Action, Error> {
     let Some(resource) = context.read::<WeirApplication>(&name).await? else {
@@ -96,12 +100,14 @@ impl<'a> Pass<'a> {
             let mut status = self.resource.status.clone().unwrap_or_default();
             status.attempt = Some(attempt);
             self.store(status, Vec::new()).await?;
-            return Ok(Action::requeue(std::time::Duration::ZERO));
+            return Ok(Action::requeue(Duration::ZERO));
         }
         let is_busy = attempt.outcome.is_none() || observed.is_changing();
-        Ok(Action::requeue(match is_busy {
-            true => BUSY_INTERVAL,
-            false => self.context.poll_interval,
+        let poll_interval = self.context.poll_interval;
+        Ok(Action::requeue(match (is_busy, observed.is_stuck()) {
+            (true, false) => BUSY_INTERVAL,
+            (true, true) => STUCK_INTERVAL.min(poll_interval),
+            (false, _) => poll_interval,
         }))
     }
 

@@ -6,4 +6,5 @@
 mod ledger;
 mod life_cycle;
 mod obstacles;
+mod recovery;
 mod release;

@@ -99,7 +99,7 @@ pub(super) fn deletion(last: &v1::ApplicationOperation) -> Finding {
 }
 
 fn synced(attempt: &Attempt, desired: &Desired, observed: &Observed) -> Finding {
-    let message = attempt.message.clone().unwrap_or_default();
+    let message = in_resource_terms(attempt.message.as_deref().unwrap_or_default());
     let not_applied = |reason| {
         let running = observed.summary().filter(|_| observed.is_active());
         let remark = running.map(|it| format!(" (version {} keeps running)", it.version));
@@ -123,6 +123,26 @@ fn synced(attempt: &Attempt, desired: &Desired, observed: &Observed) -> Finding 
             Finding::good("Deployed", message)
         }),
     }
+}
+
+/// The job manager's remedies name CLI flags, which the user of a resource cannot pass.
+fn in_resource_terms(message: &str) -> String {
+    let mut text = message.to_owned();
+    for field in [
+        "allow_non_restored_state",
+        "no_state",
+        "from_snapshot",
+        "from_savepoint",
+    ] {
+        let flag = format!("--{}", field.replace('_', "-"));
+        text = text
+            .replace(
+                &format!("run `weir app deploy {flag}`"),
+                &format!("set restore.{field}: true"),
+            )
+            .replace(&format!(" {flag}"), &format!(" restore.{field}"));
+    }
+    text
 }
 
 fn in_progress(attempt: &Attempt, observed: &Observed) -> Finding {

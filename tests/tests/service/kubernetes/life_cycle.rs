@@ -93,7 +93,11 @@ impl Scene {
         let job = self.release.get(ORDERS)["status"]["jobId"].take();
         for (count, sql, expected) in [
             (1, script("no_such_column", "account"), "no_such_column"),
-            (2, script("'two'", "amount"), "state"),
+            (
+                2,
+                script("'two'", "amount"),
+                "restore.allow_non_restored_state",
+            ),
         ] {
             self.edit(&sql);
             let resource = self.release.wait_for(ORDERS, "Refused", expected);
