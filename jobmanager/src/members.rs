@@ -1,6 +1,7 @@
 //! The task managers that the leader knows: their leases, their slots, what they run. Pure; it starts empty with each leader.
 
 mod health;
+mod holdings;
 mod pools;
 mod slots;
 
@@ -10,6 +11,7 @@ use weir_proto::v1;
 
 pub use health::Avoidance;
 use health::Health;
+use holdings::Holdings;
 use pools::Pools;
 pub use pools::{Booking, Claim};
 pub use slots::{Applicant, Resources, Wanted};
@@ -66,8 +68,7 @@ impl Member {
 #[derive(Debug, Default)]
 pub struct Members {
     members: BTreeMap<String, Member>,
-    /// (task manager, slot) → job. A slot can be held before its task manager has registered with this leader.
-    held: BTreeMap<(String, u32), String>,
+    held: Holdings,
     /// Could not be reached, and have not been heard of since: they get no work, although their lease still runs.
     unreachable: BTreeSet<String>,
     /// Their leases do not expire, because another job manager is about to take them over.

@@ -72,6 +72,7 @@ pub struct Cluster {
 pub struct Sizing {
     limits: Limits,
     pools: BTreeMap<Pool, PoolSize>,
+    grants: BTreeMap<(String, Pool), usize>,
     refused: BTreeSet<String>,
 }
 
@@ -89,6 +90,7 @@ impl Sizing {
         let mut sizing = Self {
             limits,
             pools: BTreeMap::from([(None, PoolSize::default())]),
+            grants: BTreeMap::new(),
             refused: BTreeSet::new(),
         };
         for worker in &cluster.workers {
@@ -98,7 +100,7 @@ impl Sizing {
         }
         for demand in &cluster.demands {
             if demand.slots <= sizing.room(&demand.pool) {
-                sizing.pool_mut(&demand.pool).granted += demand.slots;
+                sizing.grant(demand, demand.slots);
             } else {
                 sizing.refused.insert(demand.owner.clone());
             }
@@ -106,7 +108,7 @@ impl Sizing {
         for demand in &cluster.demands {
             if demand.optional_slots > 0 && !sizing.is_refused(&demand.owner) {
                 let slots = demand.optional_slots.min(sizing.room(&demand.pool));
-                sizing.pool_mut(&demand.pool).granted += slots;
+                sizing.grant(demand, slots);
             }
         }
         let takes_spare = |demand: &Demand| demand.is_greedy && demand.pool.is_none();
@@ -114,6 +116,18 @@ impl Sizing {
             sizing.pool_mut(&None).spare = limits.spare_slots.min(sizing.room(&None));
         }
         sizing
+    }
+
+    fn grant(&mut self, demand: &Demand, slots: usize) {
+        self.pool_mut(&demand.pool).granted += slots;
+        let key = (demand.owner.clone(), demand.pool.clone());
+        *self.grants.entry(key).or_default() += slots;
+    }
+
+    /// The most slots that an owner can have in a pool, including those that it was granted.
+    pub fn obtainable(&self, owner: &str, pool: &Pool) -> usize {
+        let granted = self.grants.get(&(owner.to_owned(), pool.clone()));
+        granted.copied().unwrap_or(0) + self.room(pool)
     }
 
     /// Slots that can still be granted in a pool. The spare does not stand in their way.
@@ -197,6 +211,7 @@ mod tests {
         assert!(sizing.is_refused("huge") && !sizing.is_refused("small"));
         assert_eq!(sizing.target_slots(&None), 5);
         assert_eq!(sizing.room(&None), 9);
+        assert_eq!(sizing.obtainable("small", &None), 12);
     }
 
     #[test]

@@ -38,6 +38,8 @@ pub struct Booking {
 pub(super) struct Pools {
     /// By job ID.
     claims: BTreeMap<String, Claim>,
+    /// The job IDs of the claims, by owner.
+    jobs: BTreeMap<String, BTreeSet<String>>,
     /// Earlier bookings have priority.
     bookings: BTreeMap<u64, Booking>,
     last_booking: u64,
@@ -63,10 +65,18 @@ impl Members {
             return;
         }
         self.version += 1;
-        match claim {
-            Some(claim) => self.pools.claims.insert(job_id.to_owned(), claim),
-            None => self.pools.claims.remove(job_id),
-        };
+        if let Some(former) = self.pools.claims.remove(job_id) {
+            let jobs = self.pools.jobs.entry(former.owner.clone()).or_default();
+            jobs.remove(job_id);
+            if jobs.is_empty() {
+                self.pools.jobs.remove(&former.owner);
+            }
+        }
+        if let Some(claim) = claim {
+            let jobs = self.pools.jobs.entry(claim.owner.clone()).or_default();
+            jobs.insert(job_id.to_owned());
+            self.pools.claims.insert(job_id.to_owned(), claim);
+        }
     }
 
     pub fn claim(&self, job_id: &str) -> Option<&Claim> {
@@ -80,7 +90,7 @@ impl Members {
 
     /// The slots that an owner's job needs.
     pub fn slots_claimed_by(&self, owner: &str) -> usize {
-        let claims = self.pools.claims.values().filter(|it| it.owner == owner);
+        let claims = self.jobs_of(owner).filter_map(|job_id| self.claim(job_id));
         claims.map(|claim| claim.slots).max().unwrap_or(0)
     }
 
@@ -118,10 +128,8 @@ impl Members {
     /// The slots that an owner could use in a pool right now, including those that it holds.
     pub fn available(&self, owner: &str, pool: &str) -> usize {
         let usable = self.iter().filter(|(id, it)| self.serves(id, it, pool));
-        let all: usize = usable.map(|(_, member)| member.slots as usize).sum();
-        let held = self.held_by_owner(pool);
-        let free = all.saturating_sub(held.values().sum());
-        free.saturating_sub(self.withheld(owner, pool)) + held.get(owner).copied().unwrap_or(0)
+        let free: usize = usable.map(|(id, _)| self.free_slots(id) as usize).sum();
+        free.saturating_sub(self.withheld(owner, pool)) + self.held_by(owner, pool)
     }
 
     /// Free slots of a pool that bookings keep from this owner.
@@ -133,13 +141,8 @@ impl Members {
             let slots = booked.entry(&booking.owner).or_default();
             *slots = booking.slots.max(*slots);
         }
-        if booked.is_empty() {
-            return 0;
-        }
-        let held = self.held_by_owner(pool);
-        let lacking = |(owner, slots): (&str, usize)| {
-            slots.saturating_sub(held.get(owner).copied().unwrap_or(0))
-        };
+        let lacking =
+            |(owner, slots): (&str, usize)| slots.saturating_sub(self.held_by(owner, pool));
         booked.into_iter().map(lacking).sum()
     }
 
@@ -148,14 +151,21 @@ impl Members {
         member.pool == pool && !member.is_leaving() && !self.unreachable.contains(id)
     }
 
-    fn held_by_owner(&self, pool: &str) -> BTreeMap<&str, usize> {
-        let mut counts = BTreeMap::new();
-        for ((id, _), job_id) in &self.held {
-            if (self.members.get(id)).is_some_and(|member| self.serves(id, member, pool)) {
-                *counts.entry(self.owner_of(job_id)).or_default() += 1;
-            }
-        }
-        counts
+    fn jobs_of(&self, owner: &str) -> impl Iterator<Item = &String> {
+        self.pools.jobs.get(owner).into_iter().flatten()
+    }
+
+    /// The slots of an owner on task managers that serve the pool.
+    fn held_by(&self, owner: &str, pool: &str) -> usize {
+        let hosts = self
+            .jobs_of(owner)
+            .flat_map(|job_id| self.held.hosts(job_id));
+        let serves = |id: &&str| {
+            self.members
+                .get(*id)
+                .is_some_and(|it| self.serves(id, it, pool))
+        };
+        hosts.filter(serves).count()
     }
 
     /// Supply and demand for the provisioner.
@@ -180,15 +190,14 @@ impl Members {
 
     /// One demand per owner and pool: first jobs that hold slots, then bookings, then waiting jobs.
     fn demands(&self, is_settling: bool) -> Vec<Demand> {
-        let mut expected: BTreeMap<&str, usize> = BTreeMap::new();
-        for ((id, _), job_id) in &self.held {
-            *expected.entry(job_id).or_default() += usize::from(is_settling && !self.knows(id));
-        }
+        let expected = |job_id: &str| {
+            let hosts = self.held.hosts(job_id);
+            hosts.filter(|id| is_settling && !self.knows(id)).count()
+        };
         let of_job = |(job_id, claim): (&String, &Claim)| Demand {
             owner: claim.owner.clone(),
             pool: optional(self.pool_for(&claim.owner, claim.is_dedicated)),
-            slots: (claim.slots)
-                .saturating_sub(expected.get(job_id.as_str()).copied().unwrap_or(0)),
+            slots: claim.slots.saturating_sub(expected(job_id)),
             optional_slots: claim.optional_slots,
             is_greedy: claim.is_greedy,
         };
@@ -199,7 +208,7 @@ impl Members {
             ..Demand::default()
         };
         let (holding, waiting): (Vec<_>, Vec<_>) = (self.pools.claims.iter())
-            .partition(|(job_id, _)| expected.contains_key(job_id.as_str()));
+            .partition(|(job_id, _)| self.held.hosts(job_id).next().is_some());
         merged(
             (holding.into_iter().map(of_job))
                 .chain(self.pools.bookings.values().map(of_booking))

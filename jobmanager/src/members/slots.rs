@@ -95,8 +95,8 @@ impl Members {
             .members
             .get(task_manager_id)
             .map_or(0, |member| member.slots);
-        let free = (0..slots).filter(|slot| self.is_free(task_manager_id, *slot));
-        u32::try_from(free.count()).unwrap_or(u32::MAX)
+        let held = u32::try_from(self.held.count_on(task_manager_id));
+        slots.saturating_sub(held.unwrap_or(u32::MAX))
     }
 
     /// The task managers on which subtasks of this job may be placed.
@@ -124,15 +124,9 @@ impl Members {
 
     /// The slots of these task managers that no other job holds or has reserved.
     fn open_slots(&self, job: Applicant, takers: &BTreeMap<&str, &Member>) -> usize {
-        let all: usize = takers.values().map(|member| member.slots as usize).sum();
-        let (mut held, mut own) = (0, 0);
-        for ((id, slot), holder) in &self.held {
-            if takers.get(id.as_str()).is_some_and(|it| *slot < it.slots) {
-                held += 1;
-                own += usize::from(holder == job.id);
-            }
-        }
-        all.saturating_sub(held + self.reserved_for_others(job)) + own
+        let free: usize = takers.keys().map(|id| self.free_slots(id) as usize).sum();
+        let own = self.held.hosts(job.id).filter(|id| takers.contains_key(id));
+        free.saturating_sub(self.reserved_for_others(job)) + own.count()
     }
 
     fn reserved_for_others(&self, job: Applicant) -> usize {
@@ -172,17 +166,16 @@ impl Members {
 
     /// The jobs that hold slots of a task manager.
     pub fn holders(&self, task_manager_id: &str) -> BTreeSet<String> {
-        let slots = (task_manager_id.to_owned(), 0)..=(task_manager_id.to_owned(), u32::MAX);
-        self.held.range(slots).map(|(_, job)| job.clone()).collect()
+        self.held.holders(task_manager_id).cloned().collect()
     }
 
     /// The task managers on which jobs hold slots.
     pub fn in_use(&self) -> BTreeSet<String> {
-        self.held.keys().map(|(id, _)| id.clone()).collect()
+        self.held.task_managers().cloned().collect()
     }
 
     fn is_free(&self, task_manager_id: &str, slot: u32) -> bool {
-        !self.held.contains_key(&(task_manager_id.to_owned(), slot))
+        self.held.holder(task_manager_id, slot).is_none()
     }
 
     /// Gives a job as many slots as it wants and there are; it holds them until they are released. `former`: where its subtasks were before;
@@ -237,7 +230,7 @@ impl Members {
             .collect();
         let more = Wanted::exactly(staying.len() - taken.len());
         let found = self.places(job, more, &[], 0, |id, slot| {
-            let holder = self.held.get(&(id.to_owned(), slot));
+            let holder = self.held.holder(id, slot);
             holder.is_none_or(|holder| holder == job.id) && !taken.contains(&(id, slot))
         });
         let mut found = found?.into_iter();
@@ -307,10 +300,7 @@ impl Members {
     pub fn hold(&mut self, job_id: &str, places: &[v1::SlotPlace]) {
         self.version += 1;
         for place in places {
-            self.held.insert(
-                (place.task_manager_id.clone(), place.slot),
-                job_id.to_owned(),
-            );
+            self.held.hold(job_id, &place.task_manager_id, place.slot);
         }
     }
 
@@ -318,14 +308,15 @@ impl Members {
     pub fn hold_rest(&mut self, job_id: &str, places: &[v1::SlotPlace]) {
         self.version += 1;
         for place in places {
-            let slot = (place.task_manager_id.clone(), place.slot);
-            self.held.entry(slot).or_insert_with(|| job_id.to_owned());
+            if self.is_free(&place.task_manager_id, place.slot) {
+                self.held.hold(job_id, &place.task_manager_id, place.slot);
+            }
         }
     }
 
     /// The job holds no slot any more.
     pub fn release(&mut self, job_id: &str) {
         self.version += 1;
-        self.held.retain(|_, holder| holder != job_id);
+        self.held.release(job_id);
     }
 }

@@ -50,9 +50,16 @@ fn pool(name: &str) -> Pool {
 
 /// The most slots that an application or plain job can have in total, now or by provisioning.
 pub fn obtainable(leader: &Leadership, owner: &str, is_dedicated: bool) -> usize {
-    obtainable_from(leader, &leader.members.lock(), owner, is_dedicated)
+    let members = leader.members.lock();
+    let name = members.pool_for(owner, is_dedicated);
+    // Asked for every application every second, so it uses the driver's latest result.
+    match &*leader.provisioning.sizing.lock() {
+        Some(sizing) => sizing.obtainable(owner, &pool(name)),
+        None => obtainable_from(leader, &members, owner, is_dedicated),
+    }
 }
 
+/// As of now, if the owner gave up what it has in other pools.
 fn obtainable_from(
     leader: &Leadership,
     members: &Members,

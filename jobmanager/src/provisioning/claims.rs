@@ -1,6 +1,5 @@
 //! Derives the needs of jobs from the log.
 
-use weir_common::limits::PARALLELISM_MAX;
 use weir_proto::v1;
 
 use crate::applications;
@@ -60,7 +59,7 @@ fn claim_of(record: &v1::JobRecord, is_dedicated: bool) -> Option<Claim> {
             claim.slots = widest(|vertex| vertex.fixed_parallelism);
         }
         // Reactive mode has no parallelism of its own to provision for.
-        claim.is_greedy = adaptive.upper_bound >= graph.max_parallelism.min(PARALLELISM_MAX);
+        claim.is_greedy = graph.options.contains_key("scheduler-mode");
         if !claim.is_greedy {
             claim.optional_slots = (adaptive.upper_bound as usize).saturating_sub(claim.slots);
         }

@@ -126,6 +126,7 @@ impl Driver {
         // A suspect for which there is no task manager is better off in the shared pool.
         let sizing = Sizing::new(self.limits, &cluster);
         members.clear_suspects(now_ms, |owner| !sizing.is_refused(owner));
+        *self.leader.provisioning.sizing.lock() = Some(sizing);
         let actions = self.step(Event::Observed(&cluster));
         actions.iter().for_each(|action| mark(&mut members, action));
         actions

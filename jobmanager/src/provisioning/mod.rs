@@ -13,7 +13,7 @@ mod takeover;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use weir_provisioner::Planner;
+use weir_provisioner::{Planner, Sizing};
 
 pub use capacity::{check_dedicated, expects_slots, explain, obtainable};
 pub use claims::admit;
@@ -28,6 +28,8 @@ use crate::members::Members;
 pub struct Provisioning {
     /// Absent without a backend. Never locked before `Leadership::members`.
     planner: Mutex<Option<Planner>>,
+    /// As of the driver's latest turn. Never locked before `Leadership::members`.
+    sizing: Mutex<Option<Sizing>>,
     /// Wakes the driver when demand has grown.
     demand_changed: Notify,
 }

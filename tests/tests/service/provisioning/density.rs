@@ -6,7 +6,7 @@ use weir_tests::service::Service;
 
 use super::support::IDLE;
 
-const TARGET_BYTES_PER_APPLICATION: u64 = 2_000_000_000 / 200;
+const TARGET_BYTES: u64 = 2_000_000_000;
 /// Two checkpoint intervals.
 const MEASUREMENT: Duration = Duration::from_secs(20);
 /// `USER_HZ`
@@ -80,6 +80,6 @@ fn two_hundred_small_applications_fit_in_2_gb() -> anyhow::Result<()> {
         assert!(job["state"] == "RUNNING" && job["restarts"] == 0, "{job}");
         assert!(!job["checkpoints"].as_array().unwrap().is_empty(), "{job}");
     }
-    assert!(total_bytes <= TARGET_BYTES_PER_APPLICATION * count as u64);
+    assert!(total_bytes <= TARGET_BYTES);
     Ok(())
 }
