@@ -112,7 +112,7 @@ pub enum Action {
         rescale: Option<Rescale>,
     },
     /// Enter a change of state into the log.
-    Record(v1::JobState, Command),
+    Record(v1::JobState, Box<Command>),
     /// Deploy the current attempt, beside what runs on.
     Deploy(Restore),
     /// Take a step of the handover to the current attempt.

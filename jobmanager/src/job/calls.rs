@@ -73,7 +73,7 @@ pub(super) fn of(
             };
             start_attempt(leader, start, choice).boxed()
         }
-        Action::Record(state, command) => record(leader, job_id, state, command).boxed(),
+        Action::Record(state, command) => record(leader, job_id, state, *command).boxed(),
         Action::Deploy(restore) => deploy(leader, context, attempt, restore.from, base),
         Action::HandOver(step) => hand_over(leader, context, attempt, step),
         Action::TearDown => tear_down(leader, context, attempt),

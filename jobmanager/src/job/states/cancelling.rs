@@ -15,7 +15,7 @@ pub struct Cancelling {
 impl Cancelling {
     pub(super) fn enter(context: &mut Context) -> State {
         let entry = command::set_state(&context.job_id, v1::JobState::Cancelling);
-        context.ask(Action::Record(v1::JobState::Cancelling, entry));
+        context.ask(Action::Record(v1::JobState::Cancelling, Box::new(entry)));
         context.waiting.clear();
         context.kept = Kept::default();
         State::Cancelling(Self { recorded: false })
@@ -37,7 +37,7 @@ impl Cancelling {
     fn end(self, context: &mut Context) -> State {
         context.ask(Action::ReleaseSlots);
         let entry = command::end(&context.job_id, v1::JobState::Canceled, "");
-        context.ask(Action::Record(v1::JobState::Canceled, entry));
+        context.ask(Action::Record(v1::JobState::Canceled, Box::new(entry)));
         State::Cancelling(self)
     }
 

@@ -68,7 +68,7 @@ impl Finished {
             Input::Finished(attempt, ended) if attempt == context.attempt => {
                 let subtasks = subtasks_info(context, ended.unwrap_or_default());
                 let entry = command::finished(&context.job_id, subtasks);
-                context.ask(Action::Record(v1::JobState::Finished, entry));
+                context.ask(Action::Record(v1::JobState::Finished, Box::new(entry)));
                 State::Finished(self)
             }
             Input::Recorded(v1::JobState::Finished, Ok(())) => {

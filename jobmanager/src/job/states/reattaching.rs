@@ -112,7 +112,7 @@ impl Reattaching {
         }
         if self.recorded == v1::JobState::Scheduling {
             let running = command::set_state(&context.job_id, v1::JobState::Running);
-            context.ask(Action::Record(v1::JobState::Running, running));
+            context.ask(Action::Record(v1::JobState::Running, Box::new(running)));
         }
         let running = Running::resume(context, self.execution);
         if self.recorded == v1::JobState::Stopping {

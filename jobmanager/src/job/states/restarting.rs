@@ -27,7 +27,7 @@ pub struct Restarting {
 impl Restarting {
     pub(super) fn enter(context: &mut Context, failure: Failure, delays: Delays) -> State {
         let entry = command::restarting(&context.job_id, &failure.reason);
-        context.ask(Action::Record(v1::JobState::Restarting, entry));
+        context.ask(Action::Record(v1::JobState::Restarting, Box::new(entry)));
         context.waiting.clear();
         let after = |delay: Duration| {
             context.now_ms + i64::try_from(delay.as_millis()).unwrap_or(i64::MAX / 4)
@@ -55,7 +55,7 @@ impl Restarting {
     pub(super) fn relocate(context: &mut Context) -> State {
         context.waiting.clear();
         let entry = command::set_state(&context.job_id, v1::JobState::Restarting);
-        context.ask(Action::Record(v1::JobState::Restarting, entry));
+        context.ask(Action::Record(v1::JobState::Restarting, Box::new(entry)));
         State::Restarting(Self {
             recorded: false,
             torn_down: false,
@@ -68,7 +68,7 @@ impl Restarting {
     /// The next attempt follows at once, at another parallelism, from the checkpoint that was just completed.
     pub(super) fn rescale(context: &mut Context, rescale: &Rescale) -> State {
         let entry = command::rescale(&context.job_id, context.attempt, rescale);
-        context.ask(Action::Record(v1::JobState::Restarting, entry));
+        context.ask(Action::Record(v1::JobState::Restarting, Box::new(entry)));
         let mut graph = v1::JobGraph::clone(&context.graph);
         rescale.apply(&mut graph);
         State::Restarting(Self {

@@ -60,7 +60,7 @@ impl Running {
     /// All subtasks run, for the first time in this attempt.
     pub(super) fn enter(context: &mut Context, execution: Execution) -> State {
         let running = command::set_state(&context.job_id, v1::JobState::Running);
-        context.ask(Action::Record(v1::JobState::Running, running));
+        context.ask(Action::Record(v1::JobState::Running, Box::new(running)));
         // What has run on may have missed the last words about the checkpoints of the attempt before.
         for request in std::mem::take(&mut context.kept).announcements {
             context.ask(Action::Checkpoint(request));

@@ -36,7 +36,7 @@ impl Stopping {
         request_id: String,
     ) -> State {
         let entry = command::stopping(&context.job_id, &base, &request_id);
-        context.ask(Action::Record(v1::JobState::Stopping, entry));
+        context.ask(Action::Record(v1::JobState::Stopping, Box::new(entry)));
         State::Stopping(Self::from(running, base, request_id))
     }
 

@@ -218,12 +218,10 @@ fn a_job_moves_off_a_task_manager_that_drains_and_counts_no_restart() {
     course.does(committed(1), "allocate successors");
     // Another job was quicker.
     let actions = course.job.step(0, 0.5, free(2, 1));
-    let [Action::Record(v1::JobState::Restarting, Command::SetJobState(entry))] =
-        actions.as_slice()
-    else {
+    let [Action::Record(v1::JobState::Restarting, command)] = actions.as_slice() else {
         panic!("{actions:?}");
     };
-    assert!(!entry.restart);
+    assert!(matches!(&**command, Command::SetJobState(entry) if !entry.restart));
     course.does(recorded(v1::JobState::Restarting), "tear-down");
     course.does(Input::TornDown(1), "release, allocate 2");
     course.does(Input::Slots(Ok(slots())), "choose");
