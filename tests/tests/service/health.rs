@@ -140,17 +140,19 @@ fn a_slow_sink_and_an_empty_partition_are_named() {
              INSERT INTO slow SELECT * FROM events;"
         )
     };
-    create_topic(&brokers, "health-backlog", 1).unwrap();
-    create_topic(&brokers, "health-uneven", 2).unwrap();
-    produce(&brokers, "health-backlog", 1, rows(200_000)).unwrap();
-    produce(&brokers, "health-uneven", 1, rows(10)).unwrap();
+    let [backlog, uneven] =
+        ["backlog", "uneven"].map(|it| format!("health-{it}-{}", std::process::id()));
+    create_topic(&brokers, &backlog, 1).unwrap();
+    create_topic(&brokers, &uneven, 2).unwrap();
+    produce(&brokers, &backlog, 1, rows(200_000)).unwrap();
+    produce(&brokers, &uneven, 1, rows(10)).unwrap();
 
     let service = Service::start().unwrap();
     let throttled = ", 'sink.rows-per-second' = '1000'";
-    let lagging = reading("health-backlog", "", throttled);
+    let lagging = reading(&backlog, "", throttled);
     let fields = "autoscaling: {enabled: false, max_lag: 2s}";
     service.deploy("lagging", &lagging, fields).fine();
-    let stalled = reading("health-uneven", ", WATERMARK FOR ts AS ts", "");
+    let stalled = reading(&uneven, ", WATERMARK FOR ts AS ts", "");
     service.deploy("stalled", &stalled, "").fine();
     let sink = "'connector' = 'blackhole', 'sink.rows-per-second' = '5'";
     service.deploy("held-up", &copy_to(sink), "").fine();
@@ -166,13 +168,13 @@ fn a_slow_sink_and_an_empty_partition_are_named() {
     );
     expect(&service, "held-up", "BACKPRESSURED", "copies", "rate limit");
 
-    let unthrottled = reading("health-backlog", "", "");
+    let unthrottled = reading(&backlog, "", "");
     service.deploy("lagging", &unthrottled, fields).fine();
     let has_caught_up = |it: &Value| it["lag_ms"] == 0 && it["health"]["condition"] == "HEALTHY";
     service
         .wait_until("lagging", "no lag", has_caught_up)
         .unwrap();
-    produce(&brokers, "health-uneven", 2, rows(60)).unwrap();
+    produce(&brokers, &uneven, 2, rows(60)).unwrap();
     expect_healthy(&service, "stalled");
 }
 
