@@ -1,6 +1,7 @@
 //! Access control: identities, roles, limits and the audit log, as `tower` layers for tonic and axum.
 //!
 //! Owns: who a caller is and which methods they may call. Must never know: how a call is carried out.
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod audit;
 mod client;

@@ -62,7 +62,7 @@ fn files_with(directory: &Path, text: &str) -> Vec<PathBuf> {
 /// The service's directory holds its logs, Raft files, checkpoints and snapshots.
 #[track_caller]
 fn assert_no_leak(service: &Service, answers: &[Said]) {
-    assert_eq!(files_with(service.dir.path(), PLANTED), [Path::new(""); 0]);
+    assert_eq!(files_with(service.dir.path(), PLANTED), [] as [&Path; 0]);
     assert!(!files_with(&service.data_dir(), "${secret:").is_empty());
     for answer in answers {
         assert!(!format!("{answer:?}").contains(PLANTED), "{answer:?}");
@@ -243,7 +243,7 @@ fn kafka_logs_in_with_a_secret_in_its_jaas_configuration() {
     assert_no_leak(&service, &[refused]);
     assert_eq!(
         files_with(service.dir.path(), "alice-secret"),
-        [Path::new(""); 0]
+        [] as [&Path; 0]
     );
 }
 
