@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes weir-VERSION-ARCH.tar.gz and the Helm chart weir-VERSION.tgz.
+# Writes weir-VERSION-ARCH.tar.gz, the Helm chart weir-VERSION.tgz and the Python wheel.
 # Usage, from the top of the checkout: tools/package.sh BINARY OUTPUT-DIRECTORY
 set -euo pipefail
 binary=$1 output=$2
@@ -20,3 +20,4 @@ archive() { tar --sort=name --owner=0 --group=0 --numeric-owner -czf "$@" && ech
 archive "$output/$name.tar.gz" -C "$stage" "$name"
 chart_version=$(sed -n 's/^version: //p' deploy/helm/weir/Chart.yaml)
 archive "$output/weir-$chart_version.tgz" -C deploy/helm --exclude=weir/ci weir
+tools/python-wheel.sh "$binary" "$output"

@@ -12,6 +12,7 @@ use weir_sql::SessionOptions;
 use crate::app::AppCommand;
 use crate::operator::OperatorArgs;
 use crate::serve::ServeArgs;
+use crate::session::SessionArgs;
 
 /// The version with the commit that `build.rs` found.
 pub const VERSION: &str = concat!(
@@ -43,6 +44,9 @@ pub struct Shared {
     /// Log filter, for example "debug" or "warn,weir_jobmanager=debug".
     #[arg(long, value_name = "FILTER", global = true)]
     pub log: Option<String>,
+    /// Print an error as JSON, for the Python client.
+    #[arg(long, global = true, hide = true)]
+    pub json_errors: bool,
 }
 
 impl Cli {
@@ -59,6 +63,7 @@ impl Cli {
         let mut config = match self.command {
             Command::Serve(_) => crate::serve::defaults().overridden(file, &flags, check)?,
             Command::Sql(_)
+            | Command::Session(_)
             | Command::Plan(_)
             | Command::Jobmanager(JobManagerCommand { change: None })
             | Command::Taskmanager(TaskManagerCommand { action: None }) => {
@@ -121,6 +126,9 @@ pub enum Command {
     State(StateCommand),
     /// Check whether a script can restore the state in a savepoint.
     Plan(PlanCommand),
+    /// Serve the SQL session of the Python client.
+    #[command(hide = true)]
+    Session(SessionArgs),
     /// Print a shell completion script.
     Completions {
         /// Shell to generate completions for.

@@ -74,6 +74,23 @@ impl std::fmt::Display for Rejected {
 
 impl Error for Rejected {}
 
+/// Errors that callers tell apart, although no job manager has rejected a call.
+#[derive(Debug)]
+pub enum Failure {
+    Unreachable(String),
+    NotFound(String),
+    TimedOut(String),
+}
+
+impl std::fmt::Display for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (Self::Unreachable(message) | Self::NotFound(message) | Self::TimedOut(message)) = self;
+        f.write_str(message)
+    }
+}
+
+impl Error for Failure {}
+
 /// The gRPC code of an error of [`LeaderClient::call`], if a job manager rejected the call.
 pub fn code_of(error: &anyhow::Error) -> Option<Code> {
     error.downcast_ref::<Rejected>().map(|it| it.code)
@@ -138,11 +155,11 @@ impl<S: Stub> LeaderClient<S> {
                 deadline = Instant::now() + LEADER_TIMEOUT;
             }
             if Instant::now() >= deadline {
-                anyhow::bail!(
+                anyhow::bail!(Failure::Unreachable(format!(
                     "cannot reach a leading job manager at {}: {}",
                     self.addresses.join(", "),
                     self.explain(&status)
-                );
+                )));
             }
             // A redirect is progress, and says nothing that the user could act on.
             if Instant::now() >= next_report && leader_of(&status).is_none() {

@@ -3,7 +3,7 @@
 use weir_common::ids::JobId;
 use weir_proto::v1::JobSummary;
 
-use crate::client::JobClient;
+use crate::client::{Failure, JobClient};
 use crate::jobs::{has_ended, list_jobs, state_name};
 
 /// The job's full ID.
@@ -29,7 +29,9 @@ fn select<'a>(jobs: &'a [JobSummary], wanted: &str) -> anyhow::Result<&'a JobSum
     let candidates: Vec<_> = jobs.iter().filter(matches).collect();
     match candidates[..] {
         [job] => Ok(job),
-        [] => anyhow::bail!("no job has the name or ID prefix '{wanted}'; see `weir list`"),
+        [] => anyhow::bail!(Failure::NotFound(format!(
+            "no job has the name or ID prefix '{wanted}'; see `weir list`"
+        ))),
         _ => {
             let line = |job: &&JobSummary| {
                 let state = state_name(job.state());

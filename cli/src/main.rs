@@ -19,6 +19,7 @@ mod plan;
 mod provisioned;
 mod roles;
 mod serve;
+mod session;
 mod settings;
 mod shared_host;
 mod sql;
@@ -45,10 +46,15 @@ const BLOCKING_THREADS: usize = 8192;
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
+    let json_errors = cli.shared.json_errors;
     match run(cli) {
         Ok(()) => ExitCode::SUCCESS,
         // `weir list | head`: who reads has what it wants.
         Err(error) if is_broken_pipe(&error) => ExitCode::from(BROKEN_PIPE),
+        Err(error) if json_errors => {
+            terminal::notice(&session::describe(&error).to_string());
+            ExitCode::FAILURE
+        }
         Err(error) if error.is::<sql::Interrupted>() => {
             eprintln!("{error:#}");
             ExitCode::FAILURE
@@ -80,7 +86,8 @@ fn allow_open_files() {
 fn run(cli: Cli) -> anyhow::Result<()> {
     let config = cli.load_config()?;
     // A prompt or a result on the screen is not to be torn apart by progress reports of the engine.
-    let quiet = matches!(cli.command, Command::Sql(_)) && cli.shared.log.is_none();
+    let quiet =
+        matches!(cli.command, Command::Sql(_) | Command::Session(_)) && cli.shared.log.is_none();
     let filter = if quiet {
         // Of a job that fails, the command says why.
         "error,weir_jobmanager::job=off"
@@ -100,6 +107,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Command::App(command) => app::run(&config, command).await,
             Command::Operator(args) => operator::run(config, args).await,
             Command::Sql(command) => sql::run(config, command).await,
+            Command::Session(args) => session::run(config, args).await,
             Command::Jobmanager(command) => match command.change {
                 None => roles::job_manager(config).await,
                 Some(change) => members::run(&config, change).await,

@@ -11,6 +11,7 @@ mod aws;
 mod blackhole;
 mod collect;
 mod context;
+mod dataframe;
 mod datagen;
 mod dynamodb;
 mod established;

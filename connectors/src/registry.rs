@@ -17,10 +17,11 @@ use crate::secrets::SecretOption;
 use crate::throttle::{self, Throttle};
 use crate::watermark_options::{watermark_alignment, watermark_idle_timeout};
 use crate::{
-    aws, blackhole, collect, datagen, dynamodb, filesystem, firehose, format, http, jdbc, kafka,
-    kinesis, lambda, nexmark, print, savepoint,
+    aws, blackhole, collect, dataframe, datagen, dynamodb, filesystem, firehose, format, http,
+    jdbc, kafka, kinesis, lambda, nexmark, print, savepoint,
 };
 
+/// 'dataframe' is left out: only clients name it.
 const SOURCES: &[&str] = &[
     "datagen",
     "faker",
@@ -166,6 +167,7 @@ fn source_description(
         refuse_partitions(connector, schema)?;
     }
     match connector {
+        "dataframe" => dataframe::describe(reader, schema),
         "datagen" | "faker" => datagen::describe(reader, schema),
         "dynamodb" => Err(dynamodb::refuse_scan()),
         "filesystem" => filesystem::describe_source(reader, schema),
@@ -230,6 +232,7 @@ pub fn open_source(spec: &v1::Source, context: SourceContext) -> Result<Box<dyn 
     let spec = &resolved(spec, &context.access, &context.info)?;
     let reader = OptionReader::new(&spec.connector, &spec.options);
     match spec.connector.as_str() {
+        "dataframe" => dataframe::open(reader, &context),
         "datagen" | "faker" => datagen::open(spec, context),
         "dynamodb" => Err(dynamodb::refuse_scan()),
         "filesystem" => filesystem::open_source(reader, spec, context),

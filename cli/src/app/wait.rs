@@ -14,6 +14,7 @@ use super::args::{NameArgs, WaitArgs};
 use super::progress::Progress;
 use super::{json, text};
 use crate::args::OutputFormat;
+use crate::client::Failure;
 use crate::roles::Interrupts;
 use crate::sql::Interrupted;
 use crate::status::units::duration;
@@ -79,7 +80,7 @@ impl Command {
             ))),
             () = tokio::time::sleep(timeout) => {
                 let waited = duration(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
-                Err(anyhow!("timed out after {waited}; {continues}"))
+                Err(anyhow!(Failure::TimedOut(format!("timed out after {waited}; {continues}"))))
             }
         }
     }

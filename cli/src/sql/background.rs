@@ -27,6 +27,17 @@ impl BackgroundJobs {
         self.jobs.retain(|job| job.id != id);
     }
 
+    /// Stops tracking the jobs that have finished or were cancelled, without a notice.
+    pub async fn forget_completed(&mut self, runner: &mut JobRunner) {
+        for at in (0..self.jobs.len()).rev() {
+            let answer = get_job(&mut runner.client, &self.jobs[at].id).await;
+            let state = answer.ok().and_then(|it| it.job).map(|job| job.state());
+            if matches!(state, Some(JobState::Finished | JobState::Canceled)) {
+                self.jobs.remove(at);
+            }
+        }
+    }
+
     /// Waits until all jobs have finished or one has failed.
     pub async fn wait(&mut self, runner: &mut JobRunner) -> anyhow::Result<()> {
         while self.jobs.len() > 1 {

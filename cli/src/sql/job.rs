@@ -21,7 +21,7 @@ use crate::roles::Interrupts;
 use crate::terminal::notice;
 
 /// How often a running job is asked for its state: short at first, so that small jobs end at once.
-const POLL_MIN: Duration = Duration::from_millis(10);
+pub const POLL_MIN: Duration = Duration::from_millis(10);
 pub const POLL_MAX: Duration = Duration::from_millis(250);
 
 /// Runs jobs on one cluster.
@@ -54,6 +54,7 @@ pub struct Job {
     /// It writes to the standard output of this process.
     pub prints: bool,
     pub progress: Progress,
+    pub warnings: Vec<String>,
 }
 
 /// The result of a query on its way to standard output.
@@ -63,6 +64,16 @@ struct Output<'a> {
 }
 
 impl JobRunner {
+    /// Another runner on the same cluster, for jobs that run at the same time.
+    pub fn fork(&self) -> anyhow::Result<Self> {
+        Ok(Self {
+            client: self.client.for_service(),
+            interrupts: Interrupts::catch()?,
+            quiet: self.quiet,
+            temporary_checkpoints: self.temporary_checkpoints.clone(),
+        })
+    }
+
     /// The cluster runs in this process and ends with it.
     pub fn is_embedded(&self) -> bool {
         self.temporary_checkpoints.is_some()
@@ -115,6 +126,7 @@ impl JobRunner {
             bounded,
             prints: prints && self.is_embedded(),
             progress,
+            warnings: answer.warnings,
         })
     }
 
@@ -219,7 +231,10 @@ impl JobRunner {
 }
 
 /// Tells the 'collect' sink where to send its rows.
-fn with_address(mut graph: v1::JobGraph, to: &v1::ResultAddress) -> anyhow::Result<v1::JobGraph> {
+pub fn with_address(
+    mut graph: v1::JobGraph,
+    to: &v1::ResultAddress,
+) -> anyhow::Result<v1::JobGraph> {
     let mut found = false;
     for operator in graph
         .vertices

@@ -30,10 +30,11 @@ use crate::roles::Interrupts;
 use crate::settings;
 use background::BackgroundJobs;
 pub use catalog::RemoteCatalog;
-pub use job::Interrupted;
-use job::JobRunner;
+pub use job::{Interrupted, JobRunner, POLL_MAX, POLL_MIN, with_address};
 pub use render::{Display, Renderer};
-use shell::{DML_SYNC, SAVEPOINT_DIRECTORY, SqlShell};
+pub use results::ResultStream;
+use shell::SAVEPOINT_DIRECTORY;
+pub use shell::{DML_SYNC, SqlShell};
 
 /// The statements to run, read before anything starts.
 struct Input<'a> {
@@ -46,24 +47,14 @@ struct Input<'a> {
 pub async fn run(mut config: Config, command: SqlCommand) -> anyhow::Result<()> {
     let input = read_input(&command)?;
     let interrupts = Interrupts::catch()?;
-    if command.jobmanager.is_empty() {
-        // The embedded cluster runs for one user with that user's rights.
-        config.local_paths.allowed = None;
-    }
-    let embedded = match command.jobmanager.is_empty() {
-        true => Some(
-            EmbeddedCluster::start(&config, command.parallelism.unwrap_or(1))
-                .await
-                .context("cannot start the embedded cluster")?,
-        ),
-        false => None,
-    };
+    let embedded = start_embedded(&mut config, &command).await?;
     let interactive = input.script.is_none();
     let shell = open_shell(config, &command, interactive, embedded.as_ref(), interrupts);
     let result = match shell.await {
         Ok(mut shell) => {
             let ran = run_input(&mut shell, &input).await;
-            let closed = close_shell(&mut shell, embedded.as_ref()).await;
+            let savepoints = embedded.as_ref().map(EmbeddedCluster::savepoint_directory);
+            let closed = close_shell(&mut shell, savepoints.as_deref()).await;
             ran.and(closed)
         }
         Err(error) => Err(error),
@@ -72,6 +63,22 @@ pub async fn run(mut config: Config, command: SqlCommand) -> anyhow::Result<()> 
         embedded.shutdown().await;
     }
     result
+}
+
+/// Starts the embedded cluster, unless the command names job managers.
+pub async fn start_embedded(
+    config: &mut Config,
+    command: &SqlCommand,
+) -> anyhow::Result<Option<EmbeddedCluster>> {
+    if !command.jobmanager.is_empty() {
+        return Ok(None);
+    }
+    // The embedded cluster runs for one user with that user's rights.
+    config.local_paths.allowed = None;
+    let started = EmbeddedCluster::start(config, command.parallelism.unwrap_or(1)).await;
+    started
+        .map(Some)
+        .context("cannot start the embedded cluster")
 }
 
 fn read_input(command: &SqlCommand) -> anyhow::Result<Input<'_>> {
@@ -97,7 +104,7 @@ fn read_input(command: &SqlCommand) -> anyhow::Result<Input<'_>> {
     Ok(Input { init, script })
 }
 
-async fn open_shell(
+pub async fn open_shell(
     mut config: Config,
     command: &SqlCommand,
     interactive: bool,
@@ -159,19 +166,19 @@ async fn run_input(shell: &mut SqlShell, input: &Input<'_>) -> anyhow::Result<()
     shell.attached.wait(&mut shell.runner).await
 }
 
-/// Ends or leaves every job that the session has started, and says which.
-async fn close_shell(
+/// Ends or leaves every job that the session has started, and says which. Only the embedded cluster has `temporary_savepoints`.
+pub async fn close_shell(
     shell: &mut SqlShell,
-    embedded: Option<&EmbeddedCluster>,
+    temporary_savepoints: Option<&str>,
 ) -> anyhow::Result<()> {
     // Attached jobs remain only after a failure.
     shell.attached.cancel(&mut shell.runner).await;
-    let Some(cluster) = embedded else {
+    let Some(temporary) = temporary_savepoints else {
         shell.detached.leave_running(&mut shell.runner).await;
         return Ok(());
     };
     let chosen = shell.session.options().get(SAVEPOINT_DIRECTORY);
-    let directory = chosen.map_or_else(|| cluster.savepoint_directory(), str::to_owned);
+    let directory = chosen.unwrap_or(temporary).to_owned();
     let keep = chosen.is_some();
     shell
         .detached

@@ -25,6 +25,9 @@ pub struct ResultStream {
     parts: Streaming<v1::ReceiveResultsResponse>,
     /// Dropped when the job has ended.
     job_runs: Option<mpsc::Sender<v1::ReceiveResultsRequest>>,
+    /// The job's attempt that sent the first rows.
+    first_attempt: Option<u64>,
+    spans_attempts: bool,
 }
 
 impl ResultStream {
@@ -40,6 +43,8 @@ impl ResultStream {
                     address,
                     parts,
                     job_runs: Some(job_runs),
+                    first_attempt: None,
+                    spans_attempts: false,
                 }),
                 _ => Err(Status::internal(
                     "the job manager returned no address for the query result",
@@ -47,6 +52,11 @@ impl ResultStream {
             }
         });
         open.await
+    }
+
+    /// Whether rows have come from before and after a restart of the job, so that some may repeat.
+    pub fn spans_attempts(&self) -> bool {
+        self.spans_attempts
     }
 
     /// The next rows of a job that runs.
@@ -68,7 +78,11 @@ impl ResultStream {
             .map_err(|status| anyhow::anyhow!("the result is incomplete: {}", reason(&status)))?;
         match part.map(|response| response.part) {
             None => Ok(None),
-            Some(Some(Part::Frame(frame))) => Ok(Some(decode(&frame)?)),
+            Some(Some(Part::Frame(frame))) => {
+                self.spans_attempts |=
+                    *self.first_attempt.get_or_insert(frame.attempt) != frame.attempt;
+                Ok(Some(decode(&frame)?))
+            }
             Some(_) => anyhow::bail!("invalid result batch from the job manager"),
         }
     }

@@ -64,7 +64,8 @@ impl SqlShell {
         Ok(())
     }
 
-    async fn execute(&mut self, statement: &Spanned) -> anyhow::Result<StatementResult> {
+    /// Executes a statement, up to running its job.
+    pub async fn execute(&mut self, statement: &Spanned) -> anyhow::Result<StatementResult> {
         let catalog = self.catalog.as_mut();
         let Some(catalog) = catalog.filter(|_| statement.statement.uses_catalog()) else {
             return Ok(self.session.execute(statement)?);
@@ -141,7 +142,7 @@ impl SqlShell {
     }
 
     /// SHOW JOBS, DESCRIBE JOB and STOP JOB: the names of the columns, and the rows.
-    async fn about_jobs(
+    pub async fn about_jobs(
         &mut self,
         statement: JobStatement,
     ) -> anyhow::Result<(&'static [&'static str], Vec<Row>)> {

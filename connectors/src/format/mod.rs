@@ -9,7 +9,7 @@ pub(crate) mod cells;
 mod charset;
 pub(crate) mod column;
 mod confluent;
-mod conform;
+pub(crate) mod conform;
 pub(crate) mod container;
 mod csv;
 mod glue;

@@ -26,7 +26,7 @@ use super::maps::without_duplicate_keys;
 
 /// What the columns are converted for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(crate) enum Purpose {
     ReadParquet,
     /// Avro's schema resolution lets an integer be rounded to a floating-point number.
     ReadAvro,
@@ -36,7 +36,7 @@ pub(super) enum Purpose {
 
 /// Why a column cannot be converted. Never holds a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Misfit {
+pub(crate) struct Misfit {
     /// Field names, the innermost first.
     path: Vec<String>,
     reason: String,
@@ -95,7 +95,7 @@ fn name_of(data_type: &DataType) -> String {
 }
 
 /// The rows with the columns of `wanted`. Columns that they lack are NULL.
-pub(super) fn batch(
+pub(crate) fn batch(
     rows: &RecordBatch,
     wanted: &SchemaRef,
     purpose: Purpose,

@@ -1,0 +1,87 @@
+"""Streaming SQL from Python.
+
+>>> import weir
+>>> with weir.connect() as session:
+...     session.sql("SELECT 1 + ? AS n", [1]).to_arrow().to_pylist()
+[{'n': 2}]
+"""
+
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+from ._binary import binary_path
+from ._target import Tls
+from .applications import Application, Applications, ApplicationStatus, Deployment, Health, LogLine, Operation, Snapshot, Version
+from .changes import Change, ChangeBatch, ChangeStream, RowKind
+from .errors import (
+    AccessDeniedError,
+    ConnectError,
+    DataError,
+    Error,
+    JobError,
+    NotFoundError,
+    OperationError,
+    SessionClosedError,
+    SqlError,
+    UnboundedQueryError,
+    WaitTimeoutError,
+    WeirWarning,
+)
+from .jobs import Job, Jobs, JobStatus
+from .result import Result
+from .session import Session, connect
+
+if TYPE_CHECKING:
+    from .functions import Row, udf, udtf
+    from .notebook import load_ipython_extension as load_ipython_extension
+
+__version__ = "0.1.0"
+
+__all__ = [
+    "AccessDeniedError",
+    "Application",
+    "ApplicationStatus",
+    "Applications",
+    "Change",
+    "ChangeBatch",
+    "ChangeStream",
+    "ConnectError",
+    "DataError",
+    "Deployment",
+    "Error",
+    "Health",
+    "Job",
+    "JobError",
+    "JobStatus",
+    "Jobs",
+    "LogLine",
+    "NotFoundError",
+    "Operation",
+    "OperationError",
+    "Result",
+    "Row",
+    "RowKind",
+    "Session",
+    "SessionClosedError",
+    "Snapshot",
+    "SqlError",
+    "Tls",
+    "UnboundedQueryError",
+    "Version",
+    "WaitTimeoutError",
+    "WeirWarning",
+    "binary_path",
+    "connect",
+    "udf",
+    "udtf",
+]
+
+# Imported on first use, because their dependencies are slow to load or optional.
+_LAZY = {"Row": ".functions", "udf": ".functions", "udtf": ".functions", "load_ipython_extension": ".notebook"}
+
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> Any:
+        if name not in _LAZY:
+            raise AttributeError(f"module 'weir' has no attribute {name!r}")
+        return getattr(import_module(_LAZY[name], __name__), name)

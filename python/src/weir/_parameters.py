@@ -1,0 +1,95 @@
+"""Encodes query parameters as typed values. The parser binds them; they never become SQL text."""
+
+from __future__ import annotations
+
+import datetime as dt
+import decimal
+import numbers
+import os
+import sys
+import uuid
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from .errors import DataError
+
+Parameters = Sequence[object] | Mapping[str, object]
+
+_DEPTH_MAX = 16
+
+
+def encode(parameters: Parameters | None) -> Any:
+    """A list for `?`, an object for `:name`, or None."""
+    if parameters is None:
+        return None
+    if isinstance(parameters, Mapping):
+        return {name: _value(value, f":{name}", 0) for name, value in parameters.items()}
+    if isinstance(parameters, str | bytes) or not isinstance(parameters, Sequence):
+        raise TypeError(f"params must be a list for ? or a dict for :name, not {type(parameters).__name__}")
+    return [_value(value, str(number), 0) for number, value in enumerate(parameters, 1)]
+
+
+def _value(value: Any, name: str, depth: int) -> list[Any]:
+    """The name of the type, and the value as text or as a list of values."""
+    if depth > _DEPTH_MAX:
+        raise DataError(f"parameter {name} is nested more than {_DEPTH_MAX} levels deep")
+    value = _plain(value)
+    if isinstance(value, list | tuple | set | frozenset):
+        return ["array", [_value(item, name, depth + 1) for item in value]]
+    if isinstance(value, Mapping):
+        return ["map", [_value(part, name, depth + 1) for entry in value.items() for part in entry]]
+    try:
+        return list(_scalar(value))
+    except (ValueError, OverflowError) as error:
+        raise DataError(f"parameter {name}: {error}") from None
+
+
+def _plain(value: Any) -> Any:
+    """Replaces the scalars and missing values of NumPy and pandas."""
+    pandas, numpy = sys.modules.get("pandas"), sys.modules.get("numpy")
+    if pandas and (value is pandas.NA or value is pandas.NaT):
+        return None
+    if numpy and isinstance(value, numpy.generic | numpy.ndarray):
+        # tolist() turns times in nanoseconds into integers.
+        return (value.astype(f"{value.dtype.kind}8[us]") if value.dtype.kind in "mM" else value).tolist()
+    return value
+
+
+def _scalar(value: Any) -> tuple[str, str]:
+    if value is None:
+        return "null", ""
+    if isinstance(value, bool):
+        return "boolean", str(value).lower()
+    if isinstance(value, str):
+        return "string", value.encode().decode()
+    if isinstance(value, os.PathLike | uuid.UUID):
+        return "string", str(value)
+    if isinstance(value, numbers.Integral):
+        return "number", str(int(value))
+    if isinstance(value, decimal.Decimal):
+        if not value.is_finite() or abs(value.adjusted()) > 38:
+            raise ValueError(f"{value} is not in the range of DECIMAL")
+        return "number", format(value, "f")
+    if isinstance(value, float):
+        return "double", repr(float(value))
+    if isinstance(value, bytes | bytearray | memoryview):
+        return "bytes", value.hex()
+    return _temporal(value)
+
+
+def _temporal(value: Any) -> tuple[str, str]:
+    if isinstance(value, dt.datetime):
+        if value.utcoffset() is None:
+            return "timestamp", value.isoformat(" ")
+        return "instant", value.astimezone(dt.timezone.utc).replace(tzinfo=None).isoformat(" ", "microseconds")
+    if isinstance(value, dt.date):
+        return "date", value.isoformat()
+    if isinstance(value, dt.time):
+        if value.tzinfo is not None or value.microsecond % 1000:
+            raise ValueError(f"TIME has no time zone and at most milliseconds, but the value is {value}")
+        return "time", value.isoformat("milliseconds" if value.microsecond else "seconds")
+    if isinstance(value, dt.timedelta):
+        if value.microseconds % 1000:
+            raise ValueError(f"INTERVAL has at most milliseconds, but the value is {value}")
+        return "interval", str(value // dt.timedelta(milliseconds=1))
+    raise ValueError(f"values of type {type(value).__name__} have no SQL type")

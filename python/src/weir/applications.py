@@ -1,0 +1,230 @@
+"""Applications and their snapshots. The methods mirror `weir app` and wait for their operation unless `wait` is False."""
+
+from __future__ import annotations
+
+import builtins
+import math
+import warnings
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from ._target import Setting, StrPath, known_fields
+from .errors import Error, WeirWarning
+
+if TYPE_CHECKING:
+    from .session import Session
+
+
+@dataclass(frozen=True)
+class Health:
+    condition: str
+    cause: str
+    next_step: str
+
+
+@dataclass(frozen=True)
+class ApplicationStatus:
+    """An application at one moment. `details` has all fields of the command's JSON output."""
+
+    name: str
+    status: str
+    health: Health
+    version: int
+    parallelism: int
+    job_id: str
+    lag_ms: int | None
+    details: dict[str, Any] = field(repr=False, compare=False)
+
+
+@dataclass(frozen=True)
+class Operation:
+    id: int
+    kind: str
+    status: str
+    started_ms: int
+    ended_ms: int
+    requested_by: str
+    from_version: int
+    to_version: int
+    error: str
+    rolled_back: bool
+    snapshot: str
+
+
+@dataclass(frozen=True)
+class Version:
+    number: int
+    created_ms: int
+    created_by: str
+    parallelism: int
+    spec: dict[str, Any] = field(repr=False)
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    name: str
+    status: str
+    trigger: str
+    path: str
+    version: int
+    created_ms: int
+    state_bytes: int
+
+
+@dataclass(frozen=True)
+class LogLine:
+    time_ms: int
+    level: str
+    origin: str
+    job_id: str
+    message: str
+
+
+@dataclass(frozen=True)
+class Deployment:
+    """The outcome of a deployment. `effects` says what happens to the state of each operator."""
+
+    application: Application
+    change: str
+    version: int
+    effects: list[dict[str, str]]
+    operation: Operation | None
+
+
+def _status(values: dict[str, Any]) -> ApplicationStatus:
+    health = Health(**known_fields(Health, values["health"]))
+    return ApplicationStatus(**{**known_fields(ApplicationStatus, values), "health": health, "details": values})
+
+
+def _operation(values: dict[str, Any] | None) -> Operation | None:
+    return Operation(**known_fields(Operation, values)) if values else None
+
+
+def _waiting(wait: bool, timeout: float | None) -> dict[str, object]:
+    return {"no_wait": not wait, "timeout": f"{math.ceil(timeout * 1000)}ms" if wait and timeout is not None else None}
+
+
+class Application:
+    """A handle on an application. Methods that return an `Operation` return None if there was nothing to do."""
+
+    def __init__(self, session: Session, name: str) -> None:
+        self._session = session
+        self.name = name
+
+    def _run(self, command: str, *arguments: str | None, **options: object) -> list[dict[str, Any]]:
+        return self._session._run(["app", command], self.name, *arguments, **options)
+
+    def _operate(self, command: str, *arguments: str, wait: bool, timeout: float | None, **options: object) -> Operation | None:
+        return _operation(self._run(command, *arguments, **options, **_waiting(wait, timeout))[0]["operation"])
+
+    def status(self) -> ApplicationStatus:
+        return _status(self._run("status")[0])
+
+    def versions(self) -> list[Version]:
+        return [Version(**known_fields(Version, values)) for values in self._run("history")[0]["versions"]]
+
+    def operations(self) -> list[Operation]:
+        return [Operation(**known_fields(Operation, values)) for values in self._run("history")[0]["operations"]]
+
+    def logs(self, tail: int | None = None) -> list[LogLine]:
+        """The log, including the rows of print sinks."""
+        return [LogLine(**known_fields(LogLine, values)) for values in self._run("logs", tail=tail)]
+
+    def start(
+        self,
+        *,
+        from_snapshot: str | None = None,
+        from_savepoint: StrPath | None = None,
+        no_state: bool = False,
+        allow_non_restored_state: bool = False,
+        wait: bool = True,
+        timeout: float | None = None,
+    ) -> Operation | None:
+        """Starts the application, by default from its latest state."""
+        restore = {"from_snapshot": from_snapshot, "from_savepoint": from_savepoint, "no_state": no_state}
+        return self._operate("start", wait=wait, timeout=timeout, allow_non_restored_state=allow_non_restored_state, **restore)
+
+    def stop(self, *, force: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
+        """Takes a snapshot, unless `force` is set, and stops the application."""
+        return self._operate("stop", force=force, wait=wait, timeout=timeout)
+
+    def rollback(self, to: int | None = None, *, allow_repeated_output: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
+        """Returns to an earlier version, by default the one that ran before."""
+        return self._operate("rollback", to=to, allow_repeated_output=allow_repeated_output, wait=wait, timeout=timeout)
+
+    def delete(self, *, keep_snapshots: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
+        """Stops the application and deletes its versions, checkpoints and snapshots."""
+        return self._operate("delete", keep_snapshots=keep_snapshots, wait=wait, timeout=timeout)
+
+    def snapshot(self, name: str | None = None, *, timeout: float | None = None) -> Snapshot:
+        """Takes a snapshot and waits until it is complete."""
+        values = self._run("snapshot", name, **_waiting(True, timeout))[0]["snapshot"]
+        if values is None:
+            raise Error(f"the new snapshot of {self.name} has already been deleted")
+        return Snapshot(**known_fields(Snapshot, values))
+
+    def snapshots(self) -> list[Snapshot]:
+        return [Snapshot(**known_fields(Snapshot, values)) for values in self._run("snapshots")]
+
+    def delete_snapshot(self, name: str, *, wait: bool = True, timeout: float | None = None) -> Operation | None:
+        return self._operate("delete-snapshot", name, wait=wait, timeout=timeout)
+
+    def __repr__(self) -> str:
+        return f"<weir.Application {self.name}>"
+
+
+class Applications:
+    """The applications of the service that the session is connected to."""
+
+    def __init__(self, session: Session) -> None:
+        if session.embedded:
+            raise Error("applications need a service; start one with `weir serve` and call weir.connect('127.0.0.1:6123')")
+        self._session = session
+
+    def list(self) -> builtins.list[ApplicationStatus]:
+        return [_status(values) for values in self._session._run(["app", "list"])]
+
+    def get(self, name: str) -> Application:
+        """Raises `NotFoundError` if there is no such application."""
+        application = Application(self._session, name)
+        application.status()
+        return application
+
+    def deploy(
+        self,
+        file: StrPath,
+        *,
+        name: str | None = None,
+        parallelism: int | None = None,
+        settings: Mapping[str, Setting] | None = None,
+        properties: Mapping[str, Setting] | None = None,
+        from_snapshot: str | None = None,
+        from_savepoint: StrPath | None = None,
+        no_state: bool = False,
+        allow_non_restored_state: bool = False,
+        dry_run: bool = False,
+        start: bool = True,
+        wait: bool = True,
+        timeout: float | None = None,
+    ) -> Deployment:
+        """Creates or updates an application from an application file, a SQL script or a notebook."""
+        values = self._session._run(
+            ["app", "deploy"],
+            file,
+            name=name,
+            parallelism=parallelism,
+            set=settings,
+            property=properties,
+            from_snapshot=from_snapshot,
+            from_savepoint=from_savepoint,
+            no_state=no_state,
+            allow_non_restored_state=allow_non_restored_state,
+            dry_run=dry_run,
+            no_start=not start,
+            **_waiting(wait, timeout),
+        )[-1]
+        for warning in values["warnings"]:
+            warnings.warn(warning, WeirWarning, stacklevel=2)
+        application = Application(self._session, values["name"])
+        return Deployment(application, values["change"], values["version"], values["effects"], _operation(values["operation"]))

@@ -1,0 +1,92 @@
+"""The exceptions of the client. All derive from `Error`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+
+class Error(Exception):
+    """Base class of Weir's exceptions."""
+
+
+class SqlError(Error):
+    """A statement cannot be parsed or planned. `line` and `column` start at 1 and are None if unknown."""
+
+    def __init__(self, message: str, line: int | None = None, column: int | None = None, sql: str | None = None) -> None:
+        super().__init__(message)
+        self.message = message
+        self.line = line
+        self.column = column
+        self.sql = sql
+
+    def __str__(self) -> str:
+        lines = (self.sql or "").split("\n")
+        if not self.sql or not self.line or not self.column or self.line > len(lines):
+            return self.message
+        start = max(self.column - 60, 0)
+        excerpt = lines[self.line - 1][start : start + 120].replace("\t", " ").rstrip()
+        return f"{self.message}\n  {excerpt}\n  {'^':>{self.column - start}}"
+
+
+class JobError(Error):
+    """A job failed, was cancelled by someone else, or could not deliver its whole result."""
+
+    def __init__(self, message: str, job_id: str | None = None) -> None:
+        super().__init__(message)
+        self.job_id = job_id
+
+
+class UnboundedQueryError(Error):
+    """All rows of a query that never ends were requested."""
+
+
+class DataError(Error):
+    """A parameter or a registered table has a type or size that Weir does not support."""
+
+
+class ConnectError(Error, ConnectionError):
+    """The session cannot start, or the service is unreachable."""
+
+
+class AccessDeniedError(Error):
+    """The service rejected the credentials, or their role does not allow the call."""
+
+
+class NotFoundError(Error):
+    """The job, application or snapshot does not exist."""
+
+
+class OperationError(Error):
+    """An operation on an application failed."""
+
+
+class WaitTimeoutError(Error, TimeoutError):
+    """A wait did not end within its timeout."""
+
+
+class SessionClosedError(Error):
+    """The session is closed, or belongs to the process from which this one was forked."""
+
+
+class WeirWarning(UserWarning):
+    """Part of a statement or deployment has no effect or deserves attention."""
+
+
+_BY_KIND: dict[str, type[Error]] = {
+    "access": AccessDeniedError,
+    "closed": SessionClosedError,
+    "not_found": NotFoundError,
+    "timeout": WaitTimeoutError,
+    "unreachable": ConnectError,
+}
+
+
+def from_failure(failure: Mapping[str, Any], sql: str | None = None) -> Error:
+    """The exception for a failure that the binary reported."""
+    kind, message = failure["kind"], failure["message"]
+    if kind == "sql":
+        return SqlError(message, failure.get("line"), failure.get("column"), sql)
+    if kind == "job":
+        return JobError(message, failure.get("job_id"))
+    return _BY_KIND.get(kind, Error)(message)

@@ -1,0 +1,92 @@
+"""Plain jobs: those that INSERT statements and `weir run` start."""
+
+from __future__ import annotations
+
+import builtins
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from ._target import StrPath, known_fields
+from .errors import JobError, WaitTimeoutError
+
+if TYPE_CHECKING:
+    from .session import Session
+
+
+@dataclass(frozen=True)
+class JobStatus:
+    """A job at one moment. `details` has all fields of `weir status --format json` or `weir list --format json`."""
+
+    job_id: str
+    name: str
+    state: str
+    restarts: int
+    submitted_ms: int
+    ended_ms: int
+    error: str
+    application: str
+    details: dict[str, Any] = field(repr=False, compare=False)
+
+    @property
+    def ended(self) -> bool:
+        return self.state in ("FINISHED", "FAILED", "CANCELED")
+
+
+def _status(values: dict[str, Any]) -> JobStatus:
+    return JobStatus(**known_fields(JobStatus, values), details=values)
+
+
+class Job:
+    """A handle on a job."""
+
+    def __init__(self, session: Session, id: str) -> None:
+        self._session = session
+        self.id = id
+
+    def status(self) -> JobStatus:
+        return _status(self._session._run(["status"], self.id)[0])
+
+    def wait(self, timeout: float | None = None) -> JobStatus:
+        """Waits until the job has finished, and raises `JobError` if it fails or is cancelled. Interrupting leaves the job running."""
+        if timeout is not None and not timeout > 0:
+            raise ValueError(f"timeout must be a positive number of seconds, but is {timeout}")
+        try:
+            status = _status(self._session._sidecar.call({"type": "wait", "job_id": self.id}, timeout))
+        except TimeoutError:
+            raise WaitTimeoutError(f"job {self.id} has not ended within {timeout} s; it keeps running") from None
+        if status.state != "FINISHED":
+            raise JobError(f"job {self.id} is {status.state}" + (f": {status.error}" if status.error else ""), self.id)
+        return status
+
+    def cancel(self) -> None:
+        """Cancels the job without a savepoint."""
+        self._session._run(["cancel"], self.id)
+
+    def savepoint(self, directory: StrPath | None = None) -> str:
+        """Takes a savepoint and returns its path."""
+        return str(self._session._run(["savepoint"], self.id, directory)[0]["path"])
+
+    def stop(self, directory: StrPath | None = None) -> str:
+        """Stops the job with a savepoint, which commits its output, and returns the savepoint's path."""
+        return str(self._session._run(["stop"], self.id, savepoint=directory)[0]["path"])
+
+    def rescale(self, parallelism: int) -> None:
+        self._session._run(["rescale"], self.id, parallelism=parallelism)
+
+    def __repr__(self) -> str:
+        return f"<weir.Job {self.id}>"
+
+
+class Jobs:
+    """The jobs of the session's cluster."""
+
+    def __init__(self, session: Session) -> None:
+        self._session = session
+
+    def list(self) -> builtins.list[JobStatus]:
+        """All jobs, oldest first."""
+        return [_status(values) for values in self._session._run(["list"])]
+
+    def get(self, job: str) -> Job:
+        """Finds a job by its ID, a unique ID prefix or its name."""
+        return Job(self._session, self._session._run(["status"], job)[0]["job_id"])

@@ -1,0 +1,177 @@
+"""`connect` and the SQL session."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import importlib
+import os
+import sys
+import threading
+import warnings
+import weakref
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from . import _parameters
+from ._parameters import Parameters
+from ._sidecar import Message, Sidecar
+from ._target import Setting, StrPath, Target, Tls, flags
+from .applications import Applications
+from .errors import Error, WeirWarning
+from .jobs import Jobs
+from .result import Result
+
+
+def connect(
+    address: str | Sequence[str] | None = None,
+    *,
+    token: str | None = None,
+    tls: Tls | None = None,
+    parallelism: int | None = None,
+    settings: Mapping[str, Setting] | None = None,
+    config: StrPath | None = None,
+    conf: Mapping[str, Setting] | None = None,
+    timeout: float = 30.0,
+) -> Session:
+    """Opens a session on the service at `address` (HOST:PORT of one or more job managers), or on an embedded cluster.
+
+    `token` defaults to WEIR_TOKEN or WEIR_TOKEN_FILE. `settings` are applied as by SET. `config` is a configuration file, and
+    `conf` overrides its keys. `timeout` bounds the wait for the connection, in seconds.
+    """
+    if address is not None and not isinstance(address, str):
+        address = ",".join(address)
+    if address == "":
+        raise ValueError("the address is empty; pass HOST:PORT, or None for an embedded cluster")
+    if address is None and (token is not None or tls is not None):
+        raise ValueError("token and tls need the address of a service")
+    environment = {"WEIR_PYTHON__EXECUTABLE": sys.executable, **os.environ}
+    if token is not None:
+        environment["WEIR_TOKEN"] = token
+    options = flags(config=config and os.path.abspath(config), conf={**(conf or {}), **(tls._configuration() if tls else {})})
+    sidecar = Sidecar([*options, *flags(jobmanager=address, parallelism=parallelism, set=settings)], environment)
+    try:
+        # Loads while the process starts.
+        importlib.import_module("pyarrow")
+        hello = sidecar.wait_until_ready(timeout)
+    except BaseException:
+        sidecar.close(finish_jobs=False)
+        raise
+    if address is None:
+        # The embedded cluster has neither TLS nor authentication, whatever the configuration says.
+        environment = {name: value for name, value in environment.items() if not name.startswith("WEIR_")}
+        return Session(sidecar, Target(hello["address"], [], environment), embedded=True)
+    return Session(sidecar, Target(address, options, environment), embedded=False)
+
+
+class Session:
+    """Tables, functions and settings, and the cluster on which jobs run. Create one with `connect`. Threads may share it."""
+
+    def __init__(self, sidecar: Sidecar, target: Target, *, embedded: bool) -> None:
+        self._sidecar = sidecar
+        self._target = target
+        # Queries whose `Result` is gone. Finalizers must not do I/O, so the next statement reports them.
+        self._released: collections.deque[int] = collections.deque()
+        self._registering = threading.Lock()
+        #: Whether the cluster runs inside this session and ends with it.
+        self.embedded = embedded
+        #: HOST:PORT of the job managers, separated by commas.
+        self.address = target.address
+        weakref.finalize(self, _close_abandoned, sidecar)
+
+    def sql(self, text: str, params: Parameters | None = None) -> Result:
+        """Executes one or more statements and returns the result of the last.
+
+        `params` is a list for the placeholders `?` or a dict for `:name`. An INSERT on bounded input returns when its job has
+        finished, and any other INSERT as soon as it is submitted.
+        """
+        results = self._execute(text, params)
+        return results[-1] if results else Result(self, {"type": "ok"}, bytearray())
+
+    def script(self, text: str, params: Parameters | None = None) -> list[Result]:
+        """Like `sql`, but returns the result of every statement."""
+        return self._execute(text, params)
+
+    def register_table(self, name: str, data: Any) -> None:
+        """Copies a pandas or polars DataFrame, an Arrow table or a dict of columns into a temporary table, replacing one of that name."""
+        from . import _frames
+
+        self._sidecar.check_open()
+        columns, table = _frames.convert(data)
+        option, value = ("path", str(_frames.write_file(table, self._sidecar.directory))) if self.embedded else ("data", _frames.inline(table))
+        name = _frames.quoted(name)
+        create = f"CREATE TEMPORARY TABLE {name} ({', '.join(columns)}) WITH ('connector' = 'dataframe', '{option}' = ?)"
+        with self._registering:
+            self._execute(f"DROP TEMPORARY TABLE IF EXISTS {name}; {create}", [value])
+
+    def register_function(self, function: Any, name: str | None = None) -> None:
+        """Makes a function that is decorated with `@weir.udf` or `@weir.udtf` callable in SQL, replacing one of that name.
+
+        The function and the variables that it refers to are copied now. `name` defaults to the function's own.
+        """
+        from . import functions
+
+        if isinstance(function, str):
+            raise TypeError("pass the function first: register_function(function, name)")
+        declared = functions.as_function(function)
+        request = {"type": "register_function", "name": declared.name if name is None else name, "description": declared.describe()}
+        self._sidecar.call(request, payload=functions.serialize(function))
+
+    @property
+    def jobs(self) -> Jobs:
+        """Lists and finds the cluster's jobs."""
+        return Jobs(self)
+
+    @property
+    def applications(self) -> Applications:
+        """Deploys, lists and finds the service's applications."""
+        return Applications(self)
+
+    @property
+    def closed(self) -> bool:
+        return self._sidecar.closed
+
+    def close(self) -> None:
+        """Cancels the session's queries. INSERT jobs keep running on a service; on an embedded cluster they commit their output and end."""
+        self._sidecar.close()
+
+    def __enter__(self) -> Session:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *details: object) -> None:
+        self._sidecar.close(finish_jobs=kind is None)
+
+    def __repr__(self) -> str:
+        return f"<weir.Session {'embedded' if self.embedded else self.address}{', closed' if self.closed else ''}>"
+
+    def _execute(self, text: str, params: Parameters | None) -> list[Result]:
+        if not isinstance(text, str):
+            raise TypeError(f"the SQL text must be a str, not {type(text).__name__}")
+        request = {"type": "execute", "sql": text, "parameters": _parameters.encode(params), "released": self._take_released()}
+        results: list[Result] = []
+        with contextlib.closing(self._sidecar.request(request)) as channel:
+            while True:
+                reply, payload = channel.receive(text)
+                if reply["type"] == "end":
+                    return results
+                results.append(Result(self, reply, payload))
+                for warning in reply["warnings"]:
+                    warnings.warn(warning, WeirWarning, stacklevel=3)
+
+    def _take_released(self) -> list[int]:
+        released = []
+        with contextlib.suppress(IndexError):
+            while True:
+                released.append(self._released.popleft())
+        return released
+
+    def _run(self, command: Sequence[str], *arguments: StrPath | None, **options: object) -> list[Message]:
+        self._sidecar.check_open()
+        return self._target.run(command, *arguments, **options)
+
+
+def _close_abandoned(sidecar: Sidecar) -> None:
+    try:
+        sidecar.close()
+    except Error as error:
+        warnings.warn(str(error), WeirWarning, stacklevel=1)

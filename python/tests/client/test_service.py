@@ -1,0 +1,83 @@
+"""Sessions on a service: the shared catalog, access, jobs and applications."""
+
+import socket
+
+import pytest
+from support import ENDLESS, Service, eventually, rows
+
+import weir
+
+
+def test_sessions_share_the_catalog(service, remote):
+    remote.sql("CREATE VIEW shared_answer AS SELECT 42 AS n")
+    with weir.connect([service.address]) as other:
+        assert rows(other.sql("SELECT n FROM shared_answer")) == [(42,)]
+        other.sql("DROP VIEW shared_answer")
+    with pytest.raises(weir.SqlError, match="shared_answer"):
+        remote.sql("SELECT n FROM shared_answer")
+
+
+def test_a_token_is_checked_and_kept_off_the_command_line(tmp_path):
+    token = "a-token-for-this-test-only"
+    (tmp_path / "token").write_text(token)
+    (tmp_path / "weir.yaml").write_text(f"auth: {{tokens: [{{name: test, role: admin, file: {tmp_path}/token}}]}}")
+    with Service(tmp_path, f"--config={tmp_path}/weir.yaml") as service:
+        with pytest.raises(weir.AccessDeniedError):
+            weir.connect(service.address, token="another-token-of-this-test")
+        with weir.connect(service.address, token=token) as session:
+            assert rows(session.sql("SELECT 1")) == [(1,)]
+            assert session.applications.list() == []
+            assert token not in f"{session._sidecar.process.args} {session._target}"
+
+
+def test_an_unreachable_service_is_a_connection_error():
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        with pytest.raises(weir.ConnectError, match="cannot connect within"):
+            weir.connect(f"127.0.0.1:{unused.getsockname()[1]}", timeout=0.3)
+
+
+def test_an_insert_outlives_its_session_and_can_be_managed(service, remote, tmp_path):
+    with weir.connect(service.address, settings={"pipeline.name": "--help"}) as session:
+        session.sql(f"{ENDLESS}; CREATE TEMPORARY TABLE void (n INT) WITH ('connector' = 'blackhole')")
+        job_id = session.sql("INSERT INTO void SELECT n FROM ticks").job.id
+    job = remote.jobs.get("--help")
+    assert job.id == job_id
+    eventually("the job runs", lambda: job.status().state == "RUNNING")
+    directory = service.directory / "data" / "savepoints"
+    assert str(directory) in job.savepoint(directory)
+    assert str(directory) in job.stop()
+    assert job.wait().ended
+    with pytest.raises(weir.NotFoundError):
+        remote.jobs.get("--version")
+
+
+def test_an_application_goes_through_its_life_cycle(remote, tmp_path):
+    script = tmp_path / "managed.sql"
+    script.write_text(f"{ENDLESS}; CREATE TABLE void (n INT) WITH ('connector' = 'blackhole'); INSERT INTO void SELECT n FROM ticks")
+    deployment = remote.applications.deploy(script, timeout=120)
+    application = deployment.application
+    assert (deployment.change, deployment.version, deployment.operation.status) == ("CREATE", 1, "SUCCESSFUL")
+    assert application.status().status == "RUNNING"
+    assert "managed" in [status.name for status in remote.applications.list()]
+    assert application.snapshot("first") in application.snapshots()
+    assert remote.applications.deploy(script, settings={"table.exec.state.ttl": "1 d"}).version == 2
+    assert application.rollback().kind == "ROLLBACK"
+    assert application.stop().status == "SUCCESSFUL"
+    assert application.stop() is None
+    assert application.start(from_snapshot="first").kind == "START"
+    assert {1, 2} <= {version.number for version in application.versions()}
+    assert "STOP" in [operation.kind for operation in application.operations()]
+    assert application.logs(tail=1)[0].message
+    script.write_text("SELECT\n 1 +")
+    with pytest.raises(weir.SqlError) as caught:
+        remote.applications.deploy(script)
+    assert caught.value.line == 2
+    application.delete()
+    with pytest.raises(weir.NotFoundError):
+        remote.applications.get("managed")
+
+
+def test_an_embedded_cluster_has_no_applications(shared_session):
+    with pytest.raises(weir.Error, match="weir serve"):
+        shared_session.applications.list()

@@ -1,0 +1,79 @@
+"""Registered tables."""
+
+import datetime as dt
+from decimal import Decimal
+
+import numpy as np
+import pandas as pd
+import polars as pl
+import pyarrow as pa
+import pytest
+from support import rows
+
+import weir
+
+INSTANT = dt.datetime(2024, 3, 10, 2, 30, 0, 123456, dt.timezone.utc)
+COLUMNS = {
+    "a `b`; --": (pa.bool_(), True),
+    "u8": (pa.uint8(), 255),
+    "u64": (pa.uint64(), 2**64 - 1),
+    "f": (pa.float32(), 0.5),
+    "d": (pa.decimal128(38, 10), Decimal("-1.0000000001")),
+    "s": (pa.large_string(), "ü"),
+    "category": (pa.dictionary(pa.int8(), pa.string()), "x"),
+    "b": (pa.binary(2), b"\x00\x01"),
+    "day": (pa.date32(), dt.date(1900, 1, 1)),
+    "time": (pa.time64("us"), dt.time(1, 2, 3, 4000)),
+    "local": (pa.timestamp("s"), dt.datetime(2024, 1, 1)),
+    "instant": (pa.timestamp("ns", "Asia/Tokyo"), INSTANT),
+    "span": (pa.duration("us"), dt.timedelta(days=500, milliseconds=1)),
+    "list": (pa.large_list(pa.list_(pa.int16())), [[1, None], None]),
+    "map": (pa.map_(pa.string(), pa.int32()), [("k", None)]),
+    "row": (pa.struct([("x", pa.int64()), ("X y", pa.string())]), {"x": 1, "X y": "z"}),
+    "nothing": (pa.null(), None),
+}
+
+
+@pytest.mark.parametrize("where", ["session", "remote"])
+def test_arrow_types_survive_a_query(request, where):
+    session = request.getfixturevalue(where)
+    table = pa.table({name: pa.array([value, None], type_) for name, (type_, value) in COLUMNS.items()})
+    session.register_table("all types", table)
+    assert session.sql("SELECT * FROM `all types`").to_arrow().to_pylist() == table.to_pylist()
+    assert rows(session.sql("SELECT t.`row`.`X y`, u8 FROM `all types` AS t")) == [("z", 255), (None, None)]
+    assert rows(session.sql("SELECT COUNT(*) FROM `all types`")) == [(2,)]
+
+
+def test_pandas_and_polars_frames_replace_each_other(session):
+    frame = pd.DataFrame({"k": ["a", None], "v": [1.5, np.nan], "c": pd.Categorical(["x", "y"])}, index=pd.Index([7, 8], name="id"))
+    session.register_table("t", frame)
+    earlier = session.sql("SELECT * FROM t")
+    session.register_table("t", pl.DataFrame({"k": ["b"], "tags": [["x"]], "c": pl.Series(["z"], dtype=pl.Categorical)}))
+    assert rows(session.sql("SELECT * FROM t")) == [("b", ["x"], "z")]
+    assert rows(earlier) == [(7, "a", 1.5, "x"), (8, None, None, "y")]
+    session.register_table("t", frame.iloc[:0])
+    assert rows(session.sql("SELECT id FROM t")) == []
+
+
+@pytest.mark.parametrize(
+    ("data", "message"),
+    [
+        ([1, 2], "not list"),
+        (pd.DataFrame({"mixed": [1, "a"]}), "mixed"),
+        (pd.DataFrame({"month": pd.period_range("2024-01", periods=2, freq="M")}), "'month'"),
+        (pa.table({"fine": [dt.timedelta(microseconds=1)]}), "'fine'.*lose data"),
+        (pa.table([[1], [2]], names=["a", "a"]), "distinct"),
+    ],
+)
+def test_unsupported_tables_are_explained(shared_session, data, message):
+    with pytest.raises(weir.DataError, match=message):
+        shared_session.register_table("t", data)
+
+
+def test_only_a_service_limits_the_size(session, remote):
+    fits, too_large = ({"n": np.arange(count)} for count in (1_000_000, 1_100_000))
+    with pytest.raises(weir.DataError, match="limit on a service is 8 MiB"):
+        remote.register_table("t", too_large)
+    for target, data in [(remote, fits), (session, too_large)]:
+        target.register_table("t", data)
+        assert np.array_equal(target.sql("SELECT n FROM t").to_arrow()["n"], data["n"])

@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# Creates or updates a virtual environment with pinned packages, and prints its path.
+# Usage: tools/python-env.sh [dev|build]
+# dev: $WEIR_CACHE/python, for the linters and tests. build: only what builds the wheel.
+set -euo pipefail
+kind=${1:-dev}
+pins=$(realpath "$(dirname "$0")/../python/requirements")
+environment=${WEIR_CACHE:-$HOME/.cache/weir}/python
+[ "$kind" = dev ] || environment+=-$kind
+wanted=$(cat "$pins"/*.txt | sha256sum)
+mkdir -p "$(dirname "$environment")"
+exec 9>"$environment.lock"
+flock 9
+if [ "$(cat "$environment/installed" 2>/dev/null)" != "$wanted" ]; then
+  echo "installing: Python packages into $environment" >&2
+  [ -x "$environment/bin/pip" ] || python3 -m venv "$environment" >&2
+  "$environment/bin/pip" install -q --disable-pip-version-check -r "$pins/$kind.txt" -c "$pins/constraints.txt" >&2
+  if [ "$kind" = dev ]; then
+    # The package's own dependencies, so that the test of the wheel needs no index.
+    "$environment/bin/pip" download -q --disable-pip-version-check -d "$environment/wheels" pyarrow cloudpickle -c "$pins/constraints.txt" >&2
+  fi
+  echo "$wanted" >"$environment/installed"
+fi
+echo "$environment"

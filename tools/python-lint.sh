@@ -1,0 +1,6 @@
+#!/usr/bin/env bash
+# Type-checks the Python package. `make lint` runs ruff itself.
+set -euo pipefail
+cd "$(dirname "$0")/../python"
+environment=$(../tools/python-env.sh)
+exec "$environment/bin/mypy" --cache-dir "$environment.mypy"
