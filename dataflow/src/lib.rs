@@ -14,6 +14,7 @@ pub mod key;
 pub mod lookup;
 pub mod nested;
 pub mod operator;
+pub mod pipeline;
 pub mod schema;
 pub mod sink;
 pub mod source;
@@ -29,6 +30,7 @@ pub use lookup::{LookupFuture, LookupRows, LookupTable};
 pub use operator::{
     Context, Deferred, OpenContext, Operator, OperatorInfo, OperatorStates, Output, SnapshotPart,
 };
+pub use pipeline::{Emitted, Pipeline};
 pub use sink::{Committer, Leftovers, SinkWriter};
 pub use source::{SourceEvent, SourceReader};
 pub use state::{KeyedState, StateTable, StateWrites};

@@ -11,6 +11,7 @@ use weir_proto::v1::operator_state::Redistribution;
 
 use crate::batch::Batch;
 use crate::error::Result;
+use crate::pipeline::Pipeline;
 use crate::state::KeyedState;
 use crate::waker::SlotWaker;
 
@@ -41,6 +42,11 @@ pub trait Operator: Send {
     fn advance(&mut self, context: &mut Context<'_>) -> Result<()> {
         let _ = context;
         Ok(())
+    }
+
+    /// `Some` if the operator keeps batches in flight.
+    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
+        None
     }
 
     /// Rows on an input (0, or 1 for the right side of a join).

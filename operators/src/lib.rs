@@ -34,6 +34,7 @@ pub mod lookup_join;
 pub mod match_recognize;
 pub mod multi_join;
 pub mod over;
+pub mod python;
 pub mod rank;
 pub mod session_aggregate;
 pub mod sink;

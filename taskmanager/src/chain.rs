@@ -6,8 +6,8 @@ use std::time::Instant;
 use weir_common::ids::CheckpointId;
 use weir_dataflow::guard::guarded;
 use weir_dataflow::{
-    Batch, Context, Deferred, Error, KeyedState, Operator, OperatorInfo, Output, Result,
-    SnapshotPart,
+    Batch, Context, Deferred, Emitted, Error, KeyedState, Operator, OperatorInfo, Output, Pipeline,
+    Result, SnapshotPart,
 };
 
 use crate::backend::{KeyedBackend, Upload};
@@ -226,6 +226,30 @@ impl Chain {
     /// Rows for an input of the first operator.
     pub fn process(&mut self, input: usize, batch: Batch, now_ms: i64) -> Result<()> {
         self.head(now_ms).process(input, batch)
+    }
+
+    /// The first operator, if it keeps batches in flight.
+    pub fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
+        self.operators.first_mut()?.operator.pipeline()
+    }
+
+    /// See [`Pipeline::check`].
+    pub fn check_pipeline(&mut self) -> Result<()> {
+        if self.operators.is_empty() {
+            return Ok(());
+        }
+        self.visit(0, |own| {
+            own.operator.pipeline().map_or(Ok(()), |it| it.check())
+        })
+    }
+
+    /// See [`Pipeline::emit_next`].
+    pub fn emit_pipelined(&mut self, now_ms: i64) -> Result<Emitted> {
+        self.head(now_ms)
+            .run(0, |operator, context| match operator.pipeline() {
+                Some(pipeline) => pipeline.emit_next(context.out),
+                None => Ok(Emitted::Nothing),
+            })
     }
 
     /// Event time through all operators; gives what the last one forwards. `None`: it has come as far as one that [has more](Self::has_more).

@@ -30,6 +30,7 @@ mod node;
 mod output;
 mod partition;
 mod presence;
+mod python;
 mod register;
 mod server;
 mod service;
@@ -38,4 +39,5 @@ mod subtask;
 mod tell;
 
 pub use deploy::open::{Connectors, StandardConnectors};
+pub use python::PythonOptions;
 pub use server::{StartError, TaskManager, TaskManagerHandle, TaskManagerOptions};

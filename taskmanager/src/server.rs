@@ -52,6 +52,8 @@ pub struct TaskManagerOptions {
     pub s3: S3Config,
     /// The secrets and local paths that jobs may use.
     pub job_access: weir_connectors::JobAccess,
+    /// How Python functions are run.
+    pub python: crate::PythonOptions,
     /// Wall clock.
     pub clock: Clock,
     /// What opens sources and sinks.
@@ -68,6 +70,7 @@ impl TaskManagerOptions {
             auth: config.auth.clone(),
             s3: config.s3.clone(),
             job_access: weir_connectors::JobAccess::new(config),
+            python: crate::PythonOptions::new(config),
             clock: Clock::System,
             connectors: Arc::new(StandardConnectors),
         }

@@ -1,7 +1,7 @@
 //! A slot: one thread that steps its subtasks in turn and sleeps when none has anything to do.
 
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, TrySendError};
 use crossbeam_utils::sync::Parker;
@@ -15,8 +15,10 @@ use crate::chain::OperatorCut;
 use crate::ending::Ending;
 use crate::subtask::{Progress, RegionKey, Subtask};
 
-/// Longest sleep: timers of processing time are looked at this often.
+/// Longest sleep of a slot that is blocked or was recently busy.
 const PARK: Duration = Duration::from_millis(20);
+/// Longest sleep of an idle slot: processing-time timers are checked this often.
+const PARK_IDLE: Duration = Duration::from_millis(100);
 /// Longest sleep without subtasks; commands wake the thread.
 const PARK_EMPTY: Duration = Duration::from_secs(1);
 /// Commands that wait for the thread.
@@ -175,6 +177,8 @@ struct SlotThread {
     /// Ended with an error. They keep their channels until the attempt is torn down, so that the subtasks around them do not
     /// report broken channels over the real cause.
     failed: Vec<Subtask>,
+    /// When a subtask was last busy or blocked.
+    active_at: Instant,
 }
 
 impl SlotThread {
@@ -184,6 +188,7 @@ impl SlotThread {
             parker,
             running: Vec::new(),
             failed: Vec::new(),
+            active_at: Instant::now(),
         }
     }
 
@@ -203,9 +208,11 @@ impl SlotThread {
                 }
             }
             if !self.step_all() {
-                let empty = self.running.is_empty();
-                self.parker
-                    .park_timeout(if empty { PARK_EMPTY } else { PARK });
+                // Hundreds of slots may be idle, and each wake-up steps all of their subtasks.
+                self.parker.park_timeout(match self.running.is_empty() {
+                    true => PARK_EMPTY,
+                    false => (self.active_at.elapsed() / 4).clamp(PARK, PARK_IDLE),
+                });
             }
         }
     }
@@ -218,6 +225,9 @@ impl SlotThread {
             match guarded(|| self.running[index].step()) {
                 Ok(progress) => {
                     busy |= progress == Progress::Busy;
+                    if progress != Progress::Idle {
+                        self.active_at = Instant::now();
+                    }
                     index += 1;
                 }
                 Err(error) => self.fail(index, error),

@@ -112,6 +112,8 @@ pub struct Site {
     pub s3: S3Config,
     /// The secrets and local paths that jobs may use.
     pub job_access: weir_connectors::JobAccess,
+    /// How Python functions are run.
+    pub python: crate::PythonOptions,
     /// Opens what is outside.
     pub connectors: Arc<dyn Connectors>,
     /// For sinks that need one.
@@ -264,9 +266,13 @@ impl Site {
         let mut inputs = self.input_schemas(vertex.id)?;
         let mut links = Vec::new();
         for spec in &vertex.chain {
-            if matches!(spec.kind, Some(Kind::Source(_))) && !links.is_empty() {
+            let must_be_first = matches!(
+                spec.kind,
+                Some(Kind::Source(_) | Kind::PythonCalc(_) | Kind::PythonCorrelate(_))
+            );
+            if must_be_first && !links.is_empty() {
                 return Err(Error::Config(format!(
-                    "source '{}' is not the first operator of its chain",
+                    "'{}' is not the first operator of its chain",
                     spec.name
                 )));
             }
@@ -418,6 +424,9 @@ impl Site {
             Some(Kind::LookupJoin(join)) => {
                 let table = self.open_lookup(join, context)?;
                 Box::new(LookupJoinOperator::new(join.clone(), table)?)
+            }
+            Some(kind @ (Kind::PythonCalc(_) | Kind::PythonCorrelate(_))) => {
+                Box::new(crate::python::open(self, kind, context)?)
             }
             _ => weir_operators::create(spec)?,
         };

@@ -122,6 +122,7 @@ impl Node {
             clock: self.options.clock.clone(),
             s3,
             job_access,
+            python: self.options.python.clone(),
             connectors: Arc::clone(&self.options.connectors),
             job_managers: JobManagers {
                 addresses: self.options.config.jobmanagers.clone(),

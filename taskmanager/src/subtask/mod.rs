@@ -5,6 +5,7 @@
 
 mod event;
 mod measure;
+mod pipelining;
 mod source;
 mod succession;
 
@@ -31,6 +32,7 @@ use crate::input::ChannelInput;
 use crate::meter::{Meter, Wait};
 pub use event::{Cut, EventKind, SubtaskEvent};
 use measure::Measured;
+use pipelining::Pipelined;
 pub use succession::Position;
 use succession::Succession;
 
@@ -116,6 +118,7 @@ pub struct Subtask {
     gate_events: Vec<GateEvent>,
     /// So does this one, in front of them.
     held_watermark: Option<i64>,
+    pipelined: Pipelined,
     open_cut: Option<OpenCut>,
     succession: Succession,
     chain: Chain,
@@ -160,6 +163,7 @@ impl Subtask {
             input,
             gate_events: Vec::new(),
             held_watermark: None,
+            pipelined: Pipelined::default(),
             open_cut: None,
             succession: Succession::default(),
             chain,
@@ -198,21 +202,20 @@ impl Subtask {
         let _job = self.span.clone().entered();
         let started = Instant::now();
         let waited_for = std::mem::replace(&mut self.wait, Wait::Input);
-        self.meter
-            .add_waiting(started - self.step_ended, &waited_for);
+        self.add_waiting(started - self.step_ended, &waited_for);
         let progress = self
             .turn()
             .and_then(|progress| self.write_frozen(progress, started))
             .and_then(|progress| self.serve_successors(progress));
         let (rows, bytes) = self.chain.outputs.take_counts();
         self.meter.count_out(rows, bytes);
+        self.note_pipeline_load();
         self.step_ended = Instant::now();
         self.was_blocked = matches!(progress, Ok(Progress::Blocked));
         if matches!(progress, Ok(Progress::Busy)) {
             self.meter.add_busy(self.step_ended - started);
         } else {
-            self.meter
-                .add_waiting(self.step_ended - started, &self.wait);
+            self.add_waiting(self.step_ended - started, &self.wait);
         }
         if progress.is_ok() {
             self.measure_if_due(self.step_ended);
@@ -237,6 +240,7 @@ impl Subtask {
             self.blocked_ms += steady_ms.saturating_sub(self.turned_ms).max(0);
         }
         self.turned_ms = steady_ms;
+        self.tend_pipeline(now_ms)?;
         self.overtake(now_ms)?;
         if !self.chain.outputs.flush(steady_ms)? {
             self.wait = Wait::Downstream;
@@ -261,7 +265,7 @@ impl Subtask {
             let took = match &self.input {
                 _ if self.is_emitting() => self.emit_more(now_ms).map(|()| true)?,
                 Input::Source { .. } => self.poll_source(now_ms)?,
-                Input::Channels(_) => self.poll_channels(now_ms)?,
+                Input::Channels(_) => self.poll_pipeline_and_channels(now_ms)?,
                 Input::HandedOver => false,
             };
             if !took {
@@ -307,7 +311,7 @@ impl Subtask {
     }
 
     fn handle_events(&mut self, now_ms: i64) -> Result<()> {
-        while !self.gate_events.is_empty() && !self.is_emitting() {
+        while !self.gate_events.is_empty() && !self.is_emitting() && !self.waits_for_pipeline() {
             let event = self.gate_events.remove(0);
             self.handle(event, now_ms)?;
         }
@@ -341,9 +345,9 @@ impl Subtask {
             GateEvent::Batch { input, batch } => {
                 self.meter
                     .count_in(batch.num_rows() as u64, batch.memory_bytes() as u64);
-                self.chain.process(input, batch, now_ms)
+                self.process(input, batch, now_ms)
             }
-            GateEvent::Watermark(watermark) => self.forward_watermark(watermark, now_ms),
+            GateEvent::Watermark(watermark) => self.accept_watermark(watermark, now_ms),
             GateEvent::Idle => self.announce_idle(now_ms),
             GateEvent::Active => self.announce_active(),
             GateEvent::Barrier {

@@ -47,6 +47,7 @@ impl Cluster {
                 config,
                 tls: None,
                 job_access: weir_connectors::JobAccess::default(),
+                python: weir_taskmanager::PythonOptions::default(),
                 auth: weir_common::config::AuthConfig::default(),
                 s3: S3Config::default(),
                 clock: Clock::System,

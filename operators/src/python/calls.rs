@@ -1,0 +1,137 @@
+//! The calls of a Python operator, resolved against its schemas.
+
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::{Field, Schema, SchemaRef};
+use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_dataflow::{Error, Result};
+use weir_proto::v1;
+use weir_proto::v1::operator::Kind;
+
+use super::relabel::{relabel, wire_type};
+use crate::row_store::rows_of;
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Shape {
+    Scalar,
+    Table { outer: bool },
+}
+
+/// A call as the worker needs it. Column numbers refer to the batches that the worker receives.
+#[derive(Debug, Clone)]
+pub struct BoundCall {
+    /// What is called.
+    pub function: v1::PythonFunction,
+    /// The column and type of each argument.
+    pub arguments: Vec<(usize, LogicalField)>,
+    /// The function is called only for rows where this column is TRUE.
+    pub condition: Option<usize>,
+    /// For a table function, a ROW of its columns.
+    pub result: LogicalField,
+}
+
+/// What an operator calls, and which of its input columns the worker needs.
+pub struct Calls {
+    pub(super) shape: Shape,
+    pub(super) output: SchemaRef,
+    bound: Vec<BoundCall>,
+    columns: Vec<usize>,
+    request: SchemaRef,
+}
+
+impl Calls {
+    /// # Errors
+    /// If `kind` is not a Python operator that fits the schemas.
+    pub fn new(kind: &Kind, input: &Schema, output: &SchemaRef) -> Result<Self> {
+        let added = output.fields().iter().skip(input.fields().len());
+        let added = added.map(|field| Ok((field.name().clone(), logical(field)?)));
+        let added = added.collect::<Result<Vec<_>>>()?;
+        let mut columns = Vec::new();
+        let (shape, bound) = match kind {
+            Kind::PythonCalc(calc) if calc.calls.len() == added.len() => {
+                let calls = calc.calls.iter().zip(added);
+                let bound =
+                    calls.map(|(call, (_, result))| bind(call, result, input, &mut columns));
+                (Shape::Scalar, bound.collect::<Result<_>>()?)
+            }
+            Kind::PythonCorrelate(correlate) => {
+                let call = correlate.call.as_ref().ok_or_else(invalid)?;
+                let result = LogicalField::nullable(LogicalType::Row(added));
+                let outer = correlate.outer;
+                let bound = bind(call, result, input, &mut columns)?;
+                (Shape::Table { outer }, vec![bound])
+            }
+            _ => return Err(invalid()),
+        };
+        let fields = columns.iter().map(|column| {
+            let data_type = wire_type(input.field(*column).data_type());
+            Field::new(column.to_string(), data_type, true)
+        });
+        Ok(Self {
+            shape,
+            output: Arc::clone(output),
+            bound,
+            request: Arc::new(Schema::new(fields.collect::<Vec<_>>())),
+            columns,
+        })
+    }
+
+    /// In the order of their results.
+    pub fn bound(&self) -> &[BoundCall] {
+        &self.bound
+    }
+
+    pub(super) fn is_async(&self) -> bool {
+        let mut kinds = self.bound.iter().map(|call| call.function.kind());
+        kinds.any(|kind| kind == v1::python_function::Kind::Async)
+    }
+
+    /// The batch that the worker receives for `input`.
+    pub(super) fn arguments(&self, input: &RecordBatch) -> Result<RecordBatch> {
+        let chosen = input.project(&self.columns)?;
+        let columns = chosen.columns().iter().zip(self.request.fields());
+        let columns = columns.map(|(column, field)| relabel(column, field.data_type()));
+        rows_of(
+            &self.request,
+            columns.collect::<Result<_>>()?,
+            input.num_rows(),
+        )
+    }
+}
+
+/// Adds the input columns that `call` needs to `columns`.
+fn bind(
+    call: &v1::PythonCall,
+    result: LogicalField,
+    input: &Schema,
+    columns: &mut Vec<usize>,
+) -> Result<BoundCall> {
+    let mut send = |column: u32| -> Result<(usize, LogicalField)> {
+        let column = column as usize;
+        let field = logical(input.fields().get(column).ok_or_else(invalid)?)?;
+        let known = columns.iter().position(|it| *it == column);
+        let place = known.unwrap_or_else(|| {
+            columns.push(column);
+            columns.len() - 1
+        });
+        Ok((place, field))
+    };
+    let arguments = call.arguments.iter().map(|column| send(*column));
+    let arguments = arguments.collect::<Result<_>>()?;
+    let condition = call.condition.map(send).transpose()?;
+    Ok(BoundCall {
+        function: call.function.clone().ok_or_else(invalid)?,
+        arguments,
+        condition: condition.map(|(place, _)| place),
+        result,
+    })
+}
+
+fn logical(field: &Field) -> Result<LogicalField> {
+    LogicalField::from_field(field).ok_or_else(invalid)
+}
+
+fn invalid() -> Error {
+    Error::Config("the job graph has an invalid call of a Python function".to_owned())
+}

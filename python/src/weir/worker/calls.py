@@ -1,0 +1,166 @@
+"""Evaluates one call of a function on a batch."""
+
+import contextlib
+import dataclasses
+import importlib
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import islice, repeat, starmap
+from typing import Any
+
+import pyarrow as pa
+import pyarrow.compute as pc
+
+from ..functions import Function, FunctionError, sql_types
+from ..functions.definition import entry_point
+from ..functions.errors import explain
+from .channel import Disconnected
+from .columns import InvalidResult, arrow_type, numbers, scatter
+from .from_arrow import as_column, from_arrow
+from .from_python import field_columns, from_python, is_flink_row
+from .process import Progress
+from .to_python import to_python
+
+_PART_ROWS = 4096
+
+
+class Failure(Exception):
+    """Fails the job with this text. A restart cannot fix a fatal one."""
+
+    def __init__(self, message: str, *, is_fatal: bool) -> None:
+        super().__init__(message)
+        self.is_fatal = is_fatal
+
+
+@contextlib.contextmanager
+def blame(name: str) -> Iterator[None]:
+    """Attributes any exception to the function `name`."""
+    try:
+        yield
+    except (Failure, Disconnected, GeneratorExit):
+        raise
+    except InvalidResult as error:
+        raise Failure(f"Python function {name!r} returned {error}", is_fatal=True) from None
+    except FunctionError as error:
+        raise Failure(f"Python function {name!r}: {error}", is_fatal=True) from None
+    except BaseException as error:
+        raise Failure(f"function {name!r} raised {explain(error)}", is_fatal=False) from None
+
+
+class Call:
+    """A function with the columns and types that the plan has given it."""
+
+    def __init__(self, function: Function, spec: dict[str, Any], progress: Progress) -> None:
+        if function.kind != spec["kind"]:
+            raise FunctionError(f"it was planned as a function of kind {spec['kind']!r}, but its code now has the kind {function.kind!r}; submit the job again")
+        if function.kind == "pandas":
+            try:
+                self._series = importlib.import_module(".series", __package__)
+            except ModuleNotFoundError as error:
+                raise FunctionError(f"{error}; install pandas on the task managers, or add it to 'python.requirements'") from error
+        self.function = function
+        self.name: str = spec["name"]
+        self.evaluate = entry_point(function.target)
+        self.progress = progress
+        self._columns: list[int] = [column for column, _ in spec["arguments"]]
+        self._types = [sql_types.parse(text) for _, text in spec["arguments"]]
+        self._condition: int | None = spec["condition"]
+        self._result = sql_types.parse(spec["result_type"])
+
+    def select(self, batch: pa.RecordBatch) -> tuple[list[pa.Array], int, pa.Array | None]:
+        """The arguments and number of the rows that meet the condition, and their mask unless all do."""
+        columns = [batch.column(index) for index in self._columns]
+        mask = None if self._condition is None else batch.column(self._condition).fill_null(False)
+        if mask is None or mask.true_count == len(mask):
+            return columns, batch.num_rows, None
+        return [column.filter(mask) for column in columns], mask.true_count, mask
+
+    def values(self, columns: list[pa.Array]) -> list[list[Any]]:
+        try:
+            return list(map(to_python, columns, self._types))
+        except (OverflowError, ValueError) as error:
+            raise FunctionError(f"an argument is outside of the range of its Python class ({error}); use mode='arrow'") from error
+
+    def rows(self, columns: list[pa.Array], count: int) -> Iterable[tuple[Any, ...]]:
+        return zip(*self.values(columns), strict=True) if columns else repeat((), count)
+
+    def column(self, results: list[Any], mask: pa.Array | None) -> pa.Array:
+        column = from_python(results, self._result)
+        return column if mask is None else scatter(column, mask)
+
+    def scalar(self, batch: pa.RecordBatch) -> pa.Array:
+        """One result per row of `batch`."""
+        with blame(self.name):
+            columns, count, mask = self.select(batch)
+            if count == 0:
+                return pa.nulls(batch.num_rows, arrow_type(self._result))
+            if self.function.kind == "scalar":
+                return self.column(self._row_by_row(columns, count), mask)
+            column = self._vectorized(columns)
+            if len(column) != count:
+                raise InvalidResult(f"{len(column)} values for {count} rows")
+            return column if mask is None else scatter(column, mask)
+
+    def _row_by_row(self, columns: list[pa.Array], count: int) -> list[Any]:
+        results: list[Any] = []
+        self.progress.watch(results)
+        results.extend(map(self.evaluate, *self.values(columns)) if columns else starmap(self.evaluate, repeat((), count)))
+        if len(results) < count:
+            # `map` takes it for the end of the rows.
+            raise StopIteration
+        return results
+
+    def _vectorized(self, columns: list[pa.Array]) -> pa.Array:
+        self.progress.watch(())
+        if self.function.kind == "pandas":
+            return self._series.from_series(self.evaluate(*map(self._series.to_series, columns, self._types)), self._result)
+        result = self.evaluate(*columns)
+        return from_python(result, self._result) if isinstance(result, list) else from_arrow(as_column(result), self._result)
+
+    def table(self, batch: pa.RecordBatch) -> Iterator[tuple[list[pa.Array], bool]]:
+        """Parts of bounded size: the input row numbers and the function's columns, and whether the part is the last."""
+        with blame(self.name):
+            columns, count, mask = self.select(batch)
+            places = range(count) if mask is None else numbers(pc.indices_nonzero(mask))
+            origins: list[int] = []
+            results: list[Any] = []
+            self.progress.watch(results)
+            for place, arguments in zip(places, self.rows(columns, count), strict=True):
+                produced = _result_rows(self.evaluate(*arguments))
+                self.progress.steps += 1
+                while True:
+                    results.extend(islice(produced, _PART_ROWS - len(results)))
+                    origins.extend(repeat(place, len(results) - len(origins)))
+                    if len(results) < _PART_ROWS:
+                        break
+                    yield self._part(origins, results), False
+                    origins.clear()
+                    results.clear()
+            yield self._part(origins, results), True
+
+    def _part(self, origins: list[int], results: list[Any]) -> list[pa.Array]:
+        row = self._result
+        if len(row.names) == 1 and set(map(type, results)) <= {str, int, float}:
+            columns = [from_python(results, row.children[0])]
+        else:
+            columns = field_columns([_single_column(it, row) for it in results] if len(row.names) == 1 else results, row)
+        return [pa.array(origins, pa.uint32()), *columns]
+
+
+def _result_rows(result: Any) -> Iterator[Any]:
+    """As in PyFlink, a table function may return nothing or a single row instead of an iterable."""
+    if result is None:
+        return iter(())
+    is_single = isinstance(result, (tuple, str, bytes, dict)) or is_flink_row(result) or not hasattr(result, "__iter__")
+    return iter((result,) if is_single else result)
+
+
+def _single_column(result: Any, row: sql_types.SqlType) -> Any:
+    """The row for a result of a function with one column, which may yield bare values."""
+    column = row.children[0].name
+    if isinstance(result, tuple) or is_flink_row(result):
+        is_row = len(result) == 1 or column not in ("ROW", "ARRAY")
+    elif isinstance(result, Mapping):
+        is_row = column not in ("MAP", "MULTISET", "ROW")
+    else:
+        is_row = (isinstance(result, list) and column not in ("ROW", "ARRAY")) or (dataclasses.is_dataclass(result) and column != "ROW")
+    return result if is_row else (result,)

@@ -1,0 +1,103 @@
+"""Loads and opens the functions, answers batches until the task manager disconnects, and closes them."""
+
+import asyncio
+import contextlib
+import inspect
+import json
+import os
+import sys
+import traceback
+from typing import Any, NoReturn
+
+import pyarrow as pa
+
+from ..functions import FunctionContext, deserialize, load
+from . import process
+from .asynchronous import AsyncServer
+from .calls import Call, Failure, blame
+from .channel import BATCH, ERROR, FATAL, PART, PICKLE, READY, SETUP, VERSION, Channel, Disconnected
+
+
+def main() -> NoReturn:
+    channel = process.attach()
+    status = 0
+    try:
+        Worker(channel).run()
+    except Disconnected:
+        pass
+    except BaseException:
+        traceback.print_exc()
+        status = 1
+    sys.stdout.flush()
+    sys.stderr.flush()
+    # Threads that the functions have started must not keep the process alive.
+    os._exit(status)
+
+
+class Worker:
+    def __init__(self, channel: Channel) -> None:
+        self._channel = channel
+        self._calls: list[Call] = []
+        self._opened: list[tuple[str, Any]] = []
+        self._loop = asyncio.new_event_loop()
+
+    def run(self) -> None:
+        try:
+            setup = json.loads(self._channel.receive(SETUP))
+            self._load(setup)
+            self._open(FunctionContext(**setup["context"]))
+            # The first conversion imports libraries, which should not delay the first batch.
+            pa.array([0])
+            self._channel.send(READY)
+            self._serve()
+        except Failure as failure:
+            self._channel.send(FATAL if failure.is_fatal else ERROR, str(failure).encode(errors="backslashreplace"))
+        finally:
+            self._close()
+
+    def _load(self, setup: dict[str, Any]) -> None:
+        if setup["protocol"] != VERSION:
+            raise Failure(f"the weir package of {sys.executable} does not match the task manager; install the wheel of the same release", is_fatal=True)
+        sys.path[:0] = setup["paths"]
+        progress = process.Progress(self._channel)
+        for spec in setup["calls"]:
+            with blame(spec["name"]):
+                function = load(spec["import_path"]) if spec["import_path"] else deserialize(self._channel.receive(PICKLE))
+                self._calls.append(Call(function, spec, progress))
+
+    def _open(self, context: FunctionContext) -> None:
+        for call in self._calls:
+            target = call.function.target
+            if not any(target is opened for _, opened in self._opened):
+                self._hook(call.name, target, "open", context)
+                self._opened.append((call.name, target))
+
+    def _close(self) -> None:
+        for name, target in reversed(self._opened):
+            try:
+                self._hook(name, target, "close")
+            except Failure as failure:
+                with contextlib.suppress(OSError):
+                    print(f"while closing: {failure}", file=sys.stderr)
+
+    def _hook(self, name: str, target: Any, method: str, *arguments: Any) -> None:
+        """Calls an optional method, which may be a coroutine."""
+        if hasattr(target, method):
+            with blame(name):
+                if inspect.isawaitable(result := getattr(target, method)(*arguments)):
+                    self._loop.run_until_complete(result)
+
+    def _serve(self) -> None:
+        kinds = {call.function.kind for call in self._calls}
+        if "async" in kinds:
+            self._loop.run_until_complete(self._serve_async())
+        while True:
+            batch = self._channel.receive_batch()
+            if "table" in kinds:
+                for columns, is_last in self._calls[0].table(batch):
+                    self._channel.send_columns(BATCH if is_last else PART, columns)
+            else:
+                self._channel.send_columns(BATCH, [call.scalar(batch) for call in self._calls])
+
+    async def _serve_async(self) -> None:
+        await AsyncServer(self._channel, self._calls).serve()

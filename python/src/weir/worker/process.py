@@ -1,0 +1,64 @@
+"""Ties the worker's life to the task manager's, and reports its progress."""
+
+import contextlib
+import ctypes
+import faulthandler
+import logging
+import os
+import signal
+import socket
+import sys
+import threading
+import time
+from collections.abc import Sized
+from pathlib import Path
+
+from .channel import PROGRESS, Channel, Disconnected
+
+_PR_SET_PDEATHSIG = 1
+_REPORT_SECONDS = 0.25
+
+
+def attach() -> Channel:
+    """Takes the socket from standard input, which functions then see as empty."""
+    connection = socket.socket(fileno=os.dup(0))
+    with open(os.devnull) as nothing:
+        os.dup2(nothing.fileno(), 0)
+    if sys.platform == "linux":
+        # Works even if a function never releases the interpreter lock.
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL))
+        with contextlib.suppress(OSError):
+            # If the machine runs out of memory, the kernel should kill the worker rather than the task manager.
+            Path("/proc/self/oom_score_adj").write_text("1000")
+    for stream in (sys.stdout, sys.stderr):
+        stream.reconfigure(line_buffering=True, encoding="utf-8", errors="backslashreplace")  # type: ignore[union-attr]
+    # The task manager asks for the stack of a worker that hangs.
+    faulthandler.register(signal.SIGUSR1)
+    logging.basicConfig(level=logging.INFO, format="%(levelname)s %(name)s: %(message)s")
+    return Channel(connection)
+
+
+class Progress:
+    """Tells the task manager that rows are being completed, so that a slow batch does not count as a hang.
+
+    A thread samples `steps` and the length of `results`, which costs the row loop nothing.
+    """
+
+    def __init__(self, channel: Channel) -> None:
+        self.steps = 0
+        self.results: Sized = ()
+        threading.Thread(target=self._report, args=(channel, os.getppid()), name="progress", daemon=True).start()
+
+    def watch(self, results: Sized) -> None:
+        self.steps += 1
+        self.results = results
+
+    def _report(self, channel: Channel, parent: int) -> None:
+        reported = (0, 0)
+        while os.getppid() == parent:
+            time.sleep(_REPORT_SECONDS)
+            if (current := (self.steps, len(self.results))) != reported:
+                reported = current
+                with contextlib.suppress(Disconnected):
+                    channel.send(PROGRESS)
+        os._exit(1)

@@ -1,0 +1,184 @@
+//! Chooses the Python interpreter for a job, and keeps Weir's credentials out of its environment.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use weir_common::config::Config;
+use weir_dataflow::{Error, Result};
+
+/// Variables with these prefixes configure Weir and can hold its tokens.
+const OWN_PREFIXES: [&str; 2] = ["WEIR_", "PROVISIONED_WEIR_"];
+/// A job scales through its parallelism, so native libraries get one thread per worker by default.
+const THREAD_VARIABLES: [&str; 3] = ["OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"];
+/// The depth of the binary in a virtual environment, as in `lib/python3.12/site-packages/weir/bin/weir`.
+const ENVIRONMENT_DEPTH: usize = 7;
+
+/// The exit code with which [`BOOTSTRAP`] reports an unusable installation (`EX_CONFIG`).
+pub(super) const EXIT_UNUSABLE: i32 = 78;
+
+/// Valid in any Python 3. `-c` puts the working directory on the module search path, which must not affect jobs.
+const BOOTSTRAP: &str = r#"import sys
+sys.path[:] = [path for path in sys.path if path]
+try:
+    if sys.version_info < (3, 10):
+        raise ImportError("this is Python %d.%d" % sys.version_info[:2])
+    from weir.worker.main import main
+except ImportError as error:
+    sys.stderr.write("%s\n" % error)
+    sys.exit(78)
+main()
+"#;
+
+/// How a task manager runs Python.
+#[derive(Debug, Clone, Default)]
+pub struct PythonOptions {
+    executable: Option<PathBuf>,
+    secret_prefix: Option<String>,
+}
+
+/// The interpreter of one job.
+#[derive(Debug, Clone)]
+pub struct Interpreter {
+    /// A path, or a name to look up in `PATH`.
+    pub executable: PathBuf,
+    /// Why this one was chosen.
+    origin: &'static str,
+    secret_prefix: Option<String>,
+}
+
+impl PythonOptions {
+    /// As the process is configured.
+    pub fn new(config: &Config) -> Self {
+        Self {
+            executable: config.python.executable.clone(),
+            secret_prefix: config.secrets.env_prefix.clone(),
+        }
+    }
+
+    /// `of_job` is the job's `python.executable` setting, or empty.
+    pub(crate) fn interpreter(&self, of_job: &str) -> Interpreter {
+        let installed = || installed_with(&std::env::current_exe().ok()?);
+        let (executable, origin) = if let Some(path) = &self.executable {
+            (path.clone(), "the configuration key 'python.executable'")
+        } else if !of_job.is_empty() {
+            (of_job.into(), "the job setting 'python.executable'")
+        } else if let Some(path) = installed() {
+            (path, "the environment of the weir binary")
+        } else {
+            ("python3".into(), "PATH")
+        };
+        Interpreter {
+            executable,
+            origin,
+            secret_prefix: self.secret_prefix.clone(),
+        }
+    }
+}
+
+/// The interpreter of the environment that contains `binary`.
+fn installed_with(binary: &Path) -> Option<PathBuf> {
+    let mut directories = binary.ancestors().skip(1).take(ENVIRONMENT_DEPTH);
+    let interpreter = match directories.find(|it| it.join("pyvenv.cfg").is_file()) {
+        Some(environment) => environment.join("bin/python"),
+        None => binary.with_file_name("python3"),
+    };
+    interpreter.is_file().then_some(interpreter)
+}
+
+impl Interpreter {
+    /// A command without arguments, whose environment has neither Weir's settings nor secrets.
+    pub fn command(&self) -> Command {
+        let mut command = Command::new(&self.executable);
+        for (name, _) in std::env::vars_os().filter(|(name, _)| self.is_private(name)) {
+            command.env_remove(name);
+        }
+        command
+    }
+
+    fn is_private(&self, variable: &OsStr) -> bool {
+        // Configuration variables are not case-sensitive.
+        let variable = variable.to_string_lossy().to_uppercase();
+        let mut prefixes = OWN_PREFIXES
+            .into_iter()
+            .chain(self.secret_prefix.as_deref());
+        prefixes.any(|prefix| variable.starts_with(&prefix.to_uppercase()))
+    }
+
+    /// Packages in `requirements` take precedence over the interpreter's own.
+    pub(super) fn worker_command(&self, requirements: Option<&Path>) -> Result<Command> {
+        let mut command = self.command();
+        command.args(["-X", "faulthandler", "-c", BOOTSTRAP, "weir-python-worker"]);
+        for name in THREAD_VARIABLES {
+            if std::env::var_os(name).is_none() {
+                command.env(name, "1");
+            }
+        }
+        if let Some(requirements) = requirements {
+            let inherited = std::env::var_os("PYTHONPATH").unwrap_or_default();
+            let inherited = std::env::split_paths(&inherited).filter(|it| it != Path::new(""));
+            let all = std::env::join_paths([requirements.to_owned()].into_iter().chain(inherited));
+            let all = all.map_err(|error| {
+                Error::Config(format!("cannot use {}: {error}", requirements.display()))
+            })?;
+            command.env("PYTHONPATH", all);
+        }
+        Ok(command)
+    }
+
+    /// The error for an interpreter that is missing or lacks a package.
+    pub fn unusable(&self, reason: &str) -> Error {
+        Error::Config(format!(
+            "cannot run Python functions with '{}' (from {}): {reason}. Install Weir's wheel, which \
+             brings pyarrow, into Python 3.10 or later on every task manager, and set \
+             'python.executable' to that interpreter",
+            self.executable.display(),
+            self.origin
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_configuration_takes_precedence_over_the_job() {
+        let mut options = PythonOptions::default();
+        assert_eq!(options.interpreter("/job").executable, Path::new("/job"));
+        options.executable = Some("/own".into());
+        assert_eq!(options.interpreter("/job").executable, Path::new("/own"));
+    }
+
+    #[test]
+    fn a_binary_in_a_virtual_environment_finds_its_interpreter() {
+        let root = tempfile::tempdir().unwrap();
+        let binary = root
+            .path()
+            .join("lib/python3.12/site-packages/weir/bin/weir");
+        assert_eq!(installed_with(&binary), None);
+        let python = root.path().join("bin/python");
+        std::fs::create_dir(root.path().join("bin")).unwrap();
+        std::fs::write(&python, "").unwrap();
+        std::fs::write(root.path().join("pyvenv.cfg"), "").unwrap();
+        assert_eq!(installed_with(&binary), Some(python));
+    }
+
+    #[test]
+    fn settings_and_secrets_are_private() {
+        let options = PythonOptions {
+            executable: None,
+            secret_prefix: Some("APP_SECRET_".to_owned()),
+        };
+        let is_private = |name: &str| options.interpreter("").is_private(OsStr::new(name));
+        for name in [
+            "WEIR_TOKEN",
+            "weir_auth__x",
+            "PROVISIONED_WEIR_CONFIG",
+            "APP_SECRET_DB",
+        ] {
+            assert!(is_private(name), "{name}");
+        }
+        assert!(!is_private("AWS_REGION"));
+    }
+}

@@ -1,0 +1,118 @@
+//! Starts and supervises the worker processes that run Python functions, one per operator and subtask.
+
+mod code;
+pub(crate) mod interpreter;
+mod output;
+mod protocol;
+mod supervisor;
+mod worker;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use weir_common::units::{parse_bytes, parse_duration_ms};
+use weir_dataflow::{Error, OpenContext, Result};
+use weir_operators::python::{BoundCall, Calls, PythonOperator};
+use weir_proto::v1::operator::Kind;
+use weir_proto::v1::python_function::Code;
+
+use crate::deploy::open::Site;
+pub use interpreter::PythonOptions;
+use supervisor::{Launch, Limits};
+use worker::WorkerProcess;
+
+const TIMEOUT: &str = "python.worker.timeout";
+const DEFAULT_TIMEOUT_MS: u64 = 5 * 60_000;
+const MEMORY_LIMIT: &str = "python.worker.memory-limit";
+const DEFAULT_MEMORY_BYTES: u64 = 2 << 30;
+
+/// Starts the worker of a `PythonCalc` or `PythonCorrelate`. Blocks.
+///
+/// # Errors
+/// If the job's code is unavailable, or the worker fails to load it.
+pub(crate) fn open(site: &Site, kind: &Kind, context: &OpenContext) -> Result<PythonOperator> {
+    let [input] = context.input_schemas.as_slice() else {
+        return Err(Error::Config(
+            "a Python operator needs exactly one input".to_owned(),
+        ));
+    };
+    let calls = Calls::new(kind, input, &context.output_schema)?;
+    let environment = site.graph.python.clone().unwrap_or_default();
+    let interpreter = site.python.interpreter(&environment.executable);
+    let local = code::localize(site, &environment, &interpreter)?;
+    let mut pickles = Vec::new();
+    for call in calls.bound() {
+        match &call.function.code {
+            Some(Code::Pickled(bytes)) => pickles.push(bytes.to_vec()),
+            Some(Code::PickledArtifact(artifact)) => pickles.push(code::pickle(site, artifact)?),
+            Some(Code::ImportPath(_)) => {}
+            None => {
+                let name = &call.function.name;
+                return Err(Error::Config(format!("function '{name}' has no code")));
+            }
+        }
+    }
+    let paths: Vec<_> = local.paths.iter().map(|it| it.to_string_lossy()).collect();
+    let setup = json!({
+        "protocol": protocol::VERSION,
+        "paths": paths,
+        "calls": calls.bound().iter().map(describe_call).collect::<Vec<_>>(),
+        "context": describe_context(context),
+    });
+    let names = calls.bound().iter().map(|call| call.function.name.as_str());
+    let launch = Launch {
+        command: interpreter.worker_command(local.requirements.as_deref())?,
+        interpreter,
+        setup: setup.to_string().into_bytes(),
+        pickles,
+        functions: names.collect::<Vec<_>>().join(", "),
+        limits: limits(&context.job_options)?,
+    };
+    let worker = WorkerProcess::start(launch, &context.info.job, context.waker.clone())?;
+    Ok(PythonOperator::new(calls, Box::new(worker)))
+}
+
+fn describe_call(call: &BoundCall) -> Value {
+    let import_path = match &call.function.code {
+        Some(Code::ImportPath(path)) => Some(path),
+        _ => None,
+    };
+    let arguments = call.arguments.iter();
+    let arguments = arguments.map(|(column, field)| json!([column, field.to_string()]));
+    let kind = call.function.kind().as_str_name();
+    json!({
+        "name": call.function.name,
+        "kind": kind.trim_start_matches("KIND_").to_lowercase(),
+        "import_path": import_path,
+        "arguments": arguments.collect::<Vec<_>>(),
+        "condition": call.condition,
+        "result_type": call.result.to_string(),
+    })
+}
+
+fn describe_context(context: &OpenContext) -> Value {
+    let info = &context.info;
+    json!({
+        "job_name": &*info.job_name,
+        "task_name": &*info.name,
+        "subtask_index": info.subtask,
+        "parallelism": info.parallelism,
+        "max_parallelism": info.max_parallelism,
+        "attempt": info.attempt.0,
+        "settings": &*context.job_options,
+    })
+}
+
+fn limits(options: &BTreeMap<String, String>) -> Result<Limits> {
+    type Parse = fn(&str) -> std::result::Result<u64, String>;
+    let limit = |key: &str, parse: Parse, default: u64| -> Result<Option<u64>> {
+        let value = options.get(key).map_or(Ok(default), |text| parse(text));
+        let value = value.map_err(|error| Error::Config(format!("invalid '{key}': {error}")))?;
+        Ok((value > 0).then_some(value))
+    };
+    Ok(Limits {
+        timeout: limit(TIMEOUT, parse_duration_ms, DEFAULT_TIMEOUT_MS)?.map(Duration::from_millis),
+        memory_bytes: limit(MEMORY_LIMIT, parse_bytes, DEFAULT_MEMORY_BYTES)?,
+    })
+}
