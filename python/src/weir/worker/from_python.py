@@ -143,6 +143,7 @@ def is_flink_row(value: Any) -> bool:
 
 
 def _fields(row: Any, sql: SqlType) -> Sequence[Any]:
+    values: Sequence[Any]
     if dataclasses.is_dataclass(row) and not isinstance(row, type):
         names, values = zip(*((field.name, getattr(row, field.name)) for field in dataclasses.fields(row)), strict=True)
     elif isinstance(row, Mapping):
