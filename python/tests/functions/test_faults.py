@@ -43,7 +43,7 @@ def test_faults_fail_only_their_own_job(session):
     changes = iter(healthy)
     first = next(changes).row["pid"]
     for fault, setting, message in [
-        (raises, None, r"function 'f' raised ValueError: bad number 1\s+Traceback.*test_faults.py.*in raises"),
+        (raises, None, r"function 'f' raised ValueError: bad number 1\s+Traceback.*test_faults.py.*in raises\s+raise ValueError"),
         (crashes, None, r"the worker for f ended unexpectedly \(signal: 11.*in crashes"),
         (grows, "'python.worker.memory-limit' = '400 mb'", r"the worker for f used \d+ MiB of memory.*python.worker.memory-limit"),
         (hangs, "'python.worker.timeout' = '6 s'", r"the worker for f made no progress.*python.worker.timeout.*in hangs"),

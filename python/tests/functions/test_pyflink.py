@@ -53,7 +53,7 @@ with weir.connect() as session:
     try:
         session.register_function(udaf(lambda a: a.sum(), result_type="INT", func_type="pandas"), "total")
     except weir.Error as error:
-        print(json.dumps({"rows": result.to_arrow().to_pylist(), "is_real": hasattr(pyflink, "__file__"), "refusal": str(error)}))
+        print(json.dumps({"rows": result.to_arrow().to_pylist(), "is_real": bool(pyflink.__file__), "refusal": str(error)}))
 """
 
 

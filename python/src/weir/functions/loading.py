@@ -53,12 +53,12 @@ def load(import_path: str) -> Function:
 
 def serialize(source: Any) -> bytes:
     """Pickles a function with the globals that it uses. Installed packages are pickled by reference."""
-    import cloudpickle
+    from .pickling import dumps
 
     function = as_function(source)
     try:
         with _by_value(getattr(function.target, "__module__", None)):
-            return b"%s%s\n%s" % (_HEADER, _VERSION.encode(), cloudpickle.dumps(function))
+            return b"%s%s\n%s" % (_HEADER, _VERSION.encode(), dumps(function))
     except (pickle.PicklingError, TypeError, AttributeError, RecursionError) as error:
         raise FunctionError(
             f"cannot pickle function {function.name!r}: {error}; create connections, locks and sessions in an open() method instead of capturing them"

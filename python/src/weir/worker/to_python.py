@@ -1,10 +1,11 @@
-"""Converts a column to Python values, a column at a time. `Array.to_pylist` is slower and loses nanoseconds."""
+"""Converts a column to Python values, a column at a time. `Array.to_pylist` is slow for most types and versions of pyarrow."""
 
 from collections import Counter
 from collections.abc import Iterator
 from datetime import date, datetime, timedelta, timezone
+from importlib.util import find_spec
 from itertools import pairwise, repeat
-from typing import Any
+from typing import Any, cast
 
 import pyarrow as pa
 
@@ -13,6 +14,7 @@ from ..functions.values import NanoDatetime, Row, row_class
 from .columns import BINARIES, FLOATS, INTEGERS, MAPS, STRINGS, TIMESTAMPS, elements, entry_types, numbers, stored_digits
 
 EPOCHS = {"TIMESTAMP": datetime(1970, 1, 1), "TIMESTAMP_LTZ": datetime(1970, 1, 1, tzinfo=timezone.utc)}
+_HAS_NUMPY = find_spec("numpy") is not None
 _EPOCH_DAY = date(1970, 1, 1).toordinal()
 
 
@@ -29,8 +31,8 @@ def _dense(column: pa.Array, sql: SqlType) -> list[Any]:
     name = sql.name
     if name in INTEGERS or name in FLOATS:
         return numbers(column)
-    if name in STRINGS or name in BINARIES:
-        return _strings(column, is_text=name in STRINGS)
+    if _HAS_NUMPY and (name in STRINGS or name in BINARIES):
+        return cast(list[Any], column.to_numpy(zero_copy_only=False).tolist())
     if name in TIMESTAMPS:
         return _timestamps(numbers(column), sql)
     if name == "BOOLEAN":
@@ -49,16 +51,6 @@ def _dense(column: pa.Array, sql: SqlType) -> list[Any]:
         fields = map(to_python, column.flatten(), sql.children)
         return list(map(tuple.__new__, repeat(row_class(sql.names)), zip(*fields, strict=True)))
     return list(column.to_pylist())
-
-
-def _strings(column: pa.Array, is_text: bool) -> list[Any]:
-    _, offset_buffer, data_buffer = column.buffers()
-    offsets = numbers(pa.Array.from_buffers(pa.int32(), len(column) + 1, [None, offset_buffer], offset=column.offset))
-    data = data_buffer.to_pybytes() if data_buffer is not None else b""
-    if is_text and not data.isascii():
-        return [data[start:end].decode() for start, end in pairwise(offsets)]
-    whole = data.decode() if is_text else data
-    return [whole[start:end] for start, end in pairwise(offsets)]
 
 
 def _durations(values: list[int], digits: int) -> Iterator[timedelta]:
