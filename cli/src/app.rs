@@ -7,6 +7,7 @@ mod definition;
 mod deploy;
 mod inspect;
 mod json;
+mod notebook;
 mod progress;
 mod text;
 mod wait;
@@ -18,6 +19,7 @@ pub use args::AppCommand;
 pub async fn run(config: &Config, command: AppCommand) -> anyhow::Result<()> {
     match command {
         AppCommand::Deploy(args) => deploy::run(config, args).await,
+        AppCommand::Import(args) => notebook::import(config, args),
         AppCommand::List(args) => inspect::list(config, args).await,
         AppCommand::Status(args) => inspect::status(config, args).await,
         AppCommand::Logs(args) => inspect::logs(config, args).await,

@@ -17,6 +17,7 @@ use crate::jobs::{
     SAVEPOINT_TIMEOUT, cancel_job, get_job, has_ended, list_jobs, state_name, stop_job, submit_job,
 };
 use crate::listing::{table, time};
+use crate::python::Packer;
 use crate::settings::{self, Preamble};
 use crate::terminal::notice;
 
@@ -27,6 +28,9 @@ pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
         .with_context(|| format!("cannot read the script {}", command.file.display()))?;
     let preamble = Preamble::new(&settings::parse(&command.settings)?);
     let script = preamble.prepend_to(&script);
+    let packer = Packer::new(config, [command.file.as_path()]);
+    let python = packer.bundle(&script, Default::default(), None);
+    let python = python.map_err(|error| preamble.relocate(error))?;
     let mut client = JobClient::new(config, &command.cluster.jobmanager)?;
     let may_be_retry = command.request_id.is_some();
     let request = v1::SubmitJobRequest {
@@ -44,6 +48,7 @@ pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
         }
         .into(),
         job_name: command.name.unwrap_or_default(),
+        python,
     };
     let answer = submit_job(&mut client, request).await;
     let answer = answer.map_err(|error| preamble.relocate(error))?;

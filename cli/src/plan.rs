@@ -11,6 +11,7 @@ use weir_sql::{Environment, SessionDefaults, plan_script_in};
 use crate::args::{OutputFormat, PlanCommand};
 use crate::client::CatalogClient;
 use crate::listing::table;
+use crate::python::Packer;
 use crate::settings;
 use crate::sql::RemoteCatalog;
 
@@ -25,7 +26,12 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
         ),
         ..SessionDefaults::default()
     };
-    let mut environment = Environment::default();
+    let packer = Packer::new(&config, [command.file.as_path()]);
+    let python = packer.bundle(&script, defaults.options.clone(), None)?;
+    let mut environment = Environment {
+        python: python.unwrap_or_default(),
+        ..Environment::default()
+    };
     if !command.jobmanager.is_empty() {
         let client = CatalogClient::new(&config, &command.jobmanager)?;
         environment.catalog = RemoteCatalog::new(client).read().await?;

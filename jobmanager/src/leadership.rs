@@ -140,6 +140,7 @@ impl Leadership {
                 leader.clean(&record.job_id);
             }
         }
+        crate::artifacts::adopt(&leader);
         leader.spawn(Arc::clone(&leader).watch_leases());
         leader.spawn(membership::keep(Arc::clone(&leader)));
         leader.spawn(supervise::task_managers(Arc::clone(&leader)));

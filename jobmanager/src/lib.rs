@@ -8,6 +8,7 @@
 mod alignment;
 mod api;
 mod applications;
+mod artifacts;
 mod autoscaling;
 mod catalog;
 pub mod checkpoint;

@@ -15,6 +15,8 @@ use crate::args::{ClusterCommand, parallelism};
 pub enum AppCommand {
     /// Create or update an application, start it and wait until it runs.
     Deploy(DeployArgs),
+    /// Convert a Zeppelin note of MSF Studio (.zpln) to a Jupyter notebook.
+    Import(ImportArgs),
     /// List the applications with their status and health.
     List(ClusterCommand),
     /// Show an application's status, health, checkpoints and snapshots.
@@ -93,7 +95,7 @@ impl RestoreArgs {
                 (Kind::Savepoint, path.to_string_lossy().into_owned())
             }
             _ if self.no_state => (Kind::None, String::new()),
-            _ => (Kind::Latest, String::new()),
+            _ => (Kind::Unspecified, String::new()),
         };
         Ok(v1::Restore {
             kind: kind.into(),
@@ -105,8 +107,8 @@ impl RestoreArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct DeployArgs {
-    /// Application file (YAML) or SQL script. A script replaces only the code of an existing
-    /// application.
+    /// Application file (YAML), SQL script or notebook (.ipynb, .zpln). A script or notebook
+    /// replaces only the code of an existing application.
     #[arg(value_hint = FilePath)]
     pub file: PathBuf,
     #[command(flatten)]
@@ -123,6 +125,19 @@ pub struct DeployArgs {
     pub wait: WaitArgs,
     #[command(flatten)]
     pub cluster: ClusterCommand,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct ImportArgs {
+    /// Zeppelin note (.zpln or note.json).
+    #[arg(value_hint = FilePath)]
+    pub note: PathBuf,
+    /// The notebook to write. Default: the note's path with the extension .ipynb.
+    #[arg(short, long, value_name = "FILE", value_hint = FilePath)]
+    pub output: Option<PathBuf>,
+    /// Overwrite the notebook if it exists.
+    #[arg(long)]
+    pub force: bool,
 }
 
 #[derive(Debug, Clone, Default, Args)]

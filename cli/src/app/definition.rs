@@ -7,13 +7,22 @@ use weir_application::spec::{
     ApplicationFile, CHECKPOINT_INTERVAL_SETTING, PARALLELISM_SETTING, SpecError, check_code_kind,
     check_name,
 };
+use weir_common::config::Config;
 use weir_common::limits::SQL_SCRIPT_BYTES;
 use weir_common::text;
 use weir_proto::v1;
 use weir_sql::options::current_key;
 
 use super::args::Overrides;
+use super::notebook::{Notebook, is_notebook};
+use crate::python::Packer;
 use crate::settings;
+
+const PYTHON_CODE_SETTINGS: [&str; 3] = [
+    "python.files",
+    "python.requirements",
+    "python.client.executable",
+];
 
 pub struct Definition {
     path: PathBuf,
@@ -22,11 +31,13 @@ pub struct Definition {
     file: ApplicationFile,
     /// The text of a script that has been read already.
     script: Option<String>,
+    /// What `script` was converted from.
+    notebook: Option<Notebook>,
     overrides: Overrides,
 }
 
 impl Definition {
-    pub fn read(path: &Path, overrides: Overrides) -> anyhow::Result<Self> {
+    pub fn read(config: &Config, path: &Path, overrides: Overrides) -> anyhow::Result<Self> {
         let location = path.to_string_lossy();
         check_code_kind(&location).map_err(|error| anyhow!(error.message))?;
         let mut definition = Self {
@@ -34,13 +45,18 @@ impl Definition {
             yaml: None,
             file: ApplicationFile::default(),
             script: None,
+            notebook: None,
             overrides,
         };
         let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
         let is_yaml = ["yaml", "yml", "json"].iter().any(|it| extension == *it);
         if is_remote(&location) {
             anyhow::ensure!(!is_yaml, "{location}: an application file must be local");
+            anyhow::ensure!(!is_notebook(path), "{location}: a notebook must be local");
             return Ok(definition);
+        }
+        if is_notebook(path) {
+            return definition.with_notebook(config, path);
         }
         let content = text::read(path).with_context(|| format!("cannot read {location}"))?;
         match ApplicationFile::from_yaml(&content) {
@@ -48,7 +64,48 @@ impl Definition {
             Err(error) if is_yaml => return Err(definition.at_line(&error)),
             Err(_) => definition.script = Some(content),
         }
-        Ok(definition)
+        match definition.script_path().filter(|it| is_notebook(it)) {
+            Some(code) if is_remote(&code.to_string_lossy()) => {
+                Err(definition.locate(SpecError::new(&["code"], "a notebook must be local")))
+            }
+            Some(code) => definition.with_notebook(config, &code),
+            None => Ok(definition),
+        }
+    }
+
+    fn with_notebook(mut self, config: &Config, path: &Path) -> anyhow::Result<Self> {
+        let notebook = Notebook::convert(config, path)?;
+        (self.script, self.notebook) = (Some(notebook.script()), Some(notebook));
+        Ok(self)
+    }
+
+    pub fn notebook(&self) -> Option<&Notebook> {
+        self.notebook.as_ref()
+    }
+
+    /// The signatures and the code of the script's Python functions, if it has any.
+    pub fn python(
+        &self,
+        config: &Config,
+        spec: &v1::ApplicationSpec,
+    ) -> anyhow::Result<Option<v1::PythonBundle>> {
+        let script = String::from_utf8(self.code()?)?;
+        let script_path = self.script_path();
+        let files = script_path
+            .as_deref()
+            .into_iter()
+            .chain([self.path.as_path()]);
+        let functions = self.notebook().map(Notebook::functions).unwrap_or_default();
+        let packer = Packer::new(config, files).with_notebook(functions);
+        // The job manager reports mistakes in the other settings, with their field.
+        let mut options = spec.settings.clone();
+        options.retain(|key, _| PYTHON_CODE_SETTINGS.contains(&key.as_str()));
+        let groups = spec.properties.iter();
+        let properties: weir_sql::Properties = groups
+            .map(|(name, group)| (name.clone(), group.values.clone()))
+            .collect();
+        let bundle = packer.bundle(&script, options, Some(&properties));
+        bundle.map_err(|error| self.explain(error))
     }
 
     pub fn is_script(&self) -> bool {
@@ -113,6 +170,9 @@ impl Definition {
     pub fn explain(&self, refusal: anyhow::Error) -> anyhow::Error {
         let message = refusal.to_string();
         if message.starts_with("line ") {
+            if let Some(notebook) = &self.notebook {
+                return notebook.relocate(&message);
+            }
             return match self.script_path() {
                 Some(path) => anyhow!("{}: {message}", path.display()),
                 None => self.locate(SpecError::new(&["sql"], message)),

@@ -15,7 +15,10 @@ use crate::args::OutputFormat;
 use crate::terminal::notice;
 
 pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
-    let mut definition = Definition::read(&args.file, args.overrides)?;
+    let mut definition = Definition::read(config, &args.file, args.overrides)?;
+    if let Some(notebook) = definition.notebook() {
+        notebook.list_skipped();
+    }
     let mut api = Api::new(config, &args.cluster)?;
     let expected_version = match definition.is_script() {
         true => inherit(&mut api, &mut definition).await?,
@@ -25,6 +28,7 @@ pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
     let name = spec.name.clone();
     let request = v1::DeployApplicationRequest {
         request_id: request_id(),
+        python: definition.python(config, &spec)?,
         spec: Some(spec),
         code: definition.code()?,
         dry_run: args.dry_run,
@@ -36,7 +40,10 @@ pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
     let response = api.deploy_application(request).await;
     let response = response.map_err(|error| definition.explain(error))?;
     text::warn(&response.warnings);
-    let fields = json::deployment(&name, &response, args.dry_run);
+    let mut fields = json::deployment(&name, &response, args.dry_run);
+    if let Some(notebook) = definition.notebook() {
+        fields["skipped"] = notebook.skipped().clone();
+    }
     let format = args.cluster.format;
     if args.dry_run {
         match format {
@@ -63,7 +70,7 @@ async fn inherit(api: &mut Api, definition: &mut Definition) -> anyhow::Result<u
     definition.spec()?;
     definition.code()?;
     let version = match api.application(&blank.name).await {
-        Ok(response) => response.version.unwrap_or_default(),
+        Ok(response) => target_version(api, &blank.name, response).await?,
         Err(error) if is_not_found(&error) => return Ok(0),
         Err(error) => return Err(error),
     };
@@ -79,6 +86,25 @@ async fn inherit(api: &mut Api, definition: &mut Definition) -> anyhow::Result<u
     }
     definition.inherit(&spec);
     Ok(version.number)
+}
+
+/// The version that is being deployed, or else the current one.
+async fn target_version(
+    api: &mut Api,
+    name: &str,
+    response: v1::GetApplicationResponse,
+) -> anyhow::Result<v1::ApplicationVersion> {
+    let current = response.version.unwrap_or_default();
+    let in_progress = v1::application_operation::Status::InProgress;
+    let operation = response.operation.filter(|it| it.status() == in_progress);
+    let target = operation.map_or(0, |it| it.to_version);
+    if target == 0 || target == current.number {
+        return Ok(current);
+    }
+    let name = name.to_owned();
+    let history = api.get_history(v1::GetHistoryRequest { name }).await?;
+    let mut versions = history.versions.into_iter();
+    Ok(versions.find(|it| it.number == target).unwrap_or(current))
 }
 
 fn announce(name: &str, response: &v1::DeployApplicationResponse) {

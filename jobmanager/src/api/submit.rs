@@ -22,7 +22,7 @@ use crate::error::propose_status;
 use crate::leadership::Leadership;
 use crate::meta::{Outcome, version};
 use crate::parallelism::Rescale;
-use crate::{catalog, job_paths, validate};
+use crate::{artifacts, catalog, job_paths, validate};
 
 /// Shorter than the time for which clients wait for a submission.
 const WRITE_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
@@ -57,7 +57,11 @@ pub async fn submit(
     }
     check_savepoint(leader, &graphs, &recovery).await?;
     check_checkpoint_directories(&graphs, &leader.s3).await?;
-    enter(leader, request_id, &digest, recovery.new_jobs(graphs)).await
+    let mut jobs = recovery.new_jobs(graphs);
+    for job in &mut jobs {
+        artifacts::store(leader, job).await?;
+    }
+    enter(leader, request_id, &digest, jobs).await
 }
 
 async fn plan(
@@ -66,7 +70,15 @@ async fn plan(
     request: v1::SubmitJobRequest,
 ) -> Result<(Vec<v1::JobGraph>, Recovery), Status> {
     let mut recovery = Recovery::of_request(&request);
-    let mut graphs = graphs(leader, job_defaults, request.program, request.parallelism).await?;
+    let python = request.python.unwrap_or_default();
+    let mut graphs = graphs(
+        leader,
+        job_defaults,
+        request.program,
+        python,
+        request.parallelism,
+    )
+    .await?;
     if !request.job_name.is_empty() {
         let [graph] = graphs.as_mut_slice() else {
             return Err(Status::invalid_argument(format!(
@@ -179,6 +191,7 @@ async fn graphs(
     leader: &Leadership,
     job_defaults: &BTreeMap<String, String>,
     program: Option<Program>,
+    python: v1::PythonBundle,
     parallelism: u32,
 ) -> Result<Vec<v1::JobGraph>, Status> {
     match program {
@@ -206,7 +219,16 @@ async fn graphs(
                 default_parallelism: parallelism,
                 options: job_defaults.clone(),
             };
-            let plan = move |environment| weir_sql::plan_script_in(&script, defaults, environment);
+            let plan = move |environment: Environment| {
+                weir_sql::plan_script_in(
+                    &script,
+                    defaults,
+                    Environment {
+                        python,
+                        ..environment
+                    },
+                )
+            };
             plan_in_background(leader, plan).await
         }
     }

@@ -51,11 +51,15 @@ pub(super) async fn graph(
             })?;
     }
     let directory = &record.state().directory;
+    if let Some(environment) = &mut graph.python {
+        environment.location = layout::versions(directory);
+    }
     let checkpoint = graph.checkpoint.get_or_insert_default();
     checkpoint.directory = layout::checkpoints(directory);
     checkpoint.savepoint_directory = layout::snapshots(directory);
     // With this, a cancellation first completes the commit of the last checkpoint.
     checkpoint.set_retention(v1::CheckpointRetention::OnCancellation);
+    super::inherit_allowances(leader, &record, number, restore, &mut graph).await?;
     check_state(leader, name, &graph, restore).await?;
     Ok(graph)
 }

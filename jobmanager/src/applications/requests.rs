@@ -23,6 +23,8 @@ const CONFLICTS_MAX: u32 = 50;
 pub struct Artifacts {
     pub code: Bytes,
     pub plan: v1::JobGraph,
+    /// The Python artifacts that the plan refers to.
+    pub files: Vec<Bytes>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -158,13 +160,13 @@ fn hash_artifacts(
     let Some(version) = &mut deploy.version else {
         return Ok(Vec::new());
     };
-    let Some(Artifacts { code, plan }) = artifacts else {
+    let Some(Artifacts { code, plan, files }) = artifacts else {
         return Err(Refusal::Invalid("the new version has no code".to_owned()));
     };
     let plan = Bytes::from(plan.encode_to_vec());
     version.code_sha256 = storage::sha256(&code);
     version.plan_sha256 = storage::sha256(&plan);
-    Ok(vec![code, plan])
+    Ok([vec![code, plan], files].concat())
 }
 
 /// The record of an application that does not exist yet.

@@ -116,9 +116,13 @@ pub(super) async fn store_version(
     number: u64,
     files: &[Bytes],
 ) -> Result<(), StorageError> {
-    let url = layout::version(directory, number);
+    store_files(s3, &layout::version(directory, number), files).await
+}
+
+/// Stores files in a directory under their hashes.
+pub async fn store_files(s3: &S3Config, url: &str, files: &[Bytes]) -> Result<(), StorageError> {
     let write = async {
-        let store = Store::open(&url, s3)?;
+        let store = Store::open(url, s3)?;
         for content in files {
             store.put(&sha256(content), content.clone()).await?;
         }
@@ -127,7 +131,7 @@ pub(super) async fn store_version(
     let written = tokio::time::timeout(WRITE_TIMEOUT, write).await;
     let timed_out = || SnapshotError::Timeout {
         action: "write",
-        url: url.clone(),
+        url: url.to_owned(),
         seconds: WRITE_TIMEOUT.as_secs(),
     };
     let written = written.unwrap_or_else(|_| Err(timed_out()));
@@ -164,7 +168,7 @@ async fn load(store: &Store, hash: &str) -> Result<Bytes, SnapshotError> {
 }
 
 /// Deletes a directory with all its content. An absent one is no error.
-pub(super) async fn remove(s3: &S3Config, url: &str) -> Result<(), StorageError> {
+pub async fn remove(s3: &S3Config, url: &str) -> Result<(), StorageError> {
     let store = Store::open(url, s3)?;
     if let Some(folder) = store.local_folder() {
         return match tokio::fs::remove_dir_all(folder).await {

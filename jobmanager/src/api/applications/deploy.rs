@@ -27,6 +27,7 @@ struct Comparison {
 /// A deployment that has passed all checks.
 struct Checked {
     plan: Plan,
+    files: Vec<bytes::Bytes>,
     restore: v1::Restore,
     comparison: Comparison,
     effects: Vec<v1::StateEffect>,
@@ -49,7 +50,8 @@ pub async fn deploy(
     }
     let warning = check_preconditions(call, record, &request)?;
     let restore = request.restore.unwrap_or_default();
-    let checked = check(leader, record, &spec, &script, restore).await?;
+    let python = request.python.unwrap_or_default();
+    let checked = check(leader, record, &spec, &script, &python, restore).await?;
     let is_new = checked.comparison.change != Change::None;
     let restarts = !is_latest(&checked.restore) && record.is_some_and(|it| it.state().job_active);
     let change = if restarts {
@@ -82,6 +84,7 @@ pub async fn deploy(
     let artifacts = is_new.then(|| Artifacts {
         code: script.into(),
         plan: checked.plan.graph,
+        files: checked.files,
     });
     let request = call.request(Command::Deploy(Box::new(deploy)));
     response.operation = applications::deploy(leader, &call.name, request, artifacts).await?;
@@ -101,6 +104,7 @@ async fn check(
     record: Option<&v1::ApplicationRecord>,
     spec: &v1::ApplicationSpec,
     script: &str,
+    python: &v1::PythonBundle,
     restore: v1::Restore,
 ) -> Result<Checked, Status> {
     check_isolation(leader, spec)?;
@@ -109,9 +113,10 @@ async fn check(
         leader,
         spec,
         script,
+        python,
         key_groups: state.as_ref().map(State::key_groups),
     };
-    let plan = candidate.plan().await?;
+    let (plan, files) = candidate.plan().await?;
     let restore = with_settings(restore, &plan.graph);
     let comparison = compare(&candidate, &plan, record).await?;
     if let Some(state) = &mut state {
@@ -126,6 +131,7 @@ async fn check(
     }
     Ok(Checked {
         plan,
+        files,
         restore,
         comparison,
         effects,
@@ -145,7 +151,9 @@ fn check_preconditions(
             "owner: must not be longer than {OWNER_BYTES_MAX} bytes"
         )));
     }
-    let current = record.map_or(0, |it| it.state().version);
+    let current = record
+        .and_then(RecordExt::target_version)
+        .map_or(0, |it| it.number);
     let expected = request.expected_version;
     if expected != 0 && expected != current {
         return Err(Status::aborted(format!(

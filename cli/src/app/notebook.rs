@@ -1,0 +1,92 @@
+//! Notebooks as application code, and `weir app import`. The Python package does the conversions.
+
+use std::io::{Write, stdout};
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+use serde_json::{Value, json};
+use weir_common::config::Config;
+
+use super::args::ImportArgs;
+use super::text::wrapped;
+use crate::python::{Tool, items, text};
+use crate::terminal::notice;
+
+/// A Jupyter notebook or a Zeppelin note, converted to a script.
+pub struct Notebook {
+    path: PathBuf,
+    converted: Value,
+}
+
+pub fn is_notebook(path: &Path) -> bool {
+    let extension = path.extension().unwrap_or_default();
+    extension.eq_ignore_ascii_case("ipynb") || extension.eq_ignore_ascii_case("zpln")
+}
+
+impl Notebook {
+    pub fn convert(config: &Config, path: &Path) -> anyhow::Result<Self> {
+        let request = json!({ "command": "convert", "path": path.to_string_lossy() });
+        Ok(Self {
+            path: path.to_owned(),
+            converted: Tool::new(config).call(&request)?,
+        })
+    }
+
+    pub fn script(&self) -> String {
+        text(&self.converted["script"])
+    }
+
+    /// The Python code that the script's functions need. Null if there is none.
+    pub fn functions(&self) -> Value {
+        self.converted["functions"].clone()
+    }
+
+    /// Objects with the keys `cell`, `line`, `text` and `reason`.
+    pub fn skipped(&self) -> &Value {
+        &self.converted["skipped"]
+    }
+
+    pub fn list_skipped(&self) {
+        let skipped = items(self.skipped());
+        if !skipped.is_empty() {
+            notice(&format!("Skipped in {}:", self.path.display()));
+        }
+        for item in skipped {
+            let place = match item["line"].as_u64() {
+                Some(line) => format!("cell {}, line {line}", item["cell"]),
+                None => format!("cell {}", item["cell"]),
+            };
+            let (reason, start) = (text(&item["reason"]), text(&item["text"]));
+            notice(&format!("  {place}: {reason}: {start}"));
+        }
+    }
+
+    /// Replaces the script's line number at the start of a planner error with the cell and its line.
+    pub fn relocate(&self, message: &str) -> anyhow::Error {
+        let relocated = message.strip_prefix("line ").and_then(|rest| {
+            let (line, rest) = rest.split_at(rest.find(|ch: char| !ch.is_ascii_digit())?);
+            let origins = items(&self.converted["origins"]);
+            let index = line.parse::<usize>().ok()?.checked_sub(1)?;
+            let origin = origins.get(index).or(origins.last())?;
+            Some(format!("cell {}, line {}{rest}", origin[0], origin[1]))
+        });
+        let message = relocated.as_deref().unwrap_or(message);
+        anyhow!("{}: {message}", self.path.display())
+    }
+}
+
+pub fn import(config: &Config, args: ImportArgs) -> anyhow::Result<()> {
+    let output = args
+        .output
+        .unwrap_or_else(|| args.note.with_extension("ipynb"));
+    let answer = Tool::new(config).call(&json!({
+        "command": "import",
+        "path": args.note.to_string_lossy(),
+        "output": output.to_string_lossy(),
+        "force": args.force,
+    }))?;
+    for warning in items(&answer["warnings"]) {
+        notice(&wrapped(&format!("warning: {}", text(warning))));
+    }
+    Ok(writeln!(stdout(), "{}", output.display())?)
+}

@@ -1,0 +1,86 @@
+"""Packs 'python.files' into archives whose hash depends only on the files' names and content."""
+
+import hashlib
+import os
+import shutil
+import stat
+import zipfile
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+from . import DeployError
+from .install import FILES_MAX, UNPACKED_BYTES_MAX
+
+# A request to the job manager carries all artifacts, and is limited to 64 MiB.
+PACKED_BYTES_MAX = 48 << 20
+
+_ARCHIVES = (".zip", ".whl", ".egg")
+
+
+def pack_files(paths: Sequence[Path], output: Path) -> list[Path]:
+    """One archive per entry of the module search path. Single files share one, so that a module finds its data files."""
+    entries: list[Path | dict[str, Path]] = []
+    single: dict[str, Path] = {}
+    for path in paths:
+        if path.is_dir():
+            is_package = (path / "__init__.py").is_file() and path.name not in ("", "..")
+            entries.append(dict(_walk(path, f"{path.name}/" if is_package else "")))
+        elif not path.is_file():
+            raise DeployError(f"'python.files': {path} does not exist; paths are relative to the script or the application file")
+        elif path.suffix.lower() in _ARCHIVES:
+            entries.append(path)
+        else:
+            if not single:
+                entries.append(single)
+            if not single.setdefault(path.name, path).samefile(path):
+                raise DeployError(f"'python.files': {single[path.name]} and {path} have the same name; list their directory instead")
+    return [entry if isinstance(entry, Path) else _write(entry, output / f"files-{number}.zip") for number, entry in enumerate(entries, 1)]
+
+
+def _walk(root: Path, prefix: str) -> Iterator[tuple[str, Path]]:
+    """Leaves out hidden files, bytecode caches, virtual environments and notebooks."""
+
+    def fail(error: OSError) -> None:
+        raise error
+
+    count = 0
+    for directory, children, names in os.walk(root, followlinks=True, onerror=fail):
+        children[:] = [name for name in children if name[0] != "." and name != "__pycache__" and not Path(directory, name, "pyvenv.cfg").exists()]
+        paths = [Path(directory, name) for name in names if name[0] != "." and not name.endswith(".ipynb")]
+        count += len(paths) + 1
+        if count > FILES_MAX:
+            raise DeployError(f"'python.files': {root} has more than {FILES_MAX} files; list libraries in 'python.requirements'")
+        yield from ((prefix + path.relative_to(root).as_posix(), path) for path in paths if path.is_file())
+
+
+def _write(members: Mapping[str, Path], archive: Path) -> Path:
+    if sum(path.stat().st_size for path in members.values()) > UNPACKED_BYTES_MAX:
+        raise DeployError(f"'python.files' has more than {UNPACKED_BYTES_MAX >> 30} GiB; {_largest(list(members.values()))}")
+    with zipfile.ZipFile(archive, "w") as target:
+        for name, path in sorted(members.items()):
+            member = zipfile.ZipInfo(name)
+            member.compress_type = zipfile.ZIP_DEFLATED
+            member.external_attr = (stat.S_IFREG | (0o755 if path.stat().st_mode & stat.S_IXUSR else 0o644)) << 16
+            with path.open("rb") as content, target.open(member, "w") as file:
+                shutil.copyfileobj(content, file)
+    if archive.stat().st_size > PACKED_BYTES_MAX:
+        raise _too_large(list(members.values()))
+    return archive
+
+
+def check_size(paths: Sequence[Path]) -> None:
+    if sum(path.stat().st_size for path in paths) > PACKED_BYTES_MAX:
+        raise _too_large(paths)
+
+
+def _too_large(paths: Sequence[Path]) -> DeployError:
+    advice = "install large packages from an index, and read large data from shared storage"
+    return DeployError(f"the Python files and packages take more than {PACKED_BYTES_MAX >> 20} MiB when compressed; {_largest(paths)}; {advice}")
+
+
+def _largest(paths: Sequence[Path]) -> str:
+    return f"the largest is {max(paths, key=lambda path: path.stat().st_size)}"
+
+
+def artifact(path: Path) -> dict[str, str]:
+    return {"name": path.name, "path": str(path), "sha256": hashlib.sha256(path.read_bytes()).hexdigest()}

@@ -1,0 +1,152 @@
+"""Finds a notebook's functions, and the statements that they depend on."""
+
+import ast
+import builtins
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from . import DeployError
+from .statements import Statement
+
+_DECORATORS = {"udf", "udtf", "udaf", "udtaf"}
+_INTERACTIVE = re.compile(r"\b(weir\.connect|weir\.notebook\.\w+|get_ipython|input)\(")
+_REGISTRATIONS = ("register_function", "create_temporary_function", "create_temporary_system_function")
+
+
+@dataclass(frozen=True)
+class Function:
+    # The name in SQL, and the variable that holds it.
+    name: str
+    variable: str
+    statement: Statement
+
+
+def registration(node: ast.stmt) -> tuple[ast.expr, str | None] | None:
+    """The function and the name in `session.register_function(f, "name")`, or in PyFlink's equivalents."""
+    if not (isinstance(node, ast.Expr) and isinstance(call := node.value, ast.Call) and _last_name(call.func) in _REGISTRATIONS):
+        return None
+    arguments = [*call.args, *(keyword.value for keyword in call.keywords)]
+    names = [text for argument in arguments if (text := literal(argument)) is not None]
+    functions = [argument for argument in arguments if literal(argument) is None]
+    return (functions[0], names[0] if names else None) if len(functions) == 1 else None
+
+
+def literal(node: ast.expr) -> str | None:
+    return node.value if isinstance(node, ast.Constant) and isinstance(node.value, str) else None
+
+
+def _last_name(node: ast.expr) -> str | None:
+    while isinstance(node, ast.Call):
+        node = node.func
+    return node.attr if isinstance(node, ast.Attribute) else node.id if isinstance(node, ast.Name) else None
+
+
+def declared_functions(statements: Sequence[Statement]) -> dict[str, Function]:
+    """By their upper-case name in SQL. A later definition replaces an earlier one."""
+    decorators = set(_DECORATORS)
+    functions: dict[str, Function] = {}
+    for statement in statements:
+        if isinstance(statement.node, ast.ImportFrom):
+            decorators |= {alias.asname for alias in statement.node.names if alias.asname and alias.name in _DECORATORS}
+        functions.update({function.name.upper(): function for function in _declared_by(statement, decorators)})
+    return functions
+
+
+def _declared_by(statement: Statement, decorators: set[str]) -> Iterator[Function]:
+    node = statement.node
+    if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+        variable, calls = node.name, node.decorator_list
+    elif isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Name) and isinstance(node.value, ast.Call):
+        variable, calls = node.targets[0].id, [node.value]
+    else:
+        return
+    for call in calls:
+        if _last_name(call) in decorators:
+            keywords = [keyword for part in ast.walk(call) if isinstance(part, ast.Call) and _last_name(part) in decorators for keyword in part.keywords]
+            names = [name for keyword in keywords if keyword.arg == "name" and (name := literal(keyword.value))]
+            wrapped = (
+                [argument.id for argument in call.args[:1] if isinstance(argument, ast.Name)]
+                if isinstance(call, ast.Call) and isinstance(node, ast.Assign)
+                else []
+            )
+            yield from (Function(name, variable, statement) for name in names or [variable, *wrapped])
+
+
+class Slicer:
+    """Answers for the namespace as it is after `statements` have run in order."""
+
+    def __init__(self, statements: Sequence[Statement]) -> None:
+        self._statements = statements
+        self._changes: list[set[str]] = []
+        definitions: dict[str, Statement] = {}
+        for statement in statements:
+            self._changes.append(_changes(statement, definitions))
+            definitions.update(dict.fromkeys(statement.binds, statement))
+
+    def needed_by(self, function: Function) -> set[Statement]:
+        """Raises DeployError if the function depends on something that only a running notebook has."""
+        end = len(self._statements)
+        needed = {statement for statement in self._statements if isinstance(statement.node, ast.ImportFrom) and statement.node.module == "__future__"}
+        # A name, the position at which it is read, and the statement that reads it.
+        pending = [(function.variable, end, function.statement)]
+        seen = set()
+        while pending:
+            name, position, reader = pending.pop()
+            if (name, position) in seen:
+                continue
+            seen.add((name, position))
+            for index in self._writers(name, position) or self._fallback(name, function, reader):
+                statement = self._statements[index]
+                _check_deployable(statement, function)
+                needed.add(statement)
+                pending += [(read, index, statement) for read in statement.reads | statement.reads_later]
+                pending += [(read, when, statement) for read in statement.reads_later for when in (position, end)]
+        return needed
+
+    def _writers(self, name: str, position: int) -> list[int]:
+        writers = []
+        for index in reversed(range(position)):
+            statement = self._statements[index]
+            if name in self._changes[index]:
+                writers.append(index)
+                if name in statement.binds and statement.always_binds:
+                    break
+        return writers
+
+    def _fallback(self, name: str, function: Function, reader: Statement) -> list[int]:
+        """For a name that nothing has assigned yet."""
+        stars = [index for index, it in enumerate(self._statements) if isinstance(it.node, ast.ImportFrom) and it.node.names[0].name == "*"]
+        if stars or hasattr(builtins, name) or name.startswith("__") or any(name in it.binds | it.binds_later for it in self._statements):
+            return stars
+        raise DeployError(f"{reader.place}: function '{function.name}' needs '{name}', which no Python cell before the INSERT defines")
+
+
+def _changes(statement: Statement, definitions: dict[str, Statement]) -> set[str]:
+    """Includes what the notebook's own functions change when the statement calls them."""
+    changes = statement.binds | statement.mutates
+    # `os.remove(...)` changes no module, and `client.send(...)` in a later cell is an experiment.
+    objects = {name: definition for name, definition in definitions.items() if not definition.is_import}
+    changes |= statement.updates & objects.keys()
+    changes |= {name for name in statement.touches if name in objects and objects[name].cell == statement.cell}
+    if isinstance(statement.node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+        return changes
+    calls = [node for node in ast.walk(statement.node) if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)]
+    pending, seen = [name for call in calls if (name := _last_name(call.func))], set()
+    while pending:
+        callee = definitions.get(pending.pop())
+        if callee is None or callee in seen or any(_declared_by(callee, _DECORATORS)):
+            continue
+        seen.add(callee)
+        changes |= callee.binds_later | (callee.mutates_later & objects.keys())
+        if callee.mutates_arguments:
+            changes |= {argument.id for call in calls for argument in call.args if isinstance(argument, ast.Name)}
+        pending += callee.reads_later
+    return changes
+
+
+def _check_deployable(statement: Statement, function: Function) -> None:
+    for node in ast.walk(statement.node):
+        if isinstance(node, ast.Call) and _INTERACTIVE.match(f"{ast.unparse(node.func)}("):
+            advice = "an application has no session, query results, magics or input, so use a constant, or a file in 'python.files'"
+            raise DeployError(f"cell {statement.cell}, line {node.lineno}: function '{function.name}' depends on this line; {advice}")

@@ -1,0 +1,64 @@
+"""Answers one JSON request of the `weir` binary, from standard input to standard output."""
+
+import json
+import sys
+from pathlib import Path
+from typing import Any
+
+from . import DeployError
+from .describe import describe
+from .install import unpack
+from .pack import artifact, check_size, pack_files
+from .requirements import Requirements, read_requirements
+from .runtime import MODULE
+
+
+def _pack(request: dict[str, Any]) -> dict[str, Any]:
+    output = Path(request["output"]).absolute()
+    paths = [_local(path, "python.files") for path in request["files"]]
+    if notebook := request["notebook"]:
+        module = output / f"{MODULE}.py"
+        module.write_text(notebook["source"], encoding="utf-8")
+        paths += [*map(Path, notebook["files"]), module]
+    requirements = Requirements()
+    if request["requirements"]:
+        cache = request["requirements_cache"] and _local(request["requirements_cache"], "python.requirements")
+        requirements = read_requirements(_local(request["requirements"], "python.requirements"), cache)
+    archives, packages = pack_files(paths, output), list(requirements.packages.values())
+    check_size([*archives, *packages])
+    # Unpacking finds a bad archive before a task manager does.
+    search_path = [output / f"path-{number}" for number in range(len(archives))]
+    for archive, directory in zip(archives, search_path, strict=True):
+        directory.mkdir()
+        unpack(archive, directory)
+    return {
+        "files": [artifact(path) for path in archives],
+        "packages": [artifact(path) for path in packages],
+        "requirements": requirements.text,
+        "functions": describe(request["import_paths"], search_path, requirements, output) if request["import_paths"] else {},
+    }
+
+
+def _local(path: str, setting: str) -> Path:
+    if "://" in path:
+        raise DeployError(f"'{setting}': {path} is a URL, but only local files are supported; download it first")
+    return Path(path)
+
+
+def _answer(request: dict[str, Any]) -> dict[str, Any]:
+    if request["command"] == "pack":
+        return _pack(request)
+    # A session packs for every job, and does not need these modules.
+    from . import convert, zeppelin
+
+    if request["command"] == "convert":
+        return convert.convert(Path(request["path"]))
+    return {"warnings": zeppelin.import_note(Path(request["path"]), Path(request["output"]), overwrite=request["force"])}
+
+
+def main() -> None:
+    try:
+        answer = _answer(json.load(sys.stdin.buffer))
+    except (DeployError, OSError) as error:
+        answer = {"error": str(error)}
+    json.dump(answer, sys.stdout)

@@ -1,0 +1,127 @@
+"""Which parts of a notebook are deployed. No service runs."""
+
+import json
+import traceback
+from pathlib import Path
+
+import pytest
+from deploy.files import write_notebook
+
+from weir.deploy import DeployError
+from weir.deploy.convert import convert
+
+INSERT = "%%sql\nINSERT INTO t SELECT f(id) FROM s"
+FUNCTION = "import weir\n@weir.udf\ndef f(x: int) -> int:\n    return x * RATE"
+EXPLORATION = "raise RuntimeError('an exploratory cell was executed')"
+
+
+def load(tmp_path: Path, *cells: str) -> dict:
+    """The namespace of the deployed module."""
+    namespace = {"__name__": "weir_notebook", "__file__": str(tmp_path / "weir_notebook.py")}
+    exec(convert(write_notebook(tmp_path / "n.ipynb", *cells))["functions"]["source"], namespace)
+    return namespace
+
+
+@pytest.mark.parametrize(
+    ("cells", "rate"),
+    [
+        (["RATE = 2", FUNCTION], 2),
+        ([FUNCTION, "RATE = 2", "RATE += 1"], 3),
+        (["RATE = undefined", "RATE = 2", FUNCTION], 2),
+        (["a = 2; b = undefined; RATE = a * 2", "a = undefined", FUNCTION], 4),
+        (["for n in undefined: pass", "RATE = 0\nfor n in range(4):\n    RATE += n", FUNCTION], 6),
+        (["T = {}", "T['a'] = 1", "T.update(b=2)", "RATE = sum([x for x in T.values()])", "x = undefined", FUNCTION], 3),
+        (["T = []\ndef fill():\n    T.append(5)", "fill()", "RATE = T[0]", FUNCTION], 5),
+        (["T = []\ndef fill(into):\n    into.append(5)", "fill(T)", "RATE = T[0]", FUNCTION], 5),
+        (["from math import *", "%matplotlib inline\n!ls\nRATE = floor(pi)\nRATE?", FUNCTION], 3),
+        (["%%time\nRATE = 7", FUNCTION], 7),
+        (["import os, pathlib\nP = pathlib.Path('absent')", "os.remove('absent')\nP.unlink()", "RATE = len(os.fspath(P))", FUNCTION], 6),
+        (
+            ["import os.path", "import os", "try:\n    import absent_module as m\nexcept ImportError:\n    m = None\nRATE = 1 if m else len(os.sep)", FUNCTION],
+            1,
+        ),
+    ],
+)
+def test_a_function_gets_the_values_that_it_has_at_the_insert(tmp_path, cells, rate):
+    namespace = load(tmp_path, EXPLORATION, *cells, EXPLORATION, INSERT, "RATE = 100")
+    assert namespace["RATE"] == rate
+    assert "f" in namespace
+
+
+def test_a_traceback_names_the_cell_and_line(tmp_path):
+    with pytest.raises(ZeroDivisionError) as raised:
+        load(tmp_path, FUNCTION, "print(1)\n\nRATE = 1 // 0", INSERT)
+    frame = traceback.extract_tb(raised.value.__traceback__)[-1]
+    assert (frame.filename, frame.lineno, frame.line) == ("cell 2", 3, "RATE = 1 // 0")
+
+
+def test_statements_are_split_and_skipped_with_their_position(tmp_path):
+    first = "%%sql --chart bar\nCREATE VIEW v AS SELECT ';' AS `a;b` -- ; it's\n;\nSELECT 1; SHOW TABLES"
+    statement_set = "%%sql\n/* ; */ EXECUTE STATEMENT SET BEGIN\nINSERT INTO t SELECT CASE WHEN a THEN 1 END;\nEND"
+    converted = convert(
+        write_notebook(tmp_path / "n.ipynb", first, "session.sql('SET \\'a\\' = \\'b\\'')", statement_set, "%%sql\nDROP VIEW v", "%%bash\nls", "df.plot()")
+    )
+    assert [line.strip() for line in converted["script"].splitlines()] == [
+        "CREATE VIEW v AS SELECT ';' AS `a;b`;",
+        "SET 'a' = 'b';",
+        "EXECUTE STATEMENT SET BEGIN",
+        "INSERT INTO t SELECT CASE WHEN a THEN 1 END;",
+        "END;",
+    ]
+    assert converted["origins"] == [(1, 2), (2, 1), (3, 2), (3, 3), (3, 4)]
+    assert [(item["cell"], item["line"], item["reason"]) for item in converted["skipped"]] == [
+        (1, 4, "a query without a sink"),
+        (1, 4, "only shows information"),
+        (4, 2, "after the last INSERT"),
+        (5, None, "a %%bash cell"),
+        (6, None, "no deployed function needs it"),
+    ]
+    assert converted["functions"] is None
+
+
+def test_a_notebook_of_format_3_is_upgraded(tmp_path):
+    cell = {"cell_type": "code", "language": "python", "input": INSERT, "outputs": [], "metadata": {}}
+    (tmp_path / "n.ipynb").write_text(json.dumps({"nbformat": 3, "nbformat_minor": 0, "metadata": {}, "worksheets": [{"cells": [cell]}]}))
+    assert convert(tmp_path / "n.ipynb")["script"] == "INSERT INTO t SELECT f(id) FROM s;\n"
+
+
+def test_modules_beside_the_notebook_are_shipped(tmp_path):
+    for name, source in (("first", "import second\nRATE = 1"), ("second", ""), ("plots", "")):
+        (tmp_path / f"{name}.py").write_text(source)
+    converted = convert(write_notebook(tmp_path / "n.ipynb", "import plots\nfrom first import RATE", FUNCTION, INSERT))
+    assert [Path(path).name for path in converted["functions"]["files"]] == ["first.py", "second.py"]
+
+
+@pytest.mark.parametrize(
+    ("cells", "message"),
+    [
+        (["%%sql\nCREATE TABLE t (a INT);\nSELECT 1"], "has no INSERT"),
+        ([FUNCTION, INSERT], "cell 1, line 2: function 'f' needs 'RATE'"),
+        (["import weir\ns = weir.connect()\nRATE = len(s.sql('SELECT 1').to_arrow())", FUNCTION, INSERT], "cell 1, line 2: function 'f' depends on this line"),
+        (["RATE = 1", "%%sql --into RATE\nSELECT 1", FUNCTION, INSERT], "cell 2, line 1: function 'f' depends on this line"),
+        (["RATE = 1", FUNCTION, INSERT, "RATE = 2", INSERT], "cell 4, line 1: this changes function 'f' after the INSERT in cell 3"),
+        (["@weir.udf\ndef f(:\n  pass", INSERT], "cell 1, line 2: invalid Python"),
+        (["# load\n%%sql\nINSERT INTO t VALUES (1)", INSERT], "%%sql must be the first line"),
+        (["x = 1\nsession.sql(f'INSERT INTO {x} VALUES (1)')", INSERT], "cell 1, line 2: this SQL statement depends on running Python"),
+        (["%%sql\n\nINSERT INTO t VALUES ('a)"], "cell 1, line 3: ' is not closed"),
+    ],
+)
+def test_a_notebook_that_cannot_be_deployed_is_refused(tmp_path, cells, message):
+    with pytest.raises(DeployError, match=message):
+        convert(write_notebook(tmp_path / "n.ipynb", *cells))
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [
+        ("", "line 1, column 1: the file is not valid JSON"),
+        ("[]", "not a Jupyter notebook"),
+        ('{"nbformat": 99}', "not a valid Jupyter notebook"),
+        (json.dumps({"nbformat": 4, "metadata": {}, "cells": [{"cell_type": "code"}]}), "not a valid Jupyter notebook"),
+        ('{"paragraphs": [3]}', "paragraph 1 is not an object"),
+    ],
+)
+def test_a_malformed_file_is_refused(tmp_path, content, message):
+    (tmp_path / "n.ipynb").write_text(content)
+    with pytest.raises(DeployError, match=message):
+        convert(tmp_path / "n.ipynb")

@@ -1,0 +1,47 @@
+"""`weir app import`, and deploying a note."""
+
+import codecs
+import subprocess
+from pathlib import Path
+
+import nbformat
+from support import eventually
+
+import weir
+
+NOTE = Path(__file__).with_name("orders.zpln")
+
+
+def test_a_note_becomes_a_notebook(tmp_path):
+    note = tmp_path / "orders.zpln"
+    note.write_bytes(codecs.BOM_UTF8 + NOTE.read_bytes())
+    command = [weir.binary_path(), "app", "import", note]
+    done = subprocess.run(command, capture_output=True, text=True, check=True)
+    assert done.stdout == f"{tmp_path}/orders.ipynb\n"
+    for warning in ("paragraph 4: dropped the options parallelism", "paragraph 6 is kept as a raw cell", "paragraph 7 is kept as a raw cell"):
+        assert warning in done.stderr
+    notebook = nbformat.read(tmp_path / "orders.ipynb", 4)
+    nbformat.validate(notebook)
+    assert [cell.source for cell in notebook.cells if cell.cell_type == "markdown"] == ["# Orders", "### Tables"]
+    assert [cell.source.splitlines()[-1] for cell in notebook.cells if cell.cell_type == "raw"] == [
+        'val table = stenv.from("orders")',
+        'z.show(st_env.from_path("orders"))',
+    ]
+    assert [cell.source for cell in notebook.cells if cell.source.startswith("%%sql")][1:] == [
+        "%%sql --chart bar --x id --y n\nSELECT id, COUNT(*) AS n FROM orders GROUP BY id",
+        "%%sql\nSET 'execution.runtime-mode' = 'batch';",
+        "%%sql\nSELECT MAX(id) FROM orders",
+        "%%sql\nSET 'execution.runtime-mode' = 'streaming';",
+        "%%sql\nINSERT INTO shown SELECT label(id) FROM orders",
+    ]
+    again = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert again.returncode == 1
+    assert "pass --force" in again.stderr
+
+
+def test_a_note_and_its_notebook_run_as_the_same_application(service, tmp_path):
+    service.run("app", "deploy", NOTE, "--name=note")
+    eventually("the rows are printed", lambda: all(f"café {number}" in service.run("app", "logs", "note").stdout for number in (1, 2, 3)))
+    service.run("app", "import", NOTE, "--output", tmp_path / "note.ipynb")
+    service.run("app", "deploy", tmp_path / "note.ipynb", "--dry-run")
+    service.run("app", "delete", "note")
