@@ -1,0 +1,170 @@
+"""Widgets that follow a running job from background threads, so that other cells can run."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import time
+from collections.abc import Sequence
+from typing import Any, Protocol
+
+import ipywidgets
+
+from ..errors import Error, WaitTimeoutError
+from ..jobs import Job
+from ..result import Result
+from .rows import AppendedRows, Row, SortKey, UpdatedRows, sort
+from .table import count, message_html, table_html
+
+_REDRAW_INTERVAL = 0.5
+_STOP_TIMEOUT = 15.0
+
+
+class View(Protocol):
+    """A table or a chart."""
+
+    widget: Any
+
+    def draw(self, rows: Sequence[Row]) -> list[str]:
+        """Takes the rows oldest first, and returns notes about what is left out."""
+
+    def close(self) -> None: ...
+
+
+class Table:
+    """Shows the newest row first, unless the rows have an order."""
+
+    def __init__(self, names: Sequence[str], order: Sequence[SortKey]) -> None:
+        self._names = names
+        self._order = order
+        self.widget = ipywidgets.HTML(table_html(names, []), layout={"max_height": "300px", "overflow": "auto"})
+
+    def draw(self, rows: Sequence[Row]) -> list[str]:
+        self.widget.value = table_html(self._names, sort(rows[::-1], self._order))
+        return []
+
+    def close(self) -> None:
+        self.widget.close()
+
+
+class Panel:
+    """A stop button and a status line above a job's output. Subclasses follow the job in `_follow`."""
+
+    def __init__(self, job_id: str | None, *content: Any) -> None:
+        self._job_id = job_id
+        self._stopping = threading.Event()
+        self._button = ipywidgets.Button(description="Stop", icon="stop", tooltip="Cancel the job", layout={"width": "80px", "flex": "none"})
+        self._button.on_click(lambda _: self._stopping.set())
+        self._status = ipywidgets.HTML()
+        self._error = ipywidgets.HTML(layout={"display": "none"})
+        self._bar = ipywidgets.HBox([self._button, self._status])
+        self._thread = threading.Thread(target=self._run, name="weir-panel", daemon=True)
+        self.widget = ipywidgets.VBox([self._bar, self._error, *content])
+        self._show_status("Running")
+
+    def start(self) -> None:
+        self._thread.start()
+
+    def close(self) -> None:
+        """Cancels the job and releases the widgets."""
+        self._stopping.set()
+        self._thread.join(_STOP_TIMEOUT)
+        for widget in (self.widget, self._bar, self._button, self._status, self._error):
+            widget.close()
+
+    def _follow(self) -> str:
+        """Returns the final state when the job has ended. Cancels the job once `_stopping` is set."""
+        raise NotImplementedError
+
+    def _details(self) -> list[str]:
+        return []
+
+    def _run(self) -> None:
+        try:
+            state = self._follow()
+        except Exception as error:
+            # This thread has no cell in which the exception could appear.
+            state = "Failed"
+            self._error.value = message_html(str(error) if isinstance(error, Error) else repr(error), is_error=True)
+            self._error.layout.display = None
+        self._button.disabled = True
+        self._show_status(state)
+
+    def _show_status(self, state: str) -> None:
+        job = [f"job {self._job_id}"] if self._job_id else []
+        self._status.value = message_html(" · ".join([state, *self._details(), *job]))
+
+
+class QueryPanel(Panel):
+    """Runs a query and redraws its rows at a limited rate."""
+
+    def __init__(self, result: Result, view: View, max_rows: int) -> None:
+        key = [result.schema.names.index(name) for name in result.key]
+        self._rows = UpdatedRows(max_rows, key) if result.updating else AppendedRows(max_rows)
+        self._view = view
+        self._notes = [count(0)]
+        # Guards `_rows` and `_changed`.
+        self._lock = threading.Lock()
+        self._changed = False
+        self._failure: Exception | None = None
+        self._stream = result.changes()
+        super().__init__(self._stream.job_id, view.widget)
+
+    def close(self) -> None:
+        super().close()
+        self._view.close()
+
+    def _details(self) -> list[str]:
+        return self._notes
+
+    def _follow(self) -> str:
+        reader = threading.Thread(target=self._read, name="weir-reader", daemon=True)
+        with self._stream:
+            reader.start()
+            pause = _REDRAW_INTERVAL
+            while reader.is_alive() and not self._stopping.wait(pause):
+                started = time.monotonic()
+                self._redraw()
+                pause = max(_REDRAW_INTERVAL, 4 * (time.monotonic() - started))
+        reader.join(_STOP_TIMEOUT)
+        self._redraw()
+        if self._failure is not None:
+            raise self._failure
+        return "Stopped" if self._stopping.is_set() else "Finished"
+
+    def _read(self) -> None:
+        try:
+            for batch in self._stream.batches():
+                started = time.thread_time()
+                with self._lock:
+                    self._rows.apply(batch)
+                    self._changed = True
+                # Leaves half of the interpreter's time to other cells. Backpressure slows a faster job.
+                self._stopping.wait(time.thread_time() - started)
+        except Exception as error:
+            self._failure = error
+
+    def _redraw(self) -> None:
+        with self._lock:
+            if not self._changed:
+                return
+            rows, total, self._changed = self._rows.rows(), self._rows.total, False
+        dropped = [f"showing the latest {len(rows):,}, {total - len(rows):,} dropped (see --max-rows)"] if total > len(rows) else []
+        self._notes = [count(total), *dropped, *self._view.draw(rows)]
+        self._show_status("Running")
+
+
+class InsertPanel(Panel):
+    """Follows the job of an unbounded INSERT."""
+
+    def __init__(self, job: Job) -> None:
+        self._job = job
+        super().__init__(job.id)
+
+    def _follow(self) -> str:
+        while not self._stopping.is_set():
+            with contextlib.suppress(WaitTimeoutError):
+                self._job.wait(_REDRAW_INTERVAL * 2)
+                return "Finished"
+        self._job.cancel()
+        return "Stopped"

@@ -1,0 +1,214 @@
+"""The `%%sql` cell magic."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import sys
+import warnings
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any
+
+from IPython.display import display
+
+from .. import functions
+from ..errors import Error, WeirWarning
+from ..result import Result
+from ..session import Session
+from . import script, table
+from .options import Options, UsageError, parse
+from .rows import SortKey, to_rows
+
+if TYPE_CHECKING:
+    from .live import Panel, View
+
+# IPython keeps earlier results, which may be outdated functions, in `_`, `__` and `_7`.
+_OUTPUT_HISTORY = re.compile(r"_+|_\d+")
+
+
+class CellError(Exception):
+    """Fails a cell with a message instead of a traceback."""
+
+    def _render_traceback_(self) -> list[str]:
+        return str(self).split("\n")
+
+
+class SqlMagic:
+    """Runs `%%sql` cells, and owns the jobs that their outputs show."""
+
+    def __init__(self, shell: Any, session: Callable[[], Session]) -> None:
+        self._shell = shell
+        self._session = session
+        self._cell = ""
+        self._panels: dict[str, list[Panel]] = {}
+
+    def install(self) -> None:
+        self._shell.register_magic_function(self.sql, "cell", "sql")
+        self._shell.events.register("pre_run_cell", self._before_cell)
+
+    def sql(self, line: str, cell: str) -> None:
+        """Runs SQL statements in Weir. `:name` binds a Python variable, and `@weir.udf` functions are callable by name.
+
+        --chart line|bar   Show a chart instead of a table.
+        --x COLUMN         The chart's x axis. Default: the first column.
+        --y COLUMN,...     The chart's values. Default: the other numeric columns.
+        --series COLUMN    Draw one line or bar color for each value of this column.
+        --max-rows N       Keep and show at most this many rows. Default: 1000.
+        --limit N          Wait for this many rows, then cancel the query.
+        --timeout SECONDS  Wait this long, then cancel the query.
+        --into VARIABLE    Store the last result as a pandas DataFrame instead of showing it.
+        """
+        try:
+            # With the `%%sql` line counted, errors have the line numbers of the editor.
+            self._run(parse(line), "\n" + cell)
+        except (Error, functions.FunctionError) as error:
+            raise CellError(f"{type(error).__name__}: {error}") from None
+
+    # IPython would otherwise expand `$name` and `{name}` in the options.
+    sql._ipython_magic_no_var_expand = True  # type: ignore[attr-defined]
+
+    def _before_cell(self, info: Any) -> None:
+        """Stops the jobs of the cell's previous run, and those of deleted cells."""
+        # Clients other than JupyterLab may send no cell ID.
+        self._cell = getattr(info, "cell_id", None) or info.raw_cell
+        kernel = getattr(self._shell, "kernel", None)
+        deleted = kernel.get_parent().get("metadata", {}).get("deletedCells", []) if kernel else []
+        for cell in (self._cell, *deleted):
+            for panel in self._panels.pop(cell, []):
+                panel.close()
+
+    def _run(self, options: Options, text: str) -> None:
+        session = self._session()
+        self._register_functions(session, text)
+        parts = list(script.parts(text))
+        if options.into and not parts:
+            raise UsageError("--into needs a query")
+        for number, part in enumerate(parts, 1):
+            results = self._execute(session, part)
+            stored = results.pop() if options.into and number == len(parts) and results[-1].kind in ("query", "rows") else None
+            for result in results:
+                self._show(result, options)
+            if stored is not None:
+                self._store(stored, options)
+            elif options.into and number == len(parts):
+                raise UsageError("the statements have run, but --into needs a query as the last one")
+
+    def _execute(self, session: Session, text: str) -> list[Result]:
+        names = script.parameter_names(text)
+        # The session reports a missing variable with its position.
+        values = {name: self._shell.user_ns[name] for name in names if name in self._shell.user_ns}
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always", WeirWarning)
+            results = session.script(text, values if names else None)
+        for warning in caught:
+            print(f"Warning: {warning.message}", file=sys.stderr)
+        return results
+
+    def _register_functions(self, session: Session, text: str) -> None:
+        """Registers all of them every time, because views can call them and the variables that they use can change."""
+        found = {}
+        for variable, value in list(self._shell.user_ns.items()):
+            if not _OUTPUT_HISTORY.fullmatch(variable) and functions.is_function(value):
+                name = functions.as_function(value).name
+                name = name if name.isidentifier() else variable
+                if name == variable or name not in found:
+                    found[name] = value
+        for name, function in found.items():
+            try:
+                session.register_function(function, name)
+            except (Error, functions.FunctionError) as error:
+                if name.lower() in script.words(text):
+                    raise
+                print(f"Warning: cannot register the function {name}: {error}", file=sys.stderr)
+
+    def _store(self, result: Result, options: Options) -> None:
+        assert options.into is not None
+        if _is_live(result, options):
+            raise UsageError("the query is unbounded, so --into needs --limit N or --timeout SECONDS")
+        with _needing_extra():
+            frame = self._shell.user_ns[options.into] = result.to_pandas(options.limit, options.timeout)
+        print(f"Stored {table.count(len(frame))} in {options.into}.")
+
+    def _show(self, result: Result, options: Options) -> None:
+        if result.kind == "ok":
+            print(result.message or "OK")
+        elif result.job is not None:
+            self._show_insert(result)
+        elif _is_live(result, options):
+            self._show_live(result, options)
+        else:
+            _show_final(result, options)
+
+    def _show_insert(self, result: Result) -> None:
+        assert result.job is not None
+        if not result.bounded and hasattr(self._shell, "kernel"):
+            with contextlib.suppress(ImportError):
+                from .live import InsertPanel
+
+                return self._open(InsertPanel(result.job))
+        print(f"Job {result.job.id} {'has finished' if result.bounded else 'is running'}.")
+
+    def _show_live(self, result: Result, options: Options) -> None:
+        if not hasattr(self._shell, "kernel"):
+            raise UsageError("live results need Jupyter; add --limit N or --timeout SECONDS")
+        with _needing_extra():
+            from .live import QueryPanel, Table
+
+        names = result.schema.names
+        # An updating row keeps its place if the table is sorted by the key.
+        key = [(names.index(name), False, False) for name in result.key or names] if result.updating else []
+        view = _chart(result, options) if options.chart else Table(names, _order(result) + key)
+        self._open(QueryPanel(result, view, options.max_rows))
+
+    def _open(self, panel: Panel) -> None:
+        self._panels.setdefault(self._cell, []).append(panel)
+        panel.start()
+        _display_widget(panel.widget)
+
+
+def _display_widget(widget: Any) -> None:
+    # The default text is the widget's repr, which would save all of its data in the notebook.
+    display({**widget._repr_mimebundle_(), "text/plain": "Run this cell in JupyterLab to see its output."}, raw=True)
+
+
+def _is_live(result: Result, options: Options) -> bool:
+    return not result.bounded and options.limit is None and options.timeout is None
+
+
+def _order(result: Result) -> list[SortKey]:
+    return [(result.schema.names.index(name), descending, nulls_first) for name, descending, nulls_first in result.order]
+
+
+def _chart(result: Result, options: Options) -> View:
+    with _needing_extra():
+        from .charts import Chart
+
+    return Chart(result.schema, options, _order(result))
+
+
+def _show_final(result: Result, options: Options) -> None:
+    chart = _chart(result, options) if options.chart and result.kind == "query" else None
+    limit = options.limit
+    if result.bounded or not result.updating:
+        # One more row than is shown tells whether there are others.
+        limit = options.max_rows + 1 if limit is None else min(limit, options.max_rows + 1)
+    data = result.to_arrow(limit, options.timeout)
+    rows = to_rows(data.slice(0, options.max_rows))
+    caption = f"The first {table.count(len(rows))}; use --max-rows or --into for more" if len(data) > len(rows) else table.count(len(rows))
+    if chart is not None:
+        notes = chart.draw(rows)
+        _display_widget(chart.widget)
+        print(" · ".join([caption, *notes]))
+    elif result.kind == "rows" and data.shape == (1, 1) and "\n" in (rows[0][0] or ""):
+        # A plan or a CREATE statement, which a table would shorten.
+        print(rows[0][0])
+    else:
+        display(table.output(data.schema.names, rows, caption), raw=True)
+
+
+@contextlib.contextmanager
+def _needing_extra() -> Iterator[None]:
+    try:
+        yield
+    except ImportError as error:
+        raise UsageError(f"{error}; install Weir's wheel with the notebook extra, as in `pip install 'PATH/TO/WHEEL[notebook]'`") from None
