@@ -47,6 +47,7 @@ pub fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
     }
     let order = vertices(graph)?;
     edges(graph, &order)?;
+    weir_sql::python::check_graph(graph).map_err(|error| error.to_string())?;
     checkpoints(graph)?;
     adaptive(graph)
 }

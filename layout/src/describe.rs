@@ -175,6 +175,8 @@ fn describe_operator(placed: &Placed<'_>) -> Result<Option<v1::OperatorDescripti
             Kind::Calc(_)
             | Kind::Unnest(_)
             | Kind::LookupJoin(_)
+            | Kind::PythonCalc(_)
+            | Kind::PythonCorrelate(_)
             | Kind::ChangelogConversion(_)
             | Kind::WindowAssign(_)
             | Kind::WindowAggregate(_)

@@ -207,6 +207,12 @@ fn definitions(kind: &Kind, inputs: &[Stream], width: usize) -> Vec<Definition> 
             appended(&mut (1..).map(part))
         }
         Kind::LookupJoin(spec) => appended(&mut spec.table.iter().flat_map(source_columns)),
+        Kind::PythonCalc(spec) => appended(&mut spec.calls.iter().map(|it| python(input, it))),
+        Kind::PythonCorrelate(spec) => {
+            let rows = spec.call.as_ref().and_then(|it| python(input, it));
+            let part = |number: u32| call("UNNEST", [rows.clone(), named(&number.to_string())]);
+            appended(&mut (1..).map(part))
+        }
         Kind::ChangelogConversion(spec) => converted(input, spec),
         Kind::MatchRecognize(spec) => matched(input, spec),
         // Joins concatenate their inputs, and the others pass theirs on.
@@ -248,6 +254,11 @@ fn aggregate(input: &Stream, spec: &v1::AggregateCall) -> Definition {
         Some(filter) => call("FILTER", [result, input.at(filter)]),
         None => result,
     }
+}
+
+/// A function is identified by its name, so that a change to its code keeps the state.
+fn python(input: &Stream, spec: &v1::PythonCall) -> Definition {
+    call(&spec.function.as_ref()?.name, input.all_at(&spec.arguments))
 }
 
 /// Later inputs are marked, to tell apart the sides of a self-join.

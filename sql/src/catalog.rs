@@ -2,6 +2,7 @@
 
 mod changes;
 mod entry;
+mod functions;
 mod overlay;
 mod shared;
 #[cfg(test)]
@@ -17,6 +18,8 @@ use weir_dataflow::types::LogicalField;
 use crate::error::{Result, SqlError};
 use crate::statement::{CATALOG, DATABASE, Expression, parts, relation_name};
 pub use entry::redacted;
+use functions::Functions;
+pub(crate) use functions::{Function, FunctionKey};
 use overlay::Overlay;
 pub use shared::SharedCatalog;
 use shared::{Name, Stored};
@@ -157,6 +160,7 @@ pub struct Catalog {
     catalogs: Arc<BTreeMap<String, NamedCatalog>>,
     /// They hide others of the same name.
     temporary: Arc<BTreeMap<Path, Relation>>,
+    functions: Arc<Functions>,
     space: Space,
     /// Absent if the session has no shared catalog.
     overlay: Option<Arc<Overlay>>,
@@ -174,6 +178,7 @@ impl Default for Catalog {
         Self {
             catalogs: Arc::new([(CATALOG.to_owned(), own)].into()),
             temporary: Arc::default(),
+            functions: Arc::default(),
             overlay: None,
             space: Space {
                 catalog: CATALOG.to_owned(),
@@ -356,6 +361,7 @@ impl Catalog {
         let mut shared = self.shared_in(space.name()).into_iter();
         let database = self.database_at(&space.catalog, &space.database);
         database.is_none_or(|database| database.relations.is_empty())
+            && !self.has_permanent_functions(space)
             && shared.all(|stored| is_own && self.is_foreign(&stored.entry.name))
     }
 

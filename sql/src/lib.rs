@@ -20,6 +20,7 @@ pub mod parse;
 pub mod plan;
 mod plan_file;
 mod properties;
+pub mod python;
 pub mod session;
 #[cfg(test)]
 mod session_tests;

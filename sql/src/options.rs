@@ -38,6 +38,8 @@ pub struct SessionOptions {
     values: BTreeMap<String, String>,
     /// Set under keys that Weir does not know. They are listed, but never reach a job.
     unknown: BTreeMap<String, String>,
+    /// See [`crate::Session::expose_result_order`].
+    pub(crate) exposes_result_order: bool,
 }
 
 impl SessionOptions {

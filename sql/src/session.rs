@@ -1,5 +1,6 @@
 //! One user's session: tables, views and settings, and what each statement does to them.
 
+mod functions;
 mod relations;
 
 use std::collections::BTreeMap;
@@ -73,7 +74,7 @@ pub enum JobKind {
 pub struct SessionNames {
     /// Column names by table or view.
     pub tables: BTreeMap<String, Vec<String>>,
-    /// Built-in functions, in lower case.
+    /// Built-in and user-defined functions, in lower case.
     pub functions: Vec<String>,
 }
 
@@ -132,6 +133,11 @@ impl Session {
         self.warnings.push(warning);
     }
 
+    /// For a client that sorts results: queries get their [`PlannedQuery::order`], with extra columns for sort keys that they do not select.
+    pub fn expose_result_order(&mut self) {
+        self.options.exposes_result_order = true;
+    }
+
     /// The tables and views.
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
@@ -171,9 +177,11 @@ impl Session {
                 .map(table)
                 .collect()
         };
+        let mut functions = plan::function_names();
+        functions.extend(self.catalog.function_names(space).map(str::to_owned));
         SessionNames {
             tables: stack::with_large(tables).unwrap_or_default(),
-            functions: plan::function_names(),
+            functions,
         }
     }
 
@@ -292,10 +300,16 @@ impl Session {
             Statement::CreateTable(create) => self.create_table(create),
             Statement::CreateView(create) => self.create_view(create),
             Statement::Drop(drop) => self.drop_relation(drop),
+            Statement::CreateFunction(create) => self.create_function(create),
+            Statement::DropFunction(drop) => self.drop_function(drop),
             Statement::Show(what) => show::show(&self.catalog, &self.options, what),
             Statement::AlterTable(alter) => self.alter_table(alter),
             Statement::AlterView(alter) => self.alter_view(alter),
-            Statement::Space(change) => spaces::change(&mut self.catalog, change).map(ok),
+            Statement::Space(change) => {
+                let message = spaces::change(&mut self.catalog, change)?;
+                self.catalog.drop_orphaned_functions();
+                Ok(ok(message))
+            }
             Statement::DescribeCatalog(name, extended) => {
                 let rows = spaces::describe(&self.catalog, name, *extended)?;
                 Ok(StatementResult::Rows {
@@ -401,6 +415,7 @@ impl Session {
             Some(name) => name.to_owned(),
             None => compiled.name.clone(),
         };
+        let compiled = plan::with_environment(compiled, &self.catalog, &self.options)?;
         Ok(StatementResult::Job(PlannedJob {
             graph: plan::with_settings(compiled, &self.options, &name)?,
             name,

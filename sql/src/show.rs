@@ -1,6 +1,6 @@
 //! SHOW, DESCRIBE and SET without arguments: what the session holds, as small tables under Flink's column names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use sqlparser::ast::{Ident, ObjectName};
@@ -78,11 +78,13 @@ pub(crate) fn show(
                 .at(name)),
         },
         Show::Columns(name, pattern) => describe(catalog, options, name, pattern.as_ref()),
-        Show::Functions(user, pattern) => {
-            let names = match user {
-                true => Vec::new(),
-                false => plan::function_names(),
-            };
+        Show::Functions(user, database, pattern) => {
+            let space = space_of(catalog, database.as_ref())?;
+            let own = catalog.function_names(&space).map(str::to_owned);
+            let mut names: BTreeSet<String> = own.collect();
+            if !user {
+                names.extend(plan::function_names());
+            }
             let names = names.iter().map(String::as_str);
             Ok(list("function name", matching(names, pattern.as_ref())))
         }

@@ -27,6 +27,10 @@ pub enum Statement {
     CreateView(CreateView),
     /// DROP [TEMPORARY] TABLE | VIEW
     Drop(Drop),
+    /// CREATE [TEMPORARY [SYSTEM]] FUNCTION
+    CreateFunction(CreateFunction),
+    /// DROP [TEMPORARY [SYSTEM]] FUNCTION
+    DropFunction(DropFunction),
     Show(Show),
     /// DESCRIBE t, DESC t
     Describe(ObjectName),
@@ -378,6 +382,42 @@ pub struct CreateView {
     pub text: String,
 }
 
+/// The keywords before FUNCTION.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FunctionScope {
+    TemporarySystem,
+    Temporary,
+    Permanent,
+}
+
+impl FunctionScope {
+    pub(crate) fn noun(self) -> &'static str {
+        match self {
+            Self::TemporarySystem => "temporary system function",
+            Self::Temporary => "temporary function",
+            Self::Permanent => "function",
+        }
+    }
+}
+
+/// CREATE FUNCTION ... LANGUAGE PYTHON
+#[derive(Debug, Clone)]
+pub struct CreateFunction {
+    pub scope: FunctionScope,
+    pub if_not_exists: bool,
+    pub name: ObjectName,
+    /// `module.attribute`
+    pub import_path: String,
+}
+
+/// DROP FUNCTION
+#[derive(Debug, Clone)]
+pub struct DropFunction {
+    pub scope: FunctionScope,
+    pub if_exists: bool,
+    pub name: ObjectName,
+}
+
 /// DROP TABLE | VIEW
 #[derive(Debug, Clone)]
 pub struct Drop {
@@ -409,8 +449,8 @@ pub enum Show {
     CreateView(ObjectName),
     /// SHOW COLUMNS { FROM | IN } t [[NOT] LIKE 'pattern']
     Columns(ObjectName, Option<LikePattern>),
-    /// SHOW [USER] FUNCTIONS [[NOT] LIKE 'pattern']; the flag is USER.
-    Functions(bool, Option<LikePattern>),
+    /// SHOW [USER] FUNCTIONS [{ FROM | IN } database] [[NOT] LIKE 'pattern']; the flag is USER.
+    Functions(bool, Option<ObjectName>, Option<LikePattern>),
     /// SHOW CATALOGS [[NOT] LIKE 'pattern']
     Catalogs(Option<LikePattern>),
     /// SHOW DATABASES [{ FROM | IN } catalog] [[NOT] LIKE 'pattern']

@@ -68,8 +68,12 @@ pub const FORMS: &[Form] = &[
         "CREATE DATABASE",
         "CREATE DATABASE IF NOT EXISTS d COMMENT 'c' WITH ('k' = 'v')",
     ),
+    works(
+        "CREATE [TEMPORARY [SYSTEM]] FUNCTION (Python)",
+        "CREATE TEMPORARY SYSTEM FUNCTION f AS 'x.y' LANGUAGE PYTHON",
+    ),
     not_yet(
-        "CREATE FUNCTION",
+        "CREATE FUNCTION (Java, Scala)",
         "CREATE TEMPORARY SYSTEM FUNCTION f AS 'x.Y'",
     ),
     not_yet(
@@ -87,7 +91,10 @@ pub const FORMS: &[Form] = &[
         "DROP DATABASE [RESTRICT | CASCADE]",
         "DROP DATABASE IF EXISTS d CASCADE",
     ),
-    not_yet("DROP FUNCTION", "DROP FUNCTION f"),
+    works(
+        "DROP [TEMPORARY [SYSTEM]] FUNCTION",
+        "DROP TEMPORARY FUNCTION IF EXISTS f",
+    ),
     not_yet("DROP MATERIALIZED TABLE, DROP MODEL", "DROP MODEL m"),
     works("ALTER TABLE RENAME TO", "ALTER TABLE s RENAME TO s2"),
     works("ALTER TABLE RENAME column", "ALTER TABLE t RENAME a TO x"),

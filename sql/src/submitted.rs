@@ -1,7 +1,7 @@
 //! Plans a whole script that was submitted to a cluster.
 
 use weir_common::local_paths::LocalPaths;
-use weir_proto::v1::JobGraph;
+use weir_proto::v1::{JobGraph, PythonBundle};
 
 use crate::budget::{Budget, Cancellation};
 use crate::catalog::SharedCatalog;
@@ -19,6 +19,8 @@ pub struct Environment {
     pub catalog: SharedCatalog,
     /// Restricts the schema files that the planner reads.
     pub local_paths: LocalPaths,
+    /// The Python functions and files that came with the script.
+    pub python: PythonBundle,
 }
 
 impl Environment {
@@ -28,6 +30,7 @@ impl Environment {
             let reason = "only `weir sql --jobmanager` changes the shared catalog";
             session.use_shared_catalog(self.catalog.read_only(reason));
         }
+        session.use_python_bundle(self.python)?;
         Ok(session)
     }
 }

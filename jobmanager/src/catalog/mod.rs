@@ -26,5 +26,6 @@ pub fn environment(leader: &Leadership, cancellation: Cancellation) -> Environme
             ..v1::GetCatalogResponse::default()
         }),
         local_paths: LocalPaths::new(&leader.config),
+        python: v1::PythonBundle::default(),
     }
 }

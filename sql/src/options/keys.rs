@@ -14,6 +14,12 @@ const KEYS: &[(&str, Kind)] = &[
     ("pipeline.name", Text),
     ("pipeline.jars", Kind::Jars),
     ("pipeline.classpaths", Kind::Jars),
+    ("python.files", Text),
+    ("python.requirements", Text),
+    ("python.executable", Text),
+    ("python.client.executable", Text),
+    ("python.worker.timeout", Duration),
+    ("python.worker.memory-limit", Memory(u64::MAX)),
     ("pipeline.cached-files", Unbuilt),
     ("pipeline.jobvertex-parallelism-overrides", Unbuilt),
     (

@@ -8,11 +8,13 @@ mod depth;
 pub(crate) mod errors;
 mod foreign;
 pub(crate) mod forms;
+mod functions;
 pub(crate) mod hints;
 mod keywords;
 mod line_ends;
 pub(crate) mod match_recognize;
 mod misspelt;
+mod parameters;
 mod quantified;
 mod refused;
 mod reserved;
@@ -31,5 +33,6 @@ mod tests;
 #[cfg(test)]
 mod window_tests;
 
-pub use script::{is_complete, parse_script};
+pub use parameters::{Parameter, Parameters};
+pub use script::{is_complete, parse_script, parse_script_with};
 pub(crate) use script::{parse_stored, parse_within};

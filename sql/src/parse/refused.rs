@@ -27,12 +27,12 @@ const REFUSED: &[(&str, &str, Why)] = &[
     (
         "ALTER FUNCTION",
         "ALTER FUNCTION",
-        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
+        Yet("drop the function and create it again"),
     ),
     (
         "ALTER TEMPORARY",
         "ALTER FUNCTION",
-        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
+        Yet("drop the function and create it again"),
     ),
     ("ALTER CATALOG", "ALTER CATALOG", Yet("")),
     ("ALTER MODEL", "ALTER MODEL", Yet("")),
@@ -42,21 +42,6 @@ const REFUSED: &[(&str, &str, Why)] = &[
         "CREATE MATERIALIZED TABLE",
         Yet(""),
     ),
-    (
-        "CREATE FUNCTION",
-        "CREATE FUNCTION",
-        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
-    ),
-    (
-        "CREATE TEMPORARY FUNCTION",
-        "CREATE FUNCTION",
-        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
-    ),
-    (
-        "CREATE TEMPORARY SYSTEM FUNCTION",
-        "CREATE FUNCTION",
-        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
-    ),
     ("CREATE MODEL", "CREATE MODEL", Yet("")),
     ("CREATE TEMPORARY MODEL", "CREATE MODEL", Yet("")),
     ("CREATE CONNECTION", "CREATE CONNECTION", Yet("")),
@@ -64,21 +49,6 @@ const REFUSED: &[(&str, &str, Why)] = &[
         "DROP MATERIALIZED TABLE",
         "DROP MATERIALIZED TABLE",
         Yet(""),
-    ),
-    (
-        "DROP FUNCTION",
-        "DROP FUNCTION",
-        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
-    ),
-    (
-        "DROP TEMPORARY FUNCTION",
-        "DROP FUNCTION",
-        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
-    ),
-    (
-        "DROP TEMPORARY SYSTEM FUNCTION",
-        "DROP FUNCTION",
-        Yet("Java and Python user-defined functions (UDFs) cannot be loaded"),
     ),
     ("DROP MODEL", "DROP MODEL", Yet("")),
     (

@@ -8,6 +8,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, Whitespace
 use weir_common::limits::SQL_SCRIPT_BYTES;
 
 use super::hints::Pending;
+use super::parameters::{self, Parameters};
 use super::words::{is_word, is_word_at};
 use super::{
     backtracking, comments, depth, errors, foreign, keywords, line_ends, match_recognize, misspelt,
@@ -36,10 +37,29 @@ pub fn parse_script(text: &str) -> Result<Vec<Spanned>> {
     crate::stack::with_large(|| parse_within(text, None, &mut Budget::interactive()))?
 }
 
+/// Like [`parse_script`], with values for the placeholders `?` or `:name`.
+///
+/// # Errors
+/// Also a placeholder without a value, and a value without a placeholder.
+pub fn parse_script_with(text: &str, parameters: &Parameters) -> Result<Vec<Spanned>> {
+    crate::stack::with_large(|| {
+        parse_bound(text, None, Some(parameters), &mut Budget::interactive())
+    })?
+}
+
 /// Parses on the current thread, which needs a large stack. The script has the budget of one statement.
 pub(crate) fn parse_within(
     text: &str,
     properties: Option<&Properties>,
+    budget: &mut Budget,
+) -> Result<Vec<Spanned>> {
+    parse_bound(text, properties, None, budget)
+}
+
+fn parse_bound(
+    text: &str,
+    properties: Option<&Properties>,
+    parameters: Option<&Parameters>,
     budget: &mut Budget,
 ) -> Result<Vec<Spanned>> {
     if text.len() > SQL_SCRIPT_BYTES {
@@ -49,13 +69,13 @@ pub(crate) fn parse_within(
         )));
     }
     let text = &*line_ends::normalized(text);
-    budget.apply(|| parse_tokens(text, tokenize(text)?, properties))
+    budget.apply(|| parse_tokens(text, tokenize(text, parameters)?, properties))
 }
 
 /// Parses a definition of the shared catalog, within the budget of the statement that uses it.
 pub(crate) fn parse_stored(text: &str) -> Result<Vec<Spanned>> {
     let text = &*line_ends::normalized(text);
-    parse_tokens(text, tokenize(text)?, None)
+    parse_tokens(text, tokenize(text, None)?, None)
 }
 
 /// Whether a line-wise reader may stop: there is a statement and the last one ends with a semicolon (of its END, in a statement set).
@@ -88,13 +108,16 @@ pub fn is_complete(text: &str) -> bool {
     }
 }
 
-fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>> {
+fn tokenize(text: &str, parameters: Option<&Parameters>) -> Result<Vec<TokenWithSpan>> {
     let hidden = comments::with_dashes(text).replace('$', DOLLAR);
     let mut tokens = Tokenizer::new(&FlinkDialect, &hidden)
         .tokenize_with_location()
         .map_err(errors::from_tokenizer)?;
     if hidden.len() != text.len() {
         tokens.iter_mut().for_each(show_dollars);
+    }
+    if let Some(values) = parameters {
+        tokens = parameters::bind(tokens, values)?;
     }
     let mut operators = 0;
     let mut patterns = match_recognize::patterns(&tokens).into_iter().peekable();

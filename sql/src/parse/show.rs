@@ -37,10 +37,10 @@ pub(crate) fn parse(parser: &mut Parser) -> Parsed<Show> {
         return Ok(Show::Columns(name, like(parser)?));
     }
     if accept(parser, "USER FUNCTIONS") {
-        return Ok(Show::Functions(true, like(parser)?));
+        return Ok(Show::Functions(true, database(parser)?, like(parser)?));
     }
     if accept(parser, "FUNCTIONS") {
-        return Ok(Show::Functions(false, like(parser)?));
+        return Ok(Show::Functions(false, database(parser)?, like(parser)?));
     }
     if accept(parser, "CATALOGS") {
         return Ok(Show::Catalogs(like(parser)?));

@@ -6,7 +6,7 @@ use sqlparser::tokenizer::Token;
 
 use super::script::Source;
 use super::words::{self, accept, is_word_at};
-use super::{alter, create_table, errors, refused, show, spaces};
+use super::{alter, create_table, errors, functions, refused, show, spaces};
 use crate::error::SqlError;
 use crate::jars;
 use crate::statement::{
@@ -251,7 +251,11 @@ fn statement_set(parser: &mut Parser) -> Parsed<Vec<Insert>> {
 }
 
 fn create(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
+    let start = parser.peek_token_ref().span.start;
     words::expect(parser, "CREATE")?;
+    if let Some(scope) = functions::scope(parser) {
+        return functions::create(parser, scope, start).map(Statement::CreateFunction);
+    }
     if accept(parser, "OR REPLACE TABLE") {
         let table = create_table::parse(parser, source, false, Replace::IfThere)?;
         return Ok(Statement::CreateTable(Box::new(table)));
@@ -325,6 +329,9 @@ fn create_view(parser: &mut Parser, source: &Source<'_>, temporary: bool) -> Par
 
 fn drop(parser: &mut Parser) -> Parsed<Statement> {
     words::expect(parser, "DROP")?;
+    if let Some(scope) = functions::scope(parser) {
+        return functions::drop(parser, scope).map(Statement::DropFunction);
+    }
     if accept(parser, "CATALOG") {
         return spaces::drop_catalog(parser).map(Statement::Space);
     }

@@ -185,7 +185,6 @@ const REFUSED: &[(&str, &str)] = &[
         "EXPLAIN ESTIMATED_COST, CHANGELOG_MODE SELECT 1",
         "EXPLAIN ESTIMATED_COST",
     ),
-    ("DROP FUNCTION f", "DROP FUNCTION"),
     (
         "WITH RECURSIVE x AS (SELECT 1) SELECT * FROM x",
         "WITH RECURSIVE",

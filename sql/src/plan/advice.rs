@@ -149,6 +149,19 @@ fn changing_values(rel: &RelRef, by_key: bool, found: &mut Vec<String>) {
             table_of(&join.right)
         ));
     }
+    if let RelOp::Python(python) = &rel.op
+        && python.input.updating
+    {
+        let calls = python.calls.all().iter();
+        let calls = calls.filter(|call| call.function.function.non_deterministic);
+        found.extend(calls.map(|call| {
+            format!(
+                "{} is non-deterministic, so a retraction may not match the original rows; \
+                 call it before the operation that produces updates",
+                call.text(&python.input.columns)
+            )
+        }));
+    }
     let by_key = by_key && matches!(rel.op, RelOp::Calc { .. });
     for input in rel.inputs() {
         changing_values(input, by_key, found);

@@ -103,6 +103,7 @@ fn derives_from_proctime(rel: &Rel, column: usize) -> bool {
         RelOp::WindowAssign { input, .. }
         | RelOp::Rank(Rank { input, .. })
         | RelOp::Over(Over { input, .. })
+        | RelOp::Python(super::python::PythonOp { input, .. })
         | RelOp::Unnest(Unnest { input, .. }) => {
             (column < input.columns.len()).then_some((input, column))
         }

@@ -13,7 +13,7 @@ use super::expr::{
     AggregateCall, Analyzer, check_condition, coerce, escape, literal_expr, text, unsupported,
 };
 use super::rel::{as_input_ref, input_ref};
-use super::{TimeAttribute, aggregate, json, over, zone};
+use super::{TimeAttribute, aggregate, json, over, python, zone};
 use crate::error::{Result, SqlError};
 
 /// Functions that may be written without parentheses.
@@ -98,6 +98,7 @@ fn unknown(name: &str) -> SqlError {
         .iter()
         .map(|function| function.name().to_uppercase())
         .chain(aggregate::names().chain(over::names()).map(str::to_owned))
+        .chain(python::visible_names())
         .collect();
     error.did_you_mean(name, known.iter().map(String::as_str))
 }
@@ -236,6 +237,9 @@ fn round(
 }
 
 fn call(analyzer: &mut Analyzer<'_>, function: &Function, whole: &ast::Expr) -> Result<Expr> {
+    if let Some(call) = python::scalar_call(analyzer, function)? {
+        return Ok(call);
+    }
     let name = function.name.to_string().replace('`', "");
     if let Some(window) = &function.over {
         return over::collect(analyzer, &name, function, window).map_err(|error| error.at(whole));

@@ -32,6 +32,7 @@ pub(super) fn expr(expr: &Expr, columns: &[Column]) -> Result<v1::Expr> {
 /// `schema` is that of `columns`.
 fn in_schema(expr: &Expr, columns: &[Column], schema: &DFSchema) -> Result<v1::Expr> {
     spend_on(expr)?;
+    super::python::refuse(expr, "this position")?;
     let text = text::expr(expr, columns);
     let failed = |error: &dyn std::fmt::Display| SqlError::new(format!("{text}: {error}"));
     let physical = create_physical_expr(

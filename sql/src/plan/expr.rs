@@ -15,9 +15,9 @@ use weir_expr::coerce::{Coercer, field_of};
 
 use super::fold::fold;
 use super::over::Overs;
-use super::rel::{Column, as_input_ref, expr_schema, input_ref};
+use super::rel::{Column, all_inputs, as_input_ref, expr_schema, input_ref};
 use super::scope::Scope;
-use super::{call, literal, zone};
+use super::{aggregate, call, literal, python, zone};
 use crate::budget;
 use crate::error::{Result, SqlError};
 
@@ -283,9 +283,24 @@ impl<'a> Analyzer<'a> {
         }
     }
 
+    /// The type of a raw expression, which may contain the aggregates that were collected so far.
+    fn type_of_raw(&self, value: &Expr) -> Result<LogicalField> {
+        let width = self.scope.columns.len();
+        let calls = self.aggregates.as_deref().map_or(&[][..], Vec::as_slice);
+        if calls.is_empty() || all_inputs(value, |index| index < width) {
+            return Ok(coerce(value.clone(), &self.schema)?.1);
+        }
+        let mut row = self.scope.row();
+        for call in calls {
+            let field = aggregate::result_type(call.function, &call.argument_types, true)?;
+            row.push(column(call.function, field));
+        }
+        Ok(coerce(value.clone(), &expr_schema(&row)?)?.1)
+    }
+
     /// `value.field`
     fn field(&self, value: Expr, name: &str) -> Result<Expr> {
-        let (_, field) = coerce(value.clone(), &self.schema)?;
+        let field = self.type_of_raw(&value)?;
         let LogicalType::Row(fields) = &field.logical_type else {
             return Err(SqlError::new(format!(
                 "{} has no field '{name}'",
@@ -327,7 +342,7 @@ impl<'a> Analyzer<'a> {
 
     /// An element of an array, the value of a map's key, or a field of a row by its name.
     fn item(&self, value: Expr, index: Expr) -> Result<Expr> {
-        let (_, field) = coerce(value.clone(), &self.schema)?;
+        let field = self.type_of_raw(&value)?;
         match (&field.logical_type, &index) {
             (LogicalType::Row(_), Expr::Literal(ScalarValue::Utf8(Some(name)), _)) => {
                 self.field(value, name)
@@ -538,6 +553,7 @@ pub(super) fn coerce(expr: Expr, schema: &DFSchema) -> Result<(Expr, LogicalFiel
         legacy_cast: zone::is_legacy_cast(),
     };
     spend_on_typing(&expr)?;
+    let expr = python::cast_arguments(expr, &coercer, schema)?;
     let coerced = coercer
         .expr(expr, schema)
         .map_err(|error| SqlError::new(error.to_string()))?;

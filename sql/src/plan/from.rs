@@ -14,6 +14,7 @@ use super::as_of::{self, AsOf};
 use super::changelog_conversion::Conversion;
 use super::expr::Analyzer;
 use super::lateral::Lateral;
+use super::python::table::{self as table_function, TableCall};
 use super::query::{Planner, filter_by, rename};
 use super::rel::{
     Column, Rel, RelOp, RelRef, Window, WindowColumns, collect_inputs, conjuncts, input_ref,
@@ -38,6 +39,7 @@ enum Item<'q> {
     AsOf(AsOf),
     Lateral(Lateral<'q>),
     Unnested(Unnested),
+    TableCall(TableCall),
 }
 
 impl Planner<'_> {
@@ -172,7 +174,14 @@ impl Planner<'_> {
                 joined_by(left, &scope, operator, selection, join)
             }
             Item::Lateral(lateral) => self.join_lateral(left, lateral, operator),
-            Item::Unnested(unnested) => unnested_join(left, (unnested, scope), operator),
+            Item::Unnested(unnested) => {
+                let apply = |left, outer| unnest::apply(left, unnested, outer);
+                expanding_join(left, &scope, operator, "UNNEST", apply)
+            }
+            Item::TableCall(call) => {
+                let apply = |left, outer| call.apply(left, outer);
+                expanding_join(left, &scope, operator, "LATERAL TABLE", apply)
+            }
         }
     }
 
@@ -206,10 +215,12 @@ impl Planner<'_> {
                     joined_by(left, &scope, operator, selection, join)
                 })
             }
-            Item::Lateral(_) | Item::Unnested(_) => Err(SqlError::unsupported(
-                "a subquery in the condition of an outer join with LATERAL or UNNEST",
-            )
-            .at(on)),
+            Item::Lateral(_) | Item::Unnested(_) | Item::TableCall(_) => {
+                Err(SqlError::unsupported(
+                    "a subquery in the condition of an outer join with LATERAL or UNNEST",
+                )
+                .at(on))
+            }
         }
     }
 
@@ -223,6 +234,9 @@ impl Planner<'_> {
         if let Some(unnested) = unnest::unnest(factor, front) {
             let (unnested, scope) = unnested?;
             return Ok((Item::Unnested(unnested), scope));
+        }
+        if let Some((call, scope)) = table_function::read(factor, front)? {
+            return Ok((Item::TableCall(call), scope));
         }
         if let TableFactor::Derived {
             lateral: true,
@@ -262,6 +276,9 @@ impl Planner<'_> {
     pub(super) fn relation(&mut self, factor: &TableFactor) -> Result<Named> {
         if let Some(elements) = unnest::alone(factor) {
             return elements;
+        }
+        if let Some(rows) = table_function::alone(factor)? {
+            return Ok(rows);
         }
         if let Some(tvf) = window_tvf(factor) {
             return self.window_function(&tvf?).map_err(|e| e.at(factor));
@@ -437,31 +454,37 @@ fn joined_by(
     Ok((rel, scope))
 }
 
-/// A join with the elements of a collection of the relations in front.
-fn unnested_join(
+/// A join with rows that are computed from each row of the relations in front. `apply` is told whether it is an outer join.
+fn expanding_join(
     (left, mut scope): Named,
-    (unnested, more): (Unnested, Scope),
+    more: &Scope,
     operator: Option<&JoinOperator>,
+    what: &str,
+    apply: impl FnOnce(RelRef, bool) -> Result<RelRef>,
 ) -> Result<Named> {
     let (kind, constraint) = join_kind(operator)?;
-    append(&mut scope, &more)?;
+    append(&mut scope, more)?;
     let conditions = match constraint {
         Some(JoinConstraint::On(on)) => conjuncts(&Analyzer::new(&scope, "ON")?.condition(on)?),
         None | Some(JoinConstraint::None) => Vec::new(),
-        Some(_) => return Err(SqlError::unsupported("USING with UNNEST")),
+        Some(_) => return Err(SqlError::unsupported(format!("USING with {what}"))),
     };
     let outer = match kind {
         JoinKind::Inner => false,
         JoinKind::Left if conditions.iter().all(call::is_true) => true,
         JoinKind::Left => {
-            return Err(
-                SqlError::unsupported("LEFT JOIN UNNEST(...) with a join condition")
-                    .hint("use ON TRUE"),
-            );
+            return Err(SqlError::unsupported(format!(
+                "LEFT JOIN {what}(...) with a join condition"
+            ))
+            .hint("use ON TRUE"));
         }
-        _ => return Err(SqlError::unsupported("RIGHT or FULL JOIN of UNNEST(...)")),
+        _ => {
+            return Err(SqlError::unsupported(format!(
+                "RIGHT or FULL JOIN of {what}(...)"
+            )));
+        }
     };
-    let rel = unnest::apply(left, unnested, outer)?;
+    let rel = apply(left, outer)?;
     for (entry, column) in scope.columns.iter_mut().zip(&rel.columns) {
         entry.column = column.clone();
     }
@@ -552,9 +575,9 @@ pub(super) fn join_kind(
 
 fn refused(factor: &TableFactor) -> SqlError {
     let what = match factor {
-        TableFactor::Function { .. } => {
-            return SqlError::unsupported("LATERAL TABLE (...)")
-                .hint("to expand a collection into rows, use CROSS JOIN UNNEST(...)");
+        TableFactor::Function { name, .. } => {
+            let function = table_function::lateral_function(factor);
+            return unknown_lateral(function.map_or(name, |function| &function.name));
         }
         TableFactor::Table {
             version: Some(_), ..
@@ -581,6 +604,18 @@ fn refused(factor: &TableFactor) -> SqlError {
         }
         None => error,
     }
+}
+
+fn unknown_lateral(name: &ObjectName) -> SqlError {
+    let text = name.to_string();
+    if super::is_built_in_function(&text) {
+        return SqlError::unsupported(format!("LATERAL TABLE({text}(...))")).at(name);
+    }
+    let known = super::python::visible_names();
+    SqlError::new(format!("unknown table function '{text}'"))
+        .did_you_mean(&text, known.iter().map(String::as_str))
+        .hint("define it with CREATE FUNCTION, or expand a collection with CROSS JOIN UNNEST(...)")
+        .at(name)
 }
 
 /// Under its alias, or its own name.

@@ -52,7 +52,10 @@ pub(super) fn layout(nodes: &[Node], parallelism: u32) -> Layout {
 
 /// Takes rows only when it is ready for them, which operators in front of it in a subtask do not ask.
 fn is_first(kind: &Kind) -> bool {
-    matches!(kind, Kind::LookupJoin(_))
+    matches!(
+        kind,
+        Kind::LookupJoin(_) | Kind::PythonCalc(_) | Kind::PythonCorrelate(_)
+    )
 }
 
 /// Vertices and edges of a job, of which [`set_parallelism`] is not said yet.

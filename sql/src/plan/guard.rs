@@ -12,6 +12,7 @@ use datafusion_expr::{BinaryExpr, Case, Expr, Operator};
 
 use super::expr::literal_expr;
 use super::optimize::{is_cheap, with_inputs};
+use super::python;
 use super::rel::{
     Rel, RelOp, RelRef, all_inputs, conjunction, conjuncts, input_ref, replace_inputs,
 };
@@ -43,7 +44,7 @@ pub(super) fn can_fail(expr: &Expr) -> bool {
             Expr::ScalarFunction(call) => match (call.func.name(), call.args.as_slice()) {
                 ("__divide" | "MOD", [_, divisor, ..]) => varies(divisor),
                 ("__cast", [_, from, to, ..]) => names_text_type(from) && !names_text_type(to),
-                (name, _) => FALLIBLE.contains(&name),
+                (name, _) => FALLIBLE.contains(&name) || python::as_call(node).is_some(),
             },
             _ => false,
         })
@@ -116,9 +117,13 @@ pub(super) fn split(
 ) -> (Vec<Expr>, Vec<Expr>) {
     let (mut moved, mut kept) = (Vec::new(), Vec::new());
     let mut passed: Vec<Expr> = Vec::new();
+    // A Python call is too expensive to copy, so what it may guard stays behind it.
+    let mut behind_python = false;
     for condition in conditions {
         let plain = unguarded(&condition);
-        let Some(rewritten) = moves(plain).then(|| rewrite(plain)).flatten() else {
+        let may_move = moves(plain) && !(behind_python && can_fail(plain));
+        let Some(rewritten) = may_move.then(|| rewrite(plain)).flatten() else {
+            behind_python |= python::is_called(plain);
             if passed.len() < MAX_GUARDS && !can_fail(plain) {
                 passed.push(plain.clone());
             }
@@ -131,7 +136,9 @@ pub(super) fn split(
         }
         let own = unmarked(&condition).map_or_else(Vec::new, |(guards, ..)| conjuncts(guards));
         let guards = own.iter().chain(&passed).filter_map(&rewrite);
-        let guards = guards.filter(can_copy).take(MAX_GUARDS);
+        let guards = guards
+            .filter(|it| can_copy(it) && !python::is_called(it))
+            .take(MAX_GUARDS);
         moved.push(match conjunction(guards) {
             Some(guards) => marked(guards, rewritten, true),
             None => rewritten,
@@ -201,15 +208,16 @@ fn with_early_filter(rel: &Rel, conditions: &[Expr]) -> Option<RelRef> {
     let mut in_order = true;
     for condition in conditions.iter().take(MAX_GUARDS) {
         let inlined = replace_inputs(condition, |index| projection[index].clone());
+        let is_useful = !python::is_called(&inlined) || protects_column(condition, projection);
         // A condition that can fail needs all conditions before it.
-        match can_copy(&inlined) && (in_order || !can_fail(&inlined)) {
+        match is_useful && can_copy(&inlined) && (in_order || !can_fail(&inlined)) {
             true => guards.push(inlined),
             false => in_order = false,
         }
     }
     // Only a guard that cannot fail may pass this relation's own filter.
     let safe: Vec<Expr> = guards.iter().filter(|it| !can_fail(it)).cloned().collect();
-    if safe.is_empty() {
+    if safe.is_empty() && !guards.iter().any(python::is_called) {
         return None;
     }
     let below = with_early_filter(input, &safe);
@@ -222,6 +230,12 @@ fn with_early_filter(rel: &Rel, conditions: &[Expr]) -> Option<RelRef> {
     let filter = conjunction(filter.clone().into_iter().chain(early));
     let input = below.unwrap_or_else(|| input.clone());
     Some(with_calc(rel, input, filter, projection))
+}
+
+/// Whether a projection has a column that can fail, besides those that the condition itself needs.
+fn protects_column(condition: &Expr, projection: &[Expr]) -> bool {
+    let mut columns = projection.iter().enumerate();
+    columns.any(|(at, expr)| can_fail(expr) && all_inputs(condition, |index| index != at))
 }
 
 fn with_calc(rel: &Rel, input: RelRef, filter: Option<Expr>, projection: &[Expr]) -> RelRef {

@@ -74,7 +74,7 @@ fn lineages(nodes: &[Node], has_relevant_filter: fn(&Node) -> bool) -> Vec<Strin
             .next()
             .unwrap_or_default();
         let mut identity = match &node.kind {
-            Kind::Calc(_) => String::new(),
+            Kind::Calc(_) | Kind::PythonCalc(_) => String::new(),
             Kind::WindowAggregate(spec) if spec.phase() == Phase::Local => String::new(),
             Kind::GroupAggregate(spec) if spec.phase() == Phase::Local => String::new(),
             // Whether there is a LOCAL phase in front depends on the calls.

@@ -13,7 +13,7 @@ use super::rel::{Column, Rel, RelOp, RelRef, Scan, Window};
 use super::scan::{connector, key_places, option, physical_schema, read_schema};
 use super::sink::SinkPlan;
 use super::window_firing::Firing;
-use super::{text, zone};
+use super::{python, text, zone};
 use crate::error::{Result, SqlError};
 
 /// Place of a [`Node`] in [`Lowering::nodes`]; inputs stand before their consumers.
@@ -171,6 +171,9 @@ impl Lowering {
 
     /// The operators of a relation; several for a UNION ALL.
     pub(super) fn lower(&mut self, rel: &RelRef) -> Result<Vec<NodeId>> {
+        if let Some(extracted) = python::extract(rel)? {
+            return self.lower(&extracted);
+        }
         let node = match &rel.op {
             RelOp::Union { inputs } => {
                 let mut nodes = Vec::with_capacity(inputs.len());
@@ -250,6 +253,7 @@ impl Lowering {
                 Some(node) => node,
                 None => self.join(rel, join)?,
             },
+            RelOp::Python(python) => self.python(rel, python)?,
             RelOp::Unnest(unnest) => self.unnest(rel, unnest)?,
             RelOp::ChangelogNormalize { input, key } => self.normalize(rel, input, key)?,
             RelOp::ChangelogConversion(conversion) => self.conversion(rel, conversion)?,
@@ -434,6 +438,7 @@ impl Lowering {
                 }
                 // An update whose new row the filter drops must still take the old row away.
                 Kind::Calc(calc) => needed[index] || calc.filter.is_some(),
+                Kind::PythonCalc(_) => needed[index],
                 _ => true,
             };
             // What a version was before is known.

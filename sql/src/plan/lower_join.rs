@@ -6,12 +6,23 @@ use weir_proto::v1::{self, operator::Kind};
 
 use super::lower::{Input, Lowering, Node, exchange, time_zone};
 use super::rel::{Column, Join, JoinShape, Rel, Unnest};
-use super::{encode, guard, text};
+use super::{encode, guard, python, text};
 use crate::error::Result;
 
 impl Lowering {
     /// The operator of a join.
     pub(super) fn join(&mut self, rel: &Rel, join: &Join) -> Result<Node> {
+        if let Some(condition) = &join.condition {
+            let place = match join.kind {
+                v1::JoinKind::Semi | v1::JoinKind::Anti => {
+                    "the correlation condition of a subquery"
+                }
+                _ => "the condition of an outer join",
+            };
+            python::refuse(condition, place).map_err(|error| {
+                error.hint("compute it as a column of one input, or use an inner join")
+            })?;
+        }
         if let JoinShape::Lookup(settings) = &join.shape {
             return self.lookup_join(rel, join, settings);
         }

@@ -3,7 +3,7 @@
 use weir_proto::v1::JobGraph;
 
 use super::sink::SinkPlan;
-use super::{job, lower, overwrite, sinks, timestampadd, zone};
+use super::{job, lower, overwrite, sinks, timestampadd, with_environment, zone};
 use crate::catalog::Catalog;
 use crate::error::{Result, SqlError};
 use crate::options::SessionOptions;
@@ -33,7 +33,11 @@ pub(crate) fn plan_merged(
         }
         overwrite::settle(&all_inserts, &mut all)?;
         let lowering = lower(options, &mut all)?;
-        job(options, &lowering, &all, name)
+        let graph = job(options, &lowering, &all, name)?;
+        match statements.last() {
+            Some((catalog, _)) => with_environment(graph, catalog, options),
+            None => Ok(graph),
+        }
     })
 }
 

@@ -55,9 +55,11 @@ mod over_window;
 mod overwrite;
 mod prune;
 mod push_down;
+mod python;
 mod query;
 mod rank;
 mod rel;
+mod result_order;
 mod row_limit;
 mod scan;
 mod scope;
@@ -93,6 +95,7 @@ use weir_proto::v1::{self, JobGraph};
 
 use self::lower::{Lowering, Settings};
 pub(crate) use self::merged::plan_merged;
+pub(crate) use self::python::{is_built_in_function, with_environment};
 use self::query::Planner;
 use self::rel::{Column, RelOp, RelRef};
 use self::sink::SinkPlan;
@@ -116,6 +119,8 @@ pub struct PlannedQuery {
     pub changelog: bool,
     /// The result is complete after this many rows. Never set for an updating result.
     pub row_limit: Option<u64>,
+    /// Empty unless the session exposes it.
+    pub order: result_order::ResultOrder,
 }
 
 /// A column of a table or query with its type found out.
@@ -148,7 +153,7 @@ pub fn plan_insert(
     timestampadd::with_fallback(|| {
         let mut sinks = sinks(catalog, options, inserts)?;
         let lowering = lower(options, &mut sinks)?;
-        job(options, &lowering, &sinks, name)
+        with_environment(job(options, &lowering, &sinks, name)?, catalog, options)
     })
 }
 
@@ -166,22 +171,21 @@ fn query_job(
     options: &SessionOptions,
     query: &ast::Query,
 ) -> Result<PlannedQuery> {
-    let rel = optimized(options, &Planner::new(catalog, options).query(query)?)?;
+    let rel = Planner::new(catalog, options).query(query)?;
+    let (rel, order) = result_order::expose(rel, query, options.exposes_result_order);
+    let rel = optimized(options, &rel)?;
     let options = &options.without_default_checkpoints();
     let mut sinks = [sink::collect(rel)];
     let lowering = lower(options, &mut sinks)?;
     let rel = &sinks[0].rel;
+    let name = options.pipeline_name().unwrap_or("collect");
     Ok(PlannedQuery {
-        graph: job(
-            options,
-            &lowering,
-            &sinks,
-            options.pipeline_name().unwrap_or("collect"),
-        )?,
+        graph: with_environment(job(options, &lowering, &sinks, name)?, catalog, options)?,
         schema: Arc::new(rel::row_schema(&rel.columns)),
         upsert_key: upsert_key(rel).unwrap_or_default(),
         changelog: rel.updating,
         row_limit: row_limit::of(rel),
+        order,
     })
 }
 
@@ -218,11 +222,12 @@ fn plan_text(catalog: &Catalog, options: &SessionOptions, explained: &Explain) -
 
 /// All columns of a table with the types of its computed ones; fails if an expression of the table can't be typed.
 pub fn table_schema(
-    _catalog: &Catalog,
-    _options: &SessionOptions,
+    catalog: &Catalog,
+    options: &SessionOptions,
     table: &Table,
 ) -> Result<Vec<ResolvedColumn>> {
-    Ok(scan::columns(table)?.into_iter().map(resolved).collect())
+    let columns = python::Names::new(catalog, options).apply(|| scan::columns(table))?;
+    Ok(columns.into_iter().map(resolved).collect())
 }
 
 /// The columns of a query; CREATE VIEW is checked by it.

@@ -55,6 +55,7 @@ pub(super) fn with_inputs(rel: &Rel, inputs: Vec<RelRef>) -> RelRef {
         }
         RelOp::Unnest(unnest) => unnest.input = next(&unnest.input),
         RelOp::ChangelogConversion(conversion) => conversion.input = next(&conversion.input),
+        RelOp::Python(python) => python.input = next(&python.input),
         RelOp::Over(over) => over.input = next(&over.input),
         RelOp::Rank(rank) => rank.input = next(&rank.input),
         RelOp::MatchRecognize(matching) => matching.input = next(&matching.input),

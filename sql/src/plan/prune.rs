@@ -7,6 +7,7 @@ use datafusion_expr::Expr;
 
 use super::interval::Interval;
 use super::optimize::merge_with_input;
+use super::python::PythonOp;
 use super::rel::{
     Aggregate, ChangelogConversion, Join, JoinShape, MatchRecognize, MatchValue, Over, OverCall,
     Rank, RankEnd, Rel, RelOp, RelRef, Scan, Sort, SortKey, Unnest, WindowColumns, WindowSource,
@@ -121,6 +122,7 @@ fn prune_once(memo: &mut Memo, rel: &RelRef, needed: &Needed) -> Pruned {
         }
         RelOp::Join(join) => prune_join(memo, rel, join, needed),
         RelOp::Unnest(unnest) => prune_unnest(memo, rel, unnest, needed),
+        RelOp::Python(python) => prune_python(memo, rel, python, needed),
         RelOp::ChangelogNormalize { input, key } => {
             let below: Needed = needed.iter().chain(key).copied().collect();
             let input = prune(memo, input, &below);
@@ -443,6 +445,24 @@ fn prune_unnest(memo: &mut Memo, rel: &Rel, unnest: &Unnest, needed: &Needed) ->
         collection: input.at(unnest.collection),
         outer: unnest.outer,
         with_ordinality: unnest.with_ordinality,
+        input: input.rel,
+    });
+    finish(rel, op, places)
+}
+
+/// The function's columns all stay.
+fn prune_python(memo: &mut Memo, rel: &Rel, python: &PythonOp, needed: &Needed) -> Pruned {
+    let width = python.input.columns.len();
+    let mut below: Needed = needed.range(..width).copied().collect();
+    for call in python.calls.all() {
+        below.extend(call.arguments.iter().chain(&call.condition));
+    }
+    let input = prune(memo, &python.input, &below);
+    let now = input.rel.columns.len();
+    let mut places = input.places.clone();
+    places.extend((0..rel.columns.len() - width).map(|offset| Some(now + offset)));
+    let op = RelOp::Python(PythonOp {
+        calls: python.calls.moved(|index| input.at(index)),
         input: input.rel,
     });
     finish(rel, op, places)

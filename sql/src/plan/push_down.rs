@@ -11,13 +11,14 @@ use weir_proto::v1::{JoinKind, WindowKind};
 use super::call::is_true;
 use super::fold::fold;
 use super::optimize::with_inputs;
+use super::python::PythonOp;
 use super::query::filter_by;
 use super::rel::{
-    Join, JoinShape, Rel, RelOp, RelRef, Scan, all_inputs, as_input_ref, conjunction, conjuncts,
-    input_ref, replace_inputs,
+    Join, JoinShape, Rel, RelOp, RelRef, Scan, Unnest, all_inputs, as_input_ref, conjunction,
+    conjuncts, input_ref, replace_inputs,
 };
 use super::walk::ByAddress;
-use super::{guard, join};
+use super::{guard, join, python};
 use crate::budget;
 
 /// The same rows, with every condition checked as early as possible.
@@ -59,7 +60,15 @@ impl PushDown {
                 let calc = Rel::calc(input, None, projection.clone(), rel.columns.clone());
                 filter_by(calc, above)
             }
-            RelOp::Scan(scan) => filtered_scan(rel, scan, conditions),
+            RelOp::Scan(scan) => {
+                if conditions.iter().any(python::is_called)
+                    && let Some(split) = python::computed::with_fallible_columns_deferred(rel, scan)
+                {
+                    return self.push(&split, conditions);
+                }
+                let (inside, above) = python::split_conditions(conditions);
+                filter_by(filtered_scan(rel, scan, inside), above)
+            }
             // A session lasts as long as rows of its partition arrive, including rows that a later filter drops.
             RelOp::WindowAssign { input, window } if window.kind == WindowKind::Session => self
                 .through(rel, input, conditions, |condition| {
@@ -71,9 +80,10 @@ impl PushDown {
                     !(repeats_rows && is_random(condition))
                 })
             }
-            RelOp::Unnest(unnest) => self.through(rel, &unnest.input, conditions, |condition| {
-                rel.updating || !is_random(condition)
-            }),
+            RelOp::Unnest(Unnest { input, .. }) | RelOp::Python(PythonOp { input, .. }) => self
+                .through(rel, input, conditions, |condition| {
+                    rel.updating || !is_random(condition)
+                }),
             RelOp::ChangelogNormalize { input, key } => {
                 self.through(rel, input, conditions, |condition| {
                     selects_partitions(condition, key)
@@ -136,18 +146,24 @@ impl PushDown {
                 false => is_always_true(condition),
             }
         };
+        // A lookup table evaluates its filter inside the join.
+        let is_lookup = matches!(join.shape, JoinShape::Lookup(_));
+        let moves_right = |allowed: bool| {
+            let moves = moves(allowed);
+            move |condition: &Expr| moves(condition) && !(is_lookup && python::is_called(condition))
+        };
         let own = join.condition.iter().flat_map(conjuncts).collect();
         let (mut left, own) = split(own, left_columns.clone(), moves(matches.left));
-        let (mut right, own) = split(own, right_columns.clone(), moves(matches.right));
+        let (mut right, own) = split(own, right_columns.clone(), moves_right(matches.right));
         let (more, above) = split(conditions, left_columns, moves(filters.left));
         left.extend(more);
-        let (more, above) = split(above, right_columns, moves(filters.right));
+        let (more, above) = split(above, right_columns, moves_right(filters.right));
         right.extend(more);
         join.left = self.push(&join.left, left);
         join.right = self.push(&join.right, right);
-        // An inner join evaluates conditions on both inputs itself.
+        // An inner join evaluates conditions on both inputs itself, except for Python calls.
         let (own, above) = match join.kind {
-            JoinKind::Inner => (own.into_iter().chain(above).collect(), Vec::new()),
+            JoinKind::Inner => python::split_conditions(own.into_iter().chain(above)),
             _ => (own, above),
         };
         join.condition = conjunction(own);
@@ -243,8 +259,10 @@ fn is_always_true(condition: &Expr) -> bool {
 /// Unlike a clock function, a random function has an independent value for each row.
 fn is_random(condition: &Expr) -> bool {
     let found = condition.exists(|node| {
-        Ok(matches!(node, Expr::ScalarFunction(call)
-            if matches!(call.func.name(), "RAND" | "RAND_INTEGER" | "UUID")))
+        let python = python::as_call(node).map(|(callee, _)| &callee.function.function);
+        Ok(python.is_some_and(|function| function.non_deterministic)
+            || matches!(node, Expr::ScalarFunction(call)
+                if matches!(call.func.name(), "RAND" | "RAND_INTEGER" | "UUID")))
     });
     found.unwrap_or(true)
 }

@@ -44,6 +44,7 @@ pub(super) struct Planner<'a> {
     /// 'table.exec.emit.*'
     firing: super::window_firing::Firing,
     pub(super) lookups: Lookups,
+    pub(super) functions: super::python::Names,
     /// WITH: the innermost scope last.
     ctes: Vec<HashMap<String, RelRef>>,
     /// Shared with the planners of the views.
@@ -68,6 +69,7 @@ impl<'a> Planner<'a> {
             batch: options.is_batch(),
             firing: super::window_firing::Firing::of(options),
             lookups: Lookups::new(options),
+            functions: super::python::Names::new(catalog, options),
             ctes: Vec::new(),
             views: Rc::default(),
             depth: 0,
@@ -101,6 +103,7 @@ impl<'a> Planner<'a> {
             batch: self.batch,
             firing: self.firing,
             lookups: self.lookups.without_hints(),
+            functions: self.functions.within(&view.space),
             ctes: Vec::new(),
             views: self.views.clone(),
             depth: self.depth,
@@ -122,7 +125,7 @@ impl<'a> Planner<'a> {
                  references itself"
             )));
         }
-        let planned = self.with(query);
+        let planned = self.functions.clone().apply(|| self.with(query));
         self.depth -= 1;
         let rel = planned?;
         size::spend_on(&rel)?;

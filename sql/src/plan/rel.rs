@@ -19,6 +19,7 @@ use weir_proto::v1::match_value::Pick;
 use weir_proto::v1::{JoinKind, WindowKind};
 
 use super::interval::Interval;
+use super::python::PythonOp;
 use super::{TimeAttribute, join, lookup, rank};
 use crate::budget;
 use crate::catalog::Table;
@@ -92,6 +93,7 @@ pub(super) enum RelOp {
     },
     Join(Join),
     Unnest(Unnest),
+    Python(PythonOp),
     ChangelogConversion(ChangelogConversion),
     /// A changelog of whole rows, of updates by the columns `key`, or of a changelog with repetitions.
     ChangelogNormalize {
@@ -449,6 +451,7 @@ impl Rel {
             | RelOp::WindowAggregate { input, .. }
             | RelOp::GroupAggregate { input, .. }
             | RelOp::ChangelogNormalize { input, .. } => vec![input],
+            RelOp::Python(python) => vec![&python.input],
             RelOp::Unnest(unnest) => vec![&unnest.input],
             RelOp::ChangelogConversion(conversion) => vec![&conversion.input],
             RelOp::Join(join) => vec![&join.left, &join.right],
@@ -476,6 +479,7 @@ pub(super) fn is_updating(op: &RelOp, known: bool) -> bool {
             input, aggregates, ..
         } => input.updating || !aggregates.is_empty(),
         RelOp::Unnest(unnest) => unnest.input.updating,
+        RelOp::Python(python) => python.input.updating,
         RelOp::Over(over) => super::over::is_updating(over),
         RelOp::Rank(rank) => rank::is_updating(rank),
         RelOp::Union { inputs } => inputs.iter().any(|input| input.updating),

@@ -8,10 +8,11 @@ use weir_dataflow::types::{LogicalField, LogicalType, METADATA_KEY};
 
 use super::expr::{Analyzer, column};
 use super::order_by::is_bounded;
+use super::python::computed::{self, Deferred};
 use super::query::Planner;
 use super::rel::{Column, Rel, RelOp, RelRef, Scan, ScanWatermark, input_ref};
 use super::scope::Scope;
-use super::{TimeAttribute, call, changelog_normalize, nested_enforcer};
+use super::{TimeAttribute, call, changelog_normalize, nested_enforcer, python};
 use crate::catalog::{ColumnKind, Table};
 use crate::error::{Result, SqlError};
 
@@ -22,7 +23,9 @@ impl Planner<'_> {
             super::source_watermark::refuse(table).map_err(|error| error.at(name))?;
         }
         let readable = nested_enforcer::readable(table, self.nested_enforcer);
-        let rel = scan(&readable, self.changes_repeat).map_err(|mut error| {
+        let functions = self.functions.within(&self.catalog.path(name)?.space);
+        let rel = functions.apply(|| scan(&readable, self.changes_repeat));
+        let rel = rel.map_err(|mut error| {
             // Positions in a table's expressions and in a view's query are of another statement.
             error.position = None;
             error.at(name)
@@ -60,7 +63,8 @@ pub(super) fn scan(table: &Table, changes_repeat: bool) -> Result<RelRef> {
     let description =
         weir_connectors::describe_source(connector(table)?, &table.options, &schema, &key)
             .map_err(|error| in_table(table, SqlError::new(error.to_string())))?;
-    let (columns, projection, watermark) = resolve(table, &read)?;
+    let (mut columns, mut projection, mut watermark) = resolve(table, &read)?;
+    let deferred = Deferred::take(&mut columns, &mut projection, watermark.as_mut());
     let scan = Rel {
         op: RelOp::Scan(Scan {
             table: Arc::new(table.clone()),
@@ -83,10 +87,14 @@ pub(super) fn scan(table: &Table, changes_repeat: bool) -> Result<RelRef> {
             ),
         ));
     }
-    if description.emits_upserts || (changes_repeat && description.emits_updates) {
-        return changelog_normalize::over(table, scan);
-    }
-    Ok(Arc::new(scan))
+    let rel = match description.emits_upserts || (changes_repeat && description.emits_updates) {
+        true => changelog_normalize::over(table, scan)?,
+        false => Arc::new(scan),
+    };
+    Ok(match deferred {
+        Some(deferred) => deferred.over(rel),
+        None => rel,
+    })
 }
 
 /// The relation that a table is when its rows are looked up by key. Whether they can be is known when the keys are.
@@ -99,6 +107,12 @@ pub(super) fn looked_up(table: &Table) -> Result<RelRef> {
         }
     }
     let (mut columns, projection, _) = resolve(table, &read)?;
+    for expr in &projection {
+        python::refuse(expr, "a computed column of a lookup table").map_err(|mut error| {
+            error.position = None;
+            in_table(table, error).hint("call it after the join")
+        })?;
+    }
     columns.iter_mut().for_each(|column| column.time = None);
     Ok(Arc::new(Rel {
         op: RelOp::Scan(Scan {
@@ -236,6 +250,9 @@ fn resolve(table: &Table, read: &[(Column, Option<String>)]) -> Result<Resolved>
         }
     }
     let watermark = watermark(table, &mut columns)?;
+    if let Some(watermark) = &watermark {
+        computed::check_watermark(watermark, &projection)?;
+    }
     Ok((columns, projection, watermark))
 }
 

@@ -358,7 +358,7 @@ fn mismatch(
 }
 
 /// Whether Flink casts a value by itself when it is written into a column of another type.
-fn fits(from: &LogicalType, to: &LogicalType) -> bool {
+pub(super) fn fits(from: &LogicalType, to: &LogicalType) -> bool {
     use LogicalType as T;
     match (from, to) {
         (T::Null, _) => true,

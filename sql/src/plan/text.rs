@@ -67,6 +67,9 @@ impl Printer<'_> {
         if let Some(index) = as_input_ref(expr) {
             return name(index, self.columns);
         }
+        if let Some((callee, arguments)) = super::python::as_call(expr) {
+            return format!("{}({})", callee.function.name(), self.list(arguments));
+        }
         let p = |inner: &Expr| self.operand(inner);
         match expr {
             Expr::Literal(value, _) => literal(value),

@@ -1,0 +1,161 @@
+//! Reads a call of a Python function and checks its arguments.
+
+use datafusion_common::DFSchema;
+use datafusion_common::tree_node::{Transformed, TreeNode};
+use datafusion_expr::Expr;
+use datafusion_expr::expr::ScalarFunction;
+use sqlparser::ast::{Function, FunctionArg, FunctionArgExpr, FunctionArguments};
+use weir_dataflow::types::LogicalType;
+use weir_expr::coerce::Coercer;
+
+use super::{Callee, as_call, is_called, names};
+use crate::error::{Result, SqlError};
+use crate::plan::expr::{Analyzer, type_of};
+use crate::plan::sink::fits;
+
+/// The call, if its name is that of a Python function.
+pub(in crate::plan) fn scalar_call(
+    analyzer: &mut Analyzer<'_>,
+    function: &Function,
+) -> Result<Option<Expr>> {
+    let Some(callee) = names::find(&function.name)? else {
+        return Ok(None);
+    };
+    if callee.function.is_table_function() {
+        let name = callee.function.name();
+        return Err(SqlError::new(format!("'{name}' is a table function"))
+            .hint(format!(
+                "call it in FROM, as in FROM t, LATERAL TABLE({name}(...))"
+            ))
+            .at(&function.name));
+    }
+    check_clause(&callee, analyzer.clause)?;
+    let arguments = plain_arguments(&callee, function)?;
+    read_call(analyzer, callee, arguments).map(Some)
+}
+
+/// These clauses are evaluated inside an operator, which cannot wait for a worker.
+fn check_clause(callee: &Callee, clause: &str) -> Result<()> {
+    let (place, hint) = match clause {
+        "DEFINE" | "MEASURES" | "MATCH_RECOGNIZE" => (
+            "MATCH_RECOGNIZE",
+            "call it in a subquery or view before or after the pattern",
+        ),
+        "WATERMARK" => ("a WATERMARK expression", "use built-in functions"),
+        _ => return Ok(()),
+    };
+    Err(callee.refusal(place).hint(hint))
+}
+
+/// The arguments of a call without any of the clauses of aggregate functions.
+pub(super) fn plain_arguments<'f>(
+    callee: &Callee,
+    function: &'f Function,
+) -> Result<&'f [FunctionArg]> {
+    let is_plain = function.over.is_none()
+        && function.filter.is_none()
+        && function.null_treatment.is_none()
+        && function.within_group.is_empty();
+    match &function.args {
+        FunctionArguments::None if is_plain => Ok(&[]),
+        FunctionArguments::List(list)
+            if is_plain && list.duplicate_treatment.is_none() && list.clauses.is_empty() =>
+        {
+            Ok(&list.args)
+        }
+        _ => Err(SqlError::new(format!(
+            "Python function '{}' is not an aggregate function",
+            callee.function.name()
+        ))
+        .hint("remove DISTINCT, FILTER, OVER and similar clauses")
+        .at(&function.name)),
+    }
+}
+
+pub(super) fn read_call(
+    analyzer: &mut Analyzer<'_>,
+    callee: Callee,
+    arguments: &[FunctionArg],
+) -> Result<Expr> {
+    let at_call = |error: SqlError| error.at_location(callee.site);
+    callee
+        .function
+        .check_argument_count(arguments.len())
+        .map_err(at_call)?;
+    let mut values = Vec::with_capacity(arguments.len());
+    for argument in arguments {
+        let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument else {
+            let name = callee.function.name();
+            let what = format!("a named argument or * in a call of Python function '{name}'");
+            return Err(at_call(
+                SqlError::unsupported(what).hint("list the arguments in order"),
+            ));
+        };
+        values.push(analyzer.raw(value)?);
+    }
+    Ok(callee.call(values))
+}
+
+/// Coerces the arguments of all Python calls in an expression and casts them to the declared types.
+pub(in crate::plan) fn cast_arguments(
+    expr: Expr,
+    coercer: &Coercer,
+    schema: &DFSchema,
+) -> Result<Expr> {
+    if !is_called(&expr) {
+        return Ok(expr);
+    }
+    let mut failure = None;
+    let cast = expr.transform_up(|node| {
+        let (Some((callee, arguments)), Expr::ScalarFunction(call), None) =
+            (as_call(&node), &node, &failure)
+        else {
+            return Ok(Transformed::no(node));
+        };
+        let numbered = arguments.iter().enumerate();
+        let cast = numbered.map(|(at, value)| cast_argument(callee, at, value, coercer, schema));
+        match cast.collect::<Result<Vec<_>>>() {
+            Ok(arguments) => {
+                let call = ScalarFunction::new_udf(call.func.clone(), arguments);
+                Ok(Transformed::yes(Expr::ScalarFunction(call)))
+            }
+            Err(error) => {
+                failure = Some(error);
+                Ok(Transformed::no(node))
+            }
+        }
+    });
+    match (failure, cast) {
+        (Some(error), _) => Err(error),
+        (None, cast) => cast
+            .map(|it| it.data)
+            .map_err(|error| crate::plan::error::translate(&error)),
+    }
+}
+
+fn cast_argument(
+    callee: &Callee,
+    at: usize,
+    value: &Expr,
+    coercer: &Coercer,
+    schema: &DFSchema,
+) -> Result<Expr> {
+    let failed = |error: weir_expr::ExprError| SqlError::new(error.to_string());
+    let value = coercer.expr(value.clone(), schema).map_err(failed)?;
+    let given = type_of(&value, schema)?.logical_type;
+    let wanted = match callee.function.arguments.get(at) {
+        Some(Some(declared)) => declared.clone(),
+        // A column needs a type, even if it holds only NULL.
+        _ if given == LogicalType::Null => LogicalType::VarChar(u32::MAX),
+        _ => return Ok(value),
+    };
+    if !fits(&given, &wanted) {
+        let error = SqlError::new(format!(
+            "argument {} of Python function '{}' must be {wanted}, not {given}",
+            at + 1,
+            callee.function.name()
+        ));
+        return Err(callee.locate(error.hint("add a CAST")));
+    }
+    coercer.cast_to(value, &wanted, schema).map_err(failed)
+}

@@ -1,0 +1,68 @@
+//! The operators that call Python functions.
+
+use weir_proto::v1::{self, operator::Kind};
+
+use super::{Calls, ColumnCall, PythonOp};
+use crate::error::Result;
+use crate::plan::lower::{Lowering, Node};
+use crate::plan::rel::{Column, Rel};
+use crate::plan::{encode, text};
+
+impl Lowering {
+    /// Its identity has the names of the functions but not their code, so state downstream
+    /// survives a change to the code.
+    pub(in crate::plan) fn python(&mut self, rel: &Rel, op: &PythonOp) -> Result<Node> {
+        let inputs = self.lower(&op.input)?;
+        let texts = op
+            .calls
+            .all()
+            .iter()
+            .map(|call| call.text(&op.input.columns));
+        let texts = texts.collect::<Vec<_>>().join(", ");
+        let (kind, name, detail) = match &op.calls {
+            Calls::Scalar(calls) => {
+                let calls = calls.iter().map(ColumnCall::encode).collect();
+                (
+                    Kind::PythonCalc(v1::PythonCalc { calls }),
+                    "PythonCalc",
+                    format!("calls=[{texts}]"),
+                )
+            }
+            Calls::Table { call, outer } => {
+                let spec = v1::PythonCorrelate {
+                    call: Some(call.encode()),
+                    outer: *outer,
+                };
+                let join_type = if *outer { ", joinType=[LEFT]" } else { "" };
+                (
+                    Kind::PythonCorrelate(spec),
+                    "PythonCorrelate",
+                    format!("call=[{texts}]{join_type}"),
+                )
+            }
+        };
+        Ok(self.chained(rel, kind, name, detail, &inputs))
+    }
+}
+
+impl ColumnCall {
+    pub fn text(&self, columns: &[Column]) -> String {
+        let call = format!(
+            "{}({})",
+            self.function.name(),
+            text::names(&self.arguments, columns)
+        );
+        match self.condition {
+            Some(condition) => format!("{call} IF {}", text::names(&[condition], columns)),
+            None => call,
+        }
+    }
+
+    fn encode(&self) -> v1::PythonCall {
+        v1::PythonCall {
+            function: Some(self.function.function.clone()),
+            arguments: encode::indexes(&self.arguments),
+            condition: self.condition.map(encode::index),
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Python functions as the planner sees them: descriptions, settings, and the source of both.
+//!
+//! The planner never runs Python. A client describes each function, either on demand through a
+//! [`PythonResolver`] or in advance in a [`v1::PythonBundle`].
+
+mod description;
+mod graph;
+mod needs;
+#[cfg(test)]
+mod tests;
+
+use std::fmt::Debug;
+
+use weir_proto::v1::{self, python_function::Code};
+
+use crate::error::{Result, SqlError};
+use crate::options::SessionOptions;
+pub(crate) use description::Signature;
+pub use description::parse_description;
+pub use graph::{check_graph, functions_of};
+pub use needs::{ScriptNeeds, script_needs};
+
+/// The `python.*` settings. Paths are as the user wrote them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct PythonSettings {
+    /// 'python.files'
+    pub files: Vec<String>,
+    /// 'python.requirements', up to the `#`.
+    pub requirements: Option<String>,
+    /// 'python.requirements', after the `#`: a directory of packages.
+    pub requirements_cache: Option<String>,
+    /// 'python.executable'
+    pub executable: Option<String>,
+    /// 'python.client.executable'
+    pub client_executable: Option<String>,
+}
+
+impl PythonSettings {
+    /// The settings of a session.
+    pub fn of(options: &SessionOptions) -> Self {
+        let text = |text: &str| Some(text.trim().to_owned()).filter(|text| !text.is_empty());
+        let get = |key: &str| options.get(key).unwrap_or_default();
+        let requirements = get("python.requirements");
+        let (requirements, cache) = requirements.split_once('#').unwrap_or((requirements, ""));
+        Self {
+            files: get("python.files").split(',').filter_map(text).collect(),
+            requirements: text(requirements),
+            requirements_cache: text(cache),
+            executable: text(get("python.executable")),
+            client_executable: text(get("python.client.executable")),
+        }
+    }
+}
+
+/// Supplies what only Python or the client's file system can tell.
+pub trait PythonResolver: Debug + Send + Sync {
+    /// The signature of `module.attribute`; its name and code are ignored. It is asked for at
+    /// every call in a query, so it should be cached.
+    ///
+    /// # Errors
+    /// The attribute cannot be imported or is not a function.
+    fn describe(&self, import_path: &str, settings: &PythonSettings) -> Result<v1::PythonFunction>;
+
+    /// The environment of a job that calls these functions.
+    ///
+    /// # Errors
+    /// A file cannot be read or stored.
+    fn environment(
+        &self,
+        functions: &[&v1::PythonFunction],
+        settings: &PythonSettings,
+    ) -> Result<v1::PythonEnvironment>;
+}
+
+impl PythonResolver for v1::PythonBundle {
+    fn describe(&self, import_path: &str, _: &PythonSettings) -> Result<v1::PythonFunction> {
+        let found = self.functions.iter().find(
+            |function| matches!(&function.code, Some(Code::ImportPath(path)) if path == import_path),
+        );
+        found.cloned().ok_or_else(|| {
+            SqlError::new("the client sent no description of it, and a job manager runs no Python")
+                .hint("submit the script with the `weir` command, which inspects its functions")
+        })
+    }
+
+    fn environment(
+        &self,
+        _: &[&v1::PythonFunction],
+        _: &PythonSettings,
+    ) -> Result<v1::PythonEnvironment> {
+        Ok(self.environment.clone().unwrap_or_default())
+    }
+}
