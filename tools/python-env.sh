@@ -17,7 +17,7 @@ if [ "$(cat "$environment/installed" 2>/dev/null)" != "$wanted" ]; then
   "$environment/bin/pip" install -q --disable-pip-version-check -r "$pins/$kind.txt" -c "$pins/constraints.txt" >&2
   if [ "$kind" = dev ]; then
     # The package's own dependencies, so that the test of the wheel needs no index.
-    "$environment/bin/pip" download -q --disable-pip-version-check -d "$environment/wheels" pyarrow cloudpickle -c "$pins/constraints.txt" >&2
+    "$environment/bin/pip" download -q --disable-pip-version-check -d "$environment/wheels" -r "$pins/runtime.txt" -c "$pins/constraints.txt" >&2
   fi
   echo "$wanted" >"$environment/installed"
 fi

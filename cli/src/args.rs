@@ -13,6 +13,7 @@ use crate::app::AppCommand;
 use crate::operator::OperatorArgs;
 use crate::serve::ServeArgs;
 use crate::session::SessionArgs;
+use crate::studio::StudioArgs;
 
 /// The version with the commit that `build.rs` found.
 pub const VERSION: &str = concat!(
@@ -102,6 +103,8 @@ pub enum Command {
     App(AppCommand),
     /// Run SQL from a script or an interactive prompt.
     Sql(SqlCommand),
+    /// Start JupyterLab, connected to a service.
+    Studio(StudioArgs),
     /// Start a job manager, or list, add and remove job managers.
     Jobmanager(JobManagerCommand),
     /// Start a task manager, or list task managers.

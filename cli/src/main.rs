@@ -17,6 +17,7 @@ mod metrics_http;
 mod operator;
 mod plan;
 mod provisioned;
+mod python;
 mod roles;
 mod serve;
 mod session;
@@ -25,6 +26,7 @@ mod shared_host;
 mod sql;
 mod state;
 mod status;
+mod studio;
 mod terminal;
 
 use std::process::ExitCode;
@@ -108,6 +110,7 @@ fn run(cli: Cli) -> anyhow::Result<()> {
             Command::Operator(args) => operator::run(config, args).await,
             Command::Sql(command) => sql::run(config, command).await,
             Command::Session(args) => session::run(config, args).await,
+            Command::Studio(args) => studio::run(&config, &cli.shared, args),
             Command::Jobmanager(command) => match command.change {
                 None => roles::job_manager(config).await,
                 Some(change) => members::run(&config, change).await,

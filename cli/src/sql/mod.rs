@@ -17,6 +17,7 @@ mod view;
 
 use std::io::{IsTerminal, Read};
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::Context;
 use weir_common::config::Config;
@@ -26,6 +27,7 @@ use weir_sql::{Session, SessionDefaults};
 use crate::args::SqlCommand;
 use crate::client::JobClient;
 use crate::embedded::EmbeddedCluster;
+use crate::python::{Packer, Resolver};
 use crate::roles::Interrupts;
 use crate::settings;
 use background::BackgroundJobs;
@@ -126,6 +128,8 @@ pub async fn open_shell(
         quiet: command.quiet,
         temporary_checkpoints: embedded.map(EmbeddedCluster::checkpoint_directory),
     };
+    let scripts = command.file.iter().chain(&command.init);
+    let packer = Packer::new(&config, scripts.map(|path| path.as_path()));
     let mut of_cluster = runner.cluster_defaults().await?;
     if command.parallelism.is_some() {
         of_cluster.remove(PARALLELISM);
@@ -138,11 +142,13 @@ pub async fn open_shell(
         // A shared configuration file must not make existing scripts skip waiting for their jobs.
         options.retain(|key, value| key != DML_SYNC || value.eq_ignore_ascii_case("true"));
     }
+    let mut session = Session::new(SessionDefaults {
+        default_parallelism: command.parallelism.unwrap_or(0),
+        options: settings::merged(options, flags),
+    })?;
+    session.set_python_resolver(Arc::new(Resolver::new(packer)));
     Ok(SqlShell {
-        session: Session::new(SessionDefaults {
-            default_parallelism: command.parallelism.unwrap_or(0),
-            options: settings::merged(options, flags),
-        })?,
+        session,
         catalog: (embedded.is_none()).then(|| RemoteCatalog::new(runner.client.for_service())),
         runner,
         format: command.format,

@@ -83,13 +83,14 @@ class LogLine:
 
 @dataclass(frozen=True)
 class Deployment:
-    """The outcome of a deployment. `effects` says what happens to the state of each operator."""
+    """The outcome of a deployment. `effects` says what happens to the state of each operator, and `skipped` lists a notebook's exploratory cells."""
 
     application: Application
     change: str
     version: int
     effects: list[dict[str, str]]
     operation: Operation | None
+    skipped: list[dict[str, Any]]
 
 
 def _status(values: dict[str, Any]) -> ApplicationStatus:
@@ -227,4 +228,4 @@ class Applications:
         for warning in values["warnings"]:
             warnings.warn(warning, WeirWarning, stacklevel=2)
         application = Application(self._session, values["name"])
-        return Deployment(application, values["change"], values["version"], values["effects"], _operation(values["operation"]))
+        return Deployment(application, values["change"], values["version"], values["effects"], _operation(values["operation"]), values.get("skipped", []))

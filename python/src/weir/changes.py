@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ._sidecar import Channel, Message
+from ._values import to_rows
 from .errors import Error
 
 if TYPE_CHECKING:
@@ -58,7 +59,7 @@ class ChangeBatch:
         return len(self.kinds)
 
     def __iter__(self) -> Iterator[Change]:
-        return map(Change, self.kinds, self.data.to_pylist(maps_as_pydicts="lossy"))
+        return map(Change, self.kinds, to_rows(self.data))
 
 
 def read_table(data: bytearray) -> pa.Table:

@@ -9,6 +9,7 @@ import weakref
 from typing import TYPE_CHECKING, Any, Literal
 
 from ._sidecar import Message
+from ._values import has_hashable_keys
 from .changes import ChangeStream, read_table
 from .errors import Error, UnboundedQueryError
 from .jobs import Job
@@ -77,7 +78,7 @@ class Result:
 
         pandas = _optional("pandas")
         table = self.to_arrow(limit, timeout)
-        frame = table.to_pandas(maps_as_pydicts="lossy", integer_object_nulls=True)
+        frame = table.to_pandas(maps_as_pydicts="lossy" if has_hashable_keys(table.schema) else None, integer_object_nulls=True)
         for index, column in enumerate(table.columns):
             if pa.types.is_integer(column.type) and column.null_count:
                 frame.isetitem(index, pandas.array(frame.iloc[:, index], dtype=f"Int{column.type.bit_width}"))

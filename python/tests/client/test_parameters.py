@@ -41,6 +41,13 @@ def test_named_parameters_in_lists_limits_and_json(session):
     assert rows(session.sql(query, {"wanted": [1, 3, 4], "n": 1})) == [(3, ":n ?", '{"k":1}')]
 
 
+@pytest.mark.filterwarnings("ignore::weir.WeirWarning")
+def test_a_question_mark_in_a_pattern_is_a_quantifier(shared_session):
+    shared_session.sql("CREATE TABLE s (n INT, p AS PROCTIME()) WITH ('connector' = 'datagen', 'fields.n.min' = '5', 'fields.n.max' = '5')")
+    query = "SELECT * FROM s MATCH_RECOGNIZE (ORDER BY p MEASURES C.n AS n PATTERN (A B? C) DEFINE B AS B.n < ?, C AS C.n = ?)"
+    assert shared_session.sql(query, [0, 5]).to_arrow(limit=1).to_pylist() == [{"n": 5}]
+
+
 @pytest.mark.parametrize(
     ("query", "params", "message"),
     [

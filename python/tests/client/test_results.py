@@ -95,6 +95,7 @@ def test_values_reach_arrow_pandas_and_polars(session):
     assert (str(frame["n"].dtype), frame["n"][0]) == ("Int64", 9007199254740993)
     months = pa.MonthDayNano([14, 0, 0])
     assert rows(session.sql("SELECT INTERVAL '1-2' YEAR TO MONTH, ARRAY[INTERVAL '14' MONTH]")) == [(months, [months])]
+    assert [next(session.sql(f"SELECT MAP[{key}, 2] AS m").changes()).row["m"] for key in ("1", "ARRAY[1]")] == [{1: 2}, [([1], 2)]]
     empty = session.sql("SELECT 1 AS n WHERE FALSE").to_arrow()
     assert (empty.num_rows, empty.schema.types) == (0, [pa.int32()])
 

@@ -1,6 +1,7 @@
 """Sessions on a service: the shared catalog, access, jobs and applications."""
 
 import socket
+import subprocess
 
 import pytest
 from support import ENDLESS, Service, eventually, rows
@@ -17,14 +18,29 @@ def test_sessions_share_the_catalog(service, remote):
         remote.sql("SELECT n FROM shared_answer")
 
 
-def test_a_token_is_checked_and_kept_off_the_command_line(tmp_path):
+def create_certificates(directory):
+    (directory / "tls.ext").write_text("subjectAltName=DNS:weir\nextendedKeyUsage=serverAuth,clientAuth\n")
+    key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    for command in [
+        f"req -x509 {key} -subj /CN=authority -keyout ca.key -out ca.crt",
+        f"req {key} -subj /CN=weir -keyout tls.key -out tls.csr",
+        "x509 -req -in tls.csr -CA ca.crt -CAkey ca.key -CAcreateserial -extfile tls.ext -out tls.crt",
+    ]:
+        subprocess.run(["openssl", *command.split()], cwd=directory, check=True, capture_output=True)
+
+
+def test_a_token_is_sent_over_tls_and_kept_off_the_command_line(tmp_path):
+    create_certificates(tmp_path)
+    tls = weir.Tls(tmp_path / "ca.crt", server_name="weir")
     token = "a-token-for-this-test-only"
     (tmp_path / "token").write_text(token)
-    (tmp_path / "weir.yaml").write_text(f"auth: {{tokens: [{{name: test, role: admin, file: {tmp_path}/token}}]}}")
+    (tmp_path / "weir.yaml").write_text(
+        "auth: {tokens: [{name: test, role: admin, file: token}]}\ntls: {ca: ca.crt, certificate: tls.crt, key: tls.key, server_name: weir}\n"
+    )
     with Service(tmp_path, f"--config={tmp_path}/weir.yaml") as service:
         with pytest.raises(weir.AccessDeniedError):
-            weir.connect(service.address, token="another-token-of-this-test")
-        with weir.connect(service.address, token=token) as session:
+            weir.connect(service.address, token="another-token-of-this-test", tls=tls)
+        with weir.connect(service.address, token=token, tls=tls) as session:
             assert rows(session.sql("SELECT 1")) == [(1,)]
             assert session.applications.list() == []
             assert token not in f"{session._sidecar.process.args} {session._target}"

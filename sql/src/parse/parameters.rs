@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use super::match_recognize;
 use super::words::is_word;
 use crate::budget;
 use crate::error::{Result, SqlError};
@@ -53,17 +54,24 @@ pub(super) fn bind(tokens: Vec<TokenWithSpan>, values: &Parameters) -> Result<Ve
         taken: 0,
         names: BTreeSet::new(),
     };
-    let mut tokens = tokens.into_iter().peekable();
-    while let Some(TokenWithSpan { token, mut span }) = tokens.next() {
+    // In the PATTERN of MATCH_RECOGNIZE, `?` is a quantifier.
+    let patterns: BTreeSet<usize> = match_recognize::patterns(&tokens)
+        .into_iter()
+        .flatten()
+        .collect();
+    let mut tokens = tokens.into_iter().enumerate().peekable();
+    while let Some((at, TokenWithSpan { token, mut span })) = tokens.next() {
         let name = (token == Token::Colon)
-            .then(|| tokens.next_if(|it| matches!(it.token, Token::Word(_))))
+            .then(|| tokens.next_if(|(_, it)| matches!(it.token, Token::Word(_))))
             .flatten();
         let value = match (&token, &name) {
-            (_, Some(name)) => {
+            (_, Some((_, name))) => {
                 span.end = name.span.end;
                 supply.named(&name.token)
             }
-            (Token::Placeholder(text), _) if text == "?" => supply.positional(),
+            (Token::Placeholder(text), _) if text == "?" && !patterns.contains(&at) => {
+                supply.positional()
+            }
             _ => {
                 statement.advance(&token);
                 bound.push(TokenWithSpan { token, span });
