@@ -39,6 +39,15 @@ def test_a_signature_is_inferred_from_annotations():
     }
 
 
+def test_classes_are_instantiated_unless_they_convert_values():
+    class Twice:
+        def eval(self, n: int) -> int:
+            return 2 * n
+
+    assert udf(Twice)(2) == 4
+    assert udf(str, result_type="STRING")(2) == "2"
+
+
 def test_the_kind_is_inferred():
     def series(a: pd.Series) -> pd.Series: ...
     def arrays(a: pa.Array) -> Annotated[pa.Array, pa.timestamp("ns", "UTC")]: ...

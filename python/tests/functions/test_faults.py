@@ -2,10 +2,12 @@
 
 import os
 import signal
+import sys
 import time
 from pathlib import Path
 
 import psutil
+import pyarrow as pa
 import pytest
 from support import ENDLESS, Service, eventually, has_exited, rows
 
@@ -46,7 +48,7 @@ def test_faults_fail_only_their_own_job(session):
         (raises, None, r"function 'f' raised ValueError: bad number 1\s+Traceback.*test_faults.py.*in raises\s+raise ValueError"),
         (crashes, None, r"the worker for f ended unexpectedly \(signal: 11.*in crashes"),
         (grows, "'python.worker.memory-limit' = '400 mb'", r"the worker for f used \d+ MiB of memory.*python.worker.memory-limit"),
-        (hangs, "'python.worker.timeout' = '6 s'", r"the worker for f made no progress.*python.worker.timeout.*in hangs"),
+        (hangs, "'python.worker.timeout' = '2 s'", r"the worker for f made no progress.*python.worker.timeout.*in hangs"),
     ]:
         session.register_function(weir.udf(fault, result_type="INT", name="f"))
         if setting:
@@ -64,8 +66,20 @@ def test_faults_fail_only_their_own_job(session):
 def test_a_slow_batch_that_makes_progress_is_no_hang(session):
     session.register_table("numbers", {"n": list(range(100))})
     session.register_function(weir.udf(lambda n: time.sleep(0.1) or n, result_type="BIGINT", name="f"))
-    session.sql("SET 'python.worker.timeout' = '6 s'")
+    session.sql("SET 'python.worker.timeout' = '4 s'")
     assert rows(session.sql("SELECT SUM(f(n)) FROM numbers")) == [(4950,)]
+
+
+def test_waiting_for_the_worker_counts_as_busy(session):
+    session.register_function(weir.udf(lambda n: time.sleep(0.001) or n, result_type="INT", name="f"))
+    job = session.sql(f"{ENDLESS}; CREATE TEMPORARY TABLE nowhere (n INT) WITH ('connector' = 'blackhole'); INSERT INTO nowhere SELECT f(n) FROM ticks").job
+
+    def is_bottleneck():
+        bottleneck = job.status().details["bottleneck"]
+        return bottleneck and bottleneck["cause"] == "BUSY" and bottleneck["operator"].startswith("PythonCalc")
+
+    eventually("the function is the bottleneck", is_bottleneck)
+    job.cancel()
 
 
 def test_a_busy_worker_dies_with_its_task_manager(session, tmp_path):
@@ -86,6 +100,16 @@ def test_a_busy_worker_dies_with_its_task_manager(session, tmp_path):
     eventually("the worker has ended", lambda: has_exited(worker))
     with pytest.raises(weir.Error):
         list(stream)
+
+
+def test_a_row_function_does_not_pay_for_importing_pandas(session):
+    @weir.udf(result_type="STRING")
+    def uses_pandas_late(text):
+        assert "pandas" not in sys.modules
+        return pa.array([text]).to_pandas()[0]
+
+    session.register_function(uses_pandas_late)
+    assert rows(session.sql("SELECT uses_pandas_late('a')")) == [("a",)]
 
 
 def test_prints_reach_the_log_and_secrets_do_not_reach_the_worker(tmp_path, monkeypatch):
@@ -117,11 +141,12 @@ def committed(directory: Path) -> list[str]:
 def test_output_is_exact_across_a_killed_worker_and_a_rescale(service, remote, tmp_path, unaligned):
     output, release = tmp_path / "output", tmp_path / "release"
 
-    @weir.udf(result_type="BIGINT", mode="arrow")
-    def throttle(column):
+    @weir.udf(result_type="BIGINT")
+    def throttle(n):
         """Keeps batches in flight at every barrier."""
-        time.sleep(0 if release.exists() else len(column) / 2000)
-        return column
+        if n % 10 == 0 and not release.exists():
+            time.sleep(0.005)
+        return n
 
     remote.register_function(throttle)
     remote.register_function(weir.udtf(lambda n: [2 * n, 2 * n + 1], result_type="BIGINT", name="pair"))

@@ -26,6 +26,10 @@ const TIMEOUT: &str = "python.worker.timeout";
 const DEFAULT_TIMEOUT_MS: u64 = 5 * 60_000;
 const MEMORY_LIMIT: &str = "python.worker.memory-limit";
 const DEFAULT_MEMORY_BYTES: u64 = 2 << 30;
+/// Import errors should fail the deployment. A slower worker finishes loading while the job runs.
+const START_WAIT: Duration = Duration::from_secs(5);
+/// A successor's worker should be ready when it takes over. Cancellation waits for this.
+const HANDOVER_WAIT: Duration = Duration::from_secs(15);
 
 /// Starts the worker of a `PythonCalc` or `PythonCorrelate`. Blocks.
 ///
@@ -69,7 +73,11 @@ pub(crate) fn open(site: &Site, kind: &Kind, context: &OpenContext) -> Result<Py
         functions: names.collect::<Vec<_>>().join(", "),
         limits: limits(&context.job_options)?,
     };
-    let worker = WorkerProcess::start(launch, &context.info.job, context.waker.clone())?;
+    let wait = match site.predecessors {
+        Some(_) => HANDOVER_WAIT,
+        None => START_WAIT,
+    };
+    let worker = WorkerProcess::start(launch, context.waker.clone(), wait)?;
     Ok(PythonOperator::new(calls, Box::new(worker)))
 }
 

@@ -30,6 +30,8 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 const CLOSE_TIME: Duration = Duration::from_secs(5);
 /// For a worker that is in the middle of a call, or that is to print its stack.
 const SHORT_GRACE: Duration = Duration::from_millis(500);
+/// A short timeout is meant for calls, so imports and `open` methods get at least this long.
+const MIN_LOAD_TIME: Duration = Duration::from_secs(60);
 const REAP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `None` turns a limit off.
@@ -72,6 +74,7 @@ enum End {
 struct Debt {
     /// Loading the functions counts as one.
     requests: Cell<usize>,
+    is_loading: Cell<bool>,
     /// `None` while backpressure keeps the worker from responding.
     since: Cell<Option<Instant>>,
 }
@@ -84,6 +87,7 @@ pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
     let (reader, writer) = socket.into_split();
     let debt = Debt {
         requests: Cell::new(1),
+        is_loading: Cell::new(true),
         since: Cell::new(Some(Instant::now())),
     };
     let pickles = launch.pickles.into_iter().map(|it| (protocol::PICKLE, it));
@@ -193,6 +197,7 @@ async fn receive(
         let text = || String::from_utf8_lossy(&payload).into_owned();
         match tag {
             protocol::READY => {
+                debt.is_loading.set(false);
                 let _ = ready.try_send(());
             }
             protocol::PROGRESS => {}
@@ -225,7 +230,11 @@ async fn watch(pid: Pid, limits: Limits, debt: &Debt) -> End {
             return End::OutOfMemory { used, limit };
         }
         let waited = debt.since.get().filter(|_| debt.requests.get() > 0);
-        if let (Some(limit), Some(since)) = (limits.timeout, waited)
+        let timeout = limits.timeout.map(|limit| match debt.is_loading.get() {
+            true => limit.max(MIN_LOAD_TIME),
+            false => limit,
+        });
+        if let (Some(limit), Some(since)) = (timeout, waited)
             && since.elapsed() > limit
         {
             return End::Hung(limit);

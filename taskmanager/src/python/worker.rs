@@ -9,7 +9,6 @@ use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use weir_common::ids::JobId;
 use weir_dataflow::guard::guarded;
 use weir_dataflow::{Error, Result, SlotWaker};
 use weir_operators::python::{Response, Worker};
@@ -18,9 +17,6 @@ use super::supervisor::{Launch, Link, supervise};
 
 /// Beyond this, the worker blocks until the subtask has emitted a response.
 const QUEUED_RESPONSES: usize = 8;
-/// A successor in a handover should be ready before it takes over. A slower worker finishes
-/// loading while the job runs, so that cancellation does not wait for it.
-const START_WAIT: Duration = Duration::from_secs(5);
 
 pub struct WorkerProcess {
     /// Bounded by the operator's window.
@@ -32,8 +28,9 @@ pub struct WorkerProcess {
 }
 
 impl WorkerProcess {
-    /// The worker dies with the thread that started it (`PR_SET_PDEATHSIG`), so that thread is its own. Blocks.
-    pub fn start(launch: Launch, job: &JobId, waker: SlotWaker) -> Result<Self> {
+    /// The worker dies with the thread that started it (`PR_SET_PDEATHSIG`), so that thread is its own.
+    /// Blocks until the functions are loaded, but at most for `wait`.
+    pub fn start(launch: Launch, waker: SlotWaker, wait: Duration) -> Result<Self> {
         let (requests, requested) = mpsc::unbounded_channel();
         let (responded, responses) = mpsc::channel(QUEUED_RESPONSES);
         let (ready, started) = sync_channel(1);
@@ -45,7 +42,7 @@ impl WorkerProcess {
             waker: waker.clone(),
             stop: stop.clone(),
         };
-        let (span, failed) = (weir_common::job_logs::span(job), Arc::clone(&failure));
+        let (span, failed) = (tracing::Span::current(), Arc::clone(&failure));
         let thread = std::thread::Builder::new().name("python".to_owned());
         let thread = thread.spawn(move || {
             let _job = span.entered();
@@ -60,7 +57,7 @@ impl WorkerProcess {
             stop,
             thread: Some(thread.map_err(no_thread)?),
         };
-        let _ = started.recv_timeout(START_WAIT);
+        let _ = started.recv_timeout(wait);
         worker.check().map(|()| worker)
     }
 }

@@ -120,7 +120,7 @@ def define(
     """Checks a definition. `infer` is false for PyFlink's decorators, which ignore annotations."""
     if isinstance(target, Function):
         target = target.target
-    if inspect.isclass(target):
+    if inspect.isclass(target) and {"eval", "__call__"} & set(dir(target)):
         target = target()
     call = entry_point(target)
     if not callable(call):

@@ -17,7 +17,10 @@ DEFAULT_TIMEOUT = 180.0
 
 @dataclass(frozen=True, eq=False)
 class Function:
-    """A Python function that SQL can call. Calling it in Python runs the undecorated function."""
+    """A Python function that SQL can call. Calling it in Python runs the undecorated function.
+
+    Deployed applications store pickles of this class and of `SqlType`, so their names are permanent and new fields need defaults.
+    """
 
     target: Any
     """A callable, or an object with an `eval` method. An object may also have `open(context)` and `close()`."""
@@ -53,7 +56,7 @@ class Function:
 
 def entry_point(target: Any) -> Callable[..., Any]:
     """What is called for each row or batch."""
-    call: Callable[..., Any] = getattr(target, "eval", target)
+    call: Callable[..., Any] = target if callable(target) else getattr(target, "eval", target)
     return call
 
 

@@ -18,7 +18,9 @@ def explain(error: BaseException) -> str:
     """The exception in one line, followed by its traceback without Weir's own frames."""
     report = traceback.TracebackException.from_exception(error)
     report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(_OWN_FILES)]
-    summary = traceback.format_exception_only(error)[-1].strip().partition("\n")[0][:_MAX_SUMMARY]
+    # A SyntaxError starts with indented lines that show its position.
+    unindented = (line for line in report.format_exception_only() if not line.startswith(" "))
+    summary = next(unindented, type(error).__name__).partition("\n")[0][:_MAX_SUMMARY]
     details = "".join(report.format()).rstrip()
     if len(details) > _MAX_TRACEBACK:
         details = f"{details[: _MAX_TRACEBACK // 2]}\n[...]\n{details[-_MAX_TRACEBACK // 2 :]}"

@@ -1,5 +1,6 @@
 """Frames on the socket to the task manager (`taskmanager/src/python/protocol.rs`)."""
 
+import select
 import socket
 import struct
 import threading
@@ -49,6 +50,11 @@ class Channel:
                     self._connection.sendall(payload)
         except OSError as error:
             raise Disconnected from error
+
+    def wait_until_closed(self) -> None:
+        poll = select.poll()
+        poll.register(self._connection, select.POLLHUP)
+        poll.poll()
 
     def receive_batch(self) -> pa.RecordBatch:
         return pa.ipc.open_stream(pa.py_buffer(self.receive(BATCH))).read_next_batch()

@@ -34,6 +34,28 @@ def main() -> NoReturn:
     os._exit(status)
 
 
+class _NoPandas:
+    def find_spec(self, fullname: str, path: object = None, target: object = None) -> None:
+        if fullname == "pandas":
+            raise ModuleNotFoundError(name=fullname)
+
+
+def _prepare_pyarrow(is_vectorized: bool) -> None:
+    """pyarrow's first conversion imports pandas if it is installed, which takes several times as long as the rest of the start.
+
+    That must not delay the first batch. If no function handles columns, the import is made to fail; pyarrow tries again when asked for a DataFrame.
+    """
+    if is_vectorized or "pandas" in sys.modules:
+        pa.array([0])
+        return
+    blocker = _NoPandas()
+    sys.meta_path.insert(0, blocker)
+    try:
+        pa.array([0])
+    finally:
+        sys.meta_path.remove(blocker)
+
+
 class Worker:
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
@@ -46,12 +68,13 @@ class Worker:
             setup = json.loads(self._channel.receive(SETUP))
             self._load(setup)
             self._open(FunctionContext(**setup["context"]))
-            # The first conversion imports libraries, which should not delay the first batch.
-            pa.array([0])
+            _prepare_pyarrow(is_vectorized=any(call.function.kind in ("arrow", "pandas") for call in self._calls))
             self._channel.send(READY)
             self._serve()
         except Failure as failure:
             self._channel.send(FATAL if failure.is_fatal else ERROR, str(failure).encode(errors="backslashreplace"))
+            # Under backpressure the message is read late, and an earlier exit would be reported as a crash.
+            self._channel.wait_until_closed()
         finally:
             self._close()
 
