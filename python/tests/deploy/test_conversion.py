@@ -34,6 +34,7 @@ def load(tmp_path: Path, *cells: str) -> dict:
         (["T = []\ndef fill():\n    T.append(5)", "fill()", "RATE = T[0]", FUNCTION], 5),
         (["T = []\ndef fill(into):\n    into.append(5)", "fill(T)", "RATE = T[0]", FUNCTION], 5),
         (["from math import *", "%matplotlib inline\n!ls\nRATE = floor(pi)\nRATE?", FUNCTION], 3),
+        (["import absent_module, math", "RATE = math.isqrt(9)", FUNCTION], 3),
         (["%%time\nRATE = 7", FUNCTION], 7),
         (["import os, pathlib\nP = pathlib.Path('absent')", "os.remove('absent')\nP.unlink()", "RATE = len(os.fspath(P))", FUNCTION], 6),
         (
@@ -100,6 +101,7 @@ def test_modules_beside_the_notebook_are_shipped(tmp_path):
         (["import weir\ns = weir.connect()\nRATE = len(s.sql('SELECT 1').to_arrow())", FUNCTION, INSERT], "cell 1, line 2: function 'f' depends on this line"),
         (["RATE = 1", "%%sql --into RATE\nSELECT 1", FUNCTION, INSERT], "cell 2, line 1: function 'f' depends on this line"),
         (["RATE = 1", FUNCTION, INSERT, "RATE = 2", INSERT], "cell 4, line 1: this changes function 'f' after the INSERT in cell 3"),
+        (["RATE = 1", FUNCTION, "%%sql\nCREATE VIEW v AS SELECT f(1);\nINSERT INTO t SELECT * FROM v", "RATE = 2", INSERT], "cell 4, line 1: this changes"),
         (["@weir.udf\ndef f(:\n  pass", INSERT], "cell 1, line 2: invalid Python"),
         (["# load\n%%sql\nINSERT INTO t VALUES (1)", INSERT], "%%sql must be the first line"),
         (["x = 1\nsession.sql(f'INSERT INTO {x} VALUES (1)')", INSERT], "cell 1, line 2: this SQL statement depends on running Python"),

@@ -5,6 +5,7 @@ import subprocess
 from pathlib import Path
 
 import nbformat
+import pytest
 from support import eventually
 
 import weir
@@ -39,8 +40,17 @@ def test_a_note_becomes_a_notebook(tmp_path):
     assert "pass --force" in again.stderr
 
 
+@pytest.mark.long
+def test_an_imported_note_runs_in_jupyter(tmp_path):
+    from nbclient import NotebookClient
+
+    subprocess.run([weir.binary_path(), "app", "import", NOTE, "--output", tmp_path / "note.ipynb"], check=True)
+    notebook = NotebookClient(nbformat.read(tmp_path / "note.ipynb", 4), timeout=120, resources={"metadata": {"path": str(tmp_path)}}).execute()
+    assert "has finished" in "".join(output.get("text", "") for output in notebook.cells[-1].outputs)
+
+
 def test_a_note_and_its_notebook_run_as_the_same_application(service, tmp_path):
-    service.run("app", "deploy", NOTE, "--name=note")
+    assert "cell 4, line 1: unsupported paragraph options: parallelism" in service.run("app", "deploy", NOTE, "--name=note").stderr
     eventually("the rows are printed", lambda: all(f"café {number}" in service.run("app", "logs", "note").stdout for number in (1, 2, 3)))
     service.run("app", "import", NOTE, "--output", tmp_path / "note.ipynb")
     service.run("app", "deploy", tmp_path / "note.ipynb", "--dry-run")

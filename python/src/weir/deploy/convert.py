@@ -41,15 +41,21 @@ class _Notebook:
 def convert(path: Path) -> dict[str, Any]:
     """The script, the cell and line of each of its lines, the functions' code, and what was skipped."""
     document = read_json(path)
-    cells = zeppelin.convert_note(document, path).cells if zeppelin.is_note(document) else cells_of(document, path)
+    notebook = _Notebook()
+    if zeppelin.is_note(document):
+        note = zeppelin.convert_note(document, path)
+        cells = note.cells
+        for number, options in note.dropped.items():
+            notebook.skip(number, 1, options, "unsupported paragraph options")
+    else:
+        cells = cells_of(document, path)
     try:
-        return _convert(cells, path.parent)
+        return _convert(notebook, cells, path.parent)
     except DeployError as error:
         raise DeployError(f"{path}: {error}") from None
 
 
-def _convert(cells: Sequence[Cell], directory: Path) -> dict[str, Any]:
-    notebook = _Notebook()
+def _convert(notebook: _Notebook, cells: Sequence[Cell], directory: Path) -> dict[str, Any]:
     for cell in cells:
         _read_cell(notebook, cell)
     _drop_after_last_insert(notebook)
@@ -98,7 +104,7 @@ def _read_sql(notebook: _Notebook, cell: int, line: int, text: str) -> None:
 def _read_python(notebook: _Notebook, cell: int, original: str) -> None:
     try:
         source, nodes = statements.parse(original)
-        analyzed = [statements.analyze(cell, node, statements.source_of(source, node)) for node in nodes]
+        analyzed = [statements.analyze(cell, part, text) for node in nodes for part, text in statements.parts(source, node)]
     except (SyntaxError, ValueError, RecursionError) as error:
         line, message = getattr(error, "lineno", None) or 1, getattr(error, "msg", error)
         if re.search(r"^\s*%%sql", original, re.MULTILINE):
@@ -177,8 +183,11 @@ def _functions(notebook: _Notebook) -> tuple[list[Function], set[Statement]]:
     """The functions that the deployed SQL calls, as they are at the last INSERT, and the statements that they need."""
     calls = set().union(*(statement.calls for statement, _ in notebook.sql))
     final = _definitions(notebook, notebook.sql[-1][1], calls)
+    in_views: set[str] = set()
     for statement, position in notebook.sql:
-        earlier = _definitions(notebook, position, statement.calls) if statement.writes else {}
+        if "VIEW" in statement.tokens[:5]:
+            in_views |= statement.calls
+        earlier = _definitions(notebook, position, statement.calls | in_views) if statement.writes else {}
         for name, (function, needed) in earlier.items():
             changes = [it for it in notebook.python[position:] if it in final[name][1] - needed and not it.is_import]
             if changes:

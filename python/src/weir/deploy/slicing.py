@@ -10,7 +10,7 @@ from . import DeployError
 from .statements import Statement
 
 _DECORATORS = {"udf", "udtf", "udaf", "udtaf"}
-_INTERACTIVE = re.compile(r"\b(weir\.connect|weir\.notebook\.\w+|get_ipython|input)\(")
+_INTERACTIVE = re.compile(r"\b(weir\.connect|weir\.notebook\.\w+|current_session|get_ipython|input)\(")
 _REGISTRATIONS = ("register_function", "create_temporary_function", "create_temporary_system_function")
 
 

@@ -74,10 +74,13 @@ def parse(source: str) -> tuple[str, list[ast.stmt]]:
             lines[index] = replaced
 
 
-def source_of(source: str, node: ast.stmt) -> str:
-    """Includes the decorators."""
+def parts(source: str, node: ast.stmt) -> list[tuple[ast.stmt, str]]:
+    """A statement with its text. `import a, b` is split, because task managers may lack a library that no function needs."""
+    if isinstance(node, ast.Import):
+        imports = [ast.copy_location(ast.Import([alias]), node) for alias in node.names]
+        return [(single, ast.unparse(single)) for single in imports]
     decorators = source.split("\n")[first_line(node) - 1 : node.lineno - 1]
-    return "\n".join([*decorators, ast.get_source_segment(source, node) or ""])
+    return [(node, "\n".join([*decorators, ast.get_source_segment(source, node) or ""]))]
 
 
 def analyze(cell: int, node: ast.stmt, text: str) -> Statement:
