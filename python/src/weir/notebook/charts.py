@@ -47,7 +47,8 @@ class Chart:
             axes=axes,
             fig_margin={"top": 15, "bottom": 50, "left": 70, "right": 20},
             layout={"height": "300px", "width": "auto", "max_width": "900px"},
-            legend_location="top-left",
+            legend_location="top-right",
+            legend_style={"fill": "var(--jp-layout-color0, white)", "fill-opacity": 0.85, "stroke": "none"},
         )
 
     def draw(self, rows: Sequence[Row]) -> list[str]:
@@ -76,10 +77,15 @@ class Chart:
             self._marks.append(bqplot.Bars(scales=self._scales, type="grouped", padding=0.2, display_legend=self._has_legend))
         # Of several rows with the same x, the last one counts.
         values = [{text_of(x): y for x, y in points} for points in series.values()]
+        heights = [[by_x.get(category, math.nan) for category in categories] for by_x in values]
+        # bqplot does not derive the range of grouped bars.
+        extent = [0.0, *(height for row in heights for height in row if not math.isnan(height))]
+        with self._scales["y"].hold_sync():
+            self._scales["y"].min, self._scales["y"].max = min(extent), max(extent) if any(extent) else 1.0
         (bars,) = self._marks
         with bars.hold_sync():
             bars.x = np.array(categories, dtype=str)
-            bars.y = np.array([[by_x.get(category, math.nan) for category in categories] for by_x in values], dtype=float)
+            bars.y = np.array(heights, dtype=float)
             bars.labels = [shortened(label, 40) for label in series]
             bars.colors = _COLORS[: max(len(series), 1)]
         self.widget.marks = self._marks if series else []

@@ -130,7 +130,8 @@ class QueryPanel(Panel):
         self._redraw()
         if self._failure is not None:
             raise self._failure
-        return "Stopped" if self._stopping.is_set() else "Finished"
+        # A kernel that exits also closes the stream.
+        return "Stopped" if self._stopping.is_set() or not threading.main_thread().is_alive() else "Finished"
 
     def _read(self) -> None:
         try:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import re
-import sys
 import warnings
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
@@ -101,7 +100,7 @@ class SqlMagic:
             warnings.simplefilter("always", WeirWarning)
             results = session.script(text, values if names else None)
         for warning in caught:
-            print(f"Warning: {warning.message}", file=sys.stderr)
+            _warn(str(warning.message))
         return results
 
     def _register_functions(self, session: Session, text: str) -> None:
@@ -119,7 +118,7 @@ class SqlMagic:
             except (Error, functions.FunctionError) as error:
                 if name.lower() in script.words(text):
                     raise
-                print(f"Warning: cannot register the function {name}: {error}", file=sys.stderr)
+                _warn(f"cannot register the function {name}: {error}")
 
     def _store(self, result: Result, options: Options) -> None:
         assert options.into is not None
@@ -164,6 +163,12 @@ class SqlMagic:
         self._panels.setdefault(self._cell, []).append(panel)
         panel.start()
         _display_widget(panel.widget)
+
+
+def _warn(message: str) -> None:
+    # Standard error would look like a failure.
+    text = f"Warning: {message}"
+    display({"text/plain": text, "text/html": table.message_html(text)}, raw=True)
 
 
 def _display_widget(widget: Any) -> None:

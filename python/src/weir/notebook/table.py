@@ -16,10 +16,10 @@ _VALUE_LENGTH = 500
 _CLASSES = "weir tex2jax_ignore mathjax_ignore"
 _STYLE = """<style>
 .weir table { border-collapse: collapse; margin: 0; table-layout: auto; line-height: 1.4; font-size: var(--jp-ui-font-size1, 13px) }
-.weir table th, .weir table td { padding: 3px 12px; text-align: left; white-space: pre-wrap; max-width: 60em }
+.weir table th, .weir table td { padding: 3px 12px; text-align: left !important; white-space: pre-wrap; max-width: 60em }
 .weir table th { position: sticky; top: 0; background: var(--jp-layout-color2, #eee) }
 .weir table td { border-bottom: 1px solid var(--jp-border-color3, #eee) }
-.weir table td.number { text-align: right; font-variant-numeric: tabular-nums }
+.weir table td.number { text-align: right !important; font-variant-numeric: tabular-nums }
 .weir table td.null { font-style: italic; opacity: 0.6 }
 </style>"""
 

@@ -1,0 +1,132 @@
+"""`%%sql` in a real kernel that is connected to a service."""
+
+import os
+import re
+
+import pytest
+from jupyter_client.manager import start_new_kernel
+from support import ENDLESS, eventually
+
+
+class Kernel:
+    def __init__(self, address, directory):
+        environment = {**os.environ, "WEIR_JOBMANAGER_ADDRESS": address, "IPYTHONDIR": str(directory)}
+        self.manager, self.client = start_new_kernel(startup_timeout=120, env=environment, cwd=str(directory))
+        self.run("import weir\n%load_ext weir")
+        self.run(f"%%sql\n{ENDLESS}")
+
+    def run(self, code, **metadata):
+        """Returns the cell's outputs as text, and keeps the last HTML output."""
+        content = {"code": code, "silent": False, "store_history": True, "stop_on_error": False}
+        request = self.client.session.msg("execute_request", content, metadata=metadata)
+        self.client.shell_channel.send(request)
+        text = ""
+        while True:
+            message = self.client.get_iopub_msg(timeout=120)
+            content = message["content"]
+            if message["parent_header"].get("msg_id") != request["header"]["msg_id"]:
+                continue
+            if content.get("execution_state") == "idle":
+                return text.strip()
+            if message["msg_type"] in ("display_data", "execute_result"):
+                text += content["data"]["text/plain"] + "\n"
+                self.html = content["data"].get("text/html")
+            text += content.get("text", "") + "\n".join(content.get("traceback", []))
+
+    def widgets(self):
+        """The text of all open HTML widgets."""
+        return self.run("import ipywidgets as w; print([it.value for it in list(w.widgets.widget._instances.values()) if isinstance(it, w.HTML)])")
+
+    def running_job(self):
+        (job,) = re.findall(r"Running[^<]* job ([\w-]+)", self.widgets())
+        return job
+
+    def close(self):
+        self.client.stop_channels()
+        self.manager.shutdown_kernel(now=True)
+
+
+@pytest.fixture(scope="module")
+def kernel(service, tmp_path_factory):
+    kernel = Kernel(service.address, tmp_path_factory.mktemp("kernel"))
+    yield kernel
+    kernel.close()
+
+
+def wait_until_cancelled(session, job):
+    eventually("the job is cancelled", lambda: session.jobs.get(job).status().state == "CANCELED")
+
+
+def test_a_bounded_query_shows_bound_values_as_text(kernel):
+    kernel.run('''name = "<b>x'; --</b>"''')
+    assert kernel.run("%%sql\nSELECT :name AS `<i>`, ':other' AS o, CAST(NULL AS INT) AS n") == "<i> | o | n\n<b>x'; --</b> | :other | NULL\n1 row"
+    assert "&lt;b&gt;" in kernel.html and "<b>" not in kernel.html and "<i>" not in kernel.html
+
+
+def test_statements_run_in_order(kernel, tmp_path):
+    table = f"CREATE TEMPORARY TABLE f (n INT) WITH ('connector' = 'filesystem', 'path' = '{tmp_path}', 'format' = 'csv')"
+    shown = kernel.run(f"%%sql\n{table}; INSERT INTO f VALUES (1); SELECT SUM(n) AS s FROM f; INSERT INTO f VALUES (2); SELECT SUM(n) AS s FROM f;")
+    assert re.findall(r"^s\n(\d+)", shown, re.MULTILINE) == ["1", "3"]
+
+
+def test_a_long_result_says_that_it_is_cut(kernel):
+    shown = kernel.run("%%sql --max-rows 2\nSELECT * FROM (VALUES (1), (3), (2)) AS t (n) ORDER BY n DESC LIMIT 3")
+    assert shown == "n\n3\n2\nThe first 2 rows; use --max-rows or --into for more"
+
+
+def test_an_error_has_its_position_and_no_traceback(kernel):
+    shown = kernel.run("%%sql\nSHOW TABLES;\nSELECT 1; SELECT missing FROM ticks")
+    assert re.search(r"SqlError: .*line 3, column 18", shown, re.DOTALL), shown
+    assert "Traceback" not in shown and ".py" not in shown
+
+
+@pytest.mark.parametrize(
+    ("cell", "message"),
+    [
+        ("--colour red\nSELECT 1", "unrecognized arguments: --colour"),
+        ("\nSELECT :undefined", "no value for the parameter :undefined"),
+        ("--into df\nSELECT * FROM ticks", "--into needs --limit N or --timeout SECONDS"),
+        ("--chart bar --y m\nSELECT n, n + 1 AS k FROM ticks", "no column 'm'; its columns are n, k"),
+        ("--chart line\nSELECT n FROM ticks", "a chart needs a numeric column"),
+    ],
+)
+def test_mistakes_are_explained(kernel, cell, message):
+    shown = kernel.run(f"%%sql {cell}")
+    assert message in shown and "Traceback" not in shown
+
+
+def test_a_redefined_function_is_used_and_the_result_is_stored(kernel):
+    for factor in (2, 3):
+        kernel.run(f"@weir.udf(result_type='INT')\ndef scaled(n):\n    return n * {factor}\nscaled")
+        assert kernel.run("%%sql --into df --limit 5\nSELECT n, scaled(n) AS m FROM ticks WHERE n > 0") == "Stored 5 rows in df."
+        assert kernel.run("print(set(df.m // df.n))") == f"{{{factor}}}"
+
+
+def test_running_a_cell_again_or_deleting_it_cancels_its_job(kernel, remote):
+    kernel.run("%%sql --max-rows 10\nSELECT * FROM ticks", cellId="live")
+    first = kernel.running_job()
+    eventually("rows are dropped", lambda: "showing the latest 10, " in kernel.widgets())
+    assert kernel.widgets().count("<td") == 10
+    kernel.run("%%sql\nCREATE TEMPORARY TABLE sink (n INT) WITH ('connector' = 'blackhole'); INSERT INTO sink SELECT * FROM ticks", cellId="live")
+    second = kernel.running_job()
+    wait_until_cancelled(remote, first)
+    assert not remote.jobs.get(second).status().ended
+    kernel.run("pass", deletedCells=["live"])
+    wait_until_cancelled(remote, second)
+
+
+def test_a_failure_appears_in_the_widget(kernel):
+    kernel.run("%%sql\nSELECT CAST('<b>' || CAST(n AS STRING) AS INT) FROM ticks", cellId="failing")
+    shown = eventually("the job fails", lambda: "Failed" in (text := kernel.widgets()) and text)
+    assert "&lt;b&gt;" in shown and "<b>" not in shown
+
+
+def test_restarting_the_kernel_cancels_its_queries(service, remote, tmp_path):
+    kernel = Kernel(service.address, tmp_path)
+    try:
+        kernel.run("%%sql\nSELECT n, COUNT(*) FROM ticks GROUP BY n")
+        job = kernel.running_job()
+        kernel.manager.restart_kernel()
+        wait_until_cancelled(remote, job)
+    finally:
+        kernel.close()
