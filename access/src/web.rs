@@ -23,7 +23,7 @@ use crate::limits::Limit;
 use crate::{AccessError, Principal};
 
 /// Probes need no identity and are not limited.
-const HEALTH_PATH: &str = "/healthz";
+const PROBE_PATHS: [&str; 2] = ["/healthz", "/readyz"];
 
 /// Authentication, limits and the checks of `Host` and `Origin` for an axum router.
 #[derive(Clone)]
@@ -108,7 +108,7 @@ impl Gate {
             entry(request, ANONYMOUS.to_owned()).denied(&denial);
             return Err(denial);
         }
-        if request.uri.path() == HEALTH_PATH {
+        if PROBE_PATHS.contains(&request.uri.path()) {
             return Ok(None);
         }
         let denial = match self.authorize(request).await {

@@ -144,10 +144,13 @@ impl Intake<'_> {
             let name = self.record.name.clone();
             return Err(Refusal::OtherOwner(name, deploy.owner.clone()));
         }
-        if deploy.expected_version != 0 && deploy.expected_version != state.version {
+        // A deployment that is still in progress counts, so that the next one cannot undo it.
+        let target = self.record.target_version();
+        let current = target.map_or(0, |it| it.number);
+        if deploy.expected_version != 0 && deploy.expected_version != current {
             return Err(Refusal::VersionMismatch {
                 expected: deploy.expected_version,
-                current: state.version,
+                current,
             });
         }
         let is_latest = is_latest(&deploy.restore);
@@ -160,7 +163,6 @@ impl Intake<'_> {
                 _ => Ok(Answer::Queue(progress)),
             };
         };
-        let target = self.record.target_version();
         if is_new {
             progress.set_kind(Kind::Create);
         } else if let Some(target) = target.filter(|it| it.number == deploy.same_plan_as) {

@@ -62,7 +62,7 @@ pub enum Refusal {
     Deleting(String),
     #[error("application '{0}' has operations in progress; try again when they have ended")]
     Busy(String),
-    #[error("the current version is {current}, not {expected}")]
+    #[error("another deployment has changed the version from {expected} to {current}; try again")]
     VersionMismatch { expected: u64, current: u64 },
     #[error("version {0} not found; 'weir app history' lists the versions that are kept")]
     NoVersion(u64),

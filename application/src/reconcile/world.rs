@@ -11,6 +11,8 @@ use super::record::changes_job;
 
 /// How long a job may be down before it counts as stuck rather than starting.
 pub(super) const GRACE_MS: i64 = 3000;
+/// How long after the rollback window a later operation waits for an update's first checkpoint.
+const FIRST_CHECKPOINT_GRACE_MS: i64 = 10_000;
 
 /// See `ApplicationsConfig`.
 #[derive(Debug, Clone, Copy)]
@@ -208,8 +210,13 @@ impl<'a> Pass<'a> {
     pub fn gives_way_to(&self, progress: &v1::OperationProgress) -> Option<u64> {
         let age_ms = self.age_ms(progress.step_started_ms);
         let is_down = self.world.job_waits || self.job_restarts() > progress.restarts;
-        let is_stuck =
-            (is_down && age_ms >= GRACE_MS) || age_ms >= self.world.limits.stop_timeout_ms;
+        // A job whose sink is unreachable runs, but never completes its first checkpoint.
+        let is_unconfirmed = progress.step() == Step::Await
+            && self.job_state() == v1::JobState::Running
+            && age_ms >= self.world.limits.rollback_window_ms as i64 + FIRST_CHECKPOINT_GRACE_MS;
+        let is_stuck = (is_down && age_ms >= GRACE_MS)
+            || is_unconfirmed
+            || age_ms >= self.world.limits.stop_timeout_ms;
         self.successor().filter(|_| is_stuck)
     }
 

@@ -1,6 +1,7 @@
 //! Runs applications: one task per application calls the pure reconciler and carries out its
 //! decisions. Everything here is rebuilt from the log by the next leader.
 
+mod allowances;
 mod copy;
 mod driver;
 mod effects;
@@ -17,6 +18,7 @@ use tokio::sync::{Notify, watch};
 use weir_application::reconcile::RecordExt as _;
 use weir_proto::v1;
 
+pub use allowances::inherit_allowances;
 pub use requests::{Artifacts, RequestError, deploy, isolate, request};
 
 use crate::leadership::Leadership;

@@ -9,7 +9,7 @@ use weir_proto::v1;
 
 use super::compatibility::{State, with_settings};
 use super::{Call, find};
-use crate::applications::storage;
+use crate::applications::{inherit_allowances, storage};
 use crate::leadership::Leadership;
 use crate::{job_paths, provisioning};
 
@@ -22,7 +22,7 @@ pub async fn start(
     let state = record.state();
     let runs = state.job_active && state.desired_state() == v1::DesiredState::Running;
     if let Some(version) = record.target_version().filter(|_| !is_retry && !runs) {
-        let graph = runnable_plan(&call.leader, &record, version).await?;
+        let graph = runnable_plan(&call.leader, &record, version, &restore).await?;
         restore = with_settings(restore, &graph);
         if let Some(state) = State::find(&call.leader, Some(&record), &restore).await? {
             state.check(&graph, &restore).map_err(|incompatible| {
@@ -48,7 +48,7 @@ pub async fn rollback(
     if record.operation_of_request(&call.request_id).is_none() {
         let version = rollback_target(&record, to_version)?;
         to_version = version.number;
-        let graph = runnable_plan(&call.leader, &record, version).await?;
+        let graph = runnable_plan(&call.leader, &record, version, &restore).await?;
         restore = with_settings(restore, &graph);
         let state = State::find(&call.leader, Some(&record), &restore).await?;
         if let Some(Err(incompatible)) = state.map(|it| it.check(&graph, &restore)) {
@@ -88,11 +88,13 @@ async fn runnable_plan(
     leader: &Leadership,
     record: &v1::ApplicationRecord,
     version: &v1::ApplicationVersion,
+    restore: &v1::Restore,
 ) -> Result<v1::JobGraph, Status> {
     if let Some(spec) = &version.spec {
         check_isolation(leader, spec)?;
     }
-    let graph = storage::load_plan(&leader.s3, record, version).await?;
+    let mut graph = storage::load_plan(&leader.s3, record, version).await?;
+    inherit_allowances(leader, record, version.number, restore, &mut graph).await?;
     job_paths::check_graph(leader, &graph).await?;
     Ok(graph)
 }

@@ -148,3 +148,60 @@ fn commands_act_on_snapshots_and_logs() {
     }
     service.app(&["status", "copy"]).refuses(&["copy"]);
 }
+
+#[test]
+fn the_next_start_uses_the_state_that_a_deployment_chose() {
+    let service = Service::start().unwrap();
+    service.write("count.sql", SCRIPT);
+    let restored_from = || service.status("count")["job"]["restored_from"].clone();
+    service.app(&["deploy", "count.sql"]).fine();
+    service.app(&["stop", "count"]).fine();
+    service.app(&["start", "count"]).fine();
+    assert_ne!(restored_from(), "");
+
+    service.app(&["stop", "count"]).fine();
+    service
+        .app(&["deploy", "count.sql", "--no-start", "--no-state"])
+        .fine();
+    service.app(&["start", "count"]).fine();
+    assert_eq!(restored_from(), "");
+}
+
+#[test]
+fn concurrent_deployments_of_a_script_lose_no_property() {
+    let service = Service::start().unwrap();
+    service.write("count.sql", SCRIPT);
+    service.app(&["deploy", "count.sql"]).fine();
+    let deploy = |property: &str| {
+        let arguments = ["app", "deploy", "count.sql", "--property", property];
+        spawn(&service, property, &arguments)
+    };
+    let mut deployments = [deploy("x.a=first"), deploy("x.b=second")];
+    let codes = deployments.each_mut().map(exit_code);
+    assert!(codes.contains(&0));
+    let status = service.status("count").to_string();
+    for (code, value) in codes.into_iter().zip(["\"first\"", "\"second\""]) {
+        assert_eq!(code == 0, status.contains(value), "{value} in {status}");
+    }
+}
+
+#[test]
+fn a_rollback_undoes_a_filter_change_that_the_update_allowed() {
+    let service = Service::start().unwrap();
+    service.write("count.sql", SCRIPT);
+    service.app(&["deploy", "count.sql"]).fine();
+    let has_state =
+        |status: &serde_json::Value| status["job"]["subtasks"][0]["records_in"].as_u64() > Some(0);
+    service.wait_until("count", "rows", has_state).unwrap();
+    service.write("count.sql", SCRIPT.replace("GROUP", "WHERE k > 0 GROUP"));
+    let refused = service.app(&["deploy", "count.sql"]);
+    refused.refuses(&["allow-changed-filters"]);
+    let allowed = "execution.state-recovery.allow-changed-filters=true";
+    service
+        .app(&["deploy", "count.sql", "--set", allowed])
+        .fine();
+    service.app(&["rollback", "count"]).fine();
+    let status = service.status("count");
+    assert_eq!(status["version"], 1);
+    assert_ne!(status["job"]["restored_from"], "");
+}
