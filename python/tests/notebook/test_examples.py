@@ -7,7 +7,7 @@ import subprocess
 import nbformat
 import pytest
 from nbclient import NotebookClient
-from support import REPOSITORY
+from support import REPOSITORY, Service
 
 # Waits until every live output has rows, so that a job that fails after its cell has ended is noticed.
 LIVE_OUTPUTS = """
@@ -56,3 +56,11 @@ def test_kinesis(tmp_path, kinesis):
     read = f"%%sql --into slow --limit {len(expected)} --timeout 120\nSELECT * FROM slow_requests"
     printed = run("kinesis.ipynb", tmp_path, LIVE_OUTPUTS, read, "print(sorted(slow.values.tolist()))", AWS_ENDPOINT_URL=kinesis)
     assert (printed[0], printed[2]) == ("3", str(expected))
+
+
+def test_the_kinesis_notebook_can_be_deployed(tmp_path, monkeypatch):
+    monkeypatch.setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
+    with Service(tmp_path) as service:
+        done = service.run("app", "deploy", REPOSITORY / "examples" / "notebooks" / "kinesis.ipynb", "--name=slow-requests", "--no-start")
+        assert "weir-skip" in done.stdout + done.stderr
+        assert "slow-requests" in service.run("app", "list").stdout
