@@ -10,7 +10,7 @@ export CCACHE_DIR ?= $(WEIR_CACHE)/ccache
 export CCACHE_MAXSIZE ?= 3G
 RELEASED_COMMIT := 3ef1433
 
-.PHONY: run test test-full test-differential fuzz build package lint audit setup chart-install-test
+.PHONY: run test test-python test-full test-differential fuzz build package lint audit setup chart-install-test
 .PHONY: bench-nexmark bench-recovery bench-rescale bench-large-state bench-barrier bench-scaling bench-ttl
 
 # Built with the features of the whole workspace: `make test` compiles no dependency a second time.
@@ -18,9 +18,16 @@ run: setup
 	cargo build -q --workspace --bin weir
 	$(CARGO_TARGET_DIR)/debug/weir sql --parallelism 2 --result $$([ -t 1 ] && echo table || echo changelog) examples/nexmark/hot_items.sql
 
-# TEST=text runs only the tests whose name contains the text.
+# TEST=text runs only the Rust tests whose name contains the text.
 test:
 	tools/test.sh $(TEST)
+	$(if $(TEST),,tools/python-test.sh -m "not long")
+
+# TEST=text runs only the Python tests whose name contains the text.
+test-python:
+	tools/setup.sh test
+	cargo build --locked --workspace --bin weir
+	tools/python-test.sh -m "not long" $(if $(TEST),-k "$(TEST)")
 
 # Adds the long tests, including a rolling upgrade from the last release.
 test-full: export WEIR_RANDOM_CASES ?= 10000
@@ -28,6 +35,7 @@ test-full:
 	tools/setup.sh test
 	tools/build-release.sh $(RELEASED_COMMIT)
 	WEIR_RELEASED_BIN=$(WEIR_CACHE)/released/$(RELEASED_COMMIT)/weir tools/test.sh --profile full --run-ignored all $(TEST)
+	$(if $(TEST),,tools/python-test.sh)
 
 # Compares random queries with Flink. SEED repeats a run; differences are written to differences/ as case files.
 test-differential: QUERIES ?= 200
@@ -48,12 +56,14 @@ build: setup
 	cp --remove-destination $(CARGO_TARGET_DIR)/release/weir bin/weir
 
 package: build
+	tools/setup.sh package
 	tools/package.sh bin/weir dist
 
 lint:
 	tools/setup.sh lint
 	ruff check
 	ruff format --check
+	tools/python-lint.sh
 	cargo fmt --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 	cargo deny check bans licenses sources
@@ -127,6 +137,12 @@ bench-ttl: build
 	tools/setup.sh workspace
 	cargo build --release --workspace --example bench-ttl
 	$(CARGO_TARGET_DIR)/release/examples/bench-ttl --weir bin/weir --seconds $(DURATION)
+
+# The time from weir.connect() to the first row of a query.
+.PHONY: bench-first-row
+bench-first-row: build
+	tools/setup.sh package
+	WEIR_BIN=bin/weir PYTHONPATH=python/src $$(tools/python-env.sh)/bin/python python/bench/first_row.py
 
 chart-install-test:
 	tests/chart-install.sh

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what building and testing need and is missing: Debian packages, for the tests also the services' runtimes.
-# Usage: tools/setup.sh build|workspace|lint|test|bench
+# Usage: tools/setup.sh build|workspace|package|lint|test|bench
 # build: the binary alone. workspace: the tests' and benchmarks' code as well, without the services.
 # lint and test also install cargo-deny, ruff and cargo-nextest into $WEIR_CACHE/tools/bin.
 set -euo pipefail
@@ -26,6 +26,7 @@ if [ "${1:-build}" = test ]; then
   want nodejs node
   want npm npm
   want zstd zstd
+  want chromium chromium
   # With micromamba, tests/services/kube.sh installs etcd itself.
   command -v micromamba >/dev/null || want etcd-server etcd
   compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || packages+=(postgresql)
@@ -36,7 +37,7 @@ if [ "${1:-build}" = test ]; then
   want krb5-user kinit
   compgen -G '/usr/lib/*/sasl2/libgssapiv2.so' >/dev/null || packages+=(libsasl2-modules-gssapi-mit)
 fi
-if [ "${1:-build}" = test ] || [ "${1:-build}" = lint ]; then
+if [[ "${1:-build}" =~ ^(test|lint|package)$ ]]; then
   want python3 python3
   python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
 fi

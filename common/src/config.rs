@@ -7,6 +7,7 @@ mod autoscaler;
 mod file;
 mod job_access;
 mod provisioner;
+mod python;
 mod values;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ pub use auth::*;
 pub use autoscaler::*;
 pub use job_access::*;
 pub use provisioner::*;
+pub use python::*;
 
 /// What a process of the cluster is told.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -59,6 +61,8 @@ pub struct Config {
     pub secrets: SecretsConfig,
     /// Local paths that jobs may use.
     pub local_paths: LocalPathsConfig,
+    /// The interpreter for Python functions.
+    pub python: PythonConfig,
 }
 
 /// A job's option as it may stand in the file: Flink's has numbers and `true` without quotes.
@@ -257,6 +261,7 @@ impl Default for Config {
             auth: AuthConfig::default(),
             secrets: SecretsConfig::default(),
             local_paths: LocalPathsConfig::default(),
+            python: PythonConfig::default(),
         }
     }
 }

@@ -79,7 +79,10 @@ impl PythonResolver for v1::PythonBundle {
         );
         found.cloned().ok_or_else(|| {
             SqlError::new("the client sent no description of it, and a job manager runs no Python")
-                .hint("submit the script with the `weir` command, which inspects its functions")
+                .hint(
+                    "submit the script from a local file with the `weir` command, which inspects \
+                     its functions; s3:// code and the Kubernetes operator cannot call Python functions",
+                )
         })
     }
 

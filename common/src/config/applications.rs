@@ -12,8 +12,8 @@ pub struct ApplicationsConfig {
     /// Default: `applications` in the checkpoint directory of `job_defaults`, or else in the data
     /// directory of a single job manager.
     pub storage: Option<String>,
-    /// An updated version takes its first checkpoint after this time, or after its checkpoint
-    /// interval if that is shorter. A failure until then rolls the update back.
+    /// The longest delay of an updated version's first checkpoint. A failure until that checkpoint
+    /// rolls the update back.
     #[serde(deserialize_with = "values::millis")]
     pub rollback_window_ms: u64,
     /// How long a stop or update waits for the final checkpoint before it cancels the job.
