@@ -15,6 +15,7 @@ from .applications import Application, Applications, ApplicationStatus, Deployme
 from .changes import Change, ChangeBatch, ChangeStream, RowKind
 from .errors import (
     AccessDeniedError,
+    ArgumentError,
     ConnectError,
     DataError,
     Error,
@@ -42,6 +43,7 @@ __all__ = [
     "Application",
     "ApplicationStatus",
     "Applications",
+    "ArgumentError",
     "Change",
     "ChangeBatch",
     "ChangeStream",

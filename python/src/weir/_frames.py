@@ -59,6 +59,10 @@ def convert(data: Any) -> tuple[list[str], pa.Table]:
 
 def _to_arrow(data: Any) -> pa.Table:
     pandas, polars = sys.modules.get("pandas"), sys.modules.get("polars")
+    if any(library and isinstance(data, library.Series) for library in (pandas, polars)):
+        if data.name in (None, ""):
+            raise DataError("the Series has no name for its column; pass series.rename('NAME')")
+        data = data.to_frame()
     try:
         if pandas and isinstance(data, pandas.DataFrame):
             named = [name for name in data.index.names if name is not None and name not in data.columns]

@@ -6,16 +6,18 @@ import datetime as dt
 import decimal
 import numbers
 import os
+import re
 import sys
 import uuid
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from .errors import DataError
+from .errors import ArgumentError, DataError, SqlError
 
 Parameters = Sequence[object] | Mapping[str, object]
 
 _DEPTH_MAX = 16
+_PLACEHOLDER = re.compile(r"(?<![\w':]):[^\W\d]\w*|\?")
 
 
 def encode(parameters: Parameters | None) -> Any:
@@ -25,8 +27,17 @@ def encode(parameters: Parameters | None) -> Any:
     if isinstance(parameters, Mapping):
         return {name: _value(value, f":{name}", 0) for name, value in parameters.items()}
     if isinstance(parameters, str | bytes) or not isinstance(parameters, Sequence):
-        raise TypeError(f"params must be a list for ? or a dict for :name, not {type(parameters).__name__}")
+        raise ArgumentError(f"params must be a list for ? or a dict for :name, not {type(parameters).__name__}")
     return [_value(value, str(number), 0) for number, value in enumerate(parameters, 1)]
+
+
+def explain_unbound(error: SqlError) -> SqlError:
+    """For a text without parameters, in which the parser takes a placeholder for unsupported SQL."""
+    lines = (error.sql or "").split("\n")
+    if not (error.line and error.column and error.line <= len(lines) and (found := _PLACEHOLDER.match(lines[error.line - 1], error.column - 1))):
+        return error
+    message = f"no value for the parameter {found[0]}; pass a list for ? or a dict for :name in `params`"
+    return SqlError(f"line {error.line}, column {error.column}: {message}", error.line, error.column, error.sql)
 
 
 def _value(value: Any, name: str, depth: int) -> list[Any]:

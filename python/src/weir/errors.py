@@ -10,6 +10,10 @@ class Error(Exception):
     """Base class of Weir's exceptions."""
 
 
+class ArgumentError(Error, TypeError, ValueError):
+    """An argument of a call has the wrong type or an invalid value."""
+
+
 class SqlError(Error):
     """A statement cannot be parsed or planned. `line` and `column` start at 1 and are None if unknown."""
 
@@ -89,4 +93,8 @@ def from_failure(failure: Mapping[str, Any], sql: str | None = None) -> Error:
         return SqlError(message, failure.get("line"), failure.get("column"), sql)
     if kind == "job":
         return JobError(message, failure.get("job_id"))
+    if kind == "access":
+        # The binary's advice covers only its own sources of a token.
+        message = message.replace("check the token in ", "check the `token` argument of weir.connect() or, without one, the token in ")
+        message = message.replace("; set WEIR_TOKEN ", "; pass `token` to weir.connect(), set WEIR_TOKEN ")
     return _BY_KIND.get(kind, Error)(message)

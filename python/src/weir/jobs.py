@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from ._target import StrPath, known_fields
-from .errors import JobError, WaitTimeoutError
+from .errors import ArgumentError, JobError, WaitTimeoutError
 
 if TYPE_CHECKING:
     from .session import Session
@@ -49,7 +49,7 @@ class Job:
     def wait(self, timeout: float | None = None) -> JobStatus:
         """Waits until the job has finished, and raises `JobError` if it fails or is cancelled. Interrupting leaves the job running."""
         if timeout is not None and not timeout > 0:
-            raise ValueError(f"timeout must be a positive number of seconds, but is {timeout}")
+            raise ArgumentError(f"timeout must be a positive number of seconds, but is {timeout}")
         try:
             status = _status(self._session._sidecar.call({"type": "wait", "job_id": self.id}, timeout))
         except TimeoutError:

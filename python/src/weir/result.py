@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from ._sidecar import Message
 from ._values import has_hashable_keys
 from .changes import ChangeStream, read_table
-from .errors import Error, UnboundedQueryError
+from .errors import ArgumentError, Error, UnboundedQueryError
 from .jobs import Job
 
 if TYPE_CHECKING:
@@ -118,9 +118,9 @@ class Result:
 
 def _bounds(limit: int | None, timeout: float | None) -> Message:
     if limit is not None and operator.index(limit) < 0:
-        raise ValueError(f"limit must not be negative, but is {limit}")
+        raise ArgumentError(f"limit must not be negative, but is {limit}")
     if timeout is not None and not 0 < timeout < math.inf:
-        raise ValueError(f"timeout must be a positive number of seconds, but is {timeout}")
+        raise ArgumentError(f"timeout must be a positive number of seconds, but is {timeout}")
     return {
         "limit": None if limit is None else min(operator.index(limit), 2**63),
         "timeout_ms": None if timeout is None else min(math.ceil(timeout * 1000), 2**40),

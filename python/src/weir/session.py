@@ -18,7 +18,7 @@ from ._parameters import Parameters
 from ._sidecar import Message, Sidecar
 from ._target import Setting, StrPath, Target, Tls, flags
 from .applications import Applications
-from .errors import Error, WeirWarning
+from .errors import ArgumentError, Error, SqlError, WeirWarning
 from .jobs import Jobs
 from .result import Result
 
@@ -42,9 +42,9 @@ def connect(
     if address is not None and not isinstance(address, str):
         address = ",".join(address)
     if address == "":
-        raise ValueError("the address is empty; pass HOST:PORT, or None for an embedded cluster")
+        raise ArgumentError("the address is empty; pass HOST:PORT, or None for an embedded cluster")
     if address is None and (token is not None or tls is not None):
-        raise ValueError("token and tls need the address of a service")
+        raise ArgumentError("token and tls need the address of a service")
     environment = {"WEIR_PYTHON__EXECUTABLE": sys.executable, **os.environ}
     if token is not None:
         environment["WEIR_TOKEN"] = token
@@ -73,6 +73,8 @@ class Session:
         # Queries whose `Result` is gone. Finalizers must not do I/O, so the next statement reports them.
         self._released: collections.deque[int] = collections.deque()
         self._registering = threading.Lock()
+        # The lower-case names of the functions that `%%sql` has registered, and drops when their variables are gone.
+        self._notebook_functions: set[str] = set()
         #: Whether the cluster runs inside this session and ends with it.
         self.embedded = embedded
         #: HOST:PORT of the job managers, separated by commas.
@@ -93,7 +95,7 @@ class Session:
         return self._execute(text, params)
 
     def register_table(self, name: str, data: Any) -> None:
-        """Copies a pandas or polars DataFrame, an Arrow table or a dict of columns into a temporary table, replacing one of that name."""
+        """Copies a pandas or polars DataFrame or named Series, an Arrow table or a dict of columns into a temporary table, replacing one of that name."""
         from . import _frames
 
         self._sidecar.check_open()
@@ -112,10 +114,12 @@ class Session:
         from . import functions
 
         if isinstance(function, str):
-            raise TypeError("pass the function first: register_function(function, name)")
+            raise ArgumentError("pass the function first: register_function(function, name)")
         declared = functions.as_function(function)
-        request = {"type": "register_function", "name": declared.name if name is None else name, "description": declared.describe()}
+        name = declared.name if name is None else name
+        request = {"type": "register_function", "name": name, "description": declared.describe()}
         self._sidecar.call(request, payload=functions.serialize(function))
+        self._notebook_functions.discard(name.lower())
 
     @property
     def jobs(self) -> Jobs:
@@ -146,12 +150,15 @@ class Session:
 
     def _execute(self, text: str, params: Parameters | None) -> list[Result]:
         if not isinstance(text, str):
-            raise TypeError(f"the SQL text must be a str, not {type(text).__name__}")
+            raise ArgumentError(f"the SQL text must be a str, not {type(text).__name__}")
         request = {"type": "execute", "sql": text, "parameters": _parameters.encode(params), "released": self._take_released()}
         results: list[Result] = []
         with contextlib.closing(self._sidecar.request(request)) as channel:
             while True:
-                reply, payload = channel.receive(text)
+                try:
+                    reply, payload = channel.receive(text)
+                except SqlError as error:
+                    raise (_parameters.explain_unbound(error) if params is None else error) from None
                 if reply["type"] == "end":
                     return results
                 results.append(Result(self, reply, payload))

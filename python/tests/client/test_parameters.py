@@ -52,6 +52,10 @@ def test_a_question_mark_in_a_pattern_is_a_quantifier(shared_session):
     ("query", "params", "message"),
     [
         ("SELECT ?, ?", [1], "column 11: no value for placeholder 2"),
+        ("SELECT :a a", None, "column 8: no value for the parameter :a"),
+        ("SELECT 'ü',\n 'ü', ?", None, r"line 2, column 7: no value for the parameter \?"),
+        ("SELECT n FROM t WHERE n IN :a", None, "no value for the parameter :a"),
+        ("SELECT n FROM t LIMIT :a", None, "no value for the parameter :a"),
         ("SELECT '?'", [1], "too many parameters"),
         ("SELECT :nme", {"name": 1}, "did you mean 'name'"),
         ("SELECT 1", {"a": 1}, ":a is not used"),
@@ -72,5 +76,5 @@ def test_misplaced_parameters_are_rejected(shared_session, query, params, messag
 def test_unsupported_values_are_named(shared_session):
     with pytest.raises(weir.DataError, match="parameter 2.*object"):
         shared_session.sql("SELECT ?, ?", [1, object()])
-    with pytest.raises(TypeError, match="list"):
+    with pytest.raises(weir.ArgumentError, match="list"):
         shared_session.sql("SELECT ?", "a")

@@ -38,8 +38,10 @@ def test_a_token_is_sent_over_tls_and_kept_off_the_command_line(tmp_path):
         "auth: {tokens: [{name: test, role: admin, file: token}]}\ntls: {ca: ca.crt, certificate: tls.crt, key: tls.key, server_name: weir}\n"
     )
     with Service(tmp_path, f"--config={tmp_path}/weir.yaml") as service:
-        with pytest.raises(weir.AccessDeniedError):
+        with pytest.raises(weir.AccessDeniedError, match="check the `token` argument"):
             weir.connect(service.address, token="another-token-of-this-test", tls=tls)
+        with pytest.raises(weir.AccessDeniedError, match="pass `token`"):
+            weir.connect(service.address, tls=tls)
         with weir.connect(service.address, token=token, tls=tls) as session:
             assert rows(session.sql("SELECT 1")) == [(1,)]
             assert session.applications.list() == []

@@ -59,6 +59,8 @@ def test_pandas_and_polars_frames_replace_each_other(session):
     ("data", "message"),
     [
         ([1, 2], "not list"),
+        (pd.Series([1]), "Series has no name"),
+        (pl.Series([1]), "Series has no name"),
         (pd.DataFrame({"mixed": [1, "a"]}), "mixed"),
         (pd.DataFrame({"month": pd.period_range("2024-01", periods=2, freq="M")}), "'month'"),
         (pa.table({"fine": [dt.timedelta(microseconds=1)]}), "'fine'.*lose data"),
@@ -68,6 +70,12 @@ def test_pandas_and_polars_frames_replace_each_other(session):
 def test_unsupported_tables_are_explained(shared_session, data, message):
     with pytest.raises(weir.DataError, match=message):
         shared_session.register_table("t", data)
+
+
+def test_a_named_series_is_a_table(shared_session):
+    for series in (pd.Series([1, 2], name="n"), pl.Series("n", [1, 2])):
+        shared_session.register_table("t", series)
+        assert rows(shared_session.sql("SELECT n FROM t")) == [(1,), (2,)]
 
 
 def test_only_a_service_limits_the_size(session, remote):

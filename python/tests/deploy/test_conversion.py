@@ -49,6 +49,46 @@ def test_a_function_gets_the_values_that_it_has_at_the_insert(tmp_path, cells, r
     assert "f" in namespace
 
 
+@pytest.mark.parametrize(
+    ("setup", "change", "read"),
+    [
+        ("C = [{'r': 1}]", "for c in C:\n    c['r'] = 2", "C[0]['r']"),
+        ("A = {'r': 1}", "B = A\nB['r'] = 2", "A['r']"),
+        ("A = {'r': 1}\nB = [A]", "A['r'] = 2", "B[0]['r']"),
+        ("A = [1]\nD = {}", "D['a'] = A\nfor k, v in D.items():\n    v += [2]", "A[-1]"),
+        ("A = {'x': [1]}", "B = A.copy()\nB.get('x').append(2)", "A['x'][-1]"),
+        ("P = [2, 1]", "last = P.pop()", "P[-1]"),
+        ("P = [2, 1]", "print(P.pop())", "P[-1]"),
+        ("import heapq\nH = [5]", "heapq.heappush(H, 2)", "H[0]"),
+        ("from bisect import insort as put_in\nH = [5]", "put_in(H, 2)", "H[0]"),
+        ("class K:\n    r = 1", "setattr(K, 'r', 2)", "K.r"),
+        ("class K:\n    r = 1\n    def bump(self):\n        self.r += 1\nk = K()", "k.bump()", "k.r"),
+        ("C = [{'r': 1}]", "[c.update(r=2) for c in C]", "C[0]['r']"),
+        ("C = [{'r': 1}]", "list(map(lambda c: c.update(r=2), C))", "C[0]['r']"),
+        ("C = [{'r': 1}]\ndef first():\n    return C[0]", "c = first()\nc['r'] = 2", "C[0]['r']"),
+        ("C = [[1]]\ndef inner(c):\n    c.append(2)\ndef outer(cs):\n    inner(cs[0])", "outer(cs=C)", "C[0][-1]"),
+        ("I = iter([1, 2])", "next(I)", "next(I)"),
+        ("import numpy as np\nA = np.array([1])", "np.add(A, 1, out=A)", "A[0]"),
+        ("from unittest import mock\nM = mock.Mock()\nM.send()\nsent = M.send()", "M", "M.send.call_count"),
+    ],
+)
+def test_a_change_in_place_is_deployed(tmp_path, setup, change, read):
+    function = f"import weir\n@weir.udf\ndef f(x: int) -> int:\n    return {read}"
+    assert load(tmp_path, setup, EXPLORATION, change, function, INSERT)["f"](0) == 2
+
+
+def test_exploration_that_only_reads_is_skipped(tmp_path):
+    setup = "import json, plots\nT = {'a': [1]}\nRATE = 2\ndef size(t):\n    return len(t)"
+    function = "import weir\n@weir.udf\ndef f(x: int) -> int:\n    return T.setdefault('b', x) * RATE"
+    exploration = [
+        *("T", "print(T, len(T))", "display(T['a'])", "f(1)", "size(T)", "json.dumps(T)", "plots.draw(RATE)", "T.get('a')"),
+        *("for k, v in sorted(T.items()):\n    print(k, f(v[0]))", "U = dict(T)\nU['c'] = 1", "V = T\nV = {}\nV['c'] = 1"),
+        "df = session.sql('SELECT 1').to_pandas()\ndf['t'] = df.k.map(T)\ndf['f'] = df.k.apply(f)\ndf.head().plot()",
+    ]
+    converted = convert(write_notebook(tmp_path / "n.ipynb", setup, function, *exploration, INSERT))
+    assert [item["cell"] for item in converted["skipped"] if item["line"] is None] == list(range(3, 3 + len(exploration)))
+
+
 def test_a_traceback_names_the_cell_and_line(tmp_path):
     with pytest.raises(ZeroDivisionError) as raised:
         load(tmp_path, FUNCTION, "print(1)\n\nRATE = 1 // 0", INSERT)
@@ -102,6 +142,9 @@ def test_modules_beside_the_notebook_are_shipped(tmp_path):
         (["RATE = 1", "%%sql --into RATE\nSELECT 1", FUNCTION, INSERT], "cell 2, line 1: function 'f' depends on this line"),
         (["RATE = 1", FUNCTION, INSERT, "RATE = 2", INSERT], "cell 4, line 1: this changes function 'f' after the INSERT in cell 3"),
         (["RATE = 1", FUNCTION, "%%sql\nCREATE VIEW v AS SELECT f(1);\nINSERT INTO t SELECT * FROM v", "RATE = 2", INSERT], "cell 4, line 1: this changes"),
+        (["RATE = [1]", "import lib\nlib.adjust(RATE)", FUNCTION, INSERT], "cell 2, line 2: this statement may change 'RATE'.*move it to cell 1.*weir-skip"),
+        (["import lib\nRATE = lib.Rate()", "r = RATE\nold = r.bump()", FUNCTION, INSERT], "cell 2, line 2: this statement may change 'RATE'"),
+        (["RATE = 1", "globals()['RATE'] = 2", FUNCTION, INSERT], "cell 2, line 1: this statement may change 'RATE'"),
         (["@weir.udf\ndef f(:\n  pass", INSERT], "cell 1, line 2: invalid Python"),
         (["# load\n%%sql\nINSERT INTO t VALUES (1)", INSERT], "%%sql must be the first line"),
         (["x = 1\nsession.sql(f'INSERT INTO {x} VALUES (1)')", INSERT], "cell 1, line 2: this SQL statement depends on running Python"),

@@ -80,11 +80,16 @@ def test_invalid_results_and_timeouts_name_the_function(session):
     async def stuck(n):
         await asyncio.sleep(600)
 
+    async def blocking(n):
+        time.sleep(0.3)
+        return n
+
     numbers(session, 3)
     for function, message in [
         (weir.udf(lambda n: 0.5, result_type="INT"), "'f' returned the float 0.5 for the type INT"),
         (weir.udf(lambda n: n[1:], result_type="BIGINT", mode="arrow"), r"'f' returned \d values for \d rows"),
         (weir.udf(stuck, result_type="INT", timeout=0.1), "'f' did not return within 0.1 s"),
+        (weir.udf(blocking, result_type="INT", timeout=0.1), "'f' did not return within 0.1 s.*blocking calls"),
     ]:
         session.register_function(function, "f")
         with pytest.raises(weir.JobError, match=message):

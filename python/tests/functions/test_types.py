@@ -206,3 +206,23 @@ def test_row_fields_are_matched_by_name():
     expected = [{"a": 1, "b": "x"}]
     assert from_python([Row(b="x", a=1)], sql).to_pylist() == expected
     assert from_series(pd.DataFrame({"b": ["x"], "a": [1]}), sql).to_pylist() == expected
+
+
+def test_a_reordered_index_is_rejected():
+    x, sql = pd.Series([1, 2, 3]), sql_types.parse("BIGINT")
+    result = pd.concat([x[x > 1] * 10, x[x <= 1] * 100])
+    for reordered, kind in [(result, sql), (result.to_frame("a"), sql_types.parse("ROW<a BIGINT>"))]:
+        with pytest.raises(InvalidResult, match=r"sort_index.*reset_index"):
+            from_series(reordered, kind)
+    assert from_series(result.sort_index(), sql).to_pylist() == [100, 20, 30]
+    for positional in (result.reset_index(drop=True), result.to_numpy(), result.set_axis([9, 7, 8]), result.set_axis(["b", "a", "c"])):
+        assert from_series(positional, sql).to_pylist() == [20, 30, 100]
+
+
+def test_a_decimal_that_does_not_fit_is_shown():
+    sql = sql_types.parse("DECIMAL(5, 2)")
+    for convert, column in [(from_python, list), (from_arrow, pa.array)]:
+        with pytest.raises(InvalidResult, match=r"0\.3333.*quantize\(Decimal\('1e-2'\)\)"):
+            convert(column([None, Decimal(1), Decimal(1) / 3]), sql)
+        with pytest.raises(InvalidResult, match=r"1000.*out of range"):
+            convert(column([Decimal(1000)]), sql)

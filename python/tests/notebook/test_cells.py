@@ -102,6 +102,16 @@ def test_a_redefined_function_is_used_and_the_result_is_stored(kernel):
         assert kernel.run("print(set(df.m // df.n))") == f"{{{factor}}}"
 
 
+def test_a_deleted_function_is_dropped_unless_it_was_registered_explicitly(kernel):
+    define, query = "@weir.udf\ndef upper(text: str) -> str:\n    return 'mine'", "%%sql\nSELECT upper('a') AS u"
+    kernel.run(define)
+    assert kernel.run(query) == "u\nmine\n1 row"
+    kernel.run("del upper")
+    assert kernel.run(query) == "u\nA\n1 row"
+    kernel.run(f"{define}\nweir.notebook.current_session().register_function(upper)\ndel upper")
+    assert kernel.run(query) == "u\nmine\n1 row"
+
+
 def test_running_a_cell_again_or_deleting_it_cancels_its_job(kernel, remote):
     kernel.run("%%sql --max-rows 10\nSELECT * FROM ticks", cellId="live")
     first = kernel.running_job()

@@ -46,7 +46,7 @@ def convert(path: Path) -> dict[str, Any]:
         note = zeppelin.convert_note(document, path)
         cells = note.cells
         for number, options in note.dropped.items():
-            notebook.skip(number, 1, options, "unsupported paragraph options")
+            notebook.skip(number, 1, options, "only these unsupported options, not the paragraph's SQL")
     else:
         cells = cells_of(document, path)
     try:
@@ -182,7 +182,7 @@ def _drop_after_last_insert(notebook: _Notebook) -> None:
 def _functions(notebook: _Notebook) -> tuple[list[Function], set[Statement]]:
     """The functions that the deployed SQL calls, as they are at the last INSERT, and the statements that they need."""
     calls = set().union(*(statement.calls for statement, _ in notebook.sql))
-    final = _definitions(notebook, notebook.sql[-1][1], calls)
+    final = _definitions(notebook, notebook.sql[-1][1], calls, is_final=True)
     in_views: set[str] = set()
     for statement, position in notebook.sql:
         if "VIEW" in statement.tokens[:5]:
@@ -196,7 +196,7 @@ def _functions(notebook: _Notebook) -> tuple[list[Function], set[Statement]]:
     return [function for function, _ in final.values()], set().union(*(needed for _, needed in final.values()))
 
 
-def _definitions(notebook: _Notebook, position: int, calls: set[str]) -> dict[str, tuple[Function, set[Statement]]]:
+def _definitions(notebook: _Notebook, position: int, calls: set[str], *, is_final: bool = False) -> dict[str, tuple[Function, set[Statement]]]:
     before = notebook.python[:position]
     functions = declared_functions(before)
     for function in notebook.registered:
@@ -204,7 +204,10 @@ def _definitions(notebook: _Notebook, position: int, calls: set[str]) -> dict[st
         if function.statement in before and (known is None or before.index(known.statement) <= before.index(function.statement)):
             functions[function.name.upper()] = function
     slicer = Slicer(before)
-    return {name: (function, slicer.needed_by(function)) for name, function in functions.items() if name in calls}
+    definitions = {name: (function, slicer.needed_by(function)) for name, function in functions.items() if name in calls}
+    if is_final:
+        slicer.check_skipped(set().union(*(needed for _, needed in definitions.values())))
+    return definitions
 
 
 def _skip_python(notebook: _Notebook, needed: set[Statement]) -> None:

@@ -7,6 +7,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from . import DeployError
+from .cells import SKIP_TAG
+from .mutations import Tracker
 from .statements import Statement
 
 _DECORATORS = {"udf", "udtf", "udaf", "udtaf"}
@@ -79,9 +81,22 @@ class Slicer:
     def __init__(self, statements: Sequence[Statement]) -> None:
         self._statements = statements
         self._changes: list[set[str]] = []
+        # The names that each statement may change, with the cells that define them.
+        self._doubts: list[dict[str, int]] = []
+        # The statements of that kind that `needed_by` has passed over.
+        self._doubted: dict[int, tuple[Function, str]] = {}
         definitions: dict[str, Statement] = {}
+        tracker = Tracker()
         for statement in statements:
-            self._changes.append(_changes(statement, definitions))
+            try:
+                effects = tracker.run(statement.node, (it.variable for it in _declared_by(statement, _DECORATORS)))
+            except RecursionError:
+                raise DeployError(f"{statement.place}: the code is nested too deeply; move it to a module, or tag the cell '{SKIP_TAG}'") from None
+            doubts = {name: definitions[name].cell for name in effects.may_change & definitions.keys()}
+            # In the cell that creates an object, an unknown call sets it up. Later, it may be an experiment such as `client.send(...)`.
+            setup = {name for name in (effects.may_change | effects.touches) & definitions.keys() if definitions[name].cell == statement.cell}
+            self._changes.append(_assigned(statement, definitions) | effects.changes | setup)
+            self._doubts.append(doubts)
             definitions.update(dict.fromkeys(statement.binds, statement))
 
     def needed_by(self, function: Function) -> set[Statement]:
@@ -96,7 +111,7 @@ class Slicer:
             if (name, position) in seen:
                 continue
             seen.add((name, position))
-            for index in self._writers(name, position) or self._fallback(name, function, reader):
+            for index in self._writers(name, position, function) or self._fallback(name, function, reader):
                 statement = self._statements[index]
                 _check_deployable(statement, function)
                 needed.add(statement)
@@ -104,7 +119,16 @@ class Slicer:
                 pending += [(read, when, statement) for read in statement.reads_later for when in (position, end)]
         return needed
 
-    def _writers(self, name: str, position: int) -> list[int]:
+    def check_skipped(self, deployed: set[Statement]) -> None:
+        """Raises DeployError if leaving out the other statements may change the results of a function that was passed to `needed_by`."""
+        for index, (function, name) in sorted(self._doubted.items()):
+            if (statement := self._statements[index]) not in deployed:
+                problem = f"this statement may change '{name}', which function '{function.name}' needs"
+                cell = self._doubts[index][name]
+                advice = f"to deploy it, move it to cell {cell}, which defines '{name}'; to leave it out, move it to a cell with the tag '{SKIP_TAG}'"
+                raise DeployError(f"{statement.place}: {problem}; {advice}")
+
+    def _writers(self, name: str, position: int, function: Function) -> list[int]:
         writers = []
         for index in reversed(range(position)):
             statement = self._statements[index]
@@ -112,6 +136,8 @@ class Slicer:
                 writers.append(index)
                 if name in statement.binds and statement.always_binds:
                     break
+            elif name in self._doubts[index]:
+                self._doubted.setdefault(index, (function, name))
         return writers
 
     def _fallback(self, name: str, function: Function, reader: Statement) -> list[int]:
@@ -122,13 +148,9 @@ class Slicer:
         raise DeployError(f"{reader.place}: function '{function.name}' needs '{name}', which no Python cell before the INSERT defines")
 
 
-def _changes(statement: Statement, definitions: dict[str, Statement]) -> set[str]:
-    """Includes what the notebook's own functions change when the statement calls them."""
+def _assigned(statement: Statement, definitions: dict[str, Statement]) -> set[str]:
+    """Includes what the notebook's own functions assign when the statement calls them."""
     changes = statement.binds | statement.mutates
-    # `os.remove(...)` changes no module, and `client.send(...)` in a later cell is an experiment.
-    objects = {name: definition for name, definition in definitions.items() if not definition.is_import}
-    changes |= statement.updates & objects.keys()
-    changes |= {name for name in statement.touches if name in objects and objects[name].cell == statement.cell}
     if isinstance(statement.node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
         return changes
     calls = [node for node in ast.walk(statement.node) if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)]
@@ -138,9 +160,7 @@ def _changes(statement: Statement, definitions: dict[str, Statement]) -> set[str
         if callee is None or callee in seen or any(_declared_by(callee, _DECORATORS)):
             continue
         seen.add(callee)
-        changes |= callee.binds_later | (callee.mutates_later & objects.keys())
-        if callee.mutates_arguments:
-            changes |= {argument.id for call in calls for argument in call.args if isinstance(argument, ast.Name)}
+        changes |= callee.binds_later
         pending += callee.reads_later
     return changes
 

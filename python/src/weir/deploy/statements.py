@@ -9,8 +9,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
-_DISPLAY_METHODS = re.compile(r"head|tail|describe|info|sample|plot|hist|show|display|keys|values|items|get|count|value_counts|groupby|predict|score|to_\w+")
-_MUTATING_METHODS = re.compile(r"append\w*|extend|insert|\w*update|add(_\w+)?|set\w*|pop\w*|remove|discard|clear|sort|reverse|\w*fit|load\w*|register\w*")
 
 
 @dataclass(eq=False)
@@ -21,16 +19,11 @@ class Statement:
     # Names that it assigns, and objects that it changes in place.
     binds: set[str] = field(default_factory=set)
     mutates: set[str] = field(default_factory=set)
-    # Objects on which it calls, for no result, a method that is known to change them, or one that may.
-    updates: set[str] = field(default_factory=set)
-    touches: set[str] = field(default_factory=set)
     # Names that it reads when it runs, and names that its functions read when they are called.
     reads: set[str] = field(default_factory=set)
     reads_later: set[str] = field(default_factory=set)
-    # Globals that its functions assign or change when they are called.
+    # Globals that its functions assign when they are called.
     binds_later: set[str] = field(default_factory=set)
-    mutates_later: set[str] = field(default_factory=set)
-    mutates_arguments: bool = False
 
     @property
     def line(self) -> int:
@@ -95,15 +88,9 @@ def analyze(cell: int, node: ast.stmt, text: str) -> Statement:
     for symbol in _nested_globals(table):
         (statement.binds_later if symbol.is_assigned() else statement.reads_later).add(symbol.get_name())
     statement.reads_later |= statement.binds_later
-    changed = {name for child in ast.walk(node) if (name := _changed_by(child))}
-    updated = {name for child in ast.walk(node) if (name := _updated_by(child))}
-    if isinstance(node, _DEFINITIONS):
-        statement.mutates_later = (changed | updated) & statement.reads_later
-        statement.mutates_arguments = any(isinstance(child, ast.arg) and child.arg in (changed | updated) - {"self"} for child in ast.walk(node))
-    else:
-        statement.mutates, statement.updates = changed, updated
-        statement.touches = {name for child in ast.walk(node) if (name := _touched_by(child))}
-        statement.reads = (statement.reads | changed & statement.binds) - _assigned_before_use(node)
+    if not isinstance(node, _DEFINITIONS):
+        statement.mutates = {name for child in ast.walk(node) if (name := _changed_by(child))}
+        statement.reads = (statement.reads | statement.mutates & statement.binds) - _assigned_before_use(node)
     return statement
 
 
@@ -152,20 +139,6 @@ def _changed_by(node: ast.AST) -> str | None:
         return _root(node)
     if isinstance(node, ast.AugAssign):
         return _root(node.target)
-    return None
-
-
-def _updated_by(node: ast.AST) -> str | None:
-    if isinstance(node, ast.Expr) and isinstance(call := node.value, ast.Call) and isinstance(call.func, ast.Attribute):
-        in_place = any(keyword.arg == "inplace" for keyword in call.keywords)
-        return _root(call.func) if in_place or _MUTATING_METHODS.fullmatch(call.func.attr) else None
-    return None
-
-
-def _touched_by(node: ast.AST) -> str | None:
-    if isinstance(node, ast.Expr) and isinstance(call := node.value, ast.Call) and isinstance(call.func, ast.Attribute):
-        shows = any(isinstance(part, ast.Attribute) and _DISPLAY_METHODS.fullmatch(part.attr) for part in ast.walk(call.func))
-        return None if shows else _root(call.func)
     return None
 
 

@@ -6,6 +6,7 @@ import json
 import os
 from typing import Any
 
+from ..errors import ArgumentError
 from ..session import Session, connect
 
 __all__ = ["current_session", "load_ipython_extension", "use_session"]
@@ -29,7 +30,7 @@ def use_session(session: Session) -> None:
     """Makes later `%%sql` cells run in `session`."""
     global _session
     if not hasattr(session, "script"):
-        raise TypeError(f"expected a session from weir.connect(), not {type(session).__name__}")
+        raise ArgumentError(f"expected a session from weir.connect(), not {type(session).__name__}")
     _session = session
 
 

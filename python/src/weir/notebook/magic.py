@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from IPython.display import display
 
 from .. import functions
+from .._frames import quoted
 from ..errors import Error, WeirWarning
 from ..result import Result
 from ..session import Session
@@ -112,9 +113,13 @@ class SqlMagic:
                 name = name if name.isidentifier() else variable
                 if name == variable or name not in found:
                     found[name] = value
+        for name in session._notebook_functions - {name.lower() for name in found}:
+            session.sql(f"DROP TEMPORARY SYSTEM FUNCTION IF EXISTS {quoted(name)}")
+            session._notebook_functions.discard(name)
         for name, function in found.items():
             try:
                 session.register_function(function, name)
+                session._notebook_functions.add(name.lower())
             except (Error, functions.FunctionError) as error:
                 if name.lower() in script.words(text):
                     raise

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -82,8 +83,7 @@ class AsyncServer:
                 try:
                     results[index] = await asyncio.wait_for(_invoke(call, arguments), call.function.timeout)
                 except asyncio.TimeoutError:
-                    message = f"function {call.name!r} did not return within {call.function.timeout:g} s; raise its `timeout` if that is expected"
-                    raise Failure(message, is_fatal=False) from None
+                    raise _timed_out(call) from None
                 except asyncio.CancelledError:
                     # Nothing else would answer the batch if the function itself has raised this.
                     self._end(Failure(f"function {call.name!r} was cancelled", is_fatal=False))
@@ -92,8 +92,18 @@ class AsyncServer:
 
 
 async def _invoke(call: Call, arguments: tuple[Any, ...]) -> Any:
+    start = time.monotonic()
     try:
-        return await call.evaluate(*arguments)
+        result = await call.evaluate(*arguments)
     except (Exception, SystemExit):
         with blame(call.name):
             raise
+    # `wait_for` cannot interrupt a call that blocks the event loop.
+    if call.function.timeout is not None and time.monotonic() - start > call.function.timeout:
+        raise _timed_out(call)
+    return result
+
+
+def _timed_out(call: Call) -> Failure:
+    advice = "raise its `timeout` if that is expected, and run blocking calls such as time.sleep or requests.get with `await asyncio.to_thread(...)`"
+    return Failure(f"function {call.name!r} did not return within {call.function.timeout:g} s; {advice}", is_fatal=False)

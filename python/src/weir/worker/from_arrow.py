@@ -1,6 +1,7 @@
 """Checks a result column against its SQL type, and casts it where that loses nothing."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from decimal import Decimal
 from typing import Any
 
 import pyarrow as pa
@@ -57,7 +58,22 @@ def from_arrow(column: pa.Array, sql: SqlType) -> pa.Array:
     try:
         return _cast(column, sql)
     except pa.ArrowInvalid as error:
-        raise InvalidResult(f"a value that does not fit {sql}: {error}") from None
+        raise misfit(column.to_pylist() if sql.name == "DECIMAL" else (), sql, error) from None
+
+
+def misfit(values: Iterable[Any], sql: SqlType, error: Exception) -> InvalidResult:
+    """Explains a failed conversion. Arrow's message for a decimal has neither the value nor a remedy."""
+    target = arrow_type(sql)
+    for value in values if sql.name == "DECIMAL" else ():
+        try:
+            pa.array([value], target)
+        except (pa.ArrowException, ArithmeticError, ValueError, TypeError):
+            number = Decimal(value)
+            if not number.is_finite() or number.adjusted() >= target.precision - target.scale:
+                return InvalidResult(f"{number!r:.80}, which is out of range for {sql}")
+            advice = f"round it with quantize(Decimal('1e-{target.scale}')), or declare another result_type"
+            return InvalidResult(f"{number!r:.80}, which has more fractional digits than {sql}; {advice}")
+    return InvalidResult(f"a value that does not fit {sql}: {error}")
 
 
 def check_nulls(column: pa.Array, sql: SqlType) -> pa.Array:

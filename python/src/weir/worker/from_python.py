@@ -13,7 +13,7 @@ import pyarrow as pa
 
 from ..functions.sql_types import DAY_TIME, SqlType
 from .columns import BINARIES, FLOATS, INTEGERS, STRINGS, TIMESTAMPS, InvalidResult, arrow_type, entry_types, scatter, stored_digits
-from .from_arrow import check_nulls, field_order, from_arrow
+from .from_arrow import check_nulls, field_order, from_arrow, misfit
 from .to_python import EPOCHS
 
 # The accepted classes, and their subclasses that are not.
@@ -51,7 +51,7 @@ def from_python(values: Sequence[Any], sql: SqlType) -> pa.Array:
     try:
         column = _scalars(values, classes, sql)
     except (pa.ArrowException, ArithmeticError, ValueError, TypeError) as error:
-        raise InvalidResult(f"a value that does not fit {sql}: {error}") from None
+        raise misfit(values, sql, error) from None
     return from_arrow(column, sql)
 
 

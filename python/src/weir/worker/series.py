@@ -34,7 +34,18 @@ def _writable(column: pa.Array) -> Any:
     return np.require(column.to_numpy(zero_copy_only=False), requirements="W")
 
 
+def _check_order(index: pd.Index) -> None:
+    """pandas would match reordered rows by index, and PyFlink by position. Either choice would give some users wrong results."""
+    if index.is_monotonic_increasing or not pd.api.types.is_integer_dtype(index.dtype) or index.hasnans:
+        return
+    if np.array_equal(np.sort(index.to_numpy()), np.arange(len(index))):
+        advice = "call sort_index() to match rows by index, or reset_index(drop=True) or to_numpy() to match them by position"
+        raise InvalidResult(f"rows whose index is in another order than that of its arguments; {advice}")
+
+
 def from_series(result: Any, sql: SqlType) -> pa.Array:
+    if isinstance(result, (pd.Series, pd.DataFrame)):
+        _check_order(result.index)
     if isinstance(result, pd.DataFrame) and sql.name == "ROW":
         places = field_order(result.columns, len(result.columns), sql)
         fields = [from_series(result.iloc[:, place], child) for place, child in zip(places, sql.children, strict=True)]
