@@ -84,6 +84,8 @@ pub struct Observation<'a> {
     pub now_ms: i64,
     /// The leader's term, from 1.
     pub term: u64,
+    /// How long this leader has led.
+    pub leading_ms: i64,
     pub limits: Limits,
     /// The application's current or last job. It must be read after the outcomes.
     pub job: Option<&'a v1::JobRecord>,
@@ -155,8 +157,10 @@ impl<'a> Pass<'a> {
         }
     }
 
+    /// Only time under this leader counts, so that an outage does not use up a step's timeout.
     pub fn age_ms(&self, since_ms: i64) -> i64 {
-        self.world.now_ms.saturating_sub(since_ms)
+        let age_ms = self.world.now_ms.saturating_sub(since_ms);
+        age_ms.min(self.world.leading_ms)
     }
 
     pub fn is_overdue(&self, since_ms: i64) -> bool {

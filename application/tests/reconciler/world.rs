@@ -30,6 +30,7 @@ pub struct World {
     /// Every storage call fails while this is set.
     pub storage_is_down: bool,
     term: u64,
+    elected_ms: i64,
     effects: Vec<(Effect, Outcome)>,
     /// Proposals whose answers were lost. The log may still get them.
     in_flight: Vec<v1::ChangeApplicationCommand>,
@@ -68,6 +69,7 @@ impl World {
             slots: 4,
             storage_is_down: false,
             term: 1,
+            elected_ms: 0,
             effects: Vec::new(),
             in_flight: Vec::new(),
             counter: 0,
@@ -189,6 +191,7 @@ impl World {
         }
         self.in_flight.clear();
         self.term += 1;
+        self.elected_ms = self.now_ms;
     }
 
     fn decide(&mut self) -> Option<Decision> {
@@ -199,6 +202,7 @@ impl World {
         let observation = Observation {
             now_ms: self.now_ms,
             term: self.term,
+            leading_ms: self.now_ms - self.elected_ms,
             limits: LIMITS,
             job: job.map(|job| &job.record),
             job_waits: job.is_some_and(|job| !job.has_ended() && job.parallelism() > self.slots),

@@ -67,6 +67,7 @@ impl Driver {
         let observation = Observation {
             now_ms: self.leader.clock.now_ms(),
             term: self.leader.term,
+            leading_ms: self.leader.monotonic_ms(),
             limits: limits(&self.leader),
             job: job.as_deref(),
             job_waits: status.is_some_and(|it| !it.attaching && !it.waiting.is_empty()),
