@@ -116,6 +116,21 @@ impl JobHandle {
     }
 }
 
+/// Counts the messages that were already waiting when a deployment was confirmed.
+#[derive(Default)]
+struct Backlog(usize);
+
+impl Backlog {
+    /// Call once per message. A heartbeat from before the deployment lists no subtask, and several
+    /// of them would count as the loss of the attempt.
+    fn is_outdated(&mut self, message: &Message) -> bool {
+        let was_waiting = self.0 > 0;
+        self.0 = self.0.saturating_sub(1);
+        was_waiting
+            && matches!(message, Message::Said(_, Input::Heard { subtasks, .. }) if subtasks.is_empty())
+    }
+}
+
 enum Course {
     On,
     Reload,
@@ -239,9 +254,11 @@ impl Driver {
         let mut resources = self.leader.resources();
         resources.mark_changed();
         let mut tick = pin!(tokio::time::sleep(Duration::ZERO));
+        let mut backlog = Backlog::default();
         loop {
             let input = tokio::select! {
                 message = self.mailbox.recv() => match message {
+                    Some(message) if backlog.is_outdated(&message) => continue,
                     // It has waited here while the next attempt began, and would be taken for that one's.
                     Some(Message::Said(attempt, _)) if job.context().hands_over(attempt) => continue,
                     Some(message) => self.take(message),
@@ -263,6 +280,9 @@ impl Driver {
                 }
                 () = &mut tick => Input::Tick,
             };
+            if matches!(input, Input::Deployed(..)) {
+                backlog = Backlog(self.mailbox.len());
+            }
             let is_tick = matches!(input, Input::Tick);
             if matches!(
                 input,

@@ -41,3 +41,20 @@ fn a_job_without_room_hears_later_who_is_lost() {
     job.lost(&[]);
     assert!(heard().is_empty());
 }
+
+#[test]
+fn only_empty_heartbeats_from_before_a_deployment_are_outdated() {
+    let heartbeat = |subtasks: usize| {
+        let heard = Input::Heard {
+            task_manager_id: "a".to_owned(),
+            address: "host:1".to_owned(),
+            subtasks: vec![v1::SubtaskStatus::default(); subtasks],
+        };
+        Message::Said(1, heard)
+    };
+    let tick = Message::Input(Input::Tick);
+    let mut backlog = Backlog(3);
+    let messages = [heartbeat(0), tick, heartbeat(1), heartbeat(0)];
+    let outdated = messages.map(|message| backlog.is_outdated(&message));
+    assert_eq!(outdated, [true, false, false, false]);
+}
