@@ -154,8 +154,13 @@ fn a_savepoint_folder_that_cannot_be_written_does_not_disturb_the_job() {
     let script = with_checkpoints(&cluster.dir.path().join("checkpoints"), COUNTING);
     let job = cluster.submit(&script, &[]).unwrap();
     cluster.wait_for_state(&job, "RUNNING", WAIT).unwrap();
+    let file = cluster.dir.path().join("file");
+    std::fs::write(&file, "").unwrap();
+    let below_a_file = file.join("savepoints").display().to_string();
+    call(&cluster, "stop", &[&job, "--savepoint", &below_a_file])
+        .refuses(&[&below_a_file, "the job keeps running"]);
     call(&cluster, "stop", &[&job, "--savepoint", "/proc/weir"])
-        .refuses(&["/proc/weir", "the job keeps running"]);
+        .refuses(&["/proc/weir", "not allowed"]);
     cluster.wait_for_checkpoint_after_now(&job, WAIT).unwrap();
     assert_eq!(cluster.status(&job).unwrap()["attempt"], 1);
 }

@@ -77,15 +77,16 @@ fn a_cluster_with_a_checkpoint_directory_commits_output_by_default() {
 fn an_exactly_once_job_without_checkpoints_is_warned_about() {
     let cluster = cluster(&[]);
     let script = copy_job(&cluster.dir.path().join("output"));
+    // First, because `weir sql` stores its tables, and a different definition gets a warning.
+    let bounded = script.replace("'rows-per-second'", "'number-of-rows'");
+    let answer = submit(&cluster, "run", &bounded, &[]);
+    assert!(!answer.err.contains("warning"), "{answer:?}");
     for command in ["run", "sql"] {
         let answer = submit(&cluster, command, &script, &[]);
         for part in ["warning: checkpoints are off", "'dst'", BOTH_SETTINGS] {
             assert!(answer.err.contains(part), "{answer:?}");
         }
     }
-    let bounded = script.replace("'rows-per-second'", "'number-of-rows'");
-    let answer = submit(&cluster, "run", &bounded, &[]);
-    assert!(!answer.err.contains("warning"), "{answer:?}");
 
     let log = cluster.dir.path().join("embedded.txt");
     let embedded = Process::start(weir().args(["sql", "-e", &script]), &log).unwrap();
