@@ -358,15 +358,13 @@ impl Leadership {
     pub fn suspect(&self, job_id: &str, task_managers: &[String], failures: u32) {
         let now_ms = self.lease_ms();
         let mut members = self.members.lock();
-        for id in task_managers {
-            if members.suspect(id, job_id, failures, now_ms) {
-                tracing::warn!(
-                    job = %job_id, task_manager = %id,
-                    address = %members.address_of(id).unwrap_or_default(),
-                    "avoiding the task manager for {} s after repeated failures",
-                    self.avoidance.duration_ms / 1000
-                );
-            }
+        for id in members.suspect(task_managers, job_id, failures, now_ms) {
+            tracing::warn!(
+                job = %job_id, task_manager = %id,
+                address = %members.address_of(&id).unwrap_or_default(),
+                "avoiding the task manager for {} s after repeated failures",
+                self.avoidance.duration_ms / 1000
+            );
         }
     }
 

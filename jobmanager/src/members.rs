@@ -178,6 +178,8 @@ impl Members {
         self.version += 1;
         let member = self.members.remove(task_manager_id)?;
         self.note_departure(task_manager_id, &member);
+        self.health
+            .explain_by_loss(task_manager_id, member.heard_ms);
         Some(member)
     }
 
@@ -214,10 +216,25 @@ impl Members {
         self.spared = task_managers;
     }
 
-    /// Counts failures of a job on a task manager. Returns whether it is avoided from now on.
-    pub fn suspect(&mut self, id: &str, job_id: &str, failures: u32, now_ms: i64) -> bool {
+    /// Counts failures of a job for the task managers that were involved, and returns those that are
+    /// avoided from now on. If one of them is lost, before or just after, the failures count for it alone.
+    pub fn suspect(
+        &mut self,
+        ids: &[String],
+        job_id: &str,
+        failures: u32,
+        now_ms: i64,
+    ) -> Vec<String> {
         self.version += 1;
-        self.health.record(id, Some(job_id), failures, now_ms)
+        let is_lost = |id: &String| !self.members.contains_key(id);
+        let mut suspects = ids.to_vec();
+        if ids.iter().any(is_lost) {
+            suspects.retain(is_lost);
+        } else if ids.len() > 1 {
+            self.health.share(ids, job_id, failures, now_ms);
+        }
+        suspects.retain(|id| self.health.record(id, Some(job_id), failures, now_ms));
+        suspects
     }
 
     /// The registered task managers that get subtasks only if no others have free slots.

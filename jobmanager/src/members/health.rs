@@ -1,11 +1,15 @@
 //! Counts the failures on each task manager, so that slot allocation can avoid faulty ones. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use weir_common::config::JobManagerConfig;
 
 /// The failures of at most this many jobs are told apart for one task manager.
 const JOBS_MAX: usize = 256;
+/// This many of the latest shared failures can be withdrawn.
+const SHARED_MAX: usize = 256;
+/// The last heartbeat of a task manager can arrive after the failure that its loss caused.
+const HEARTBEAT_DELAY_MS: i64 = 1000;
 
 /// When a task manager is avoided, and for how long.
 #[derive(Debug, Clone, Copy)]
@@ -47,6 +51,22 @@ impl Failures {
     fn of(&self, job_id: &str) -> u32 {
         self.by_job.get(job_id).copied().unwrap_or(0)
     }
+
+    fn withdraw(&mut self, job_id: &str, count: u32) {
+        self.total = self.total.saturating_sub(count);
+        if let Some(own) = self.by_job.get_mut(job_id) {
+            *own = own.saturating_sub(count);
+        }
+    }
+}
+
+/// Failures that were counted for several task managers, such as both ends of a broken connection.
+#[derive(Debug)]
+struct Shared {
+    ids: Vec<String>,
+    job_id: String,
+    count: u32,
+    at_ms: i64,
 }
 
 /// Recent failures by task manager ID. A restarted process has a new ID and therefore none.
@@ -54,13 +74,14 @@ impl Failures {
 pub struct Health {
     avoidance: Avoidance,
     failures: BTreeMap<String, Failures>,
+    shared: VecDeque<Shared>,
 }
 
 impl Health {
     pub fn new(avoidance: Avoidance) -> Self {
         Self {
             avoidance,
-            failures: BTreeMap::new(),
+            ..Self::default()
         }
     }
 
@@ -79,6 +100,34 @@ impl Health {
             failures.by_job.insert(job_id.to_owned(), own);
         }
         !was_avoided && self.is_avoided(id)
+    }
+
+    /// Notes that the same failures were recorded for all of `ids`.
+    pub fn share(&mut self, ids: &[String], job_id: &str, count: u32, at_ms: i64) {
+        if self.shared.len() >= SHARED_MAX {
+            self.shared.pop_front();
+        }
+        self.shared.push_back(Shared {
+            ids: ids.to_vec(),
+            job_id: job_id.to_owned(),
+            count,
+            at_ms,
+        });
+    }
+
+    /// The loss of a task manager explains the failures that it has shared since its last
+    /// heartbeat, so they no longer count for the others.
+    pub fn explain_by_loss(&mut self, lost: &str, heard_ms: i64) {
+        self.shared.retain(|shared| {
+            let is_explained = shared.at_ms >= heard_ms - HEARTBEAT_DELAY_MS
+                && shared.ids.iter().any(|id| id == lost);
+            for id in shared.ids.iter().filter(|id| is_explained && *id != lost) {
+                if let Some(failures) = self.failures.get_mut(id) {
+                    failures.withdraw(&shared.job_id, shared.count);
+                }
+            }
+            !is_explained
+        });
     }
 
     /// Forgets old failures. Returns whether there were any.

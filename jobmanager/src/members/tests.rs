@@ -308,6 +308,11 @@ fn three() -> Members {
     members
 }
 
+/// One task manager ID per letter.
+fn ids(letters: &str) -> Vec<String> {
+    letters.chars().map(String::from).collect()
+}
+
 /// Where a job would get its slots.
 fn placed(members: &mut Members, job: Applicant, least: usize, most: usize) -> String {
     let places = members.allocate(job, Wanted { least, most }, &[], 0);
@@ -319,9 +324,9 @@ fn placed(members: &mut Members, job: Applicant, least: usize, most: usize) -> S
 #[test]
 fn a_task_manager_is_avoided_for_a_while_after_repeated_failures() {
     let mut members = three();
-    assert!(!members.suspect("a", "j", 1, 0));
+    assert!(members.suspect(&ids("a"), "j", 1, 0).is_empty());
     assert_eq!(placed(&mut members, job("j"), 1, 1), "a");
-    assert!(members.suspect("a", "j", 1, 0));
+    assert_eq!(members.suspect(&ids("a"), "j", 1, 0), ["a"]);
     assert_eq!(placed(&mut members, job("j"), 2, 2), "bc");
     assert_eq!(placed(&mut members, job("other"), 1, 1), "b");
     assert_eq!(placed(&mut members, job("j"), 3, 3), "bca");
@@ -335,12 +340,32 @@ fn a_task_manager_is_avoided_for_a_while_after_repeated_failures() {
 }
 
 #[test]
+fn a_connection_that_a_lost_peer_broke_does_not_count_for_the_survivor() {
+    let mut members = three();
+    // The failure is reported first, then the loss.
+    members.suspect(&ids("ab"), "j", 2, 100);
+    members.remove("b");
+    assert_eq!(members.avoided().count(), 0);
+    // The other way round.
+    members.remove("c");
+    members.suspect(&ids("ac"), "j", 2, 200);
+    assert_eq!(members.avoided().count(), 0);
+}
+
+#[test]
+fn a_later_loss_does_not_explain_a_broken_connection() {
+    let mut members = three();
+    members.suspect(&ids("ab"), "j", 2, 100);
+    assert!(heartbeat(&mut members, "b", 5000));
+    members.remove("b");
+    assert_eq!(members.avoided().collect::<Vec<_>>(), ["a"]);
+}
+
+#[test]
 fn a_job_that_fails_everywhere_does_not_hide_a_faulty_task_manager() {
     let mut members = three();
-    for id in ["b", "c"] {
-        members.suspect(id, "broken", 20, 0);
-    }
-    members.suspect("a", "j", 2, 0);
+    members.suspect(&ids("bc"), "broken", 20, 0);
+    members.suspect(&ids("a"), "j", 2, 0);
     assert_eq!(placed(&mut members, job("j"), 1, 1), "b");
     assert!(members.open_to(job("j")).avoided.is_empty());
 }
@@ -352,8 +377,8 @@ fn an_adaptive_job_shrinks_to_leave_a_faulty_task_manager() {
         adapts_down_to: Some(least),
         ..job("j")
     };
-    members.suspect("b", "other", 2, 0);
-    members.suspect("a", "j", 2, 0);
+    members.suspect(&ids("b"), "other", 2, 0);
+    members.suspect(&ids("a"), "j", 2, 0);
     assert_eq!(members.open_to(adaptive(1)).open_slots, 2);
     assert_eq!(placed(&mut members, adaptive(1), 1, 3), "cb");
     assert_eq!(placed(&mut members, adaptive(3), 3, 3), "cba");
