@@ -21,4 +21,6 @@ tests/services/aws-clients.sh >/dev/null
 [[ " $* " != *" --run-ignored "* ]] || tests/services/opentofu.sh >/dev/null
 tests/services/kubernetes-validate.sh >/dev/null
 
+# Otherwise the fsync calls of the first tests wait for gigabytes of build output.
+sync
 tools/with-kafka.sh "${nextest[@]}" "$@"

@@ -183,5 +183,14 @@ impl Drop for Process {
     fn drop(&mut self) {
         kill(self.pid(), Signal::SIGCONT).ok();
         self.kill_9();
+        // The log is removed with the test's directory.
+        if std::thread::panicking() {
+            let log = self.log_text();
+            let is_problem = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ");
+            let problems: Vec<_> = log.lines().filter(is_problem).collect();
+            for line in &problems[problems.len().saturating_sub(10)..] {
+                eprintln!("{}: {line}", self.log.display());
+            }
+        }
     }
 }
