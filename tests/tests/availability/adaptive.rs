@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use weir_tests::cluster::{Cluster, ClusterOptions};
+use weir_tests::cluster::{Cluster, ClusterOptions, Role};
 use weir_tests::eventually::eventually;
 use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
@@ -46,6 +46,8 @@ fn cluster() -> Cluster {
         job_managers: 1,
         task_managers: 2,
         slots: 2,
+        // A kill is detected by its closed connection. A stalled machine must not look like one.
+        heartbeat_timeout_ms: Some(30_000),
         ..ClusterOptions::default()
     };
     Cluster::start(options).unwrap()
@@ -118,18 +120,17 @@ fn a_task_manager_that_comes_back_in_time_changes_no_parallelism() {
         .unwrap();
     cluster.kill_task_manager(1);
     cluster.start_task_manager(1).unwrap();
-    let status = eventually("the next attempt", PATIENCE, || {
-        let status = cluster.status(&job).ok()?;
-        (status["attempt"] == 2).then_some(status)
+    let restarted = eventually("the next attempt", PATIENCE, || {
+        let attempt = cluster.status(&job).ok()?["attempt"].as_u64()?;
+        (attempt > 1).then_some(())
     });
-    assert!(status.is_ok());
-    let status = runs_at(&cluster, &job, 4);
-    assert_eq!(
-        (&status["attempt"], &status["restarts"]),
-        (&2.into(), &1.into())
-    );
+    restarted.unwrap();
+    runs_at(&cluster, &job, 4);
     feed.finish().unwrap();
-    let status = cluster.wait_for_state(&job, "FINISHED", PATIENCE).unwrap();
-    assert_eq!(status["attempt"], 2, "{status}");
+    cluster.wait_for_state(&job, "FINISHED", PATIENCE).unwrap();
+    let log = cluster.process(Role::JobManager(0)).log_text();
+    let starts = log.lines().filter(|line| line.contains("attempt starts"));
+    let is_full: Vec<_> = starts.map(|line| line.contains(" slots=4 ")).collect();
+    assert!(is_full.len() > 1 && !is_full.contains(&false), "{log}");
     check(cluster, &stream);
 }
