@@ -3,6 +3,8 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.functions.OpenContext;
 import org.apache.flink.api.common.functions.RichMapFunction;
@@ -79,8 +81,20 @@ public class Ledger {
     while (!Files.exists(Path.of(marker))) {
       Thread.sleep(20);
     }
-    job.stopWithSavepoint(false, "file://" + args[1], SavepointFormatType.valueOf(args[2]));
-    job.getJobExecutionResult().get();
+    // Flink rejects a savepoint while any task is still starting or finishing.
+    CompletableFuture<?> result = job.getJobExecutionResult();
+    SavepointFormatType format = SavepointFormatType.valueOf(args[2]);
+    while (!result.isDone()) {
+      CompletableFuture<String> stop = job.stopWithSavepoint(false, "file://" + args[1], format);
+      try {
+        // The local cluster can shut down before it answers.
+        CompletableFuture.anyOf(stop, result).get();
+        break;
+      } catch (ExecutionException rejected) {
+        Thread.sleep(200);
+      }
+    }
+    result.get();
   }
 
   /** Counts in operator state. */
