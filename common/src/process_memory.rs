@@ -38,7 +38,16 @@ fn resident_bytes(pid: &str) -> Option<u64> {
 
 /// A size in `/proc/PID/status`, such as that of the field `RssAnon:`.
 pub fn status_bytes(pid: &str, field: &str) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    field_bytes(&format!("/proc/{pid}/status"), field)
+}
+
+/// The memory of the host.
+pub fn physical_bytes() -> Option<u64> {
+    field_bytes("/proc/meminfo", "MemTotal:")
+}
+
+fn field_bytes(path: &str, field: &str) -> Option<u64> {
+    let status = fs::read_to_string(path).ok()?;
     let value = status.lines().find_map(|it| it.strip_prefix(field))?;
     let kib: u64 = value.split_whitespace().next()?.parse().ok()?;
     kib.checked_mul(1024)

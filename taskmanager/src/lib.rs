@@ -9,6 +9,7 @@ mod alignment;
 mod attempt;
 mod attempts;
 mod backend;
+mod budget;
 mod chain;
 mod channel;
 mod checkpoint;

@@ -12,7 +12,6 @@ use tonic::transport::Server;
 use weir_access::{AccessError, ServerAccess};
 use weir_common::clock::Clock;
 use weir_common::config::{AuthConfig, Config, S3Config, TaskManagerConfig, TlsConfig};
-use weir_common::container;
 use weir_common::ids::JobId;
 use weir_common::limits::{CONTROL_MESSAGE_BYTES, EXCHANGE_MESSAGE_BYTES};
 use weir_common::memory::MemoryBudget;
@@ -21,6 +20,7 @@ use weir_proto::v1::exchange_server::ExchangeServer;
 use weir_proto::v1::task_manager_control_server::TaskManagerControlServer;
 use weir_state::StateMemory;
 
+use crate::budget;
 use crate::deploy::open::{Connectors, StandardConnectors};
 use crate::drain::{self, Leaving};
 use crate::node::{Node, NodeParts, REMOVED};
@@ -163,7 +163,7 @@ impl TaskManager {
         };
         let lock = lock(&folder, LOCK_TIMEOUT).await.map_err(unusable)?;
         let left = left_behind(&folder).map_err(unusable)?;
-        options.config.memory_bytes = within_limit(options.config.memory_bytes);
+        options.config.memory_bytes = budget::effective(options.config.memory_bytes);
         let identity = Identity {
             id: uuid::Uuid::new_v4().simple().to_string(),
             address,
@@ -189,6 +189,7 @@ impl TaskManager {
             address = node.address,
             task_manager = node.id,
             slots = node.slots.len(),
+            memory_bytes = node.options.config.memory_bytes,
             "task manager started"
         );
         Ok(TaskManagerHandle {
@@ -241,21 +242,6 @@ pub(crate) fn services(
         .max_decoding_message_size(EXCHANGE_MESSAGE_BYTES)
         .max_encoding_message_size(EXCHANGE_MESSAGE_BYTES);
     (control, exchange)
-}
-
-/// Memory for data that a container's limit leaves room for: beyond it the kernel would end the process.
-fn within_limit(memory_bytes: u64) -> u64 {
-    let Some(limit_bytes) = container::memory_limit_bytes() else {
-        return memory_bytes;
-    };
-    let most = container::data_bytes(limit_bytes);
-    if memory_bytes > most {
-        tracing::warn!(
-            "taskmanager.memory_bytes ({memory_bytes}) is too large for the container's memory \
-             limit of {limit_bytes} bytes; using {most}"
-        );
-    }
-    memory_bytes.min(most)
 }
 
 fn serve(
