@@ -451,14 +451,17 @@ fn describe_one(error: figment::Error) -> String {
             false => format!("key '{key}' in {place}: {}", error.kind),
         };
     };
-    let near = known
+    let misspelled = known
         .iter()
         .map(|candidate| (strsim::damerau_levenshtein(name, candidate), candidate))
         .min()
         .filter(|(distance, _)| *distance <= 3);
+    // Such as `memory` for `memory_bytes`.
+    let shortened = || known.iter().find(|it| it.starts_with(&format!("{name}_")));
+    let near = misspelled.map(|it| it.1).or_else(shortened);
     let parent = key.strip_suffix(name.as_str()).unwrap_or_default();
     match near {
-        Some((_, candidate)) => {
+        Some(candidate) => {
             format!("unknown key '{key}' in {place}; did you mean '{parent}{candidate}'?")
         }
         None => format!(
@@ -550,6 +553,16 @@ mod tests {
         let error = load("taskmanager: {memory_bytes: lots}\n", &[]).unwrap_err();
         for part in ["taskmanager.memory_bytes", "weir.yaml", "'lots'", "'1 gb'"] {
             assert!(error.to_string().contains(part), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_key_without_its_suffix_gets_a_suggestion() {
+        for key in ["taskmanager.memory", "taskmanager.memory.process.size"] {
+            let error = load("cluster_id: a\n", &[(key, "1gb")])
+                .unwrap_err()
+                .to_string();
+            assert!(error.ends_with("'taskmanager.memory_bytes'?"), "{error}");
         }
     }
 

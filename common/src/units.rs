@@ -39,7 +39,8 @@ pub fn parse_duration_ms(text: &str) -> Result<u64, String> {
 /// # Errors
 /// A description of the expected form.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
-    let wanted = || "a memory size like '32 mb' or '1 gb'".to_owned();
+    let wanted =
+        || "a memory size like '32 mb' or '1 gb': an integer, less than 2^64 bytes".to_owned();
     let (number, unit) = number_and_unit(text).ok_or_else(wanted)?;
     let shift = match unit.as_str() {
         "" | "b" | "bytes" => 0,

@@ -198,7 +198,14 @@ impl<'a> OptionReader<'a> {
         let Some(unknown) = self.options.keys().find(|key| !is_known(key)) else {
             return Ok(());
         };
-        let hint = match nearest(unknown, asked.iter().map(String::as_str)) {
+        // An option of a sink is no substitute for one of a source, or the other way round.
+        let other_side = match unknown.split_once('.') {
+            Some(("scan", rest)) => format!("sink.{rest}"),
+            Some(("sink", rest)) => format!("scan.{rest}"),
+            _ => String::new(),
+        };
+        let candidates = asked.iter().map(String::as_str);
+        let hint = match nearest(unknown, candidates.filter(|it| *it != other_side)) {
             Some(near) => format!("did you mean '{near}'?"),
             None => format!(
                 "supported options: {}",
@@ -308,6 +315,15 @@ mod tests {
             error,
             "connector 'x' has no option 'rows-per-secnd'; did you mean 'rows-per-second'?"
         );
+    }
+
+    #[test]
+    fn a_sink_option_is_not_suggested_for_a_source_option() {
+        let options = map(&[("connector", "x"), ("scan.parallelism", "1")]);
+        let reader = OptionReader::new("x", &options);
+        reader.parallelism("sink.parallelism").unwrap();
+        let error = reader.finish().unwrap_err().to_string();
+        assert!(error.contains("; supported options: "), "{error}");
     }
 
     #[test]

@@ -423,6 +423,12 @@ pub fn setting_keys() -> impl Iterator<Item = &'static str> {
 
 /// Says that a key is unknown and suggests the nearest one. `None` for a known key.
 pub fn unknown_key(key: &str) -> Option<SqlError> {
+    // Flink's `taskmanager.*` keys have no underscore.
+    let key = key.trim();
+    if key == "taskmanager.slots" || (key.starts_with("taskmanager.") && key.contains('_')) {
+        let error = SqlError::new(format!("'{key}' configures a task manager, not a job"));
+        return Some(error.hint("set it with --conf or in the configuration file"));
+    }
     entry(key).err()
 }
 
@@ -513,6 +519,13 @@ mod tests {
 
     fn message(key: &str, value: &str) -> String {
         check(key, value).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn a_key_of_the_task_manager_is_not_taken_for_one_of_flink() {
+        let error = unknown_key("taskmanager.memory_bytes").unwrap();
+        assert!(error.to_string().contains("--conf"), "{error}");
+        assert!(unknown_key("taskmanager.memory.process.size").is_none());
     }
 
     #[test]
