@@ -133,7 +133,7 @@ bench-recovery: bench-weir
 
 # A running job from 2 to 4 subtasks and back. STATE_MB is a quarter of the state.
 bench-rescale: ENGINES ?= weir,flink-tuned
-bench-rescale: STATE_MB ?= 50
+bench-rescale: STATE_MB ?= 340
 bench-rescale: RESCALE ?= 4,2
 bench-rescale: OUTPUT ?= bench-rescale.json
 bench-rescale: bench-weir

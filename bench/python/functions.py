@@ -64,7 +64,7 @@ def cpu_seconds(engine: subprocess.Popen[str], case: str, rows: int) -> float:
 
 def measure(engine: subprocess.Popen[str], case: str, rows: int, runs: int) -> tuple[float, float]:
     """The CPU seconds of an almost empty job, and the rows per CPU second beyond that."""
-    cpu_seconds(engine, case, rows // 4)
+    cpu_seconds(engine, case, rows // 10)
     start_up = cpu_seconds(engine, case, START_UP_ROWS)
     whole = statistics.median(cpu_seconds(engine, case, rows) for _ in range(runs))
     if whole < 1.2 * start_up:
@@ -74,9 +74,9 @@ def measure(engine: subprocess.Popen[str], case: str, rows: int, runs: int) -> t
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--rows", type=int, default=1_500_000, help="rows of a PyFlink job")
-    parser.add_argument("--weir-multiple", type=int, default=8, help="how many times as many rows a Weir job gets")
-    parser.add_argument("--runs", type=int, default=2, help="runs per measurement, of which the median counts")
+    parser.add_argument("--rows", type=int, default=10_000_000, help="rows of a PyFlink job")
+    parser.add_argument("--weir-multiple", type=int, default=2, help="how many times as many rows a Weir job gets")
+    parser.add_argument("--runs", type=int, default=1, help="runs per measurement, of which the median counts")
     parser.add_argument("--case", action="append", choices=list(CASES), help="default: all")
     parser.add_argument("--flink-set", action="append", default=[], metavar="KEY=VALUE", help="a setting for PyFlink, which otherwise has its defaults")
     arguments = parser.parse_args()

@@ -5,7 +5,7 @@
 use weir_bench::broker::BROKER;
 
 /// Digits of a row's text; random, so that no engine gets it smaller by compression.
-pub(crate) const TEXT: u64 = 1000;
+pub(crate) const TEXT: u64 = 100;
 /// What a row takes beside its text, about.
 const ROW_BYTES: u64 = 40;
 /// Flink's generator lets no checkpoint through while it makes a second's rows, so a second must be enough for them.

@@ -54,8 +54,8 @@ struct Options {
         default_value = "weir,flink,flink-tuned"
     )]
     engines: Vec<Engine>,
-    /// Keyed state of each task manager in MB.
-    #[arg(long, default_value_t = 200)]
+    /// Keyed state of each task manager in MB. The default amounts to 10 million keys.
+    #[arg(long, default_value_t = 450)]
     state_mb: u64,
     /// Task managers that are killed, one after the other.
     #[arg(long, default_value_t = 2)]
