@@ -39,11 +39,10 @@ impl Outcome {
     fn summary(&self, figure: impl Fn(&Kill) -> f64) -> (f64, f64) {
         let mut all: Vec<f64> = self.kills.iter().map(figure).collect();
         all.sort_by(f64::total_cmp);
-        let middle = all.get(all.len() / 2).copied();
-        (
-            middle.unwrap_or(f64::NAN),
-            all.last().copied().unwrap_or(f64::NAN),
-        )
+        let Some(last) = all.len().checked_sub(1) else {
+            return (f64::NAN, f64::NAN);
+        };
+        (all[last / 2].midpoint(all[all.len() / 2]), all[last])
     }
 }
 
@@ -131,11 +130,11 @@ mod tests {
         };
         let table = table(&[
             outcome(Engine::Flink, &[10.0, 90.0, 12.0]),
-            outcome(Engine::Weir, &[1.0, 3.0, 2.0]),
+            outcome(Engine::Weir, &[3.0, 1.0]),
         ]);
         let expected = [
             "| Flink | S3 | 10 | 3 | 12.00 s (90.00 s) | 24.00 s (180.00 s) | 6.0 |",
-            "| Weir | S3 | 10 | 3 | 2.00 s (3.00 s) | 4.00 s (6.00 s) |  |",
+            "| Weir | S3 | 10 | 2 | 2.00 s (3.00 s) | 4.00 s (6.00 s) |  |",
         ];
         assert_eq!(table.lines().skip(2).collect::<Vec<_>>(), expected);
     }
