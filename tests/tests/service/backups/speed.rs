@@ -12,11 +12,11 @@ use weir_tests::service::Service;
 const UPDATES: u32 = 3;
 const DAY_MS: i64 = 86_400_000;
 
-/// Every row adds about 1 kB of state, and one in 256 is written with the time of its creation.
+/// Every row adds about 100 bytes of state, and one in 256 is written with the time of its creation.
 fn script(service: &Service, version: u32) -> String {
     format!(
         "CREATE TABLE input (id BIGINT, payload STRING, ts TIMESTAMP(3)) WITH (
-           'connector' = 'datagen', 'rows-per-second' = '10000', 'fields.payload.length' = '1000');
+           'connector' = 'datagen', 'rows-per-second' = '50000', 'fields.payload.length' = '80');
          CREATE TABLE output (id BIGINT, ts TIMESTAMP(3), version INT) WITH (
            'connector' = 'filesystem', 'path' = '{}', 'format' = 'debezium-json');
          INSERT INTO output SELECT id, ts, {version}
@@ -69,6 +69,7 @@ fn deployments_and_updates_are_timed() {
         (bytes >= state_mib << 20).then_some(())
     })
     .unwrap();
+    println!("about {} keys", row_times_ms(&service, 1).len() * 256);
     for version in 2..2 + UPDATES {
         service
             .deploy("large", &script(&service, version), fields)
