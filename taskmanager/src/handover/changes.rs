@@ -40,6 +40,19 @@ pub fn within(mut changes: StateChanges, groups: KeyGroupRange) -> Option<StateC
     (!changes.deleted_ranges.is_empty() || !changes.entries.is_empty()).then_some(changes)
 }
 
+/// Adds `next` to `all`, within the last changes of its operator if that has the same effect.
+pub fn append(all: &mut Vec<StateChanges>, mut next: StateChanges) {
+    let uid = &next.operator_uid;
+    match all.iter_mut().rfind(|it| it.operator_uid == *uid) {
+        // Ranges are deleted first, so they cannot follow entries.
+        Some(last) if next.deleted_ranges.is_empty() || last.entries.is_empty() => {
+            last.deleted_ranges.append(&mut next.deleted_ranges);
+            last.entries.append(&mut next.entries);
+        }
+        _ => all.push(next),
+    }
+}
+
 pub fn decode(changes: StateChanges) -> Result<StateWrites> {
     let range = |range: Range| {
         let (table, key_group) = place(range.table, range.key_group)?;

@@ -3,6 +3,7 @@
 //! It is a file without a name, never synced: it takes no memory, and goes with its last reader. A record is its length and its xxh3 (u64 each,
 //! little-endian) and a [`v1::StateChanges`]. A journal that cannot be written ends the handover, not the subtask.
 
+use std::collections::VecDeque;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
@@ -23,6 +24,8 @@ use super::{changes, failed};
 const HEAD_BYTES: u64 = 16;
 /// Who is so far behind does not catch up, or has never come.
 const BYTES_MAX: u64 = 8 << 30;
+/// Small records are read and sent together up to this size. One by one, a reader can be slower than the writer.
+const READ_BYTES: u64 = 256 << 10;
 /// A reader has caught up when a round takes no longer: waiting for the subtask's next flush, and reading up to there.
 const SHORT_ROUND: Duration = Duration::from_millis(200);
 /// After so many rounds they are not going to get shorter.
@@ -121,6 +124,7 @@ impl Journal {
         JournalReader {
             written: self.written.subscribe(),
             offset: 0,
+            ready: VecDeque::new(),
             round: Some(Round::begin(1, &self.written.borrow())),
         }
     }
@@ -151,6 +155,8 @@ impl Round {
 pub struct JournalReader {
     written: watch::Receiver<Written>,
     offset: u64,
+    /// Read from before `offset`, and not yet returned.
+    ready: VecDeque<v1::StateChanges>,
     /// `None`: it has caught up.
     round: Option<Round>,
 }
@@ -170,6 +176,9 @@ impl JournalReader {
     /// Waits as long as the subtask lives: the job manager ends a handover that takes too long.
     async fn next(&mut self, groups: Option<KeyGroupRange>) -> Result<Part> {
         loop {
+            if let Some(changes) = self.ready.pop_front() {
+                return Ok(Part::Changes(changes));
+            }
             let written = self.written.borrow_and_update().clone();
             if groups.is_none() {
                 self.offset = written.bytes;
@@ -180,11 +189,7 @@ impl JournalReader {
             let unread = written.file.filter(|_| self.offset < written.bytes);
             match (unread.zip(groups), written.outcome.as_deref()) {
                 (_, Some(Err(why))) => return Err(failed(why)),
-                (Some((file, groups)), _) => {
-                    if let Some(changes) = self.read(file, written.bytes, groups).await? {
-                        return Ok(Part::Changes(changes));
-                    }
-                }
+                (Some((file, groups)), _) => self.read(file, written.bytes, groups).await?,
                 (None, Some(Ok(end))) => return Ok(Part::End(end.clone())),
                 (None, None) => {
                     let changed = self.written.changed().await;
@@ -211,37 +216,46 @@ impl JournalReader {
         is_last
     }
 
-    async fn read(
-        &mut self,
-        file: Arc<File>,
-        end: u64,
-        groups: KeyGroupRange,
-    ) -> Result<Option<v1::StateChanges>> {
+    async fn read(&mut self, file: Arc<File>, end: u64, groups: KeyGroupRange) -> Result<()> {
         let offset = self.offset;
-        let reading = tokio::task::spawn_blocking(move || {
-            let record = read_record(&file, offset, end)?;
-            let all = v1::StateChanges::decode(record.as_slice())?;
-            std::io::Result::Ok((record.len() as u64, changes::within(all, groups)))
-        });
+        let reading = tokio::task::spawn_blocking(move || read_records(&file, offset, end, groups));
         let read = reading.await.unwrap_or_else(|error| Err(error.into()));
-        let (length, changes) =
+        let (offset, changes) =
             read.map_err(|error| failed(format!("failed to read the handover journal: {error}")))?;
-        self.offset += HEAD_BYTES + length;
-        Ok(changes)
+        self.offset = offset;
+        self.ready.extend(changes);
+        Ok(())
     }
 }
 
-/// The one at `offset` of a file that is written up to `end`.
-fn read_record(file: &File, offset: u64, end: u64) -> std::io::Result<Vec<u8>> {
-    let mut head = [[0; 8]; 2];
-    file.read_exact_at(head.as_flattened_mut(), offset)?;
-    let [length, checksum] = head.map(u64::from_le_bytes);
-    let mut record = vec![0; length.min(end - offset) as usize];
-    file.read_exact_at(&mut record, offset + HEAD_BYTES)?;
-    match hash_key(&record) == checksum {
-        true => Ok(record),
-        false => Err(std::io::Error::other("a record is corrupt")),
+/// Merges the records from `start` on that fit in [`READ_BYTES`], or reads one larger record. Returns the next offset too.
+fn read_records(
+    file: &File,
+    start: u64,
+    end: u64,
+    groups: KeyGroupRange,
+) -> std::io::Result<(u64, Vec<v1::StateChanges>)> {
+    let (mut offset, mut merged) = (start, Vec::new());
+    while offset < end {
+        let mut head = [[0; 8]; 2];
+        file.read_exact_at(head.as_flattened_mut(), offset)?;
+        let [length, checksum] = head.map(u64::from_le_bytes);
+        let length = length.min(end - offset);
+        if offset > start && offset - start + length > READ_BYTES {
+            break;
+        }
+        let mut record = vec![0; length as usize];
+        file.read_exact_at(&mut record, offset + HEAD_BYTES)?;
+        if hash_key(&record) != checksum {
+            return Err(std::io::Error::other("a record is corrupt"));
+        }
+        let all = v1::StateChanges::decode(record.as_slice())?;
+        if let Some(own) = changes::within(all, groups) {
+            changes::append(&mut merged, own);
+        }
+        offset += HEAD_BYTES + length;
     }
+    Ok((offset, merged))
 }
 
 #[cfg(test)]
@@ -300,6 +314,44 @@ mod tests {
         }
         assert!(matches!(parts.next().await, Some(Ok(Part::End(_)))));
         assert!(parts.next().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn small_records_are_merged_but_no_range_deletion_moves_before_an_entry() {
+        let put = |value: &[u8]| {
+            let mut writes = StateWrites::default();
+            writes.put(StateTable(7), 2, b"x", value);
+            writes
+        };
+        let joined = |all: Vec<StateWrites>| {
+            let mut sum = StateWrites::default();
+            all.into_iter().for_each(|mut one| sum.append(&mut one));
+            sum
+        };
+        let large = vec![0; READ_BYTES as usize];
+        let journal = journal();
+        for (uid, writes) in [
+            ("a", put(b"1")),
+            ("b", put(b"2")),
+            ("a", put(b"3")),
+            ("a", writes(&[2])),
+            ("a", put(b"4")),
+            ("a", put(&large)),
+            ("a", put(b"5")),
+        ] {
+            journal.record(uid, &writes);
+        }
+        journal.end(Ok(v1::JournalEnd::default()));
+        let parts: Vec<Part> = journal.reader().parts(GROUPS).try_collect().await.unwrap();
+        let expected = [
+            ("a", joined(vec![put(b"1"), put(b"3")])),
+            ("b", put(b"2")),
+            ("a", joined(vec![writes(&[2]), put(b"4")])),
+            ("a", put(&large)),
+            ("a", put(b"5")),
+        ];
+        let expected = expected.map(|(uid, writes)| Part::Changes(changes::encode(uid, &writes)));
+        assert_eq!(parts[..parts.len() - 1], expected);
     }
 
     #[tokio::test]
