@@ -12,6 +12,7 @@ mod db;
 pub mod disk;
 mod error;
 mod filter_prefix;
+mod idle_memtables;
 mod key;
 mod local_copies;
 mod lookup;

@@ -12,6 +12,7 @@ use rocksdb::{
     LogLevel, LruCacheOptions, Options, UniversalCompactOptions, WriteBufferManager,
 };
 
+use crate::idle_memtables::{ARENA_BLOCK_BYTES, Databases, Membership};
 use crate::readers::Readers;
 use crate::{Result, StateError, filter_prefix};
 
@@ -50,6 +51,7 @@ pub struct StateMemory {
     base: Options,
     cache: Cache,
     memtables: WriteBufferManager,
+    pub(crate) databases: Databases,
     env: Env,
     write_buffer_bytes: usize,
     /// What all writers have before them.
@@ -98,6 +100,7 @@ impl StateMemory {
             base: base.map_err(failed)?,
             cache,
             memtables,
+            databases: Databases::default(),
             env,
             write_buffer_bytes: (bytes / 8).clamp(MIB, 64 * MIB),
             queued: AtomicUsize::new(0),
@@ -138,6 +141,15 @@ impl StateMemory {
     /// Whether the memtables take more than their part of the cache.
     pub(crate) fn memtables_overflow(&self) -> bool {
         self.memtables.get_usage() > self.memtables.get_buffer_size()
+    }
+
+    /// Acts before the memtables reach 7/8 of their limit, where RocksDB would flush that of `writing` however small it is.
+    pub(crate) fn make_room(&self, writing: &Membership<'_>) -> Result<()> {
+        let nearly_full = self.memtables.get_buffer_size() / 4 * 3;
+        if self.memtables.get_usage() <= nearly_full {
+            return Ok(());
+        }
+        writing.make_room(self.write_buffer_bytes as u64 / 4, nearly_full as u64)
     }
 
     /// Bytes that wait to be written into any database.
@@ -223,7 +235,7 @@ impl StateMemory {
         options.set_write_buffer_manager(&self.memtables);
         options.set_write_buffer_size(self.write_buffer_bytes);
         options.set_max_write_buffer_number(3);
-        options.set_arena_block_size(64 << 10);
+        options.set_arena_block_size(ARENA_BLOCK_BYTES as usize);
         // One thread writes.
         options.set_allow_concurrent_memtable_write(false);
         options.set_enable_write_thread_adaptive_yield(false);

@@ -221,6 +221,7 @@ impl Shared {
         // Readers may wait for it.
         drop(self.queue.lock());
         self.changed.notify_all();
+        let membership = self.memory.databases.join(db);
         let mut blobs = BlobCollection::default();
         while let Some(command) = self.next() {
             if let Err(error) = blobs.adjust(db) {
@@ -228,6 +229,10 @@ impl Shared {
             }
             match command {
                 Command::Write { writes, bytes } => {
+                    // The failure is another database's, whose own writer reports it.
+                    if let Err(error) = self.memory.make_room(&membership) {
+                        tracing::warn!("{error}");
+                    }
                     self.await_flush(db);
                     match db.write(writes) {
                         Ok(()) => self.applied(bytes),
@@ -246,7 +251,7 @@ impl Shared {
     }
 
     /// Keeps many writers from outrunning the one flush thread. RocksDB's own stall would also wait for the memtables of idle
-    /// databases, which nothing flushes.
+    /// databases, which it does not flush.
     fn await_flush(&self, db: &Db) {
         let deadline = Instant::now() + FLUSH_WAIT;
         while self.memory.memtables_overflow()
