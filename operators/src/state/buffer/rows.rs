@@ -193,8 +193,12 @@ impl RowsCodec {
         }
         for (group, part) in self.split(unsaved)? {
             let sequence = window.sequences.entry(group).or_default();
-            writes.put(self.table, group, state_key(key, *sequence), encode(&part)?);
-            *sequence += 1;
+            // A page has at least one entry, so a large batch becomes several.
+            for first in (0..part.num_rows()).step_by(SAVED_ROWS) {
+                let rows = part.slice(first, SAVED_ROWS.min(part.num_rows() - first));
+                writes.put(self.table, group, state_key(key, *sequence), encode(&rows)?);
+                *sequence += 1;
+            }
         }
         window.saved = end;
         Ok(())
