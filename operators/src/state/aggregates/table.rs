@@ -28,14 +28,12 @@ impl Table for AggregateTable {
 
     fn freeze(&mut self, _: &mut State<'_>) -> Result<StateWrites> {
         self.dirty.freeze();
-        self.accumulators
-            .sets_mut()
-            .iter_mut()
-            .for_each(|set| set.freeze());
-        self.accumulators
-            .columns_mut()
-            .iter_mut()
-            .for_each(Column::freeze);
+        for set in self.accumulators.sets_mut() {
+            set.freeze();
+        }
+        for column in self.accumulators.columns_mut() {
+            column.freeze();
+        }
         self.may_compact = true;
         Ok(std::mem::take(&mut self.deleted))
     }
@@ -117,16 +115,10 @@ impl AggregateTable {
     /// Drops all distinct values and most values of large multisets, from a table of `memory` bytes.
     fn evict_values(&mut self, share: f64, memory: usize) {
         // A share is a quarter of the budget. A filter saves more reads per byte than cached values do, so it gets even more.
-        let limit = (memory as f64
-            * if share > 0.0 {
-                share.min(0.25) * 1.5
-            } else {
-                0.15
-            }) as usize;
-        let mut filter = self
-            .evicted_values
-            .take()
-            .filter(|it| share > 0.0 || it.fits(limit));
+        let part = if share > 0.0 { share.min(0.25) } else { 0.1 };
+        let limit = (memory as f64 * part * 1.5) as usize;
+        let filter = self.evicted_values.take();
+        let mut filter = filter.filter(|it| share > 0.0 || it.fits(limit));
         for (number, set) in self.accumulators.sets().iter().enumerate() {
             if let Some(filter) = filter.as_mut().filter(|_| set.len() > 0) {
                 let ids = 0..set.len() as u32;
@@ -152,10 +144,8 @@ impl AggregateTable {
     }
 
     fn frozen_column(&self) -> Option<usize> {
-        self.accumulators
-            .columns()
-            .iter()
-            .position(Column::is_frozen)
+        let columns = self.accumulators.columns();
+        columns.iter().position(Column::is_frozen)
     }
 
     /// Writes all frozen entries now, before some of them are dropped.

@@ -3,8 +3,8 @@
 //! The entries of a slice have the prefix (end, start), both order-preserving, so that a slice is a range of keys. Table 3 holds the
 //! time of each key group: a window that fired before a snapshot does not fire again after a restore.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -28,6 +28,10 @@ pub struct WindowTable {
     plan: Arc<AggregatePlan>,
     max_parallelism: u32,
     slices: BTreeMap<Span, AggregateTable>,
+    /// The slices that may have something to write or evict. There can be too many others to visit in every step.
+    active: BTreeSet<Span>,
+    /// The memory of those others.
+    idle_bytes: usize,
     /// The stored watermark of `progress`.
     saved_ms: i64,
     frozen: Vec<Span>,
@@ -52,6 +56,8 @@ impl WindowTable {
             plan,
             max_parallelism,
             slices: BTreeMap::new(),
+            active: BTreeSet::new(),
+            idle_bytes: 0,
             saved_ms: i64::MIN,
             frozen: Vec::new(),
             deleted: StateWrites::default(),
@@ -73,22 +79,21 @@ impl WindowTable {
             start: i64::MIN,
         };
         let slices = self.slices.range(first..).map(|(slice, _)| *slice);
-        slices
-            .take_while(|slice| is_complete(slice.end, until_ms))
-            .collect()
+        let complete = slices.take_while(|slice| is_complete(slice.end, until_ms));
+        complete.collect()
     }
 
     /// The groups of a slice, which is created if necessary.
     pub fn slice(&mut self, slice: Span) -> Result<&mut AggregateTable> {
+        let was_idle = self.active.insert(slice);
         Ok(match self.slices.entry(slice) {
-            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Occupied(entry) => {
+                self.idle_bytes -= if was_idle { entry.get().memory() } else { 0 };
+                entry.into_mut()
+            }
             Entry::Vacant(entry) => {
-                let plan = Arc::clone(&self.plan);
-                entry.insert(AggregateTable::with_prefix(
-                    plan,
-                    self.max_parallelism,
-                    prefix_of(slice),
-                )?)
+                let (plan, groups) = (Arc::clone(&self.plan), self.max_parallelism);
+                entry.insert(AggregateTable::with_prefix(plan, groups, prefix_of(slice))?)
             }
         })
     }
@@ -98,12 +103,13 @@ impl WindowTable {
         let Some(mut groups) = self.slices.remove(&slice) else {
             return Ok(None);
         };
+        if !self.active.remove(&slice) {
+            self.idle_bytes -= groups.memory();
+        }
         groups.write_frozen(state)?;
         for table in tables(&self.plan) {
-            let ranges = groups
-                .stored
-                .iter()
-                .map(|group| prefix_range(table, *group, prefix_of(slice)));
+            let range = |group: &_| prefix_range(table, *group, prefix_of(slice));
+            let ranges = groups.stored.iter().map(range);
             self.deleted.deleted_ranges.extend(ranges);
         }
         Ok(Some(groups))
@@ -116,13 +122,18 @@ impl WindowTable {
         state: &mut State<'_>,
     ) -> Result<bool> {
         let mut room = state.budget();
-        for (_, groups) in self.slices.range_mut(slices) {
+        for slice in Vec::from_iter(self.slices.range(slices).map(|(slice, _)| *slice)) {
+            let groups = self.slice(slice)?;
             if !groups.load_rest(room, state)? {
                 return state.evict(&mut [self], 0.0).map(|()| false);
             }
             room = room.saturating_sub(groups.memory());
         }
         Ok(true)
+    }
+
+    fn active(&self) -> impl Iterator<Item = &AggregateTable> {
+        self.active.iter().filter_map(|it| self.slices.get(it))
     }
 
     /// Creates the stored slices, reading one entry per slice and key group.
@@ -152,10 +163,8 @@ impl Table for WindowTable {
         }
         let mut times = Vec::new();
         state.backend.scan(PROGRESS, &mut |first, _, value| {
-            times.push((
-                KeyGroupRange { first, last: first },
-                Reader::new(value)?.signed()?,
-            ));
+            let time = Reader::new(value)?.signed()?;
+            times.push((KeyGroupRange { first, last: first }, time));
             Ok(true)
         })?;
         self.progress = Progress::new(state.backend.key_groups(), self.max_parallelism, &times);
@@ -170,12 +179,8 @@ impl Table for WindowTable {
             };
             fits = fits && state.preload(self, table, limit, load)?;
         }
-        if fits {
-            return Ok(());
-        }
-        self.slices
-            .values_mut()
-            .try_for_each(AggregateTable::forget_all)
+        let mut partial = self.slices.values_mut().filter(|_| !fits);
+        partial.try_for_each(AggregateTable::forget_all)
     }
 
     fn freeze(&mut self, state: &mut State<'_>) -> Result<StateWrites> {
@@ -189,10 +194,12 @@ impl Table for WindowTable {
                 writes.put(PROGRESS, group, Vec::new(), value);
             }
         }
-        for (slice, groups) in &mut self.slices {
+        for slice in self.active.clone() {
+            let groups = self.slice(slice)?;
             let deleted = groups.freeze(state)?;
             debug_assert!(deleted.is_empty(), "a slice ends only as a whole");
-            self.frozen.extend(groups.is_frozen().then_some(*slice));
+            let frozen = groups.is_frozen().then_some(slice);
+            self.frozen.extend(frozen);
         }
         Ok(writes)
     }
@@ -218,16 +225,23 @@ impl Table for WindowTable {
     }
 
     fn evict(&mut self, share: f64) -> Result<()> {
-        self.slices
-            .values_mut()
-            .try_for_each(|groups| groups.evict(share))
+        for slice in self.active.clone() {
+            let groups = self.slice(slice)?;
+            let before = groups.memory();
+            groups.evict(share)?;
+            if share == 0.0 && groups.memory() >= before {
+                self.idle_bytes += self.slices[&slice].memory();
+                self.active.remove(&slice);
+            }
+        }
+        Ok(())
     }
 
     fn memory(&self) -> usize {
-        self.slices.values().map(Table::memory).sum::<usize>() + self.deleted.memory()
+        self.active().map(Table::memory).sum::<usize>() + self.idle_bytes + self.deleted.memory()
     }
 
     fn is_full(&self) -> bool {
-        self.slices.values().any(Table::is_full)
+        self.active().any(Table::is_full)
     }
 }

@@ -223,11 +223,7 @@ impl Table for BufferTable {
 
     fn take_frozen(&mut self, _: usize, writes: &mut StateWrites) -> Result<bool> {
         while let Some(key) = self.frozen.last() {
-            match self
-                .windows
-                .get_mut(key)
-                .filter(|window| window.is_frozen())
-            {
+            match self.windows.get_mut(key).filter(|it| it.is_frozen()) {
                 Some(window) => return self.codec.save(*key, window, writes).map(|()| true),
                 None => self.frozen.pop(),
             };

@@ -89,11 +89,8 @@ impl WindowRows {
         }
         self.batches.truncate(from);
         self.batches.push(kept);
-        self.bytes = self
-            .batches
-            .iter()
-            .map(RecordBatch::get_array_memory_size)
-            .sum();
+        let sizes = self.batches.iter().map(RecordBatch::get_array_memory_size);
+        self.bytes = sizes.sum();
         Ok(())
     }
 
@@ -210,10 +207,8 @@ impl RowsCodec {
         self.encoder.hashes(&rows, &mut hashes)?;
         let mut groups: BTreeMap<KeyGroup, Vec<u32>> = BTreeMap::new();
         for (row, hash) in hashes.iter().enumerate() {
-            groups
-                .entry(key_group_of_hash(*hash, self.max_parallelism))
-                .or_default()
-                .push(row as u32);
+            let group = key_group_of_hash(*hash, self.max_parallelism);
+            groups.entry(group).or_default().push(row as u32);
         }
         let part = |(group, own)| Ok((group, take_record_batch(&rows, &UInt32Array::from(own))?));
         groups.into_iter().map(part).collect()
