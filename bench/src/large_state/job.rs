@@ -19,7 +19,7 @@ impl Workload {
     /// Digits of a row's text. They are random, so that compression gains little.
     fn text_length(self) -> u64 {
         match self {
-            Self::Aggregate => 500,
+            Self::Aggregate => 1000,
             Self::Join => 400,
         }
     }

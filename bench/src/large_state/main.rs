@@ -35,7 +35,7 @@ const DATA_PERCENT: u64 = 60;
 /// The state that fits into memory, as a part of the limit.
 const IN_MEMORY_PERCENT: u64 = 5;
 /// The default state of the aggregation.
-const AGGREGATE_BYTES: u64 = 5_000_000_000;
+const AGGREGATE_BYTES: u64 = 4_000_000_000;
 /// The default state of the join, in multiples of Weir's memory budget.
 const JOIN_BUDGETS: u64 = 10;
 
@@ -57,7 +57,7 @@ struct Options {
         default_value = "weir-in-memory,weir,flink"
     )]
     runs: Vec<Run>,
-    /// Keyed state in GB, which needs three times as much disk space. Default: 5 for the aggregation, and ten times Weir's memory
+    /// Keyed state in GB, which needs three times as much disk space. Default: 4 for the aggregation, and ten times Weir's memory
     /// budget for the join.
     #[arg(long)]
     state_gb: Option<f64>,
