@@ -51,7 +51,7 @@ test-full: dashboard
 	WEIR_RELEASED_BIN=$(WEIR_CACHE)/released/$(RELEASED_COMMIT)/weir tools/test.sh --profile full --run-ignored all $(TEST)
 	$(if $(TEST),,WEIR_TEST_MEMORY_BYTES=1 tools/test.sh --profile full savepoints:: recovery:: compatibility::sql unaligned:: \
 		availability::rescale availability::handover sql::nexmark_rescaled)
-	@# Shared by all Nexmark queries, 1 MiB is less than a batch needs. With 1 byte, they would also emit row by row.
+	@# All Nexmark queries share this budget. With 1 byte they emit row by row, which can exceed the time limit.
 	$(if $(TEST),,WEIR_TEST_MEMORY_BYTES=1048576 tools/test.sh --profile full sql::nexmark_restored)
 	$(if $(TEST),,tools/with-kafka.sh tools/dashboard.sh test)
 	$(if $(TEST),,tools/python-test.sh)
