@@ -40,17 +40,24 @@ pub fn within(mut changes: StateChanges, groups: KeyGroupRange) -> Option<StateC
     (!changes.deleted_ranges.is_empty() || !changes.entries.is_empty()).then_some(changes)
 }
 
-/// Adds `next` to `all`, within the last changes of its operator if that has the same effect.
+/// Adds `next` to the changes of its operator in `all`, with the same effect as applying one after the other.
 pub fn append(all: &mut Vec<StateChanges>, mut next: StateChanges) {
     let uid = &next.operator_uid;
-    match all.iter_mut().rfind(|it| it.operator_uid == *uid) {
-        // Ranges are deleted first, so they cannot follow entries.
-        Some(last) if next.deleted_ranges.is_empty() || last.entries.is_empty() => {
-            last.deleted_ranges.append(&mut next.deleted_ranges);
-            last.entries.append(&mut next.entries);
-        }
-        _ => all.push(next),
+    let Some(earlier) = all.iter_mut().find(|it| it.operator_uid == *uid) else {
+        return all.push(next);
+    };
+    // Ranges are deleted first, so they would miss the earlier entries.
+    for range in next.deleted_ranges {
+        earlier.entries.retain(|entry| !covers(&range, entry));
+        earlier.deleted_ranges.push(range);
     }
+    earlier.entries.append(&mut next.entries);
+}
+
+fn covers(range: &Range, entry: &Entry) -> bool {
+    (range.table, range.key_group) == (entry.table, entry.key_group)
+        && range.from <= entry.key
+        && range.to.as_ref().is_none_or(|to| entry.key < *to)
 }
 
 pub fn decode(changes: StateChanges) -> Result<StateWrites> {
@@ -83,5 +90,85 @@ fn place(table: u32, key_group: u32) -> Result<(StateTable, KeyGroup)> {
         _ => Err(failed(format!(
             "there is no table {table} of key group {key_group}"
         ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::collection::vec;
+    use proptest::option;
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    /// By operator, table and key group.
+    type Stored = BTreeMap<(String, u32, u32), BTreeMap<Vec<u8>, Vec<u8>>>;
+
+    fn apply(stored: &mut Stored, changes: &StateChanges) {
+        let place = |table, group| (changes.operator_uid.clone(), table, group);
+        for range in &changes.deleted_ranges {
+            let keys = stored.entry(place(range.table, range.key_group));
+            let keys = keys.or_default();
+            let mut rest = keys.split_off(&range.from);
+            if let Some(to) = &range.to {
+                keys.append(&mut rest.split_off(to));
+            }
+        }
+        for entry in &changes.entries {
+            let keys = stored.entry(place(entry.table, entry.key_group));
+            match &entry.value {
+                Some(value) => keys.or_default().insert(entry.key.clone(), value.clone()),
+                None => keys.or_default().remove(&entry.key),
+            };
+        }
+        stored.retain(|_, keys| !keys.is_empty());
+    }
+
+    fn changes() -> impl Strategy<Value = StateChanges> {
+        let key = || vec(0..2u8, 0..3);
+        let range = (0..2u32, 0..2u32, key(), option::of(key()));
+        let range = range.prop_map(|(table, key_group, from, to)| Range {
+            table,
+            key_group,
+            from,
+            to,
+        });
+        let entry = (0..2u32, 0..2u32, key(), option::of(vec(any::<u8>(), 0..2)));
+        let entry = entry.prop_map(|(table, key_group, key, value)| Entry {
+            table,
+            key_group,
+            key,
+            value,
+        });
+        let parts = ("[ab]", vec(range, 0..3), vec(entry, 0..8));
+        parts.prop_map(|(operator_uid, deleted_ranges, entries)| StateChanges {
+            operator_uid,
+            deleted_ranges,
+            entries,
+        })
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn merged_changes_have_the_effect_of_their_parts(
+            before in vec(changes(), 0..6),
+            parts in vec(changes(), 0..12),
+        ) {
+            let mut expected = Stored::new();
+            before.iter().for_each(|it| apply(&mut expected, it));
+            let (mut actual, mut merged) = (expected.clone(), Vec::new());
+            for part in parts {
+                apply(&mut expected, &part);
+                append(&mut merged, part);
+            }
+            merged.iter().for_each(|it| apply(&mut actual, it));
+            prop_assert_eq!(actual, expected);
+            prop_assert!(merged.len() <= 2, "one for each operator");
+        }
     }
 }

@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn small_records_are_merged_but_no_range_deletion_moves_before_an_entry() {
+    async fn small_records_of_an_operator_are_merged() {
         let put = |value: &[u8]| {
             let mut writes = StateWrites::default();
             writes.put(StateTable(7), 2, b"x", value);
@@ -344,9 +344,9 @@ mod tests {
         journal.end(Ok(v1::JournalEnd::default()));
         let parts: Vec<Part> = journal.reader().parts(GROUPS).try_collect().await.unwrap();
         let expected = [
-            ("a", joined(vec![put(b"1"), put(b"3")])),
-            ("b", put(b"2")),
+            // The range deletes the first two values.
             ("a", joined(vec![writes(&[2]), put(b"4")])),
+            ("b", put(b"2")),
             ("a", put(&large)),
             ("a", put(b"5")),
         ];
