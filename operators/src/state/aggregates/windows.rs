@@ -238,7 +238,10 @@ impl Table for WindowTable {
     }
 
     fn memory(&self) -> usize {
-        self.active().map(Table::memory).sum::<usize>() + self.idle_bytes + self.deleted.memory()
+        let bytes = self.active().map(Table::memory).sum::<usize>() + self.idle_bytes;
+        #[cfg(test)]
+        assert_eq!(self.slices.values().fold(0, |n, it| n + it.memory()), bytes);
+        bytes + self.deleted.memory()
     }
 
     fn is_full(&self) -> bool {
