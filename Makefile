@@ -50,9 +50,9 @@ test-full: dashboard
 	tools/build-release.sh $(RELEASED_COMMIT)
 	WEIR_RELEASED_BIN=$(WEIR_CACHE)/released/$(RELEASED_COMMIT)/weir tools/test.sh --profile full --run-ignored all $(TEST)
 	$(if $(TEST),,WEIR_TEST_MEMORY_BYTES=1 tools/test.sh --profile full savepoints:: recovery:: compatibility::sql unaligned:: \
-		availability::rescale availability::handover sql::nexmark_rescaled)
-	@# All Nexmark queries share this budget. With 1 byte they emit row by row, which can exceed the time limit.
-	$(if $(TEST),,WEIR_TEST_MEMORY_BYTES=1048576 tools/test.sh --profile full sql::nexmark_restored)
+		availability::rescale availability::handover sql::nexmark_restored)
+	$(if $(TEST),,WEIR_TEST_MEMORY_BYTES=1 tools/test.sh --profile full --run-ignored only unaligned:: availability::handover \
+		sql::nexmark_rescaled)
 	$(if $(TEST),,tools/with-kafka.sh tools/dashboard.sh test)
 	$(if $(TEST),,tools/python-test.sh)
 

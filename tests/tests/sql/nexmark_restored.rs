@@ -9,7 +9,8 @@ use weir_tests::eventually::eventually;
 use weir_tests::nexmark::{prelude, queries, statement_set, unpack_events, wrong_answers};
 use weir_tests::process::{Process, run, weir};
 
-const TIMEOUT: Duration = Duration::from_secs(300);
+/// With the memory budget of 1 byte in `make test-full`, the queries emit row by row.
+const TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Each run finds one part more of the events. The first two runs wait for others, and are killed.
 const PARTS: usize = 3;
