@@ -170,14 +170,14 @@ bench-hosted: FLINK ?= 2.3
 bench-hosted: OUTPUT ?= bench-hosted.json
 bench-hosted: bench-weir
 	tools/setup.sh bench
-	python3 bench/hosted/run.py --weir $(WEIR) --flink $(FLINK) --output $(OUTPUT) $(call option,workloads,$(WORKLOADS)) \
+	python3 tests/bench/hosted/run.py --weir $(WEIR) --flink $(FLINK) --output $(OUTPUT) $(call option,workloads,$(WORKLOADS)) \
 		$(call option,scale,$(SCALE))
 
 # The time from weir.connect() to the first row of a query.
 .PHONY: bench-first-row
 bench-first-row: bench-weir
 	tools/setup.sh package
-	WEIR_BIN=$(WEIR) PYTHONPATH=python/src $$(tools/python-env.sh)/bin/python python/bench/first_row.py
+	WEIR_BIN=$(WEIR) PYTHONPATH=languages/python/src $$(tools/python-env.sh)/bin/python languages/python/bench/first_row.py
 
 chart-install-test:
 	tests/chart-install.sh

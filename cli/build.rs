@@ -6,7 +6,7 @@ use std::process::Command;
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     // The binary embeds this directory, and Cargo would not notice a new file in it.
-    println!("cargo::rerun-if-changed=../java/host");
+    println!("cargo::rerun-if-changed=../languages/java/host");
     println!("cargo::rerun-if-env-changed=WEIR_COMMIT");
     let given = std::env::var("WEIR_COMMIT").ok();
     let commit = given

@@ -2,7 +2,7 @@
 # Builds, lints or tests the web dashboard. Run it through make, which puts a suitable Node.js on the PATH.
 # Usage: tools/dashboard.sh build DIRECTORY | lint | test [PLAYWRIGHT-ARGUMENT...]
 set -euo pipefail
-cd "$(dirname "$0")/../dashboard"
+cd "$(dirname "$0")/../service/dashboard"
 
 digest() { find "$@" -path src/gen -prune -o -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum; }
 is_current() { [ "$(cat "$1" 2>/dev/null)" = "$2" ]; }
@@ -19,7 +19,7 @@ install_packages() {
 # Unchanged sources leave the directory untouched, so that Cargo does not link the binary again.
 build() {
   local output=$1 wanted
-  wanted=$(digest .npmrc buf.gen.yaml index.html package*.json public src tsconfig.json vite.config.ts ../proto/weir)
+  wanted=$(digest .npmrc buf.gen.yaml index.html package*.json public src tsconfig.json vite.config.ts ../../proto/weir)
   [ -f "$output/index.html" ] && is_current "$output.stamp" "$wanted" && return
   install_packages
   rm -f "$output.stamp"

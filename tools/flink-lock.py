@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Regenerates flink/locks: the jars of each runtime library, with size and SHA-256.
+"""Regenerates languages/flink/locks: the jars of each runtime library, with size and SHA-256.
 
 Edit the lists below, run this script (it needs Maven), and review the difference.
 """
@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-LOCKS = Path(__file__).resolve().parent.parent / "flink" / "locks"
+LOCKS = Path(__file__).resolve().parent.parent / "languages" / "flink" / "locks"
 FLINK = "org.apache.flink"
 # With their dependencies, these correspond to the lib directory of Flink's distribution.
 MODULES = [

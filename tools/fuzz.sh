@@ -6,8 +6,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 seconds=$1
 shift
-[ $# -gt 0 ] || set -- $(basename -s .rs fuzz/fuzz_targets/*.rs)
-RUSTC_WORKSPACE_WRAPPER=$PWD/tools/fuzz-rustc.sh cargo build --locked --workspace "${@/#/--bin=}"
+[ $# -gt 0 ] || set -- $(basename -s .rs tests/fuzz/fuzz_targets/*.rs)
+RUSTC_WORKSPACE_WRAPPER=$PWD/tools/fuzz-rustc.sh cargo build --locked --workspace "${@/#/--example=}"
 
 # Turns the SQL test cases into scripts that plan a job.
 sql_seeds() {
@@ -21,14 +21,14 @@ sql_seeds() {
 }
 
 for target in "$@"; do
-  corpus=fuzz/corpus/$target
-  mkdir -p "$corpus" "fuzz/artifacts/$target"
+  corpus=tests/fuzz/corpus/$target
+  mkdir -p "$corpus" "tests/fuzz/artifacts/$target"
   case $target in
     sql_script) sql_seeds "$corpus" ;;
     manifest) find tests/data -name _metadata | while read -r file; do cp "$file" "$corpus/seed-${file//\//-}"; done ;;
-    *) cp "fuzz/seeds/$target"/* "$corpus" ;;
+    *) cp "tests/fuzz/seeds/$target"/* "$corpus" ;;
   esac
   echo "fuzzing $target for $seconds s"
-  "$CARGO_TARGET_DIR/debug/$target" "$corpus" -max_total_time="$seconds" -timeout=20 -rss_limit_mb=1500 \
-    -artifact_prefix="fuzz/artifacts/$target/" -verbosity=0 -print_funcs=0 -print_final_stats=1
+  "$CARGO_TARGET_DIR/debug/examples/$target" "$corpus" -max_total_time="$seconds" -timeout=20 -rss_limit_mb=1500 \
+    -artifact_prefix="tests/fuzz/artifacts/$target/" -verbosity=0 -print_funcs=0 -print_final_stats=1
 done

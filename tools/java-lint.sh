@@ -40,8 +40,8 @@ format() {
 
 shopt -s nullglob
 # Each of these is compiled separately, because class names may repeat.
-programs=("$root"/tests/programs/*/ "$root"/examples/*/ "$root"/bench/hosted*/)
-mapfile -t sources < <(find "$root/java" "$root/tools" "${programs[@]}" -name target -prune -o -name '*.java' -print)
+programs=("$root"/tests/programs/*/ "$root"/examples/*/ "$root"/tests/bench/hosted*/)
+mapfile -t sources < <(find "$root/languages/java" "$root/tools" "${programs[@]}" -name target -prune -o -name '*.java' -print)
 
 if [ "${1:-}" = format ]; then
   shift
@@ -51,12 +51,12 @@ if [ "${1:-}" = format ]; then
 fi
 
 arguments=()
-for lock in "$root"/flink/locks/flink-*.lock; do
+for lock in "$root"/languages/flink/locks/flink-*.lock; do
   line=$(basename "$lock" .lock)
   line=${line#flink-}
   mapfile -t jars < <(
     awk '$1 == "lib" || $1 == "opt" {print $2}' "$lock"
-    awk -v line="$line" '$1 == "*" || $1 == line "" {print $2}' "$root/java/lint-dependencies.txt"
+    awk -v line="$line" '$1 == "*" || $1 == line "" {print $2}' "$root/languages/java/lint-dependencies.txt"
   )
   path=$(class_path "${jars[@]}")
   arguments+=("$line=$path")
@@ -64,7 +64,7 @@ done
 output=$(mktemp -d)
 trap 'rm -rf "$output"' EXIT
 status=0
-java "${jvm[@]}" "$root/tools/JavaLint.java" "$output" "${arguments[@]}" -- "$root/java/host" "${programs[@]}" || status=1
+java "${jvm[@]}" "$root/tools/JavaLint.java" "$output" "${arguments[@]}" -- "$root/languages/java/host" "${programs[@]}" || status=1
 if ! format --dry-run --set-exit-if-changed "${sources[@]}"; then
   echo "The files above are not formatted. Run: tools/java-lint.sh format" >&2
   status=1

@@ -4,7 +4,7 @@
 # dev: $WEIR_CACHE/python, for the linters and tests. build: only what builds the wheel.
 set -euo pipefail
 kind=${1:-dev}
-pins=$(realpath "$(dirname "$0")/../python/requirements")
+pins=$(realpath "$(dirname "$0")/../languages/python/requirements")
 environment=${WEIR_CACHE:-$HOME/.cache/weir}/python
 [ "$kind" = dev ] || environment+=-$kind
 wanted=$(cat "$pins"/*.txt | sha256sum)

@@ -8,5 +8,5 @@ stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 strip -o "$stage/weir" "$binary"
 python=${WEIR_BUILD_PYTHON:-$("$root/tools/python-env.sh" build)/bin/python}
-cd "$root/python"
+cd "$root/languages/python"
 WEIR_BIN=$stage/weir "$python" -m hatchling build --target wheel --directory "$output"

@@ -5,7 +5,7 @@ version=22.22.3
 tools=${WEIR_CACHE:-$HOME/.cache/weir}/tools
 root=$tools/node-$version
 
-# The versions that dashboard/package.json accepts.
+# The versions that service/dashboard/package.json accepts.
 is_suitable='const [a, b] = process.versions.node.split(".").map(Number);
 process.exit((a === 20 && b >= 19) || (a === 22 && b >= 13) || a >= 24 ? 0 : 1)'
 command -v npm >/dev/null && node -e "$is_suitable" 2>/dev/null && exit

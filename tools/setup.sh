@@ -104,5 +104,5 @@ case "${1:-build}" in
     python_tool ruff 0.14.10
     ;;
   test) cargo_tool cargo-nextest 0.9.132 ;;
-  bench) "$(dirname "$0")/../bench/duckdb/setup.sh" >/dev/null ;;
+  bench) "$(dirname "$0")/../tests/bench/duckdb/setup.sh" >/dev/null ;;
 esac

@@ -17,7 +17,7 @@ use crate::args::OutputFormat;
 use crate::listing;
 use crate::terminal::{Stream, notice};
 
-static HOST: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/../java/host");
+static HOST: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/../languages/java/host");
 
 #[derive(Debug, Subcommand)]
 pub enum FlinkCommand {

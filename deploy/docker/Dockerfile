@@ -4,11 +4,11 @@
 #   docker build -f deploy/docker/Dockerfile --target flink -t weir:flink .   with Java, Python and Flink's libraries
 
 FROM node:22-bookworm-slim AS dashboard
-WORKDIR /src/dashboard
-COPY dashboard/package.json dashboard/package-lock.json dashboard/.npmrc ./
+WORKDIR /src/service/dashboard
+COPY service/dashboard/package.json service/dashboard/package-lock.json service/dashboard/.npmrc ./
 RUN npm ci
 COPY proto/weir /src/proto/weir
-COPY dashboard .
+COPY service/dashboard .
 RUN npm run build
 
 # All stages are bookworm: the binary needs the glibc that it was built with.
@@ -21,7 +21,7 @@ RUN apt-get update \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
-COPY --from=dashboard /src/dashboard/dist /dashboard
+COPY --from=dashboard /src/service/dashboard/dist /dashboard
 ENV WEIR_DASHBOARD_DIST=/dashboard
 # For `weir --version`: --build-arg WEIR_COMMIT=$(git rev-parse --short HEAD)
 ARG WEIR_COMMIT=unknown

@@ -31,6 +31,7 @@ use weir_provisioner::Backend;
 use weir_session::SqlApi;
 
 use crate::api::applications::ApplicationApi;
+use crate::api::catalog_service::Catalogs;
 use crate::api::control_service::ControlService;
 use crate::api::forward::Forwarding;
 use crate::api::job_service::Jobs;
@@ -39,17 +40,16 @@ use crate::api::presence_service::PresenceService;
 use crate::api::program_service::Programs;
 use crate::api::raft_service::RaftService;
 use crate::api::results::Results;
-use crate::catalog::Catalogs;
+use crate::cluster::leader::Leader;
+use crate::cluster::leadership::Surroundings;
+use crate::cluster::members::Avoidance;
+use crate::cluster::reachability::Reach;
+use crate::cluster::task_managers::TaskManagers;
 use crate::error::JobManagerError;
 use crate::job::Limits;
-use crate::leader::Leader;
-use crate::leadership::Surroundings;
-use crate::members::Avoidance;
 use crate::raft::log_store::LogStore;
 use crate::raft::network::Links;
 use crate::raft::{RaftHandle, RaftNode, Who, entry};
-use crate::reachability::Reach;
-use crate::task_managers::TaskManagers;
 
 /// Calls under way get this long at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
@@ -168,7 +168,7 @@ impl JobManager {
                 advertised: advertised.clone(),
                 results: Arc::clone(&results),
             },
-            sql: crate::sql_sessions::service(leader.clone(), api.clone(), &config),
+            sql: crate::api::sql_sessions::service(leader.clone(), api.clone(), &config),
             results,
         };
         let server = serve(services.routes(&links)?, listener, &access, &api, &stop);

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from case_file import statements, without_blanks
 
-BENCH = Path(__file__).resolve().parents[2] / "bench" / "flink"
+BENCH = Path(__file__).resolve().parents[1] / "bench" / "flink"
 sys.path.insert(0, str(BENCH))
 import flink  # noqa: E402
 

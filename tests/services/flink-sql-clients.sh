@@ -15,7 +15,7 @@ fetch_driver() {
 }
 mkdir -p "$WEIR_CACHE"
 exec 9>"$WEIR_CACHE/.$NAME.install.lock"; flock 9
-FLINK=$("$TESTS/../bench/flink/setup.sh"); VERSION=${FLINK##*-}
+FLINK=$("$TESTS/bench/flink/setup.sh"); VERSION=${FLINK##*-}
 DRIVER="$WEIR_CACHE/flink-jdbc-driver-$VERSION"
 once "$DRIVER" fetch_driver || die "cannot install Flink's JDBC driver"
 exec 9>&-

@@ -3,7 +3,7 @@
 # Usage: flink-sql.sh SCRIPT
 NAME=flink-sql; . "$(dirname "$0")/common.sh"
 TESTS="$(cd "$(dirname "$0")/.." && pwd)"
-FLINK=$("$TESTS/../bench/flink/setup.sh"); VERSION=${FLINK##*-}
+FLINK=$("$TESTS/bench/flink/setup.sh"); VERSION=${FLINK##*-}
 PROTOBUF=4.32.1
 DIR="$WEIR_CACHE/flink-formats-$VERSION-$PROTOBUF"
 fetch() {

@@ -1,19 +1,10 @@
 //! ApplicationService. It checks each request, then passes it to the application's driver.
 
-mod code;
-mod compatibility;
 mod deploy;
-mod kept_plan;
-mod planning;
 mod preconditions;
-mod program;
 mod read;
 mod resume;
-mod settings;
-mod site;
 mod snapshots;
-mod source;
-mod transfer;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,13 +17,12 @@ use weir_proto::v1;
 use weir_proto::v1::application_service_server::ApplicationService;
 
 use super::request_id;
-use crate::applications;
+use crate::application::{self, check_snapshot_name, refused};
+use crate::cluster::leader::Leader;
+use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
-use crate::leader::Leader;
-use crate::leadership::Leadership;
-use crate::meta::version::CLUSTER_VERSION_2;
-use crate::programs::Uploads;
-pub(crate) use site::plan_stored;
+use crate::job::programs::Uploads;
+use crate::raft::meta::version::CLUSTER_VERSION_2;
 
 const MAX_WAIT: Duration = Duration::from_secs(30);
 /// A long poll also looks this often, for log lines and for the end of the leadership.
@@ -87,7 +77,7 @@ impl Call {
     }
 
     async fn send(&self, command: Command) -> Result<Option<v1::ApplicationOperation>, Status> {
-        let sent = applications::request(&self.leader, &self.name, self.request(command)).await;
+        let sent = application::request(&self.leader, &self.name, self.request(command)).await;
         sent.map_err(Into::into)
     }
 }
@@ -367,19 +357,10 @@ fn find(leader: &Leadership, name: &str) -> Result<Arc<v1::ApplicationRecord>, S
         let status = Status::not_found(format!(
             "application '{name}' not found; `weir app list` shows the applications"
         ));
-        applications::with_reason(status, "no-application")
+        application::with_reason(status, "no-application")
     })
-}
-
-fn refused(refusal: Refusal) -> Status {
-    applications::RequestError::from(refusal).into()
 }
 
 fn check_application_name(name: &str) -> Result<(), Status> {
     spec::check_name(name).map_err(|error| refused(Refusal::Invalid(format!("name: {error}"))))
-}
-
-fn check_snapshot_name(name: &str) -> Result<(), Status> {
-    let checked = spec::check_snapshot_name(name);
-    checked.map_err(|error| refused(Refusal::Invalid(format!("snapshot: {error}"))))
 }

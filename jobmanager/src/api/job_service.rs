@@ -16,13 +16,13 @@ use weir_proto::v1::job_service_server::JobService;
 use super::results::{Parts, Results};
 use super::{job_status, submit};
 use crate::checkpoint::retention;
+use crate::cluster::leader::Leader;
+use crate::cluster::leadership::Leadership;
+use crate::cluster::{membership, provisioning};
 use crate::error::propose_status;
 use crate::job::driver::Message;
-use crate::leader::Leader;
-use crate::leadership::Leadership;
-use crate::meta::view::has_ended;
-use crate::parallelism::Rescale;
-use crate::{membership, provisioning};
+use crate::job::parallelism::Rescale;
+use crate::raft::meta::view::has_ended;
 
 /// See the file's head.
 pub struct Jobs {

@@ -6,11 +6,11 @@ use weir_common::ids::SubtaskId;
 use weir_proto::v1;
 
 use crate::checkpoint::retention;
-use crate::diagnosis::{Diagnosis, findings, last_failure};
+use crate::cluster::leadership::Leadership;
 use crate::job::execution::vertex_name;
 use crate::job::status::JobStatus;
-use crate::leadership::Leadership;
-use crate::meta::vertices;
+use crate::monitor::diagnosis::{Diagnosis, findings, last_failure};
+use crate::raft::meta::vertices;
 
 /// One line of a list.
 pub fn summary(record: &v1::JobRecord, status: Option<&JobStatus>) -> v1::JobSummary {
@@ -72,7 +72,7 @@ pub fn details(leader: &Leadership, record: &v1::JobRecord) -> v1::GetJobRespons
         .filter(|it| it.accepts.is_none() && !it.waiting.is_empty())
         && record.application.is_empty()
         && leader.backend.is_some()
-        && let Some(reason) = crate::provisioning::explain(leader, &record.job_id)
+        && let Some(reason) = crate::cluster::provisioning::explain(leader, &record.job_id)
     {
         status.waiting = reason;
     }

@@ -1,6 +1,7 @@
 //! The gRPC services, thin: they check, then hand over.
 
 pub mod applications;
+pub mod catalog_service;
 pub mod control_service;
 pub mod forward;
 pub mod job_service;
@@ -11,4 +12,5 @@ pub mod program_service;
 pub mod raft_service;
 mod request_id;
 pub mod results;
+pub mod sql_sessions;
 pub mod submit;

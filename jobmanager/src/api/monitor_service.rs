@@ -12,12 +12,12 @@ use weir_proto::v1::monitor_service_server::MonitorService;
 use weir_proto::v1::presence_client::PresenceClient;
 
 use super::job_service::{current, record};
-use crate::history::metrics::Metrics;
-use crate::leader::Leader;
-use crate::leadership::Leadership;
-use crate::meta::view::has_ended;
+use crate::cluster::leader::Leader;
+use crate::cluster::leadership::Leadership;
+use crate::cluster::reachability::CONNECT_TIMEOUT;
+use crate::monitor::history::metrics::Metrics;
 use crate::monitor::samples::{application_key, job_key};
-use crate::reachability::CONNECT_TIMEOUT;
+use crate::raft::meta::view::has_ended;
 
 const DEFAULT_WINDOW_MS: i64 = 300_000;
 const MAX_RECENT_SAMPLES: u32 = 60;

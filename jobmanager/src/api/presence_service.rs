@@ -8,10 +8,10 @@ use weir_proto::v1;
 use weir_proto::v1::presence_server::Presence;
 
 use super::raft_service::check_cluster;
-use crate::leader::Leader;
-use crate::leadership::Surroundings;
-use crate::meta::view::has_ended;
-use crate::reachability::{CONNECT_TIMEOUT, reads_storage};
+use crate::cluster::leader::Leader;
+use crate::cluster::leadership::Surroundings;
+use crate::cluster::reachability::{CONNECT_TIMEOUT, reads_storage};
+use crate::raft::meta::view::has_ended;
 
 /// Implements the service.
 pub struct PresenceService {

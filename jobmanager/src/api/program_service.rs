@@ -13,10 +13,10 @@ use weir_proto::v1::program_service_server::ProgramService;
 use weir_proto::v1::upload_artifact_request::Part;
 
 use super::job_service::{active, record};
-use crate::leader::Leader;
-use crate::meta::view::state_name;
-use crate::programs::Uploads;
-use crate::task_managers::call;
+use crate::cluster::leader::Leader;
+use crate::cluster::task_managers::call;
+use crate::job::programs::Uploads;
+use crate::raft::meta::view::state_name;
 
 /// Bounds the memory of uploads. Further ones wait.
 const CONCURRENT_UPLOADS: usize = 8;

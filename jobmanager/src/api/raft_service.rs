@@ -7,10 +7,10 @@ use weir_proto::v1;
 use weir_proto::v1::raft_transport_server::RaftTransport;
 
 use crate::error::{not_leader, propose_status};
-use crate::meta::version::{MAX_CLUSTER_VERSION, reported};
 use crate::raft::RaftHandle;
 use crate::raft::entry::INCARNATION_KEY;
 use crate::raft::membership::Change;
+use crate::raft::meta::version::{MAX_CLUSTER_VERSION, reported};
 use crate::raft::upgrade::{self, Build};
 
 /// Gives what comes to the node, if it comes from a member of this cluster and is meant for this data folder.

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use weir_proto::v1;
 
 use super::job_status::restored_from;
-use crate::meta::view::state_name;
+use crate::raft::meta::view::state_name;
 
 const MAX_BYTES: usize = 256;
 
@@ -104,7 +104,7 @@ fn uids(graph: &v1::JobGraph) -> BTreeSet<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::validate::tests::two_vertices;
+    use crate::job::validate::tests::two_vertices;
 
     fn stored(change: fn(&mut v1::JobRecord)) -> [Arc<v1::JobRecord>; 1] {
         let mut job = v1::JobRecord {

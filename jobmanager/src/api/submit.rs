@@ -22,11 +22,12 @@ use weir_sql::{Environment, SessionDefaults, guarantee};
 
 use super::request_id;
 use crate::checkpoint::storage;
+use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
-use crate::leadership::Leadership;
-use crate::meta::{Outcome, version};
-use crate::parallelism::Rescale;
-use crate::{artifacts, catalog, hosted, job_paths, validate};
+use crate::job::parallelism::Rescale;
+use crate::job::planning::plan_in_background;
+use crate::job::{artifacts, hosted, job_paths, validate};
+use crate::raft::meta::{Outcome, version};
 
 /// Shorter than the time for which clients wait for a submission.
 const WRITE_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
@@ -239,35 +240,6 @@ async fn graphs(
             };
             plan_in_background(leader, plan).await?
         }
-    }
-}
-
-/// Plans on a blocking thread. When the client disconnects, this future is dropped, which stops it.
-pub async fn plan_in_background<T: Send + 'static>(
-    leader: &Leadership,
-    plan: impl FnOnce(Environment) -> weir_sql::Result<T> + Send + 'static,
-) -> Result<T, Status> {
-    let cancellation = Cancellation::default();
-    let _guard = CancelOnDrop(cancellation.clone());
-    let environment = catalog::environment(leader, cancellation.clone());
-    let plan = move || {
-        let planned = plan(environment);
-        if planned.is_err() && cancellation.is_cancelled() {
-            tracing::info!("stopped planning a script, because its client disconnected");
-        }
-        planned
-    };
-    tokio::task::spawn_blocking(plan)
-        .await
-        .map_err(|error| Status::internal(format!("the planner failed: {error}")))?
-        .map_err(|error| Status::invalid_argument(error.to_string()))
-}
-
-struct CancelOnDrop(Cancellation);
-
-impl Drop for CancelOnDrop {
-    fn drop(&mut self) {
-        self.0.cancel();
     }
 }
 

@@ -13,7 +13,7 @@ pub const ALLOW_FALLBACK: &str = "execution.state-recovery.allow-fallback";
 pub fn allows_fallback(graph: &v1::JobGraph) -> bool {
     match graph.options.get(ALLOW_FALLBACK) {
         Some(value) => value.eq_ignore_ascii_case("true"),
-        None => !crate::hosted::commits_output(graph),
+        None => !crate::job::hosted::commits_output(graph),
     }
 }
 
@@ -101,7 +101,7 @@ impl<'a> FallBack<'a> {
             .job
             .graph
             .as_ref()
-            .and_then(crate::hosted::flink_savepoint);
+            .and_then(crate::job::hosted::flink_savepoint);
         match self.job.from_savepoint.as_str() {
             path if path.is_empty() || Some(path) == flink => Next::Empty,
             path => Next::Submitted(path),

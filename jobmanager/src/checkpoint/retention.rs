@@ -6,7 +6,7 @@ use weir_common::ids::{AttemptId, CheckpointId};
 use weir_proto::v1;
 use weir_snapshot::gc;
 
-use crate::meta::view::has_ended;
+use crate::raft::meta::view::has_ended;
 
 /// Those in the job's checkpoint folder; savepoints lie elsewhere and are not the job's. Whether an ended job keeps them, its end has
 /// decided.

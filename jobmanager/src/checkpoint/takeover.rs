@@ -3,7 +3,7 @@
 use weir_proto::v1;
 
 use super::coordinator::Request;
-use crate::meta::view::newest_checkpoint_id;
+use crate::raft::meta::view::newest_checkpoint_id;
 
 /// The old leader may have gone between the log and the commit, or in the middle of a snapshot: the newest restore point is announced
 /// again (commits are idempotent), and a snapshot that was begun after it is given up.
@@ -17,7 +17,7 @@ pub fn announcements(job: &v1::JobRecord) -> Vec<Request> {
     let restored = job
         .graph
         .as_ref()
-        .map_or(0, crate::hosted::restored_checkpoint_id);
+        .map_or(0, crate::job::hosted::restored_checkpoint_id);
     let given_up = (last_allocated > newest.max(restored)).then_some(Request::Notify {
         id: last_allocated,
         completed: false,

@@ -7,9 +7,9 @@ use weir_snapshot::recovery::Verify;
 
 use crate::checkpoint::coordinator::{self, Ticket};
 use crate::checkpoint::storage::Restore;
-use crate::members::{Resources, Wanted};
-use crate::parallelism::Rescale;
-use crate::scheduler::place::Shortage;
+use crate::cluster::members::{Resources, Wanted};
+use crate::cluster::scheduler::place::Shortage;
+use crate::job::parallelism::Rescale;
 
 /// What has happened.
 #[derive(Debug, Clone)]

@@ -18,12 +18,12 @@ use super::prepare::prepare;
 use super::{Context, io, slots_of, snapshots};
 use crate::checkpoint::storage;
 use crate::checkpoint::takeover::announcements;
-use crate::leadership::Leadership;
-use crate::members::{Members, Wanted};
-use crate::meta::version::CLUSTER_VERSION_2;
-use crate::parallelism::Rescale;
+use crate::cluster::leadership::Leadership;
+use crate::cluster::members::{Members, Wanted};
+use crate::cluster::scheduler::place::Shortage;
+use crate::job::parallelism::Rescale;
 use crate::raft::ProposeError;
-use crate::scheduler::place::Shortage;
+use crate::raft::meta::version::CLUSTER_VERSION_2;
 
 /// Why an input does not come.
 pub(super) enum Gone {
@@ -145,7 +145,7 @@ async fn choose_restore(
     let Some(job) = leader.raft.view().read().job(&job_id) else {
         return Err(Gone::Reload);
     };
-    let newest_checkpoint_id = crate::meta::view::newest_checkpoint_id(&job);
+    let newest_checkpoint_id = crate::raft::meta::view::newest_checkpoint_id(&job);
     let chosen = storage::choose_restore(&leader.s3, &job, &base, verify).await;
     Ok(Some(Input::RestoreChosen(chosen.map(|restore| Choice {
         restore,
@@ -217,7 +217,7 @@ async fn record(
                 history.failures.add(&error, attempt, is_fatal, now_ms);
             }
         });
-        let name = crate::meta::view::state_name(state);
+        let name = crate::raft::meta::view::state_name(state);
         match state {
             v1::JobState::Restarting if counts => {
                 metrics::counter!(metric_names::JOB_RESTARTS, "job" => job_id.clone()).increment(1);

@@ -3,7 +3,7 @@
 use super::Context;
 use super::action::Action;
 use super::status::JobStatus;
-use crate::leadership::Leadership;
+use crate::cluster::leadership::Leadership;
 
 #[derive(Debug, Default)]
 pub(super) struct CheckpointWatch {

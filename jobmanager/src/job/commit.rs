@@ -7,7 +7,7 @@ use weir_proto::v1;
 use super::execution::subtasks_of;
 use super::io::{self, Attempt};
 use crate::checkpoint::storage;
-use crate::leadership::Leadership;
+use crate::cluster::leadership::Leadership;
 
 /// A subtask that did not commit has failed. Its own report names the cause and allows a region
 /// failover, so it gets this much time to end the attempt first.

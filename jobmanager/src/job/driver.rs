@@ -20,11 +20,11 @@ use super::checkpoint_watch::CheckpointWatch;
 use super::status::JobStatus;
 use crate::checkpoint::coordinator::{Event, Ticket};
 use crate::checkpoint::storage;
+use crate::cluster::leadership::Leadership;
 use crate::error::Undelivered;
-use crate::leadership::Leadership;
-use crate::meta::view::has_ended;
-use crate::parallelism::Rescale;
+use crate::job::parallelism::Rescale;
 use crate::raft::ProposeError;
+use crate::raft::meta::view::has_ended;
 
 /// Inputs that wait for a job.
 const MAILBOX: usize = 4096;
@@ -429,7 +429,7 @@ impl Driver {
             return;
         };
         let state = record.state();
-        let why = format!("the job is {}", crate::meta::view::state_name(state));
+        let why = format!("the job is {}", crate::raft::meta::view::state_name(state));
         for reply in self.cancels.drain(..) {
             let cancelled = state == v1::JobState::Canceled;
             let _ = reply.send(if cancelled { Ok(()) } else { Err(why.clone()) });

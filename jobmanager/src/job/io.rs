@@ -15,7 +15,7 @@ use weir_proto::v1;
 
 use super::deployment::Deployment;
 use super::placement::Placement;
-use crate::task_managers::{TaskManagers, call};
+use crate::cluster::task_managers::{TaskManagers, call};
 
 /// A task manager that does not tear an attempt down in this time is not waited for; it is told again with its next heartbeat.
 const TEAR_DOWN_TIMEOUT: Duration = Duration::from_secs(15);

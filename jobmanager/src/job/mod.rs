@@ -6,22 +6,31 @@
 
 pub mod action;
 mod adaptive;
+pub mod alignment;
+pub mod artifacts;
 mod calls;
 mod checkpoint_watch;
 mod commit;
 mod deployment;
 pub mod driver;
 pub mod execution;
+pub mod hosted;
 mod io;
+pub mod job_paths;
 mod kept;
+pub mod parallelism;
 pub mod placement;
+pub mod planning;
 mod prepare;
 mod probation;
+pub mod programs;
 mod relocation;
+pub mod restart_policy;
 mod snapshots;
 pub mod states;
 pub mod status;
 mod suspects;
+pub mod validate;
 
 use std::sync::Arc;
 
@@ -34,9 +43,9 @@ use kept::{Hit, Kept};
 use placement::Placement;
 use states::State;
 
-use crate::members::{Applicant, Resources, Wanted};
-use crate::parallelism::Rescale;
-use crate::restart_policy::RestartPolicy;
+use crate::cluster::members::{Applicant, Resources, Wanted};
+use crate::job::parallelism::Rescale;
+use crate::job::restart_policy::RestartPolicy;
 
 /// Times that the configuration gives.
 #[derive(Debug, Clone, Copy)]
@@ -251,7 +260,7 @@ impl Job {
         let mut context = Context {
             job_id: record.job_id.clone(),
             policy: RestartPolicy::of(&graph),
-            is_transactional: crate::hosted::commits_output(&graph),
+            is_transactional: crate::job::hosted::commits_output(&graph),
             needs_checkpoint: record.checkpoints.last().is_none_or(|last| last.savepoint),
             graph,
             limits,

@@ -12,8 +12,8 @@ use super::io;
 use super::io::Attempt;
 use crate::checkpoint::coordinator::{Event, Request};
 use crate::checkpoint::storage;
-use crate::leadership::Leadership;
-use crate::meta::Outcome;
+use crate::cluster::leadership::Leadership;
+use crate::raft::meta::Outcome;
 
 /// Does one thing and gives what came of it.
 pub async fn carry_out(

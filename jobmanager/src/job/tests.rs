@@ -4,9 +4,9 @@ use super::action::Choice;
 use super::*;
 use crate::checkpoint::coordinator::{Event, Request, Ticket};
 use crate::checkpoint::storage::Restore;
+use crate::cluster::scheduler::place::Shortage;
 use crate::job::execution::subtasks_of;
-use crate::scheduler::place::Shortage;
-use crate::validate::tests::two_vertices;
+use crate::job::validate::tests::two_vertices;
 
 mod hosted;
 mod moves;
@@ -81,7 +81,7 @@ fn shown(action: &Action) -> String {
         Action::ReleaseFormerSlots => "release former".to_owned(),
         Action::HandOver(step) => format!("{step:?}"),
         Action::Record(state, _) => {
-            format!("record {}", crate::meta::view::state_name(*state))
+            format!("record {}", crate::raft::meta::view::state_name(*state))
         }
         Action::Deploy(_) => "deploy".to_owned(),
         Action::TearDown => "tear-down".to_owned(),

@@ -25,8 +25,8 @@ use weir_proto::v1::application_health::Condition;
 
 use super::{INTERVAL, checkpoint_interval_ms};
 use crate::api::job_status;
-use crate::leadership::Leadership;
-use crate::meta::view::has_ended;
+use crate::cluster::leadership::Leadership;
+use crate::raft::meta::view::has_ended;
 
 /// `LogLine.origin` of the leader's own lines.
 const ORIGIN: &str = "jobmanager";
@@ -99,7 +99,7 @@ fn health_of_job(
     leader: &Leadership,
     record: &v1::ApplicationRecord,
     job: &v1::JobRecord,
-    report: &crate::autoscaling::Report,
+    report: &crate::application::autoscaling::Report,
 ) -> v1::ApplicationHealth {
     // The tracker needs its observations in order, so they are taken under the lock.
     let mut all = leader.application_monitor.health.lock();
@@ -108,7 +108,7 @@ fn health_of_job(
     let details = job_status::details(leader, job);
     let capacity_obstacle = match details.waiting.is_empty() {
         true => None,
-        false => crate::provisioning::explain(leader, &job.job_id),
+        false => crate::cluster::provisioning::explain(leader, &job.job_id),
     };
     let new = || JobHealth {
         job_id: job.job_id.clone(),

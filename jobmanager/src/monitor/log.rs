@@ -7,7 +7,7 @@ use weir_proto::v1::bottleneck::Cause;
 use weir_proto::v1::pending_checkpoint::Phase;
 
 use super::{checkpoint_interval_ms, holder};
-use crate::diagnosis::Diagnosis;
+use crate::monitor::diagnosis::Diagnosis;
 
 /// A split that has had rows may just be quiet, so it gets more time than an empty one.
 const QUIET_SPLIT_MS: u64 = 60_000;

@@ -4,6 +4,8 @@
 //! and with the leadership.
 
 pub mod applications;
+pub mod diagnosis;
+pub mod history;
 mod log;
 pub mod samples;
 mod series;
@@ -15,8 +17,8 @@ use std::time::Duration;
 use weir_proto::v1;
 
 use crate::api::job_status;
-use crate::leadership::Leadership;
-use crate::meta::view::has_ended;
+use crate::cluster::leadership::Leadership;
+use crate::raft::meta::view::has_ended;
 use log::JobLog;
 use series::{JobSeries, export_latest_failure};
 

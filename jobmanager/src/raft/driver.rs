@@ -29,8 +29,8 @@ use super::node::{Input, StartError, TICK, Who};
 use super::reads::Reads;
 use super::snapshot;
 use super::upgrade::{self, Builds};
-use crate::meta::version::{MAX_CLUSTER_VERSION, Unreadable};
-use crate::meta::{MetaState, Outcome, command};
+use crate::raft::meta::version::{MAX_CLUSTER_VERSION, Unreadable};
+use crate::raft::meta::{MetaState, Outcome, command};
 
 /// A peer that was heard of within this time counts as active.
 const ALIVE: Duration = Duration::from_secs(2);

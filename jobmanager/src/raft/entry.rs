@@ -11,7 +11,7 @@ use super::handle::RaftHandle;
 use super::membership::{Description, Entry, entry};
 use super::network::Links;
 use crate::error::LEADER_KEY;
-use crate::meta::version::{MAX_CLUSTER_VERSION, reported};
+use crate::raft::meta::version::{MAX_CLUSTER_VERSION, reported};
 
 const ASK_EVERY: Duration = Duration::from_millis(100);
 const ASK_LATER: Duration = Duration::from_secs(1);

@@ -16,8 +16,8 @@ use super::membership::{self, Change};
 use super::network::Target;
 use super::node::Input;
 use super::upgrade::{Build, Builds};
-use crate::meta::version::MAX_CLUSTER_VERSION;
-use crate::meta::{MetaState, Outcome, Refusal};
+use crate::raft::meta::version::MAX_CLUSTER_VERSION;
+use crate::raft::meta::{MetaState, Outcome, Refusal};
 
 /// A proposal that is not applied in this time is given up; it may still be applied later.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -12,7 +12,7 @@ use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 use rocksdb::{DB, IteratorMode, Options, WriteBatch, WriteOptions};
 use weir_common::local_paths::create_data_directory;
 
-use crate::meta::version::Unreadable;
+use crate::raft::meta::version::Unreadable;
 
 const IDENTITY: &[u8] = b"m/identity";
 const HARD_STATE: &[u8] = b"m/hard_state";

@@ -10,6 +10,7 @@ mod handle;
 pub mod log_store;
 mod logger;
 pub mod membership;
+pub mod meta;
 pub mod network;
 pub mod node;
 mod reads;

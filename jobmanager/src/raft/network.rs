@@ -18,7 +18,7 @@ use weir_proto::v1;
 use weir_proto::v1::raft_transport_client::RaftTransportClient;
 
 use super::node::Input;
-use crate::meta::version::MAX_CLUSTER_VERSION;
+use crate::raft::meta::version::MAX_CLUSTER_VERSION;
 
 /// Messages that wait for one peer.
 const QUEUE: usize = 512;

@@ -24,7 +24,7 @@ use super::network::{Links, Outbox, Target};
 use super::reads::Reads;
 use super::snapshot;
 use super::upgrade::{Build, Builds};
-use crate::meta::{MetaState, Outcome};
+use crate::raft::meta::{MetaState, Outcome};
 
 pub(super) const TICK: Duration = Duration::from_millis(100);
 const ELECTION_TICKS: usize = 10;

@@ -3,7 +3,7 @@
 use raft::prelude::{ConfState, Snapshot};
 
 use super::log_store::{LogStore, LogStoreError};
-use crate::meta::MetaState;
+use crate::raft::meta::MetaState;
 
 /// Entries after which the log is replaced by a snapshot.
 const ENTRIES_MAX: usize = if cfg!(test) { 20 } else { 2000 };

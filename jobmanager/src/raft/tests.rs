@@ -16,7 +16,7 @@ use super::membership::{Change, Refusal};
 use super::network::Links;
 use super::{ProposeError, RaftHandle, RaftNode, Who, entry};
 use crate::api::raft_service::RaftService;
-use crate::meta::{Outcome, command};
+use crate::raft::meta::{Outcome, command};
 
 mod upgrade;
 

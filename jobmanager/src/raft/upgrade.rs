@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::handle::takes_part;
 use super::membership::Seen;
-use crate::meta::MetaState;
-use crate::meta::version::{MAX_CLUSTER_VERSION, reported};
+use crate::raft::meta::MetaState;
+use crate::raft::meta::version::{MAX_CLUSTER_VERSION, reported};
 
 /// The versions that a job manager reports with every Raft message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,7 +86,7 @@ mod tests {
     use weir_proto::v1::meta_command::Command;
 
     use super::*;
-    use crate::meta::command;
+    use crate::raft::meta::command;
 
     fn cluster(roles: &[JobManagerRole]) -> MetaState {
         let member = |(id, role): (u64, &JobManagerRole)| {

@@ -8,16 +8,18 @@ use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::deploy_application_response::Change;
 
-use super::compatibility::{State, effects, incompatible, is_latest, with_settings};
-use super::kept_plan::{Verdict, affects_planning};
-use super::planning::{Latest, Planned, invalid};
 use super::preconditions::check_preconditions;
 use super::resume::check_isolation;
-use super::settings::Plan;
-use super::site::Site;
-use super::source::Source;
 use super::{Call, find, refused, snapshots};
-use crate::applications::{self, Artifacts, with_reason};
+use crate::application::planning::candidate::{Latest, Planned, invalid};
+use crate::application::planning::compatibility::{
+    State, effects, incompatible, is_latest, with_settings,
+};
+use crate::application::planning::kept_plan::{Verdict, affects_planning};
+use crate::application::planning::settings::Plan;
+use crate::application::planning::site::Site;
+use crate::application::planning::source::Source;
+use crate::application::{self, Artifacts, with_reason};
 
 /// A deployment that has passed all checks that are not deferred.
 struct Checked {
@@ -235,7 +237,7 @@ async fn submit(
         call.request(Command::Deploy(Box::new(deploy))),
         is_new.then_some(checked.artifacts),
     );
-    let accepted = applications::submit(&call.leader, &call.name, request, artifacts).await?;
+    let accepted = application::submit(&call.leader, &call.name, request, artifacts).await?;
     response.operation = accepted.operation;
     // A concurrent deployment may have taken the expected number.
     if let Some(operation) = &response.operation

@@ -5,7 +5,7 @@ use weir_application::reconcile::{self, RecordExt, Refusal, check_tags};
 use weir_proto::v1;
 
 use super::{Call, refused};
-use crate::applications::{storage, with_reason};
+use crate::application::{storage, with_reason};
 
 const OWNER_BYTES_MAX: usize = 1024;
 

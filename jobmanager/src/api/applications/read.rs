@@ -9,10 +9,11 @@ use weir_proto::v1;
 use weir_proto::v1::application_operation::Status as OperationStatus;
 use weir_proto::v1::pending_checkpoint::Phase;
 
-use super::{refused, source};
+use super::refused;
 use crate::api::job_status;
-use crate::applications::storage;
-use crate::leadership::Leadership;
+use crate::application::planning::source;
+use crate::application::storage;
+use crate::cluster::leadership::Leadership;
 use crate::monitor::applications::{Cursor, read_log, summarize};
 
 const HIDDEN: &str = "******";
@@ -174,7 +175,8 @@ fn progress(leader: &Leadership, record: &v1::ApplicationRecord) -> String {
     };
     let details = job_status::details(leader, &job);
     if !details.waiting.is_empty() {
-        return crate::provisioning::explain(leader, &job.job_id).unwrap_or(details.waiting);
+        return crate::cluster::provisioning::explain(leader, &job.job_id)
+            .unwrap_or(details.waiting);
     }
     if let Some(pending) = &details.pending_checkpoint {
         return match pending.phase() {

@@ -7,11 +7,12 @@ use weir_application::reconcile::{Command, RecordExt, VersionExt as _};
 use weir_application::spec::SpecExt;
 use weir_proto::v1;
 
-use super::compatibility::{State, effects, incompatible, with_settings};
 use super::{Call, find, snapshots};
-use crate::applications::{inherit_allowances, storage, with_reason};
-use crate::leadership::Leadership;
-use crate::{job_paths, provisioning};
+use crate::application::planning::compatibility::{State, effects, incompatible, with_settings};
+use crate::application::{inherit_allowances, storage, with_reason};
+use crate::cluster::leadership::Leadership;
+use crate::cluster::provisioning;
+use crate::job::job_paths;
 
 pub async fn start(
     call: &Call,

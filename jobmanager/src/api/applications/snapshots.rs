@@ -10,10 +10,11 @@ use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 use weir_snapshot::Store;
 
-use super::compatibility::check_restore;
 use super::{Call, check_snapshot_name, refused};
-use crate::leadership::Leadership;
-use crate::{applications, job_paths};
+use crate::application;
+use crate::application::planning::compatibility::check_restore;
+use crate::cluster::leadership::Leadership;
+use crate::job::job_paths;
 
 /// Bounds the records that deleted applications leave behind.
 const REMAINDERS_MAX: usize = 1000;
@@ -226,5 +227,5 @@ fn holder(
 }
 
 async fn send(call: &Call, record: &str, command: Command) -> Result<Accepted, Status> {
-    Ok(applications::submit(&call.leader, record, call.request(command), None).await?)
+    Ok(application::submit(&call.leader, record, call.request(command), None).await?)
 }

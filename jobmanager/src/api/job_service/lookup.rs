@@ -8,12 +8,12 @@ use weir_common::ids::JobId;
 use weir_proto::v1;
 use weir_snapshot::{Store, paths};
 
+use crate::cluster::leader::Leader;
+use crate::cluster::leadership::Leadership;
 use crate::error::{Undelivered, propose_status};
 use crate::job::driver::{JobHandle, Message, Reply};
-use crate::job_paths;
-use crate::leader::Leader;
-use crate::leadership::Leadership;
-use crate::meta::view::{has_ended, state_name};
+use crate::job::job_paths;
+use crate::raft::meta::view::{has_ended, state_name};
 
 /// The leadership, confirmed by a quorum, so that reads are linearizable.
 pub async fn current(leader: &Leader) -> Result<Arc<Leadership>, Status> {

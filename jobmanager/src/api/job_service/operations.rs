@@ -10,10 +10,10 @@ use weir_proto::v1::job_operation::{Kind, Status as OperationStatus};
 
 use super::lookup::{active, ask, check_plain, ended, record, running, savepoint_folder};
 use crate::checkpoint::coordinator::Settings;
+use crate::cluster::leadership::Leadership;
 use crate::job::action::Input;
 use crate::job::driver::{JobHandle, Message};
-use crate::leadership::Leadership;
-use crate::meta::view::{has_ended, state_name};
+use crate::raft::meta::view::{has_ended, state_name};
 
 const MAX_TRIGGER_ID_CHARS: usize = 128;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -6,9 +6,9 @@ use weir_sql::java::HostedScript;
 use weir_sql::options::current_key;
 
 use super::{Recovery, unreadable};
-use crate::applications::storage;
-use crate::hosted;
-use crate::leadership::Leadership;
+use crate::application::storage;
+use crate::cluster::leadership::Leadership;
+use crate::job::hosted;
 
 /// No application's directory has this name, because those end with an ID.
 const CHECKPOINTS: &str = "job-checkpoints";

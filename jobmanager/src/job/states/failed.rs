@@ -4,7 +4,7 @@
 use weir_proto::v1;
 
 use super::{Action, Context, Input, Kept, State};
-use crate::meta::command;
+use crate::raft::meta::command;
 
 /// See the file's head.
 #[derive(Debug)]

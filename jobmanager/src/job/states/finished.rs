@@ -6,7 +6,7 @@ use weir_proto::v1;
 use super::cancelling::Cancelling;
 use super::{Action, Context, Failure, Hit, Input, Output, State, fail_at_end};
 use crate::job::execution::vertex_name;
-use crate::meta::command;
+use crate::raft::meta::command;
 
 /// What sinks still hold may take long to write out. Who does not want the job any more waits no longer than this for it.
 const CANCEL_AFTER_MS: i64 = 30_000;

@@ -20,9 +20,9 @@ use super::kept::{Hit, Kept};
 use super::{Action, Context, Input, Output};
 use crate::checkpoint::coordinator::{Coordinator, Ticket};
 use crate::checkpoint::fall_back::allows_fallback;
-use crate::hosted::is_batch;
-use crate::parallelism::{Rescale, is_same};
-use crate::restart_policy::Decision;
+use crate::job::hosted::is_batch;
+use crate::job::parallelism::{Rescale, is_same};
+use crate::job::restart_policy::Decision;
 
 const NO_SNAPSHOTS_IN_BATCH: &str = "a job in BATCH mode has no checkpoints or savepoints, so it can only run to its end or be cancelled";
 

@@ -13,7 +13,7 @@ use super::{Action, Context, Execution, Failure, Hit, Input, State, fail, fail_a
 use crate::checkpoint::coordinator::Request;
 use crate::checkpoint::takeover::announcements;
 use crate::job::execution::SILENT_HEARTBEATS;
-use crate::meta::command;
+use crate::raft::meta::command;
 
 /// See the file's head.
 #[derive(Debug)]

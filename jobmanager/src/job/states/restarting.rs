@@ -8,9 +8,9 @@ use weir_proto::v1;
 use super::failed::Failed;
 use super::scheduling::Scheduling;
 use super::{Action, Context, Failure, Hit, Input, State};
-use crate::meta::command;
-use crate::parallelism::Rescale;
-use crate::restart_policy::Delays;
+use crate::job::parallelism::Rescale;
+use crate::job::restart_policy::Delays;
+use crate::raft::meta::command;
 
 /// See the file's head.
 #[derive(Debug)]

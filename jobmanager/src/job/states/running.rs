@@ -13,10 +13,10 @@ use super::{
 use crate::checkpoint::coordinator::{Coordinator, Event, Purpose, Request, Settings, Ticket};
 use crate::job::adaptive::ScaleUp;
 use crate::job::execution::{SILENT_HEARTBEATS, subtasks_of};
+use crate::job::parallelism::Rescale;
 use crate::job::probation::Probation;
 use crate::job::relocation::{self, Relocation};
-use crate::meta::command;
-use crate::parallelism::Rescale;
+use crate::raft::meta::command;
 
 /// See the file's head.
 #[derive(Debug)]

@@ -6,9 +6,9 @@ use super::deploying::Deploying;
 use super::restarting::Restarting;
 use super::{Action, Context, Failure, Hit, Input, Kept, State, fail_beside};
 use crate::checkpoint::storage::Restore;
+use crate::cluster::members::Wanted;
+use crate::cluster::scheduler::place::Shortage;
 use crate::job::adaptive::milliseconds;
-use crate::members::Wanted;
-use crate::scheduler::place::Shortage;
 
 /// Times that the log may refuse the attempt because a checkpoint completed meanwhile.
 const REFUSALS_MAX: u32 = 5;

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::checkpoint::coordinator::{Coordinator, Event, Purpose};
 use crate::job::execution::SILENT_HEARTBEATS;
-use crate::meta::command;
+use crate::raft::meta::command;
 use weir_proto::v1;
 
 /// After the savepoint is committed, subtasks that do not report the end of their data are ended without it.

@@ -13,8 +13,8 @@ use super::running::{Course, carry_out};
 use super::{Action, Context, Execution, Failure, Input, State, fail, give_up_snapshots};
 use crate::checkpoint::coordinator::{Coordinator, Event, Purpose, Settings};
 use crate::job::execution::{SILENT_HEARTBEATS, subtasks_of};
-use crate::meta::command;
-use crate::parallelism::Rescale;
+use crate::job::parallelism::Rescale;
+use crate::raft::meta::command;
 
 #[derive(Debug)]
 pub struct Suspending {

@@ -4,7 +4,7 @@ use weir_proto::v1::HandoverStep::{self, CatchUp, Release, Switch};
 use weir_proto::v1::meta_command::Command;
 
 use super::*;
-use crate::parallelism::Rescale;
+use crate::job::parallelism::Rescale;
 
 fn to(parallelism: u32) -> Input {
     Input::Rescale(Rescale::whole(parallelism))

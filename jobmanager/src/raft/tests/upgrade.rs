@@ -4,9 +4,9 @@ use prost::Message as _;
 use raft::prelude::{Entry, HardState};
 
 use super::*;
-use crate::meta::MetaState;
-use crate::meta::version::MAX_CLUSTER_VERSION;
 use crate::raft::log_store::Identity;
+use crate::raft::meta::MetaState;
+use crate::raft::meta::version::MAX_CLUSTER_VERSION;
 
 /// The data directory of a single job manager, with these committed entries from index 2 on.
 fn stored(folder: &Path, snapshot: Vec<u8>, entries: &[Vec<u8>]) -> LogStore {

@@ -83,7 +83,7 @@ pub fn settings(source: &Path) -> Items {
     const SAMPLES: [&str; 6] = ["true", "false", "1", "10 s", "UTC", ""];
     let site = Site::new();
     let accepts = |statement: &String| rejection(&site, statement).is_none();
-    let files = ["keys.rs", "tuning.rs"].map(|it| source.join("sql/src/options").join(it));
+    let files = ["keys.rs", "tuning.rs"].map(|it| source.join("engine/sql/src/options").join(it));
     let mut literals: Vec<String> = files.iter().flat_map(|file| literals(file)).collect();
     literals.retain(|text| !text.contains([' ', '{', '\'']));
     let is_key =

@@ -82,7 +82,7 @@ fn connect_serves_the_public_unary_methods_by_role() -> anyhow::Result<()> {
 
 /// The arms of the match that dispatches them, so that a new operation cannot be forgotten.
 fn msf_operations() -> Vec<&'static str> {
-    let source = include_str!("../../../../gateway/src/msf/operations.rs");
+    let source = include_str!("../../../../service/gateway/src/msf/operations.rs");
     let arm = |line: &'static str| Some(line.trim().strip_prefix('"')?.split_once("\" =>")?.0);
     let operations: Vec<_> = source.lines().filter_map(arm).collect();
     assert!(operations.len() >= 30, "{operations:?}");

@@ -47,7 +47,7 @@ fn passes(line: &str) {
     let mut jars = class_path(line);
     let repository = hosted::repository();
     let host = ["common".to_owned(), format!("flink-{line}")];
-    let host = host.map(|root| repository.join("java/host").join(root));
+    let host = host.map(|root| repository.join("languages/java/host").join(root));
     let tests = repository.join("tests/programs/state/suites/weir/host/state");
     let mut javac = Command::new("javac");
     javac.args(JVM_OPTIONS.split(' ').map(|option| format!("-J{option}")));

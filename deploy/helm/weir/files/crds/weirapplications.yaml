@@ -1,4 +1,4 @@
-# Generated from kubernetes/src/resources. Do not edit.
+# Generated from service/kubernetes/src/resources. Do not edit.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,0 +1,114 @@
+//! The shared catalog: definitions of tables and views, kept in the Raft log.
+//!
+//! Clients work out the changes, and job managers store them without parsing any SQL. An update
+//! names the revision that it is based on, so concurrent changes cannot overwrite each other.
+
+use std::sync::Arc;
+
+use tonic::{Request, Response, Status};
+use weir_access::{Principal, Role};
+use weir_proto::v1;
+use weir_proto::v1::catalog_service_server::CatalogService;
+use weir_proto::v1::meta_command::Command;
+
+use crate::cluster::leader::Leader;
+use crate::cluster::leadership::Leadership;
+use crate::error::propose_status;
+use crate::raft::meta::catalog::{self, UpdateError};
+use crate::raft::meta::version::CLUSTER_VERSION_2;
+
+/// Answers on the leader. Followers relay their calls.
+pub struct Catalogs {
+    leader: Leader,
+}
+
+impl Catalogs {
+    /// Serves whenever `leader` says that this job manager leads.
+    pub fn new(leader: Leader) -> Self {
+        Self { leader }
+    }
+
+    /// The leadership, once it is confirmed that no newer leader has changed the catalog.
+    async fn current(&self) -> Result<Arc<Leadership>, Status> {
+        let leader = self.leader.get()?;
+        let confirmed = leader.raft.read_barrier().await;
+        confirmed.map_err(|error| propose_status(&error))?;
+        Ok(leader)
+    }
+}
+
+#[tonic::async_trait]
+impl CatalogService for Catalogs {
+    async fn get_catalog(
+        &self,
+        request: Request<v1::GetCatalogRequest>,
+    ) -> Result<Response<v1::GetCatalogResponse>, Status> {
+        let caller = Principal::of(&request)?;
+        let leader = self.current().await?;
+        let (record, version) = {
+            let view = leader.raft.view().read();
+            let version = view.require_version(CLUSTER_VERSION_2);
+            (Arc::clone(&view.catalog), version)
+        };
+        let redacted = !caller.has_role(Role::Operator) || caller.is_limited();
+        let entries = match request.get_ref().known_revision == Some(record.revision) {
+            true => Vec::new(),
+            false if redacted => record
+                .entries
+                .iter()
+                .map(weir_sql::catalog::redacted)
+                .collect(),
+            false => record.entries.clone(),
+        };
+        let read_only_reason = match version {
+            _ if redacted => format!("'{}' may not change the shared catalog", caller.name),
+            Err(error) => format!("the shared catalog is not available yet: {error}"),
+            Ok(()) => String::new(),
+        };
+        Ok(Response::new(v1::GetCatalogResponse {
+            revision: record.revision,
+            entries,
+            read_only_reason,
+            redacted,
+        }))
+    }
+
+    async fn update_catalog(
+        &self,
+        request: Request<v1::UpdateCatalogRequest>,
+    ) -> Result<Response<v1::UpdateCatalogResponse>, Status> {
+        let leader = self.current().await?;
+        let request = request.into_inner();
+        let command = v1::UpdateCatalogCommand {
+            request_id: request.request_id,
+            expected_revision: request.expected_revision,
+            changes: request.changes,
+        };
+        if is_pending(&leader, &command)? {
+            let proposed = leader
+                .propose(Command::UpdateCatalog(command.clone()))
+                .await;
+            // The log reports a refusal as text. Another update may have entered it first.
+            if let Err(error) = proposed
+                && is_pending(&leader, &command)?
+            {
+                return Err(propose_status(&error));
+            }
+        }
+        let revision = command.expected_revision + 1;
+        Ok(Response::new(v1::UpdateCatalogResponse { revision }))
+    }
+}
+
+/// Whether the update is acceptable and has not been applied yet.
+fn is_pending(leader: &Leadership, command: &v1::UpdateCatalogCommand) -> Result<bool, Status> {
+    let record = Arc::clone(&leader.raft.view().read().catalog);
+    let entries = catalog::updated(&record, command).map_err(|error| match error {
+        UpdateError::Conflict { .. } => Status::aborted(error.to_string()),
+        UpdateError::TooLarge(_) | UpdateError::Full => {
+            Status::resource_exhausted(error.to_string())
+        }
+        UpdateError::Invalid(_) => Status::invalid_argument(error.to_string()),
+    })?;
+    Ok(entries.is_some())
+}

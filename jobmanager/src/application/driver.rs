@@ -1,0 +1,163 @@
+//! The task of one application.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use weir_application::reconcile::{self, Decision, Limits, Observation, RecordExt as _};
+use weir_common::backoff::Backoff;
+use weir_common::ids::JobId;
+use weir_proto::v1;
+use weir_proto::v1::meta_command::Command;
+
+use super::Link;
+use super::effects::Effects;
+use crate::cluster::leadership::Leadership;
+use crate::raft::meta::view::has_ended;
+
+/// Events wake the task at once. These ticks serve only timeouts and the snapshot schedule.
+const BUSY_TICK: Duration = Duration::from_millis(200);
+const IDLE_TICK: Duration = Duration::from_secs(1);
+
+/// Ends when the application is deleted.
+pub(super) async fn run(leader: Arc<Leadership>, name: String, link: Arc<Link>) {
+    let mut driver = Driver {
+        effects: Effects::new(Arc::clone(&leader), name.clone(), Arc::clone(&link)),
+        leader,
+        name,
+        link,
+        revision: 0,
+        pinned: BTreeSet::new(),
+        failures: 0,
+    };
+    while driver.step().await {}
+}
+
+struct Driver {
+    leader: Arc<Leadership>,
+    name: String,
+    link: Arc<Link>,
+    effects: Effects,
+    /// The revision that watchers have been told of.
+    revision: u64,
+    /// The jobs that the application needed at that revision.
+    pinned: BTreeSet<String>,
+    /// Consecutive proposals that failed.
+    failures: u32,
+}
+
+impl Driver {
+    /// Returns false once the application is gone.
+    async fn step(&mut self) -> bool {
+        let outcomes = self.effects.outcomes();
+        let (record, job) = super::prepare::read(&self.leader, &self.name);
+        self.follow_revision(record.as_ref().map_or(0, |record| record.revision));
+        let Some(record) = record else {
+            return !self.retire();
+        };
+        let handle = job.as_ref().filter(|job| !has_ended(job.state()));
+        let handle = handle.and_then(|job| {
+            if self.leader.job(&job.job_id).is_none() {
+                self.leader.open(job);
+            }
+            self.leader.job(&job.job_id)
+        });
+        let status = handle.map(|handle| handle.status());
+        let new_job_id = JobId::random();
+        let observation = Observation {
+            now_ms: self.leader.clock.now_ms(),
+            term: self.leader.term,
+            leading_ms: self.leader.monotonic_ms(),
+            limits: limits(&self.leader),
+            job: job.as_deref(),
+            job_waits: status.is_some_and(|it| !it.attaching && !it.waiting.is_empty()),
+            outcomes: &outcomes,
+            borrowed: &borrowed_snapshots(&self.leader, &record),
+            new_job_id: new_job_id.as_str(),
+        };
+        match reconcile::step(&record, &observation) {
+            Decision::Write(command) => self.write(*command).await,
+            Decision::Run(wanted) => {
+                self.effects.run(wanted);
+                let tick = match record.state().queue.is_empty() {
+                    true => IDLE_TICK,
+                    false => BUSY_TICK,
+                };
+                let _ = tokio::time::timeout(tick, self.link.wake.notified()).await;
+            }
+        }
+        true
+    }
+
+    /// A change that fails, or takes effect later, does no harm: it is a compare-and-set.
+    async fn write(&mut self, command: v1::ChangeApplicationCommand) {
+        let proposed = self.leader.propose(Command::ChangeApplication(command));
+        match proposed.await {
+            Ok(_) => self.failures = 0,
+            Err(error) => {
+                tracing::debug!(application = %self.name, "failed to record a step: {error}");
+                if self.failures > 0 {
+                    tokio::time::sleep(Backoff::CALLS.delay_jittered(self.failures)).await;
+                }
+                self.failures = self.failures.saturating_add(1);
+            }
+        }
+    }
+
+    /// Tells watchers of a new revision, and deletes the checkpoints of the jobs that it released.
+    fn follow_revision(&mut self, revision: u64) {
+        if std::mem::replace(&mut self.revision, revision) == revision {
+            return;
+        }
+        let pinned: BTreeSet<String> = {
+            let view = self.leader.raft.view().read();
+            let own = view.jobs().filter(|job| job.application == self.name);
+            let pinned = own.filter(|job| job.pinned);
+            pinned.map(|job| job.job_id.clone()).collect()
+        };
+        for job_id in self.pinned.difference(&pinned) {
+            self.leader.clean(job_id);
+        }
+        self.pinned = pinned;
+        self.leader.applications.announce_change();
+    }
+
+    /// Returns false if an application with the same name has been created meanwhile.
+    fn retire(&mut self) -> bool {
+        self.effects.run(Vec::new());
+        let mut drivers = self.leader.applications.drivers.lock();
+        let is_gone = self
+            .leader
+            .raft
+            .view()
+            .read()
+            .application(&self.name)
+            .is_none();
+        if is_gone {
+            drivers.remove(&self.name);
+        }
+        is_gone
+    }
+}
+
+/// See `Observation::borrowed`.
+fn borrowed_snapshots(leader: &Leadership, record: &v1::ApplicationRecord) -> Vec<String> {
+    let snapshots = record.snapshots.iter();
+    let deleting = snapshots.filter(|it| it.status() == v1::application_snapshot::Status::Deleting);
+    let borrowed = deleting.filter(|snapshot| {
+        let view = leader.raft.view().read();
+        let mut others = view.applications().filter(|it| it.name != record.name);
+        snapshot.standalone && others.any(|it| it.starts_from(&snapshot.path))
+    });
+    borrowed.map(|it| it.path.clone()).collect()
+}
+
+fn limits(leader: &Leadership) -> Limits {
+    let config = &leader.config.applications;
+    let ms = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
+    Limits {
+        rollback_window_ms: config.rollback_window_ms,
+        stop_timeout_ms: ms(config.stop_timeout_ms),
+        step_timeout_ms: ms(config.step_timeout_ms),
+    }
+}

@@ -1,0 +1,226 @@
+//! Runs the reconciler's effects as background tasks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use weir_application::reconcile::{Effect, Outcome};
+use weir_common::backoff::Backoff;
+
+use super::planning::site::plan_stored;
+use super::storage::{self, StorageError};
+use super::{Link, copy, prepare};
+use crate::cluster::leadership::Leadership;
+use crate::cluster::provisioning::{self, Reservation};
+use crate::job::driver::{Message, Reply};
+use crate::job::parallelism::Rescale;
+
+const RETRIES: Backoff = Backoff {
+    max: Duration::from_secs(10),
+    ..Backoff::CALLS
+};
+
+/// Why one try of an effect has not succeeded.
+#[derive(Debug)]
+pub(super) enum Setback {
+    Transient(String),
+    Final(String),
+}
+
+impl From<StorageError> for Setback {
+    fn from(error: StorageError) -> Self {
+        match error.is_transient() {
+            true => Self::Transient(error.to_string()),
+            false => Self::Final(error.to_string()),
+        }
+    }
+}
+
+impl From<tonic::Status> for Setback {
+    fn from(status: tonic::Status) -> Self {
+        match status.code() {
+            tonic::Code::Unavailable => Self::Transient(status.message().to_owned()),
+            _ => Self::Final(status.message().to_owned()),
+        }
+    }
+}
+
+/// The effects of one application that have been started and are still wanted.
+pub(super) struct Effects {
+    site: Arc<Site>,
+    started: Vec<(Effect, Arc<Mutex<Outcome>>, DropGuard)>,
+}
+
+struct Site {
+    leader: Arc<Leadership>,
+    name: String,
+    link: Arc<Link>,
+}
+
+impl Effects {
+    pub fn new(leader: Arc<Leadership>, name: String, link: Arc<Link>) -> Self {
+        Self {
+            site: Arc::new(Site { leader, name, link }),
+            started: Vec::new(),
+        }
+    }
+
+    pub fn outcomes(&self) -> Vec<(Effect, Outcome)> {
+        let started = self.started.iter();
+        let outcomes = started.map(|(effect, outcome, _)| (effect.clone(), outcome.lock().clone()));
+        outcomes.collect()
+    }
+
+    /// Starts the effects that are new, and abandons those that are not listed.
+    pub fn run(&mut self, wanted: Vec<Effect>) {
+        self.started.retain(|(effect, ..)| wanted.contains(effect));
+        for effect in wanted {
+            if self.started.iter().any(|(known, ..)| *known == effect) {
+                continue;
+            }
+            let outcome = Arc::new(Mutex::new(Outcome::Pending(String::new())));
+            let task = Arc::clone(&self.site).carry_out(effect.clone(), Arc::clone(&outcome));
+            let token = CancellationToken::new();
+            let guard = token.clone().drop_guard();
+            self.site.leader.spawn(async move {
+                token.run_until_cancelled(task).await;
+            });
+            self.started.push((effect, outcome, guard));
+        }
+        let mut outcomes = self.started.iter();
+        let cause = outcomes.find_map(|(_, outcome, _)| match &*outcome.lock() {
+            Outcome::Pending(cause) if !cause.is_empty() => Some(cause.clone()),
+            _ => None,
+        });
+        *self.site.link.waiting_for.lock() = cause.unwrap_or_default();
+    }
+}
+
+impl Site {
+    /// Retries until the effect has ended. The reconciler's timeouts abandon it.
+    async fn carry_out(self: Arc<Self>, effect: Effect, shared: Arc<Mutex<Outcome>>) {
+        let mut reservation = None;
+        let mut failures = 0u32;
+        let outcome = loop {
+            match self.try_once(&effect, &mut reservation).await {
+                Ok(outcome) => break outcome,
+                Err(Setback::Final(error)) => break Outcome::Failed(error),
+                Err(Setback::Transient(cause)) => {
+                    failures = failures.saturating_add(1);
+                    if failures.is_multiple_of(10) {
+                        tracing::warn!(application = %self.name, "retrying: {cause}");
+                    }
+                    *shared.lock() = Outcome::Pending(cause);
+                    tokio::time::sleep(RETRIES.delay_jittered(failures)).await;
+                }
+            }
+        };
+        *shared.lock() = outcome;
+        self.link.wake.notify_one();
+        if reservation.is_some() {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    async fn try_once(
+        &self,
+        effect: &Effect,
+        reservation: &mut Option<Reservation>,
+    ) -> Result<Outcome, Setback> {
+        let s3 = &self.leader.s3;
+        match effect {
+            Effect::Plan {
+                version, restore, ..
+            } => {
+                let planned = plan_stored(&self.leader, &self.name, *version, restore);
+                return Ok(Outcome::Planned(Box::pin(planned).await?));
+            }
+            Effect::Prepare {
+                version,
+                parallelism,
+                restore,
+                ..
+            } => {
+                let graph =
+                    prepare::graph(&self.leader, &self.name, *version, *parallelism, restore);
+                return Ok(Outcome::Prepared(Arc::new(graph.await?)));
+            }
+            Effect::Reserve {
+                slots, dedicated, ..
+            } => *reservation = Some(self.reserve(*slots as usize, *dedicated).await?),
+            Effect::Suspend { job_id } if !self.is_batch(job_id) => {
+                // Without a directory, the job stops at a checkpoint.
+                let stop = |reply| Message::Stop(String::new(), self.name.clone(), reply);
+                self.ask(job_id, stop).await?.map_err(Setback::Transient)?;
+            }
+            Effect::Cancel { job_id } | Effect::Suspend { job_id } => {
+                let answer = self.ask(job_id, Message::Cancel).await?;
+                answer.map_err(Setback::Transient)?;
+            }
+            Effect::Rescale {
+                job_id,
+                parallelism,
+                ..
+            } => {
+                let rescale = |reply| Message::Rescale(Rescale::whole(*parallelism), reply);
+                self.ask(job_id, rescale).await?.map_err(Setback::Final)?;
+            }
+            Effect::Savepoint { job_id, path } => {
+                // A directory is used for one try only.
+                let savepoint = |reply| Message::Savepoint(path.clone(), reply);
+                match self.ask(job_id, savepoint).await {
+                    Ok(Ok(_)) => {}
+                    Ok(Err(error)) | Err(Setback::Transient(error) | Setback::Final(error)) => {
+                        return Err(Setback::Final(error));
+                    }
+                }
+            }
+            Effect::Copy { from, to } => {
+                let copied = copy::to_savepoint(s3, from, to).await;
+                copied.map_err(StorageError::from)?;
+            }
+            Effect::Remove { path } => storage::remove(s3, path).await?,
+        }
+        Ok(Outcome::Done)
+    }
+
+    /// Such a job has no checkpoint to stop at.
+    fn is_batch(&self, job_id: &str) -> bool {
+        let job = self.leader.raft.view().read().job(job_id);
+        job.is_some_and(|job| job.graph.as_ref().is_some_and(crate::job::hosted::is_batch))
+    }
+
+    async fn reserve(&self, slots: usize, is_dedicated: bool) -> Result<Reservation, Setback> {
+        let leader = &self.leader;
+        let reserved = async {
+            let reservation = provisioning::reserve(leader, &self.name, is_dedicated, slots)?;
+            reservation.ready().await.map(|()| reservation)
+        };
+        // A new leader has not heard from all task managers yet.
+        let is_new = leader.monotonic_ms() < leader.limits.restarting_timeout_ms;
+        reserved.await.map_err(|error| match is_new {
+            true => Setback::Transient(error.to_string()),
+            false => Setback::Final(error.to_string()),
+        })
+    }
+
+    /// The inner result is the job's answer.
+    async fn ask<T>(
+        &self,
+        job_id: &str,
+        message: impl FnOnce(Reply<T>) -> Message,
+    ) -> Result<Result<T, String>, Setback> {
+        let unavailable = || Setback::Transient("the job is not available".to_owned());
+        let job = self.leader.job(job_id).ok_or_else(unavailable)?;
+        let (reply, answer) = oneshot::channel();
+        let message = message(reply);
+        if !matches!(message, Message::Cancel(_)) {
+            job.attached().await;
+        }
+        let sent = job.send(message).await;
+        sent.map_err(|error| Setback::Transient(error.to_string()))?;
+        answer.await.map_err(|_| unavailable())
+    }
+}

@@ -1,0 +1,101 @@
+//! Runs applications: one task per application calls the pure reconciler and carries out its
+//! decisions. Everything here is rebuilt from the log by the next leader.
+
+mod allowances;
+pub mod autoscaling;
+mod copy;
+mod driver;
+mod effects;
+pub mod planning;
+mod prepare;
+mod refusal;
+mod requests;
+pub mod storage;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use weir_application::reconcile::RecordExt as _;
+use weir_proto::v1;
+
+pub use allowances::inherit_allowances;
+pub use refusal::{RequestError, check_snapshot_name, refused, with_reason};
+pub use requests::{Artifacts, isolate, request, submit};
+
+use crate::cluster::leadership::Leadership;
+use crate::raft::meta::MetaState;
+
+/// Finds applications whose creation took effect after its proposer had given up.
+const ADOPT_EVERY: Duration = Duration::from_secs(1);
+
+/// The tasks that drive applications in one term of leadership.
+#[derive(Default)]
+pub struct Applications {
+    drivers: Mutex<HashMap<String, Arc<Link>>>,
+    changes: watch::Sender<u64>,
+}
+
+/// What the task of an application shares with others.
+#[derive(Default)]
+struct Link {
+    wake: Notify,
+    waiting_for: Mutex<String>,
+}
+
+impl Applications {
+    /// Changes whenever the record of any application does.
+    pub fn changes(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
+    }
+
+    /// What holds up the application's operation, such as a storage error. Empty if unknown.
+    pub fn waiting_for(&self, name: &str) -> String {
+        let link = self.drivers.lock().get(name).cloned();
+        link.map_or_else(String::new, |link| link.waiting_for.lock().clone())
+    }
+
+    /// Lets the application's task look at its record and its job.
+    pub fn wake(&self, name: &str) {
+        if let Some(link) = self.drivers.lock().get(name) {
+            link.wake.notify_one();
+        }
+    }
+
+    fn announce_change(&self) {
+        self.changes.send_modify(|count| *count += 1);
+    }
+}
+
+/// Drives all applications until the leadership ends.
+pub async fn run(leader: Arc<Leadership>) {
+    loop {
+        let names: Vec<String> = {
+            let view = leader.raft.view().read();
+            view.application_records()
+                .map(|it| it.name.clone())
+                .collect()
+        };
+        for name in &names {
+            ensure_driver(&leader, name);
+        }
+        tokio::time::sleep(ADOPT_EVERY).await;
+    }
+}
+
+fn ensure_driver(leader: &Arc<Leadership>, name: &str) {
+    let mut drivers = leader.applications.drivers.lock();
+    if !drivers.contains_key(name) {
+        let link = Arc::new(Link::default());
+        drivers.insert(name.to_owned(), Arc::clone(&link));
+        leader.spawn(driver::run(Arc::clone(leader), name.to_owned(), link));
+    }
+}
+
+/// Whether the job belongs to an application that has task managers of its own.
+pub fn is_dedicated(view: &MetaState, job: &v1::JobRecord) -> bool {
+    let record = view.application(&job.application);
+    record.is_some_and(|record| record.is_dedicated())
+}

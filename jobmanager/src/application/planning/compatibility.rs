@@ -1,0 +1,339 @@
+//! Checks that a plan can take over an application's state, without touching the running job.
+
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use tonic::Status;
+use weir_application::reconcile::{RecordExt, VersionExt as _};
+use weir_layout::fit::WAY_TO_DROP;
+use weir_layout::{Verdict, describe, fates, fit, hosted};
+use weir_proto::v1;
+use weir_proto::v1::restore::Kind;
+use weir_snapshot::{ManifestError, SnapshotError};
+use weir_sql::guarantee::exactly_once_sinks;
+
+use super::settings::IGNORE_UNCLAIMED;
+use crate::application::check_snapshot_name;
+use crate::application::{RequestError, storage, with_reason};
+use crate::cluster::leadership::Leadership;
+use crate::job::job_paths;
+
+/// Shorter than the time for which clients wait for a deployment.
+const READ_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The state that a new job would start from.
+pub struct State {
+    /// Empty for a savepoint of Flink.
+    manifest: v1::Manifest,
+    /// The path, if Flink wrote the state.
+    pub flink_savepoint: Option<String>,
+    /// Such as "snapshot 'monday'".
+    pub origin: String,
+    /// An earlier request has allowed the current version to drop parts of it.
+    pub may_drop: bool,
+}
+
+/// Why a plan cannot start from a state: one line per operator.
+#[derive(Debug)]
+pub struct Incompatible(String);
+
+impl State {
+    /// `None` if the job would start without state. `record` is absent for a new application.
+    pub async fn find(
+        leader: &Leadership,
+        record: Option<&v1::ApplicationRecord>,
+        restore: &v1::Restore,
+    ) -> Result<Option<Self>, Status> {
+        check_restore(restore)?;
+        let record = match (restore.kind(), record) {
+            (Kind::Savepoint, _) => {
+                job_paths::check_snapshot(leader, &restore.source).await?;
+                let origin = format!("savepoint {}", restore.source);
+                return Self::read(leader, &restore.source, origin, false)
+                    .await
+                    .map(Some);
+            }
+            (Kind::StandaloneSnapshot, _) => {
+                let origin = format!("snapshot '{}'", restore.source);
+                let state = Self::read(leader, &restore.resolved_path, origin, false);
+                return state.await.map(Some);
+            }
+            (Kind::Snapshot, None) => {
+                let status = Status::not_found(format!(
+                    "snapshot '{}' not found, because the application is new; to start from \
+                     another application's snapshot, pass its path with --from-savepoint",
+                    restore.source
+                ));
+                return Err(with_reason(status, "no-snapshot"));
+            }
+            (Kind::None, _) | (_, None) => return Ok(None),
+            (_, Some(record)) => record,
+        };
+        let job = leader.raft.view().read().job(&record.state().job_id);
+        let point = record.restore_point(restore, job.as_deref());
+        let point = point.map_err(RequestError::from)?;
+        let is_running = (job.as_ref()).is_some_and(|job| job.state() == v1::JobState::Running);
+        let is_live = record.state().job_active && (is_running || point.is_some());
+        let planned = record.target_version().filter(|it| it.is_planned());
+        let running = planned.or(record.current_version());
+        if let Some(version) = running.filter(|_| is_live && is_latest(restore)) {
+            let running = job.as_ref().and_then(|job| job.graph.clone());
+            let graph = match running.filter(|_| version.number == record.state().version) {
+                Some(graph) => graph,
+                None => storage::load_plan(&leader.s3, record, version).await?,
+            };
+            let assumed = Self::of_job(&graph, version.number)?;
+            // Only a snapshot tells which of Flink's operators have state.
+            let needs_snapshot = graph.hosted.is_some() && version.number == record.state().version;
+            let Some(point) = point.filter(|_| needs_snapshot) else {
+                return Ok(Some(assumed));
+            };
+            let (origin, may_drop) = (assumed.origin.clone(), point.allow_non_restored_state);
+            let read = Self::read(leader, &point.path, origin, may_drop).await;
+            // The running job may have replaced the checkpoint meanwhile.
+            return Ok(Some(read.unwrap_or(assumed)));
+        }
+        let Some(point) = point else {
+            return Ok(None);
+        };
+        let origin = match (restore.kind(), point.version) {
+            (Kind::Snapshot, _) => format!("snapshot '{}'", restore.source),
+            (_, 0) => format!("savepoint {}", point.path),
+            (_, version) => format!("the state of version {version}"),
+        };
+        let state = Self::read(leader, &point.path, origin, point.allow_non_restored_state);
+        state.await.map(Some)
+    }
+
+    async fn read(
+        leader: &Leadership,
+        path: &str,
+        origin: String,
+        may_drop: bool,
+    ) -> Result<Self, Status> {
+        let located = tokio::time::timeout(READ_TIMEOUT, weir_snapshot::locate(path, &leader.s3));
+        let cause = match located.await {
+            Ok(Ok(located)) => {
+                return Ok(Self {
+                    manifest: located.manifest,
+                    flink_savepoint: None,
+                    origin,
+                    may_drop,
+                });
+            }
+            Ok(Err(SnapshotError::Manifest {
+                source: ManifestError::Flink,
+                ..
+            })) => {
+                return Ok(Self {
+                    manifest: v1::Manifest::default(),
+                    flink_savepoint: Some(path.to_owned()),
+                    origin,
+                    may_drop,
+                });
+            }
+            Ok(Err(error @ (SnapshotError::Store { .. } | SnapshotError::Timeout { .. }))) => {
+                error.to_string()
+            }
+            Ok(Err(error)) => {
+                return Err(Status::failed_precondition(format!(
+                    "cannot start from {origin}: {error}; choose other state with --from-snapshot, \
+                     --from-savepoint or --no-state"
+                )));
+            }
+            Err(_) => format!("timed out after {} s", READ_TIMEOUT.as_secs()),
+        };
+        Err(Status::unavailable(format!(
+            "cannot read {origin}: {cause}"
+        )))
+    }
+
+    /// The manifest that a savepoint of the job would have. Every operator that can have state
+    /// counts as having some, because it may get some before the job stops.
+    fn of_job(graph: &v1::JobGraph, version: u64) -> Result<Self, Status> {
+        let descriptions = describe(graph).map_err(|error| {
+            Status::internal(format!("cannot describe version {version}: {error}"))
+        })?;
+        let transactional = exactly_once_sinks(graph);
+        let has_state = |operator: &&v1::Operator| match &operator.kind {
+            Some(v1::operator::Kind::Source(_)) => true,
+            Some(v1::operator::Kind::Hosted(it)) => it.keyed || it.source,
+            Some(v1::operator::Kind::Sink(sink)) => transactional.contains(&sink.table.as_str()),
+            _ => (descriptions.iter())
+                .any(|it| it.operator_uid == operator.uid && !it.tables.is_empty()),
+        };
+        let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let operators = operators.filter(has_state).map(placeholder_state);
+        let manifest = v1::Manifest {
+            job_name: graph.name.clone(),
+            job_id: format!("version {version}"),
+            max_parallelism: graph.max_parallelism,
+            flink_version: graph
+                .hosted
+                .iter()
+                .map(|it| it.flink_version.as_str())
+                .collect(),
+            operators: operators.collect(),
+            descriptions,
+            ..Default::default()
+        };
+        Ok(Self {
+            manifest,
+            flink_savepoint: None,
+            origin: format!("the state of version {version}"),
+            may_drop: false,
+        })
+    }
+
+    pub fn key_groups(&self) -> Option<u32> {
+        Some(self.manifest.max_parallelism).filter(|it| *it > 0)
+    }
+
+    /// The effects of starting without this state.
+    pub fn discarded(&self) -> Vec<v1::StateEffect> {
+        let nothing = v1::JobGraph::default();
+        let mut effects = effects(&nothing, Some(self)).unwrap_or_default();
+        for effect in &mut effects {
+            "the job starts without state".clone_into(&mut effect.reason);
+        }
+        effects
+    }
+
+    pub fn check(&self, graph: &v1::JobGraph, restore: &v1::Restore) -> Result<(), Incompatible> {
+        if self.flink_savepoint.is_some() {
+            // Its operators are checked in the JVM.
+            return match graph.hosted.as_ref().is_some_and(|it| !it.batch) {
+                true => Ok(()),
+                false => Err(Incompatible(ManifestError::Flink.to_string())),
+            };
+        }
+        let may_drop = self.may_drop || restore.allow_non_restored_state;
+        let mut graph = graph.clone();
+        hosted::adopt(&mut graph, &self.manifest);
+        let fitted = fit(&graph, self.manifest.clone(), may_drop);
+        fitted.map(drop).map_err(Incompatible)
+    }
+}
+
+fn placeholder_state(operator: &v1::Operator) -> v1::OperatorSnapshot {
+    let hosted = match &operator.kind {
+        Some(v1::operator::Kind::Hosted(hosted)) => Some(hosted),
+        _ => None,
+    };
+    v1::OperatorSnapshot {
+        operator_uid: operator.uid.clone(),
+        operator_name: operator.name.clone(),
+        keyed: hosted.is_none_or(|it| it.keyed).then(|| v1::KeyedState {
+            files: vec![v1::FileRef::default()],
+            ..Default::default()
+        }),
+        hosted_state: hosted.map(|_| v1::FileRef::default()),
+        ..Default::default()
+    }
+}
+
+impl Incompatible {
+    /// An indented line for each operator, then the remedy that `weir app COMMAND` offers.
+    pub fn explain(&self, command: &str) -> String {
+        let remedy = match self.0.contains(WAY_TO_DROP) {
+            true => {
+                format!("to drop this state, run `weir app {command} --allow-non-restored-state`")
+            }
+            false => format!("to start without any state, run `weir app {command} --no-state`"),
+        };
+        format!("{}\n{remedy}", self.reasons())
+    }
+
+    /// An indented line for each operator.
+    pub fn reasons(&self) -> String {
+        let reasons = in_application_terms(&self.0.replace(&format!("; {WAY_TO_DROP}"), ""));
+        Vec::from_iter(reasons.lines().map(|line| format!("  {line}"))).join("\n")
+    }
+}
+
+/// The refusal of a version that cannot take over the state.
+pub fn incompatible(message: String) -> Status {
+    with_reason(Status::failed_precondition(message), "incompatible-state")
+}
+
+/// What becomes of each operator's state.
+pub fn effects(
+    graph: &v1::JobGraph,
+    state: Option<&State>,
+) -> Result<Vec<v1::StateEffect>, Status> {
+    if state.is_some_and(|it| it.flink_savepoint.is_some()) {
+        let effect = graph.hosted.as_ref().map(|_| v1::StateEffect {
+            operator: "all operators".to_owned(),
+            action: "migrate".to_owned(),
+            reason: "Flink's savepoint is imported by operator ID".to_owned(),
+        });
+        return Ok(Vec::from_iter(effect));
+    }
+    let empty = v1::Manifest::default();
+    let fates = fates(graph, state.map_or(&empty, |it| &it.manifest));
+    let effect = |fate: weir_layout::Fate| v1::StateEffect {
+        operator: fate.operator_name,
+        action: match fate.verdict {
+            Verdict::Keep => "keep",
+            Verdict::Migrate => "migrate",
+            Verdict::Drop => "drop",
+            Verdict::Rebuild => "rebuild",
+        }
+        .to_owned(),
+        reason: in_application_terms(&fate.reason),
+    };
+    Ok(fates
+        .map_err(Status::internal)?
+        .into_iter()
+        .map(effect)
+        .collect())
+}
+
+/// Adds what the plan's own settings allow.
+pub fn with_settings(mut restore: v1::Restore, graph: &v1::JobGraph) -> v1::Restore {
+    let setting = graph.options.get(IGNORE_UNCLAIMED);
+    restore.allow_non_restored_state |= setting.is_some_and(|it| it == "true");
+    restore
+}
+
+pub fn is_latest(restore: &v1::Restore) -> bool {
+    matches!(restore.kind(), Kind::Unspecified | Kind::Latest)
+}
+
+/// The checks are worded for `weir run` with a snapshot, but the state may be that of a running job.
+fn in_application_terms(text: &str) -> String {
+    const REWORDED: [(&str, &str); 7] = [
+        (
+            "; start without this snapshot, or use the query that created it",
+            "",
+        ),
+        ("the snapshot has no state of it", "it has no state yet"),
+        ("the snapshot has state of", "there is state of"),
+        ("the snapshot was taken with", "the state has"),
+        ("the state in the snapshot", "the state"),
+        (" since the snapshot", ""),
+        ("the snapshot", "the state"),
+    ];
+    let mut text = text.to_owned();
+    for change in ["sources", "expressions", "filters", "functions"] {
+        let key = format!("execution.state-recovery.allow-changed-{change}");
+        let advice = format!("add `{key}: true` under `settings:`");
+        text = text.replace(&format!("set '{key}' = 'true'"), &advice);
+    }
+    (REWORDED.iter()).fold(text, |text, (old, new)| text.replace(old, new))
+}
+
+pub fn check_restore(restore: &v1::Restore) -> Result<(), Status> {
+    let problem = match (Kind::try_from(restore.kind), restore.source.is_empty()) {
+        (Err(_), _) => "restore.kind: unknown value",
+        (Ok(Kind::Snapshot | Kind::StandaloneSnapshot), _) => {
+            return check_snapshot_name(&restore.source);
+        }
+        (Ok(Kind::Savepoint), true) => "restore.source: the savepoint's path is missing",
+        (Ok(Kind::Savepoint), false) | (Ok(_), true) => return Ok(()),
+        (Ok(_), false) => "restore.source: requires KIND_SNAPSHOT or KIND_SAVEPOINT",
+    };
+    Err(Status::invalid_argument(problem))
+}

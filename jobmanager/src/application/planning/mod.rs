@@ -1,0 +1,11 @@
+//! Turns an application's code into a planned version, and checks that it can take over the state.
+
+pub mod candidate;
+mod code;
+pub mod compatibility;
+pub mod kept_plan;
+mod program;
+pub mod settings;
+pub mod site;
+pub mod source;
+pub mod transfer;

@@ -1,0 +1,139 @@
+//! Plans a version's code, in a deployment or when the version first runs.
+
+use std::sync::Arc;
+
+use tonic::Status;
+use weir_application::reconcile::{PlannedVersion, RecordExt as _, Refusal};
+use weir_proto::v1;
+
+use super::candidate::{Candidate, Latest, Planned};
+use super::code::{self, Code};
+use super::compatibility::State;
+use super::kept_plan::{self, Verdict};
+use super::program::ProgramCandidate;
+use super::source::Source;
+use crate::application::refused;
+use crate::application::with_reason;
+use crate::cluster::leadership::Leadership;
+use crate::job::programs::Uploads;
+
+/// Where a version is planned.
+pub struct Site<'a> {
+    pub leader: &'a Arc<Leadership>,
+    /// `None` for a new application.
+    pub record: Option<&'a v1::ApplicationRecord>,
+    /// Holds the files of a Flink program while its main() runs. A native script does not need it.
+    pub uploads: Result<Uploads, Status>,
+}
+
+impl<'a> Site<'a> {
+    pub fn uploads(&self) -> Result<&Uploads, Status> {
+        self.uploads.as_ref().map_err(Status::clone)
+    }
+
+    pub fn version(
+        &self,
+        number: u64,
+    ) -> Result<(&'a v1::ApplicationRecord, &'a v1::ApplicationVersion), Status> {
+        let found = self.record.and_then(|it| Some((it, it.version(number)?)));
+        found.ok_or_else(|| refused(Refusal::NoVersion(number)))
+    }
+
+    /// For a deployment that reuses the code of `latest`. A Flink program has its own rule.
+    pub async fn keep_plan(
+        &self,
+        spec: &v1::ApplicationSpec,
+        source: &Source,
+        state: Option<&State>,
+        latest: &Latest<'_>,
+    ) -> Result<Verdict, Status> {
+        let (Some(script), None) = (&source.script, &latest.plan.hosted) else {
+            return Ok(Verdict::Current);
+        };
+        let candidate = Candidate {
+            leader: self.leader,
+            spec,
+            script,
+            python: &source.python,
+            key_groups: state.and_then(State::key_groups),
+        };
+        kept_plan::decide(&candidate, latest).await
+    }
+
+    /// Plans the code for the given state, and compares the plan with that of `latest`.
+    pub async fn plan(
+        &self,
+        spec: &v1::ApplicationSpec,
+        source: &Source,
+        (restore, state): (&v1::Restore, Option<&State>),
+        latest: Option<&Latest<'_>>,
+    ) -> Result<Planned, Status> {
+        source.require_code(&spec.name)?;
+        let (code, warning) = code::resolve(self, spec, source)
+            .await
+            .map_err(as_bad_code)?;
+        let planned = match &code {
+            Code::Script(script) => {
+                let candidate = Candidate {
+                    leader: self.leader,
+                    spec,
+                    script,
+                    python: &source.python,
+                    key_groups: state.and_then(State::key_groups),
+                };
+                candidate.plan(latest).await
+            }
+            Code::Program(code) => {
+                let candidate = ProgramCandidate {
+                    site: self,
+                    spec,
+                    code,
+                    restore,
+                    state,
+                };
+                candidate.plan(latest).await
+            }
+        };
+        let mut planned = planned.map_err(as_bad_code)?;
+        planned.plan.warnings.splice(..0, warning);
+        Ok(planned)
+    }
+}
+
+fn as_bad_code(status: Status) -> Status {
+    match status.code() {
+        tonic::Code::InvalidArgument => with_reason(status, "invalid-code"),
+        _ => status,
+    }
+}
+
+/// Plans a version that was stored without a plan. Safe to repeat: files are named by their hashes.
+pub async fn plan_stored(
+    leader: &Arc<Leadership>,
+    name: &str,
+    number: u64,
+    restore: &v1::Restore,
+) -> Result<PlannedVersion, Status> {
+    let record = leader.raft.view().read().application(name);
+    let record = record.as_deref();
+    let found = record.and_then(|it| Some((it, it.version(number)?)));
+    let (stored, version) = found.ok_or_else(|| refused(Refusal::NoVersion(number)))?;
+    let directory = stored.directory_of(version);
+    let site = Site {
+        leader,
+        record,
+        uploads: Ok(Uploads::in_version(leader, &directory)?),
+    };
+    let source = Source::of_version(leader, stored, version).await?;
+    let state = State::find(leader, record, restore).await?;
+    let current = Latest::load(leader, record, stored.current_version()).await?;
+    let spec = version.spec.clone().unwrap_or_default();
+    let start = (restore, state.as_ref());
+    let planned = site.plan(&spec, &source, start, current.as_ref()).await?;
+    for warning in &planned.plan.warnings {
+        tracing::warn!(application = name, "version {number}: {warning}");
+    }
+    let (summary, artifacts) = planned.into_parts(current.as_ref());
+    artifacts.store(leader, &directory).await?;
+    Ok(summary)
+}

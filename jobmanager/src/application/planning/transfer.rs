@@ -1,0 +1,140 @@
+//! Reads code from S3, and adds files to a caller's uploads.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use md5::Md5;
+use sha2::{Digest as _, Sha256};
+use tonic::Status;
+use weir_common::config::S3Config;
+use weir_proto::v1;
+use weir_snapshot::{SnapshotError, Store};
+
+use crate::application::{storage, with_reason};
+use crate::job::programs::Uploads;
+
+const S3_SCHEMES: [&str; 3] = ["s3://", "s3a://", "s3p://"];
+/// For a script, or an object's size.
+const READ_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// An object of S3 that exists.
+pub struct Object<'a> {
+    url: &'a str,
+    directory: Store,
+    pub size_bytes: u64,
+}
+
+impl<'a> Object<'a> {
+    /// An empty `version_id` means the latest version.
+    pub async fn open(s3: &S3Config, url: &'a str, version_id: &str) -> Result<Self, Status> {
+        let Some(path) = s3_path(url) else {
+            return Err(invalid(
+                "the code is empty; a client must send its content unless it is at an s3:// URL",
+            ));
+        };
+        let parts = path.rsplit_once('/').filter(|(_, file)| !file.is_empty());
+        let Some((directory, file)) = parts else {
+            return Err(invalid(format!(
+                "'{url}' names no object; expected s3://BUCKET/KEY"
+            )));
+        };
+        let directory = Store::open(&format!("s3://{directory}"), s3).map_err(unreadable)?;
+        let directory = directory.at_version(version_id);
+        let Some(object) = in_time(url, directory.head(file)).await? else {
+            return Err(invalid(match version_id {
+                "" => format!("{url} does not exist"),
+                _ => format!("version '{version_id}' of {url} does not exist"),
+            }));
+        };
+        Ok(Self {
+            url,
+            directory,
+            size_bytes: object.size_bytes,
+        })
+    }
+
+    pub async fn content(&self) -> Result<Bytes, Status> {
+        in_time(self.url, self.directory.get(file_name(self.url))).await
+    }
+
+    /// Also returns the MD5. Reads the object twice, because its SHA-256 becomes its name.
+    pub async fn upload(&self, uploads: &Uploads) -> Result<(v1::Artifact, String), Status> {
+        Uploads::check_size(self.url, self.size_bytes)?;
+        let name = file_name(self.url);
+        let read = || self.directory.read_from(name, 0);
+        let (mut sha256, mut md5) = (Sha256::new(), <Md5 as md5::Digest>::new());
+        let mut chunks = read().await.map_err(unreadable)?;
+        while let Some(chunk) = chunks.try_next().await.map_err(unreadable)? {
+            sha256.update(&chunk);
+            md5::Digest::update(&mut md5, &chunk);
+        }
+        let artifact = v1::Artifact {
+            name: name.to_owned(),
+            sha256: hex::encode(sha256.finalize()),
+            size_bytes: self.size_bytes,
+            content: Vec::new(),
+        };
+        let chunks = read().await.map_err(unreadable)?;
+        let chunks = chunks.map_err(unreadable).boxed();
+        uploads.receive(&artifact, chunks).await?;
+        Ok((artifact, hex::encode(md5::Digest::finalize(md5))))
+    }
+}
+
+/// Adds content to the uploads.
+pub async fn keep(uploads: &Uploads, name: &str, content: Bytes) -> Result<v1::Artifact, Status> {
+    let artifact = describe(name, &content);
+    uploads
+        .receive(&artifact, stream::iter([Ok(content)]))
+        .await?;
+    Ok(artifact)
+}
+
+pub fn describe(name: &str, content: &[u8]) -> v1::Artifact {
+    v1::Artifact {
+        name: name.to_owned(),
+        sha256: storage::sha256(content),
+        size_bytes: content.len() as u64,
+        content: Vec::new(),
+    }
+}
+
+pub fn md5_of(content: &[u8]) -> String {
+    hex::encode(<Md5 as md5::Digest>::digest(content))
+}
+
+async fn in_time<T>(
+    url: &str,
+    read: impl Future<Output = Result<T, SnapshotError>>,
+) -> Result<T, Status> {
+    match tokio::time::timeout(READ_TIMEOUT, read).await {
+        Ok(read) => read.map_err(unreadable),
+        Err(_) => Err(Status::unavailable(format!(
+            "code: cannot read {url}: timed out after {} s",
+            READ_TIMEOUT.as_secs()
+        ))),
+    }
+}
+
+pub fn s3_path(url: &str) -> Option<&str> {
+    S3_SCHEMES.iter().find_map(|it| url.strip_prefix(it))
+}
+
+pub fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+fn unreadable(error: SnapshotError) -> Status {
+    match error {
+        SnapshotError::Store { .. } | SnapshotError::Timeout { .. } => {
+            Status::unavailable(format!("code: {error}"))
+        }
+        _ => invalid(error),
+    }
+}
+
+pub fn invalid(reason: impl std::fmt::Display) -> Status {
+    let status = Status::invalid_argument(format!("code: {reason}"));
+    with_reason(status, "invalid-code")
+}

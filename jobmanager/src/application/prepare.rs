@@ -1,0 +1,124 @@
+//! Turns a stored plan into the graph of a job, and checks that it can restore the state.
+
+use std::sync::Arc;
+
+use weir_application::reconcile::{RecordExt as _, layout};
+use weir_proto::v1;
+
+use super::effects::Setback;
+use super::storage::{self, StorageError};
+use crate::cluster::leadership::Leadership;
+use crate::job::hosted;
+use crate::job::parallelism::Rescale;
+use crate::raft::meta::version::required_by_graph;
+
+type Records = (
+    Option<Arc<v1::ApplicationRecord>>,
+    Option<Arc<v1::JobRecord>>,
+);
+
+/// An application and its current or last job, from the same log index.
+pub(super) fn read(leader: &Leadership, name: &str) -> Records {
+    let view = leader.raft.view().read();
+    let record = view.application(name);
+    let job = record.as_ref().and_then(|it| view.job(&it.state().job_id));
+    (record, job)
+}
+
+pub(super) async fn graph(
+    leader: &Leadership,
+    name: &str,
+    number: u64,
+    parallelism: u32,
+    restore: &v1::Restore,
+) -> Result<v1::JobGraph, Setback> {
+    let missing = || Setback::Final(format!("version {number} not found"));
+    let record = read(leader, name).0.ok_or_else(missing)?;
+    let version = record.version(number).ok_or_else(missing)?;
+    let mut graph = storage::load_plan(&leader.s3, &record, version).await?;
+    let supported = leader
+        .raft
+        .view()
+        .read()
+        .require_version(required_by_graph(&graph));
+    supported.map_err(|error| Setback::Final(error.to_string()))?;
+    if parallelism != version.parallelism {
+        graph = Rescale::whole(parallelism)
+            .applied(&graph)
+            .map_err(|error| {
+                Setback::Final(format!(
+                    "cannot run with parallelism {parallelism}: {error}"
+                ))
+            })?;
+    }
+    let directory = &record.state().directory;
+    if let Some(environment) = &mut graph.python {
+        environment.location = layout::versions(directory);
+    }
+    if let Some(program) = &mut graph.hosted {
+        program.location = layout::versions(directory);
+    }
+    if !hosted::is_batch(&graph) {
+        let checkpoint = graph.checkpoint.get_or_insert_default();
+        checkpoint.directory = layout::checkpoints(directory);
+        checkpoint.savepoint_directory = layout::snapshots(directory);
+        // With this, a cancellation first completes the commit of the last checkpoint.
+        checkpoint.set_retention(v1::CheckpointRetention::OnCancellation);
+    }
+    super::inherit_allowances(leader, &record, number, restore, &mut graph).await?;
+    check_state(leader, name, &mut graph, restore).await?;
+    Ok(graph)
+}
+
+/// Reads only the manifest. Task managers verify the files that they load. Adapts the graph of a
+/// Flink program to the state.
+async fn check_state(
+    leader: &Leadership,
+    name: &str,
+    graph: &mut v1::JobGraph,
+    restore: &v1::Restore,
+) -> Result<(), Setback> {
+    let Some(point) = restore_point(leader, name, restore)? else {
+        return Ok(());
+    };
+    let refused = |why: String| Setback::Final(format!("cannot start from {}: {why}", point.path));
+    if let Some(program) = &mut graph.hosted {
+        let id = weir_snapshot::flink::checkpoint_id(&point.path, &leader.s3).await;
+        if let Some(checkpoint_id) = id.map_err(StorageError::from)? {
+            let savepoint = v1::FlinkSavepoint {
+                path: point.path.clone(),
+                checkpoint_id,
+                allow_non_restored_state: point.allow_non_restored_state,
+            };
+            hosted::start_from(program, savepoint);
+            return Ok(());
+        }
+    }
+    let located = match weir_snapshot::locate(&point.path, &leader.s3).await {
+        Ok(located) => located,
+        Err(error) => {
+            let error = StorageError::from(error);
+            // The running job may have replaced the checkpoint meanwhile.
+            let has_moved = restore_point(leader, name, restore)?.as_ref() != Some(&point);
+            return Err(match has_moved || error.is_transient() {
+                true => Setback::Transient(error.to_string()),
+                false => refused(error.to_string()),
+            });
+        }
+    };
+    weir_layout::hosted::adopt(graph, &located.manifest);
+    let fitted = weir_layout::fit(graph, located.manifest, point.allow_non_restored_state);
+    fitted.map(drop).map_err(refused)
+}
+
+fn restore_point(
+    leader: &Leadership,
+    name: &str,
+    restore: &v1::Restore,
+) -> Result<Option<v1::RestorePoint>, Setback> {
+    let (Some(record), job) = read(leader, name) else {
+        return Ok(None);
+    };
+    let point = record.restore_point(restore, job.as_deref());
+    point.map_err(|refusal| Setback::Final(refusal.to_string()))
+}

@@ -1,0 +1,130 @@
+//! The entry point for changes to applications: a request becomes an operation in the log.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use weir_application::reconcile::{self, Accepted, Command, RecordExt as _, Refusal, Request};
+use weir_application::spec::check_name;
+use weir_proto::v1;
+use weir_proto::v1::meta_command::Command as MetaCommand;
+
+use super::RequestError;
+use super::storage::{self, StorageError, StoredFiles};
+use crate::cluster::leadership::Leadership;
+use crate::raft::ProposeError;
+use crate::raft::meta::version::CLUSTER_VERSION_2;
+
+/// How often a request is retried when the record changes under it.
+const CONFLICTS_MAX: u32 = 50;
+
+/// The files of a version: its code, its plan and the artifacts that the plan refers to.
+#[derive(Default)]
+pub struct Artifacts {
+    pub files: Vec<Bytes>,
+    pub stored: StoredFiles,
+}
+
+impl Artifacts {
+    pub async fn store(&self, leader: &Leadership, url: &str) -> Result<(), StorageError> {
+        storage::store_files(&leader.s3, url, &self.files).await?;
+        self.stored.copy_to(&leader.s3, url).await
+    }
+}
+
+/// The operation that fulfills a request. `None` if there is nothing to do.
+type Answer = Result<Option<v1::ApplicationOperation>, RequestError>;
+
+/// Returns once the operation is in the log.
+pub async fn request(leader: &Arc<Leadership>, name: &str, request: Request) -> Answer {
+    Ok(submit(leader, name, request, None).await?.operation)
+}
+
+/// Like [`request`]. A deployment with a new version needs its artifacts.
+pub async fn submit(
+    leader: &Arc<Leadership>,
+    name: &str,
+    request: Request,
+    artifacts: Option<Artifacts>,
+) -> Result<Accepted, RequestError> {
+    leader
+        .raft
+        .view()
+        .read()
+        .require_version(CLUSTER_VERSION_2)?;
+    // A request that changes nothing is answered from the local state, which must be current.
+    leader.raft.read_barrier().await?;
+    let mut stored = None;
+    for _ in 0..CONFLICTS_MAX {
+        let record = leader.raft.view().read().application(name);
+        let record = match (record, &artifacts) {
+            (Some(record), _) => record,
+            (None, None) => return Err(Refusal::NoApplication(name.to_owned()).into()),
+            (None, Some(_)) => Arc::new(blank(leader, name)?),
+        };
+        let mut accepted = reconcile::accept(&record, &request, leader.clock.now_ms())?;
+        let Some(change) = accepted.change.take() else {
+            return Ok(accepted);
+        };
+        let conflict = leader.raft.view().read().snapshot_conflict(&change);
+        if let Some(snapshot) = conflict {
+            return Err(Refusal::SnapshotExists(snapshot.to_owned()).into());
+        }
+        let directory = &record.state().directory;
+        if let Some((version, artifacts)) = change.versions.last().zip(artifacts.as_ref()) {
+            let url = record.directory_of(version);
+            if stored.as_ref() != Some(&url) {
+                artifacts.store(leader, &url).await?;
+                stored = Some(url);
+            }
+        }
+        let command = MetaCommand::ChangeApplication(v1::ChangeApplicationCommand {
+            change: Some(change),
+            ..Default::default()
+        });
+        match leader.propose(command).await {
+            Ok(_) => {
+                super::ensure_driver(leader, name);
+                leader.applications.wake(name);
+                leader.applications.announce_change();
+                return Ok(accepted);
+            }
+            Err(error @ ProposeError::Unknown(_)) => return Err(error.into()),
+            Err(error) => {
+                if record.revision == 0 {
+                    // No record will ever refer to this directory.
+                    let _ = storage::remove(&leader.s3, directory).await;
+                }
+                if !matches!(error, ProposeError::Refused(_)) {
+                    return Err(error.into());
+                }
+            }
+        }
+    }
+    Err(Refusal::Busy(name.to_owned()).into())
+}
+
+/// Gives an application task managers of its own from now on.
+pub async fn isolate(leader: &Arc<Leadership>, name: &str, reason: String) -> Answer {
+    let isolation = Request {
+        request_id: String::new(),
+        requested_by: "provisioner".to_owned(),
+        reason,
+        precondition: None,
+        command: Command::Isolate,
+    };
+    request(leader, name, isolation).await
+}
+
+/// The record of an application that does not exist yet.
+fn blank(leader: &Leadership, name: &str) -> Result<v1::ApplicationRecord, RequestError> {
+    check_name(name).map_err(|error| Refusal::Invalid(format!("name: {error}")))?;
+    let (root, id) = (storage::root(leader)?, rand::random::<u64>() >> 16);
+    Ok(v1::ApplicationRecord {
+        name: name.to_owned(),
+        state: Some(v1::ApplicationState {
+            directory: format!("{root}/{name}-{id:012x}"),
+            ..Default::default()
+        }),
+        ..Default::default()
+    })
+}

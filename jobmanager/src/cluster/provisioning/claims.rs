@@ -1,0 +1,68 @@
+//! Derives the needs of jobs from the log.
+
+use weir_proto::v1;
+
+use crate::application;
+use crate::cluster::leadership::Leadership;
+use crate::cluster::members::Claim;
+use crate::raft::meta::view::has_ended;
+
+/// Records the needs of a job before it first asks for slots.
+pub fn admit(leader: &Leadership, record: &v1::JobRecord) {
+    let is_dedicated = application::is_dedicated(&leader.raft.view().read(), record);
+    let claim = claim_of(record, is_dedicated);
+    leader.members.lock().set_claim(&record.job_id, claim);
+    leader.provisioning.demand_changed.notify_one();
+}
+
+/// Follows rescales, changes of isolation and the end of jobs.
+pub(super) fn refresh(leader: &Leadership) {
+    let job_ids = leader.members.lock().claimants();
+    let claims: Vec<_> = {
+        let view = leader.raft.view();
+        let view = view.read();
+        let current = |job_id: &String| {
+            let record = view.job(job_id)?;
+            claim_of(&record, application::is_dedicated(&view, &record))
+        };
+        job_ids.iter().map(current).collect()
+    };
+    let mut members = leader.members.lock();
+    for (job_id, claim) in job_ids.iter().zip(claims) {
+        members.set_claim(job_id, claim);
+    }
+}
+
+fn claim_of(record: &v1::JobRecord, is_dedicated: bool) -> Option<Claim> {
+    let graph = (record.graph.as_ref()).filter(|_| !has_ended(record.state()))?;
+    let widest = |select: fn(&&v1::Vertex) -> bool| {
+        let widths = graph
+            .vertices
+            .iter()
+            .filter(select)
+            .map(|it| it.parallelism);
+        widths.max().unwrap_or(1) as usize
+    };
+    let mut claim = Claim {
+        owner: match record.application.is_empty() {
+            true => record.job_id.clone(),
+            false => record.application.clone(),
+        },
+        is_dedicated,
+        slots: widest(|_| true),
+        optional_slots: 0,
+        is_greedy: false,
+        is_movable: (graph.checkpoint.as_ref()).is_some_and(|it| !it.directory.is_empty()),
+    };
+    if let Some(adaptive) = &graph.adaptive {
+        if record.attempt == 0 {
+            claim.slots = widest(|vertex| vertex.fixed_parallelism);
+        }
+        // Reactive mode has no parallelism of its own to provision for.
+        claim.is_greedy = graph.options.contains_key("scheduler-mode");
+        if !claim.is_greedy {
+            claim.optional_slots = (adaptive.upper_bound as usize).saturating_sub(claim.slots);
+        }
+    }
+    Some(claim)
+}

@@ -1,0 +1,41 @@
+//! Gives an application that crashes shared task managers its own.
+
+use std::sync::Arc;
+
+use weir_provisioner::Culprit;
+
+use super::capacity;
+use crate::application;
+use crate::cluster::leadership::Leadership;
+
+/// The culprit already runs apart. This makes that durable and visible.
+pub(super) async fn isolate(leader: Arc<Leadership>, Culprit { owner, crashes }: Culprit) {
+    let reason = format!(
+        "task managers that ran it crashed {crashes} times, the last time with no other job on \
+         the task manager"
+    );
+    if leader.raft.view().read().application(&owner).is_none() {
+        tracing::warn!(job = %owner, "running the job on its own task managers: {reason}");
+        return;
+    }
+    let has_room = {
+        let members = leader.members.lock();
+        let slots = members.slots_claimed_by(&owner);
+        capacity::check(&leader, &members, &owner, true, slots)
+    };
+    let isolated = match has_room {
+        Ok(()) => application::isolate(&leader, &owner, reason.clone())
+            .await
+            .map(drop)
+            .map_err(|error| error.to_string()),
+        Err(error) => Err(error.to_string()),
+    };
+    match isolated {
+        Ok(()) => {
+            tracing::warn!(application = %owner, "moved the application to its own task managers: {reason}")
+        }
+        Err(error) => {
+            tracing::warn!(application = %owner, "cannot isolate the application, although {reason}: {error}")
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! Takes a job's files from a request, and puts them where task managers read them.
+//!
+//! A client sends each artifact with its content, or for a Flink program uploads it first. The graph
+//! in the Raft log has only the hashes and a location, unless a plain job's Python artifacts are
+//! small enough to stay in it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tonic::Status;
+use weir_access::Principal;
+use weir_proto::v1::{self, operator::Kind, python_function::Code};
+
+use crate::application::storage::{self, StoredFiles};
+use crate::cluster::leadership::Leadership;
+use crate::job::hosted;
+use crate::job::programs::Uploads;
+use crate::raft::meta::view::has_ended;
+
+/// Up to this total size, a plain job needs no shared storage for its artifacts.
+const INLINE_BYTES: usize = 256 << 10;
+/// No application's directory has this name, because those end with an ID.
+const DIRECTORY: &str = "job-artifacts";
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Verifies the artifacts of a graph and removes their content from it. Returns each content once.
+pub fn detach(graph: &mut v1::JobGraph) -> Result<Vec<Bytes>, Status> {
+    verify(graph)?;
+    let contents = artifacts(graph).into_iter().map(|artifact| {
+        let content = std::mem::take(&mut artifact.content);
+        (artifact.sha256.clone(), Bytes::from(content))
+    });
+    let distinct: BTreeMap<_, _> = contents.collect();
+    Ok(distinct.into_values().collect())
+}
+
+/// The files that [`detach`] has removed from a graph, and that `directory` has.
+pub fn detached(graph: &mut v1::JobGraph, directory: &str) -> StoredFiles {
+    StoredFiles::new(directory, artifacts(graph).into_iter().map(|it| &*it))
+}
+
+/// Also clears the location, because a client must not choose what task managers read.
+fn verify(graph: &mut v1::JobGraph) -> Result<(), Status> {
+    if let Some(environment) = &mut graph.python {
+        environment.location.clear();
+    }
+    for artifact in artifacts(graph) {
+        if artifact.content.len() as u64 != artifact.size_bytes
+            || storage::sha256(&artifact.content) != artifact.sha256
+        {
+            return Err(Status::invalid_argument(format!(
+                "the content of artifact '{}' is missing or does not match its size and SHA-256",
+                artifact.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Large pickles become artifacts on the way.
+fn artifacts(graph: &mut v1::JobGraph) -> Vec<&mut v1::Artifact> {
+    let operators = graph.vertices.iter_mut().flat_map(|it| &mut it.chain);
+    let calls = operators.flat_map(|operator| match &mut operator.kind {
+        Some(Kind::PythonCalc(calc)) => calc.calls.as_mut_slice(),
+        Some(Kind::PythonCorrelate(correlate)) => correlate.call.as_mut_slice(),
+        _ => &mut [],
+    });
+    let pickles = calls.filter_map(|call| pickle(call.function.as_mut()?.code.as_mut()?));
+    let environment = graph.python.iter_mut();
+    let files = environment.flat_map(|it| it.files.iter_mut().chain(&mut it.packages));
+    files.chain(pickles).collect()
+}
+
+fn pickle(code: &mut Code) -> Option<&mut v1::Artifact> {
+    if let Code::Pickled(content) = code
+        && content.len() > INLINE_BYTES
+    {
+        let artifact = v1::Artifact {
+            name: "function.pickle".to_owned(),
+            sha256: storage::sha256(content),
+            size_bytes: content.len() as u64,
+            content: std::mem::take(content),
+        };
+        *code = Code::PickledArtifact(artifact);
+    }
+    match code {
+        Code::PickledArtifact(artifact) => Some(artifact),
+        _ => None,
+    }
+}
+
+/// Stores the artifacts of a plain job that is about to enter the log.
+pub async fn store(
+    leader: &Arc<Leadership>,
+    caller: &Principal,
+    job: &mut v1::NewJob,
+) -> Result<(), Status> {
+    let Some(graph) = &mut job.graph else {
+        return Ok(());
+    };
+    if let Some(program) = &mut graph.hosted {
+        return store_program(leader, caller, &job.job_id, program).await;
+    }
+    let size: usize = artifacts(graph).iter().map(|it| it.content.len()).sum();
+    if size <= INLINE_BYTES {
+        return verify(graph);
+    }
+    let contents = detach(graph)?;
+    let root = storage::root(leader).map_err(|error| {
+        Status::failed_precondition(format!(
+            "more than {INLINE_BYTES} bytes of Python code are kept in the applications' storage: \
+             {error}"
+        ))
+    })?;
+    let location = format!("{root}/{DIRECTORY}/{}", job.job_id);
+    delete_after_job(leader, job.job_id.clone(), location.clone());
+    storage::store_files(&leader.s3, &location, &contents).await?;
+    graph.python.get_or_insert_default().location = location;
+    Ok(())
+}
+
+async fn store_program(
+    leader: &Arc<Leadership>,
+    caller: &Principal,
+    job_id: &str,
+    program: &mut v1::HostedJob,
+) -> Result<(), Status> {
+    if leader.is_embedded && !program.location.is_empty() {
+        return Ok(());
+    }
+    let uploads = Uploads::of(leader, caller)?;
+    uploads
+        .take_all(hosted::artifacts_mut(program).collect())
+        .await?;
+    program.location = format!("{}/{DIRECTORY}/{job_id}", storage::root(leader)?);
+    delete_after_job(leader, job_id.to_owned(), program.location.clone());
+    let files = StoredFiles::new(uploads.url(), hosted::artifacts(program));
+    Ok(files.copy_to(&leader.s3, &program.location).await?)
+}
+
+/// Takes over the deletions that the previous leader had not done.
+pub fn adopt(leader: &Arc<Leadership>) {
+    let jobs: Vec<_> = leader.raft.view().read().jobs().cloned().collect();
+    for job in jobs.iter().filter(|job| job.application.is_empty()) {
+        let Some(graph) = &job.graph else { continue };
+        let python = graph.python.as_ref().map(|it| &it.location);
+        let location = python.or(graph.hosted.as_ref().map(|it| &it.location));
+        if let Some(location) = location.filter(|it| it.ends_with(&job.job_id)) {
+            delete_after_job(leader, job.job_id.clone(), location.clone());
+        }
+    }
+}
+
+/// Deletes a job's directory when the job has ended, or when its submission must have failed.
+fn delete_after_job(leader: &Arc<Leadership>, job_id: String, location: String) {
+    const SUBMISSION_LIMIT: Duration = Duration::from_secs(600);
+    let task = {
+        let leader = Arc::clone(leader);
+        async move {
+            let started = tokio::time::Instant::now();
+            loop {
+                let job = leader.raft.view().read().job(&job_id);
+                match job {
+                    Some(job) if has_ended(job.state()) => break,
+                    None if started.elapsed() > SUBMISSION_LIMIT => break,
+                    _ => tokio::time::sleep(POLL_INTERVAL).await,
+                }
+            }
+            if let Err(error) = storage::remove(&leader.s3, &location).await {
+                tracing::warn!(job = %job_id, "failed to delete {location}: {error}");
+            }
+        }
+    };
+    leader.spawn(task);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn graph(content: &[u8]) -> v1::JobGraph {
+        let artifact = v1::Artifact {
+            name: "files.zip".to_owned(),
+            sha256: storage::sha256(b"code"),
+            size_bytes: 4,
+            content: content.to_vec(),
+        };
+        v1::JobGraph {
+            python: Some(v1::PythonEnvironment {
+                files: vec![artifact.clone(), artifact],
+                location: "/chosen/by/the/client".to_owned(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn a_detached_graph_has_neither_content_nor_the_clients_location() {
+        let mut graph = graph(b"code");
+        assert_eq!(detach(&mut graph).unwrap(), [Bytes::from_static(b"code")]);
+        let environment = graph.python.unwrap();
+        assert!(environment.location.is_empty());
+        assert!(environment.files.iter().all(|it| it.content.is_empty()));
+    }
+
+    #[test]
+    fn missing_or_different_content_is_refused() {
+        for content in [&b""[..], &b"cope"[..]] {
+            let refused = detach(&mut graph(content)).unwrap_err();
+            assert!(refused.message().contains("files.zip"), "{refused}");
+        }
+    }
+}

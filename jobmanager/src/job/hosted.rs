@@ -1,0 +1,167 @@
+//! The rules for jobs that run Flink's operators. Pure.
+
+use std::collections::BTreeSet;
+
+use weir_layout::hosted::key_groups;
+use weir_proto::v1;
+
+/// Restricts the graph of a Flink program to what hosted jobs support. Leaves other graphs alone.
+pub fn normalize(graph: &mut v1::JobGraph) {
+    let Some(hosted) = &mut graph.hosted else {
+        return;
+    };
+    hosted.restored_checkpoint_id = 0;
+    if hosted.batch {
+        graph.checkpoint = None;
+        graph.adaptive = None;
+    }
+    if let Some(checkpoint) = &mut graph.checkpoint {
+        checkpoint.unaligned = false;
+    }
+    let unscalable = graph.vertices.iter().filter(|it| !is_scalable(it));
+    let pinned = forward_group(graph, unscalable.map(|it| it.id).collect());
+    for vertex in &mut graph.vertices {
+        vertex.own_parallelism |= pinned.contains(&vertex.id) && !vertex.fixed_parallelism;
+    }
+}
+
+/// Adds the vertices that FORWARD edges connect with these. They must keep the same parallelism,
+/// because the order of a changelog and `reinterpretAsKeyedStream` depend on it.
+pub fn forward_group(graph: &v1::JobGraph, mut vertices: BTreeSet<u32>) -> BTreeSet<u32> {
+    let edges = graph.edges.iter();
+    let forward = edges.filter(|it| it.partitioning() == v1::Partitioning::Forward);
+    let mut pending = Vec::from_iter(vertices.iter().copied());
+    while let Some(id) = pending.pop() {
+        let ends = forward
+            .clone()
+            .map(|it| [it.source_vertex, it.target_vertex]);
+        let neighbors = ends.filter(|ends| ends.contains(&id)).flatten();
+        pending.extend(neighbors.filter(|neighbor| vertices.insert(*neighbor)));
+    }
+    vertices
+}
+
+/// Whether a rescale of the whole job changes the vertex.
+pub fn is_scalable(vertex: &v1::Vertex) -> bool {
+    !vertex.fixed_parallelism && !vertex.own_parallelism
+}
+
+/// The highest parallelism that the whole job can be rescaled to. `None` if no vertex is scalable.
+pub fn highest_parallelism(graph: &v1::JobGraph) -> Option<u32> {
+    let scalable = graph.vertices.iter().filter(|it| is_scalable(it));
+    scalable.map(|vertex| key_groups(graph, vertex)).min()
+}
+
+pub fn is_batch(graph: &v1::JobGraph) -> bool {
+    graph.hosted.as_ref().is_some_and(|it| it.batch)
+}
+
+/// The path of the savepoint of Flink that the job starts from.
+pub fn flink_savepoint(graph: &v1::JobGraph) -> Option<&str> {
+    Some(&graph.hosted.as_ref()?.flink_savepoint.as_ref()?.path)
+}
+
+/// Makes the job start from a savepoint of Flink.
+pub fn start_from(job: &mut v1::HostedJob, savepoint: v1::FlinkSavepoint) {
+    job.restored_checkpoint_id = savepoint.checkpoint_id;
+    job.flink_savepoint = Some(savepoint);
+}
+
+/// The job's own checkpoint IDs are higher than this.
+pub fn restored_checkpoint_id(graph: &v1::JobGraph) -> u64 {
+    let hosted = graph.hosted.as_ref();
+    hosted.map_or(0, |it| it.restored_checkpoint_id)
+}
+
+/// Whether the job may commit output with its checkpoints. Any of Flink's operators can.
+pub fn commits_output(graph: &v1::JobGraph) -> bool {
+    graph.hosted.is_some() || !weir_sql::guarantee::exactly_once_sinks(graph).is_empty()
+}
+
+pub fn artifacts(job: &v1::HostedJob) -> impl Iterator<Item = &v1::Artifact> {
+    job.plan.iter().chain(&job.jars).chain(&job.files)
+}
+
+pub fn artifacts_mut(job: &mut v1::HostedJob) -> impl Iterator<Item = &mut v1::Artifact> {
+    job.plan
+        .iter_mut()
+        .chain(&mut job.jars)
+        .chain(&mut job.files)
+}
+
+#[cfg(test)]
+pub mod tests {
+    use v1::Partitioning::{AllToAll, Forward};
+
+    use super::*;
+    use crate::job::parallelism::Rescale;
+
+    /// A chain of vertices with the IDs 1, 2, ... at parallelism 2, connected by these edges.
+    pub fn program(edges: &[v1::Partitioning]) -> v1::JobGraph {
+        let vertex = |id: u32| v1::Vertex {
+            id,
+            name: format!("vertex {id}"),
+            parallelism: 2,
+            chain: vec![v1::Operator {
+                uid: format!("{id:032x}"),
+                name: format!("operator {id}"),
+                kind: Some(v1::operator::Kind::Hosted(v1::HostedOperator::default())),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let edge = |(id, partitioning): (u32, &v1::Partitioning)| v1::Edge {
+            id,
+            source_vertex: id,
+            target_vertex: id + 1,
+            partitioning: (*partitioning).into(),
+            ..Default::default()
+        };
+        v1::JobGraph {
+            format_version: 2,
+            max_parallelism: 128,
+            vertices: (1..).take(edges.len() + 1).map(vertex).collect(),
+            edges: (1..).zip(edges).map(edge).collect(),
+            hosted: Some(v1::HostedJob {
+                flink_version: "1.20".to_owned(),
+                plan: Some(v1::Artifact {
+                    name: "plan".to_owned(),
+                    sha256: "0".repeat(64),
+                    ..Default::default()
+                }),
+                ..Default::default()
+            }),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn both_ends_of_a_forward_edge_keep_the_same_parallelism() {
+        let mut graph = program(&[Forward, Forward, AllToAll, Forward]);
+        graph.vertices[2].own_parallelism = true;
+        normalize(&mut graph);
+        let rescaled = |operators: &[String]| {
+            let rescale = Rescale::of_operators(&graph, operators, 5).unwrap();
+            let rescaled = rescale.applied(&graph).unwrap();
+            assert_eq!(rescaled.edges, graph.edges);
+            Vec::from_iter(rescaled.vertices.iter().map(|it| it.parallelism))
+        };
+        assert_eq!(rescaled(&[]), [2, 2, 2, 5, 5]);
+        assert_eq!(rescaled(&["operator 1".to_owned()]), [5, 5, 5, 2, 2]);
+    }
+
+    #[test]
+    fn each_vertex_has_its_own_max_parallelism() {
+        let mut graph = program(&[AllToAll]);
+        graph.vertices[0].max_parallelism = 512;
+        graph.vertices[1].max_parallelism = 4;
+        assert_eq!(highest_parallelism(&graph), Some(4));
+        let refusal = Rescale::whole(5).applied(&graph).unwrap_err();
+        assert!(
+            refusal.contains("(vertex 2) has parallelism 5"),
+            "{refusal}"
+        );
+        graph.vertices[1].own_parallelism = true;
+        assert!(Rescale::whole(200).applied(&graph).is_ok());
+    }
+}

@@ -1,0 +1,53 @@
+//! Runs the SQL planner with this cluster's catalog.
+
+use tonic::Status;
+use weir_common::local_paths::LocalPaths;
+use weir_proto::v1;
+use weir_sql::budget::Cancellation;
+use weir_sql::{Environment, SharedCatalog};
+
+use crate::cluster::leadership::Leadership;
+
+/// Plans on a blocking thread. When the client disconnects, this future is dropped, which stops it.
+pub async fn plan_in_background<T: Send + 'static>(
+    leader: &Leadership,
+    plan: impl FnOnce(Environment) -> weir_sql::Result<T> + Send + 'static,
+) -> Result<T, Status> {
+    let cancellation = Cancellation::default();
+    let _guard = CancelOnDrop(cancellation.clone());
+    let environment = environment(leader, cancellation.clone());
+    let plan = move || {
+        let planned = plan(environment);
+        if planned.is_err() && cancellation.is_cancelled() {
+            tracing::info!("stopped planning a script, because its client disconnected");
+        }
+        planned
+    };
+    tokio::task::spawn_blocking(plan)
+        .await
+        .map_err(|error| Status::internal(format!("the planner failed: {error}")))?
+        .map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+struct CancelOnDrop(Cancellation);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.cancel();
+    }
+}
+
+/// What the planner needs to plan a script on this cluster.
+fn environment(leader: &Leadership, cancellation: Cancellation) -> Environment {
+    let record = leader.raft.view().read().catalog.clone();
+    Environment {
+        cancellation,
+        catalog: SharedCatalog::new(v1::GetCatalogResponse {
+            revision: record.revision,
+            entries: record.entries.clone(),
+            ..v1::GetCatalogResponse::default()
+        }),
+        local_paths: LocalPaths::new(&leader.config),
+        python: v1::PythonBundle::default(),
+    }
+}

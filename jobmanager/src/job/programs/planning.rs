@@ -1,0 +1,106 @@
+//! Has a task manager run a program's main(), because no user code runs in a job manager.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tonic::{Code, Status};
+use weir_common::backoff::Backoff;
+use weir_common::ids::JobId;
+use weir_proto::v1;
+
+use crate::cluster::leadership::Leadership;
+use crate::cluster::provisioning::{self, Reservation};
+use crate::cluster::task_managers::call;
+use crate::job::validate::HOSTED_GRAPH_FORMAT;
+use crate::monitor::applications::follow_planning;
+
+/// Includes the first download of a runtime library.
+const TIMEOUT: Duration = Duration::from_secs(900);
+/// Lets the task manager report its own timeout, which says more.
+const TIMEOUT_MARGIN: Duration = Duration::from_secs(10);
+/// A task manager can be lost or scaled away during the call.
+const TRIES: u32 = 3;
+
+/// The application on whose task managers main() runs.
+#[derive(Clone, Copy)]
+pub struct Planner<'a> {
+    pub leader: &'a Arc<Leadership>,
+    pub application: &'a str,
+    pub is_dedicated: bool,
+}
+
+/// The graph of the program's first job. It comes from user code and is not validated.
+pub async fn plan(planner: Planner<'_>, program: v1::Program) -> Result<v1::JobGraph, Status> {
+    let leader = planner.leader;
+    let request = v1::PlanProgramRequest {
+        cluster_id: leader.cluster_id.clone(),
+        log_id: JobId::random().as_str().to_owned(),
+        program: Some(program),
+        timeout_ms: TIMEOUT.as_millis() as u64,
+    };
+    follow_planning(leader, &request.log_id, planner.application);
+    let mut tries = 0;
+    loop {
+        tries += 1;
+        let (address, _reservation) = planner.task_manager().await?;
+        tracing::info!(
+            application = planner.application,
+            "running main() on {address}"
+        );
+        let mut client = leader.task_managers.client(&address)?;
+        let planned = client.plan_program(request.clone());
+        let status = match call("PlanProgram", TIMEOUT + TIMEOUT_MARGIN, planned).await {
+            Ok(response) => return Ok(response.graph.unwrap_or_default()),
+            Err(status) => status,
+        };
+        match status.code() {
+            Code::InvalidArgument | Code::FailedPrecondition => return Err(status),
+            Code::Unavailable | Code::Unknown | Code::Cancelled if tries < TRIES => {
+                tokio::time::sleep(Backoff::CALLS.delay_jittered(tries + 2)).await;
+            }
+            _ => {
+                return Err(Status::aborted(format!(
+                    "task manager {address} failed to run the program's main(): {}",
+                    status.message()
+                )));
+            }
+        }
+    }
+}
+
+impl Planner<'_> {
+    /// Planning takes no slot, so a full task manager will do. The reservation makes the
+    /// provisioner start a task manager, and keeps it from stopping an idle one.
+    async fn task_manager(&self) -> Result<(String, Option<Reservation>), Status> {
+        let leader = self.leader;
+        let reserved = provisioning::reserve(leader, self.application, self.is_dedicated, 1);
+        if let Some(address) = self.choose() {
+            return Ok((address, reserved.ok()));
+        }
+        let ready = async {
+            let reservation = reserved?;
+            reservation.ready().await.map(|()| reservation)
+        };
+        let reason = match (ready.await, self.choose()) {
+            (reserved, Some(address)) => return Ok((address, reserved.ok())),
+            (Ok(_), None) => {
+                "the task managers are too old for Flink programs; upgrade them".into()
+            }
+            (Err(error), None) => error.to_string(),
+        };
+        let message = format!("no task manager can run the program's main(): {reason}");
+        // A new leader has not heard from all task managers yet.
+        match leader.monotonic_ms() < leader.limits.restarting_timeout_ms {
+            true => Err(Status::unavailable(message)),
+            false => Err(Status::failed_precondition(message)),
+        }
+    }
+
+    fn choose(&self) -> Option<String> {
+        let members = self.leader.members.lock();
+        let pool = members.pool_for(self.application, self.is_dedicated);
+        members
+            .least_used(pool, HOSTED_GRAPH_FORMAT)
+            .map(str::to_owned)
+    }
+}
