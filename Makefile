@@ -4,63 +4,53 @@
 WEIR_CACHE ?= $(HOME)/.cache/weir
 export WEIR_CACHE
 export CARGO_TARGET_DIR ?= $(WEIR_CACHE)/target
-# RocksDB takes long to compile: tools/cxx makes that shorter, and ccache once.
-export PATH := $(CURDIR)/tools/cxx:/usr/lib/ccache:$(WEIR_CACHE)/tools/bin:$(PATH)
-export CCACHE_DIR ?= $(WEIR_CACHE)/ccache
-export CCACHE_MAXSIZE ?= 3G
-RELEASED_COMMIT := 3ef1433
+export PATH := $(WEIR_CACHE)/tools/bin:$(PATH)
+CARGO := tools/cargo.sh
+PHASE := tools/phase.sh
 # The dashboard is built once, and every Cargo profile embeds that bundle. Set the variable to embed your own.
 ifndef WEIR_DASHBOARD_DIST
 export WEIR_DASHBOARD_DIST := $(abspath $(CARGO_TARGET_DIR))/dashboard
-BUILD_DASHBOARD := tools/setup.sh dashboard && tools/dashboard.sh build $(WEIR_DASHBOARD_DIST)
+BUILD_DASHBOARD := tools/setup.sh dashboard && $(PHASE) "build: dashboard" tools/dashboard.sh build $(WEIR_DASHBOARD_DIST)
 endif
-CARGO_WEIR = cargo build --locked --package weir $(if $(FEATURES),--features $(FEATURES))
+CARGO_WEIR = $(CARGO) build --locked --package weir $(if $(FEATURES),--features $(FEATURES))
 
-.PHONY: run test test-python test-dashboard test-full test-differential fuzz build package lint audit setup dashboard chart-install-test
+.PHONY: run test test-python test-dashboard test-full test-differential fuzz build package lint audit setup debug dashboard chart-install-test
 .PHONY: bench-weir bench-nexmark bench-latency bench-recovery bench-rescale bench-large-state bench-barrier bench-scaling bench-ttl
 
-# Built with the features of the whole workspace: `make test` compiles no dependency a second time.
-run: setup
-	cargo build -q --workspace --bin weir
-	$(CARGO_TARGET_DIR)/debug/weir sql --parallelism 2 --result $$([ -t 1 ] && echo table || echo changelog) examples/nexmark/hot_items.sql
+run: debug
+	@tools/demo.sh $(CARGO_TARGET_DIR)/debug/weir
+
+# Built with the features of the whole workspace, so that the tests compile no dependency a second time.
+debug: setup
+	@$(PHASE) "build: binary" $(CARGO) build --locked --workspace --bin weir
 
 # TEST=text runs only the Rust tests whose name contains the text.
 test: dashboard
-	tools/test.sh $(TEST)
-	$(if $(TEST),,tools/with-kafka.sh tools/dashboard.sh test --grep-invert @long)
-	$(if $(TEST),,tools/python-test.sh -m "not long")
+	tools/test.sh $(if $(TEST),rust $(TEST),short)
+
+# Runs the unit tests of one crate without linking the binary, for example CRATE=weir-connectors-kafka.
+.PHONY: test-crate
+test-crate: setup
+	$(if $(CRATE),,$(error name a crate, for example: make test-crate CRATE=weir-connectors-kafka))
+	tools/test.sh crate $(CRATE) $(TEST)
 
 # TEST=text runs only the Python tests whose name contains the text.
 test-python: dashboard
-	tools/setup.sh test
-	cargo build --locked --workspace --bin weir
-	tools/python-test.sh -m "not long" $(if $(TEST),-k "$(TEST)")
+	tools/test.sh python -m "not long" $(if $(TEST),-k "$(TEST)")
 
 # TEST=text runs only the browser tests whose name contains the text.
 test-dashboard: dashboard
-	tools/setup.sh test
-	cargo build --locked --workspace --bin weir
-	tools/with-kafka.sh tools/dashboard.sh test --grep-invert @long $(if $(TEST),--grep "$(TEST)")
+	tools/test.sh browser --grep-invert @long $(if $(TEST),--grep "$(TEST)")
 
-# Adds the long tests, including a rolling upgrade from the last release. The restore and rescale tests run a
-# second time, with a memory budget at which every batch evicts.
-test-full: export WEIR_RANDOM_CASES ?= 10000
+# Adds the long tests. SHARD=2/8 runs the second of eight parts, and TEST=text only the Rust tests whose name contains the text.
+test-full: SHARD ?= 1/1
 test-full: dashboard
-	tools/setup.sh test
-	tools/build-release.sh $(RELEASED_COMMIT)
-	WEIR_RELEASED_BIN=$(WEIR_CACHE)/released/$(RELEASED_COMMIT)/weir tools/test.sh --profile full --run-ignored all $(TEST)
-	$(if $(TEST),,WEIR_TEST_MEMORY_BYTES=1 tools/test.sh --profile full savepoints:: recovery:: compatibility::sql unaligned:: \
-		availability::rescale availability::handover sql::nexmark_restored)
-	$(if $(TEST),,WEIR_TEST_MEMORY_BYTES=1 tools/test.sh --profile full --run-ignored only unaligned:: availability::handover \
-		sql::nexmark_rescaled)
-	$(if $(TEST),,tools/with-kafka.sh tools/dashboard.sh test)
-	$(if $(TEST),,tools/python-test.sh)
+	tools/test.sh full $(SHARD) $(TEST)
 
 # Compares random queries with Flink. SEED repeats a run; differences are written to differences/ as case files.
 test-differential: QUERIES ?= 200
-test-differential: setup
+test-differential: debug
 	tools/setup.sh bench
-	cargo build --locked --workspace --bin weir
 	python3 tests/differential/run.py --weir $(CARGO_TARGET_DIR)/debug/weir --queries $(QUERIES) $(if $(SEED),--seed $(SEED))
 
 # Runs each fuzz target, or those in TARGETS, for DURATION seconds.
@@ -75,23 +65,15 @@ build: setup
 	cp --remove-destination $(CARGO_TARGET_DIR)/release/weir bin/weir
 
 # The profile `dist` adds link-time optimization, and compiles all dependencies for it.
-package: setup
+package: dashboard
 	tools/setup.sh package
-	$(CARGO_WEIR) --profile dist
+	tools/build-static.sh $(if $(FEATURES),--features $(FEATURES))
 	mkdir -p bin
 	cp --remove-destination $(CARGO_TARGET_DIR)/dist/weir bin/weir
 	tools/package.sh bin/weir dist
 
 lint: dashboard
-	tools/setup.sh lint
-	tools/dashboard.sh lint
-	ruff check
-	ruff format --check
-	tools/python-lint.sh
-	tools/java-lint.sh
-	cargo fmt --check
-	cargo clippy --locked --workspace --all-targets -- -D warnings
-	cargo deny check bans licenses sources
+	tools/lint.sh
 
 # Separate from `lint` because it downloads the RustSec database and can fail without a code change.
 audit:
@@ -105,7 +87,7 @@ release_example = $(CARGO_WEIR) --release --package $(1) --example $(2) && $(CAR
 ifdef WEIR
 # WEIR=path measures that binary, and the drivers reuse the development build. Their own code is optimized, because
 # bench-latency handles every record.
-driver = cargo build --locked --workspace --example $(1) --config profile.dev.package.weir-bench.opt-level=2 \
+driver = $(CARGO) build --locked --workspace --example $(1) --config profile.dev.package.weir-bench.opt-level=2 \
 	&& $(CARGO_TARGET_DIR)/debug/examples/$(1) --weir $(WEIR)
 bench-weir: setup
 else

@@ -4,6 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 commit=$1
+compilers=$PWD/tools/cxx:/usr/lib/ccache
+export CCACHE_DIR=${CCACHE_DIR:-${WEIR_CACHE:-$HOME/.cache/weir}/ccache} WEIR_COMMIT=$commit
 directory=${WEIR_CACHE:-$HOME/.cache/weir}/released/$commit
 [ ! -x "$directory/weir" ] || exit 0
 if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
@@ -13,6 +15,6 @@ fi
 mkdir -p "$directory/source"
 git archive "$commit" | tar -x -C "$directory/source"
 # A target directory of its own: a shared one would replace the current binary.
-(cd "$directory/source" && cargo build --locked --package weir --target-dir target)
+(cd "$directory/source" && PATH=$compilers:$PATH cargo build --locked --package weir --target-dir target)
 mv "$directory/source/target/debug/weir" "$directory/weir"
 rm -rf "$directory/source"

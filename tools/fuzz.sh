@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 seconds=$1
 shift
 [ $# -gt 0 ] || set -- $(basename -s .rs tests/fuzz/fuzz_targets/*.rs)
-RUSTC_WORKSPACE_WRAPPER=$PWD/tools/fuzz-rustc.sh cargo build --locked --workspace "${@/#/--example=}"
+RUSTC_WORKSPACE_WRAPPER=$PWD/tools/fuzz-rustc.sh tools/cargo.sh build --locked --workspace "${@/#/--example=}"
 
 # Turns the SQL test cases into scripts that plan a job.
 sql_seeds() {

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Installs what building and testing need and is missing: Debian packages, for the tests also the services' runtimes.
-# Usage: tools/setup.sh build|dashboard|workspace|package|lint|test|bench
+# Installs what building and testing need and is missing: Debian packages, and tools in $WEIR_CACHE.
+# Packages need root or sudo. None of them is a system service: tests/services unpacks servers into the cache.
+# Usage: tools/setup.sh build|dashboard|workspace|package|lint|unit|test|bench
 # build: the binary alone. workspace: the tests' and benchmarks' code as well, without the services.
-# lint and test also install cargo-deny, ruff and cargo-nextest into $WEIR_CACHE/tools/bin, and, like dashboard, Node.js.
+# lint and test also install the linters and cargo-nextest into $WEIR_CACHE/tools/bin, and, like dashboard, Node.js.
 # bench also installs DuckDB.
 set -euo pipefail
 packages=()
@@ -11,7 +12,8 @@ want() { # want PACKAGE COMMAND-OR-FILE
 }
 want build-essential g++
 want build-essential make
-want ccache ccache
+want rsync rsync
+want util-linux flock
 ls /usr/lib/llvm-*/lib/libclang.so >/dev/null 2>&1 || packages+=(libclang-dev)
 # For librdkafka. The workspace builds it with Kerberos.
 want pkg-config pkg-config
@@ -24,20 +26,20 @@ if [ "${1:-build}" = test ]; then
   want openjdk-17-jdk-headless javac
   want maven mvn
   want zstd zstd
-  want chromium chromium
-  # With micromamba, tests/services/kube.sh installs etcd itself.
-  command -v micromamba >/dev/null || want etcd-server etcd
-  compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || packages+=(postgresql)
-  want mariadb-server-core mariadbd
+  # The names that service/dashboard/playwright.config.ts looks for.
+  [ -n "${WEIR_CHROMIUM:-}" ] || command -v chromium chromium-browser google-chrome google-chrome-stable >/dev/null || packages+=(chromium)
+  want mariadb-server-core /usr/sbin/mariadbd
   want mariadb-client-core mariadb
-  want krb5-kdc /usr/sbin/krb5kdc
-  want krb5-admin-server /usr/sbin/kadmin.local
   want krb5-user kinit
   compgen -G '/usr/lib/*/sasl2/libgssapiv2.so' >/dev/null || packages+=(libsasl2-modules-gssapi-mit)
 fi
 if [[ "${1:-build}" =~ ^(test|lint|package|bench)$ ]]; then
   want python3 python3
   python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
+fi
+if [ "${1:-build}" = package ]; then
+  # For OpenSSL's build.
+  want perl perl
 fi
 if [[ "${1:-build}" =~ ^(bench|lint)$ ]]; then
   want openjdk-17-jdk-headless javac
@@ -49,11 +51,25 @@ if [[ "${1:-build}" =~ ^(bench|test)$ ]]; then
   # For the S3 server.
   want golang go
 fi
+can_install() {
+  command -v apt-get >/dev/null || return 1
+  [ "$(id -u)" != 0 ] || return 0
+  # Asks for a password only at a terminal.
+  command -v sudo >/dev/null && { sudo -n true 2>/dev/null || { [ -t 0 ] && sudo -v; }; }
+}
 if [ ${#packages[@]} -gt 0 ]; then
+  mapfile -t packages < <(printf '%s\n' "${packages[@]}" | sort -u)
+  if ! can_install; then
+    echo "Packages are missing. Install them as root, or your system's equivalents, and run this again:" >&2
+    echo "  apt-get install --no-install-recommends ${packages[*]}" >&2
+    exit 1
+  fi
+  # Optional: it spares the second compilation of RocksDB, for another profile.
+  command -v ccache >/dev/null || packages+=(ccache)
   sudo=; [ "$(id -u)" = 0 ] || sudo=sudo
   echo "installing: ${packages[*]}"
   $sudo apt-get update -qq
-  DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq --no-install-recommends "${packages[@]}"
+  $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null
 fi
 if ! command -v cargo >/dev/null 2>&1; then
   echo "cargo is missing: install Rust with rustup (https://rustup.rs), then run this again" >&2
@@ -75,19 +91,6 @@ cargo_tool() { # cargo_tool CRATE VERSION
   mkdir -p "$tools/bin"
   ln -sf "$root/bin/$1" "$tools/bin/$1"
 }
-# Extracted from Debian's package, because installing that would start a Prometheus server.
-promtool() {
-  local bin=${WEIR_CACHE:-$HOME/.cache/weir}/tools/bin download sudo=
-  [ ! -x "$bin/promtool" ] || return 0
-  echo "installing: promtool"
-  [ "$(id -u)" = 0 ] || sudo=sudo
-  download=$(mktemp -d)
-  mkdir -p "$bin"
-  (cd "$download" && { apt-get download -qq prometheus || { $sudo apt-get update -qq && apt-get download -qq prometheus; }; })
-  dpkg-deb --fsys-tarfile "$download"/*.deb | tar -x -C "$bin" --strip-components=3 ./usr/bin/promtool
-  rm -rf "$download"
-}
-[ "${1:-build}" != test ] || promtool
 python_tool() { # python_tool PACKAGE VERSION
   local tools=${WEIR_CACHE:-$HOME/.cache/weir}/tools
   local root=$tools/$1-$2
@@ -101,8 +104,9 @@ python_tool() { # python_tool PACKAGE VERSION
 case "${1:-build}" in
   lint)
     cargo_tool cargo-deny 0.19.0
+    cargo_tool cargo-machete 0.9.1
     python_tool ruff 0.14.10
     ;;
-  test) cargo_tool cargo-nextest 0.9.132 ;;
+  unit | test) cargo_tool cargo-nextest 0.9.132 ;;
   bench) "$(dirname "$0")/../tests/bench/duckdb/setup.sh" >/dev/null ;;
 esac

@@ -3,7 +3,7 @@
 use std::ffi::{c_int, c_long};
 use std::time::Duration;
 
-use nix::sys::prctl::set_thp_disable;
+use weir_common::platform;
 use weir_taskmanager::{Allocator, limit_resident_memory};
 
 // Also serves RocksDB, whose blocks are allocated and freed by many threads and fragment glibc's arenas.
@@ -27,7 +27,7 @@ pub fn configure() {
     // 20 MB per slot.
     if std::env::var_os("MIMALLOC_ALLOW_THP").is_none() {
         // A sandbox may refuse the call, which only costs memory.
-        let _ = set_thp_disable(true);
+        let _ = platform::disable_huge_pages();
     }
     limit_resident_memory(Allocator {
         set_purge_delay: match std::env::var_os("MIMALLOC_PURGE_DELAY") {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::Context;
 use weir_common::config::{AuthConfig, Config};
+use weir_connectors::CONNECTORS;
 use weir_jobmanager::{JobManager, JobManagerHandle};
 use weir_taskmanager::{TaskManager, TaskManagerHandle, TaskManagerOptions};
 
@@ -49,10 +50,10 @@ impl EmbeddedCluster {
         config.taskmanager.data_dir = folder.path().join("taskmanager");
         let slots = slots.max(SLOTS);
         config.taskmanager.slots = slots;
-        let job_manager = JobManager::start_embedded(config.clone()).await?;
+        let job_manager = JobManager::start_embedded(config.clone(), CONNECTORS).await?;
         config.taskmanager.jobmanagers = vec![job_manager.address().to_string()];
         let task_manager =
-            TaskManager::start_with(TaskManagerOptions::from_config(&config)).await?;
+            TaskManager::start_with(TaskManagerOptions::from_config(&config, CONNECTORS)).await?;
         readiness.follow(task_manager.readiness());
         Ok(Self {
             job_manager,

@@ -4,6 +4,7 @@ use std::io::{Write, stdout};
 
 use anyhow::Context;
 use weir_common::config::Config;
+use weir_connectors::CONNECTORS;
 use weir_layout::{Fate, Verdict, fates, fit};
 use weir_proto::v1;
 use weir_sql::{Environment, SessionDefaults, plan_script_in};
@@ -24,7 +25,7 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
             config.job_defaults.clone(),
             settings::parse(&command.settings)?,
         ),
-        ..SessionDefaults::default()
+        ..SessionDefaults::new(CONNECTORS)
     };
     let packer = Packer::new(&config, [command.file.as_path()]);
     let python = packer.bundle(&script, defaults.options.clone(), None)?;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 use weir_common::config::Config;
+use weir_connectors::CONNECTORS;
 use weir_provisioner::process::Provisioned;
 use weir_taskmanager::TaskManager;
 
@@ -30,7 +31,7 @@ async fn run_supervised(config: Config, process: &Provisioned) -> anyhow::Result
         Err(error) => tracing::warn!(%error, "this task manager's metrics are not available"),
     }
     let orphan_timeout = Duration::from_millis(config.provisioner.process.orphan_timeout_ms);
-    let handle = TaskManager::start(config).await?;
+    let handle = TaskManager::start(config, CONNECTORS).await?;
     metrics_http::include_workers(handle.worker_metrics());
     tokio::select! {
         () = roles::until_drained(&handle, &mut interrupts) => {}

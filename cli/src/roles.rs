@@ -2,6 +2,7 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use weir_common::config::Config;
+use weir_connectors::CONNECTORS;
 use weir_jobmanager::{JobManager, JobManagerHandle};
 use weir_provisioner::process::Provisioned;
 use weir_taskmanager::{TaskManager, TaskManagerHandle};
@@ -52,7 +53,8 @@ pub async fn job_manager(mut config: Config) -> anyhow::Result<()> {
             metrics_http::serve_routes(address, probes.clone()).await?;
         }
         let listener = gateway::listen(&config).await?;
-        let mut handle = JobManager::start_with(config, backend.backend.clone()).await?;
+        let mut handle =
+            JobManager::start_with(config, CONNECTORS, backend.backend.clone()).await?;
         readiness.follow(handle.readiness());
         tracing::info!(address = %handle.address(), "job manager is up");
         if let Some(listener) = listener {
@@ -89,7 +91,7 @@ pub async fn task_manager(mut config: Config) -> anyhow::Result<()> {
         false => None,
     };
     let readiness = serve_metrics(&config).await?;
-    let handle = TaskManager::start(config).await?;
+    let handle = TaskManager::start(config, CONNECTORS).await?;
     readiness.follow(handle.readiness());
     metrics_http::include_workers(handle.worker_metrics());
     tracing::info!(address = %handle.address(), "task manager is up");

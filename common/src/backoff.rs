@@ -37,6 +37,11 @@ impl Backoff {
     pub fn delay_jittered(&self, failures: u32) -> Duration {
         self.delay(failures, rand::random::<f64>())
     }
+
+    /// The delays before `retries` retries, for `backon`'s retry loops.
+    pub fn delays(self, retries: u32) -> impl Iterator<Item = Duration> + Send + Sync + Unpin {
+        (1..=retries).map(move |failures| self.delay_jittered(failures))
+    }
 }
 
 #[cfg(test)]

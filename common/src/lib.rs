@@ -7,9 +7,9 @@
 
 pub mod alignment;
 pub mod backoff;
+pub mod calendar;
 pub mod clock;
 pub mod config;
-pub mod container;
 pub mod failure;
 pub mod ids;
 pub mod job_logs;
@@ -18,9 +18,10 @@ pub mod limits;
 pub mod local_paths;
 pub mod memory;
 pub mod metric_names;
-pub mod process_memory;
+pub mod platform;
 pub mod regions;
 pub mod secrets;
 pub mod telemetry;
 pub mod text;
 pub mod units;
+pub mod yaml;

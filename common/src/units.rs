@@ -1,4 +1,6 @@
-//! Durations and sizes in Flink's notation, for settings and the configuration file.
+//! Durations and sizes in Flink's notation, for settings, table options and the configuration file.
+
+use std::time::Duration;
 
 /// Splits '10 s' into number and unit.
 fn number_and_unit(text: &str) -> Option<(u64, String)> {
@@ -11,25 +13,37 @@ fn number_and_unit(text: &str) -> Option<(u64, String)> {
     Some((number, text.get(digits..)?.trim().to_ascii_lowercase()))
 }
 
+fn parse_nanos(text: &str) -> Option<u128> {
+    let (number, unit) = number_and_unit(text)?;
+    let nanos: u128 = match unit.as_str() {
+        "ns" | "nano" | "nanos" | "nanosecond" | "nanoseconds" => 1,
+        "us" | "µs" | "micro" | "micros" | "microsecond" | "microseconds" => 1_000,
+        "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => 1_000_000,
+        "s" | "sec" | "secs" | "second" | "seconds" => 1_000_000_000,
+        "m" | "min" | "minute" | "minutes" => 60_000_000_000,
+        "h" | "hour" | "hours" => 3_600_000_000_000,
+        "d" | "day" | "days" => 86_400_000_000_000,
+        _ => return None,
+    };
+    Some(u128::from(number) * nanos)
+}
+
+/// Parses '10 s', '1 min' or '2h'. The default unit is 'ms'. `None` also for more than 584 years.
+pub fn parse_duration(text: &str) -> Option<Duration> {
+    let nanos = u64::try_from(parse_nanos(text)?).ok()?;
+    Some(Duration::from_nanos(nanos))
+}
+
 /// Parses '10 s', '1 min' or '2h' into milliseconds, rounding down. The default unit is 'ms'.
 ///
 /// # Errors
 /// A description of the expected form.
 pub fn parse_duration_ms(text: &str) -> Result<u64, String> {
     let wanted = || "a duration like '10 s', '500 ms', '1 min', '2 h' or '1 d'".to_owned();
-    let (number, unit) = number_and_unit(text).ok_or_else(wanted)?;
-    let millis = match unit.as_str() {
-        "" | "ms" | "milli" | "millis" | "millisecond" | "milliseconds" => Some(number),
-        "ns" | "nano" | "nanos" | "nanosecond" | "nanoseconds" => Some(number / 1_000_000),
-        "us" | "µs" | "micro" | "micros" | "microsecond" | "microseconds" => Some(number / 1000),
-        "s" | "sec" | "secs" | "second" | "seconds" => number.checked_mul(1000),
-        "m" | "min" | "minute" | "minutes" => number.checked_mul(60_000),
-        "h" | "hour" | "hours" => number.checked_mul(3_600_000),
-        "d" | "day" | "days" => number.checked_mul(86_400_000),
-        _ => return Err(wanted()),
-    };
+    let nanos = parse_nanos(text).ok_or_else(wanted)?;
     // Times are added to the clock's milliseconds, which are signed.
-    millis
+    u64::try_from(nanos / 1_000_000)
+        .ok()
         .filter(|millis| *millis <= i64::MAX as u64 / 2)
         .ok_or_else(|| "a duration of less than a hundred million years".to_owned())
 }

@@ -17,7 +17,7 @@ FROM rust:1.95.0-slim-bookworm AS build
 ENV RUSTUP_TOOLCHAIN=1.95.0
 RUN apt-get update \
  && apt-get install -y --no-install-recommends build-essential ccache libclang-dev make \
-    libsasl2-dev libssl-dev pkg-config zlib1g-dev \
+    libsasl2-dev libssl-dev pkg-config rsync zlib1g-dev \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
@@ -58,7 +58,13 @@ RUN apt-get update \
 # The arguments of `weir flink install`. For a smaller image, pass for example "1.20".
 ARG FLINK_INSTALL=--python
 RUN JAVA_HOME=/usr/lib/jvm/java-17-openjdk-$(dpkg --print-architecture) WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink \
-    weir flink install $FLINK_INSTALL \
+    weir flink install $FLINK_INSTALL
+# For Python functions in native SQL. The package's source is copied, because its wheel has a second copy of the binary.
+COPY languages/python /src/python
+RUN python3 -m venv /opt/weir/python \
+ && /opt/weir/python/bin/pip install --no-cache-dir -r /src/python/requirements/runtime.txt pandas \
+    -c /src/python/requirements/constraints.txt \
+ && cp -r /src/python/src/weir /opt/weir/python/lib/python3*/site-packages/ \
  && chmod -R a+rX /opt/weir
 
 FROM base AS flink
@@ -67,8 +73,8 @@ USER root
 RUN apt-get update \
  && apt-get install -y --no-install-recommends libpython3.11 openjdk-17-jre-headless python3 \
  && rm -rf /var/lib/apt/lists/*
-COPY --from=flink-libraries /opt/weir/flink /opt/weir/flink
-ENV WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink
+COPY --from=flink-libraries /opt/weir /opt/weir
+ENV WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink PATH=/opt/weir/python/bin:$PATH
 USER 10001:10001
 
 # The last stage is the default target.

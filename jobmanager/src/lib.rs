@@ -15,6 +15,8 @@ mod job;
 mod monitor;
 mod raft;
 mod start;
+#[cfg(test)]
+mod testing;
 
 pub use error::{JobManagerError, LEADER_KEY};
 pub use raft::meta;

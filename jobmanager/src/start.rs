@@ -16,6 +16,7 @@ use weir_access::{LocalApi, ServerAccess};
 use weir_common::clock::Clock;
 use weir_common::config::{Config, JobManagerConfig};
 use weir_common::limits;
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::transport;
 use weir_proto::v1::application_service_server::ApplicationServiceServer;
 use weir_proto::v1::catalog_service_server::CatalogServiceServer;
@@ -79,26 +80,34 @@ pub struct JobManagerHandle {
 impl JobManager {
     /// Opens the data folder, listens and takes part in Raft. Returns once it serves; whether anyone leads is another question
     /// (see [`JobManagerHandle::wait_for_leader`]).
-    pub async fn start(config: Config) -> Result<JobManagerHandle, JobManagerError> {
-        Self::start_with(config, None).await
+    pub async fn start(
+        config: Config,
+        connectors: ConnectorRegistry,
+    ) -> Result<JobManagerHandle, JobManagerError> {
+        Self::start_with(config, connectors, None).await
     }
 
     /// Like [`Self::start`]. While it leads, it provisions task managers through `backend`.
     pub async fn start_with(
         config: Config,
+        connectors: ConnectorRegistry,
         backend: Option<Arc<dyn Backend>>,
     ) -> Result<JobManagerHandle, JobManagerError> {
-        Self::launch(config, backend, false).await
+        Self::launch(config, connectors, backend, false).await
     }
 
     /// Like [`Self::start`], for a cluster inside its only client's process. It keeps the
     /// `HostedJob.location` of a submitted graph, so that no artifact has to be copied.
-    pub async fn start_embedded(config: Config) -> Result<JobManagerHandle, JobManagerError> {
-        Self::launch(config, None, true).await
+    pub async fn start_embedded(
+        config: Config,
+        connectors: ConnectorRegistry,
+    ) -> Result<JobManagerHandle, JobManagerError> {
+        Self::launch(config, connectors, None, true).await
     }
 
     async fn launch(
         config: Config,
+        connectors: ConnectorRegistry,
         backend: Option<Arc<dyn Backend>>,
         is_embedded: bool,
     ) -> Result<JobManagerHandle, JobManagerError> {
@@ -136,7 +145,7 @@ impl JobManager {
         };
         let has_state = log.has_state();
         let (node, raft) = RaftNode::start(log, who, links.clone())?;
-        let surroundings = surroundings(&config, backend, is_embedded, &raft, &links);
+        let surroundings = surroundings(&config, connectors, backend, is_embedded, &raft, &links);
         if !has_state {
             let now_ms = u64::try_from(Clock::System.now_ms()).unwrap_or(1).max(1);
             let coming_in = entry::come_in(raft.clone(), links.clone(), now_ms);
@@ -168,7 +177,12 @@ impl JobManager {
                 advertised: advertised.clone(),
                 results: Arc::clone(&results),
             },
-            sql: crate::api::sql_sessions::service(leader.clone(), api.clone(), &config),
+            sql: crate::api::sql_sessions::service(
+                leader.clone(),
+                api.clone(),
+                &config,
+                connectors,
+            ),
             results,
         };
         let server = serve(services.routes(&links)?, listener, &access, &api, &stop);
@@ -244,6 +258,7 @@ fn members(
 
 fn surroundings(
     config: &Config,
+    connectors: ConnectorRegistry,
     backend: Option<Arc<dyn Backend>>,
     is_embedded: bool,
     raft: &RaftHandle,
@@ -254,6 +269,7 @@ fn surroundings(
     Surroundings {
         cluster_id: config.cluster_id.clone(),
         config: Arc::new(config.clone()),
+        connectors,
         backend,
         is_embedded,
         raft: raft.clone(),

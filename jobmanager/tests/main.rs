@@ -2,3 +2,5 @@
 
 mod cluster;
 mod snapshot_model;
+#[path = "../src/testing.rs"]
+mod testing;

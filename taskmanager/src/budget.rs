@@ -1,6 +1,6 @@
 //! Checks `taskmanager.memory_bytes` against the memory that the process can have.
 
-use weir_common::{container, process_memory};
+use weir_common::platform::{container, process_memory};
 
 /// A smaller budget works, but is probably a size without its unit.
 const SMALL_BYTES: u64 = 1 << 20;

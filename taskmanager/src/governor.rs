@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use weir_common::memory::MemoryBudget;
-use weir_common::process_memory::status_bytes;
+use weir_common::platform::process_memory::status_bytes;
 use weir_jvm::Jvm;
 
 use crate::node::Node;

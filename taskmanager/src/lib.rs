@@ -42,7 +42,7 @@ mod subtask;
 mod tell;
 mod worker;
 
-pub use deploy::open::{Connectors, StandardConnectors};
+pub use deploy::open::Connectors;
 pub use governor::{Allocator, limit_resident_memory};
 pub use hosted::{HostedOptions, Stuck};
 pub use python::PythonOptions;

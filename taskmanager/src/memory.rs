@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use metrics::gauge;
 use weir_common::memory::MemoryBudget;
 use weir_common::metric_names::{MEMORY_BYTES, MEMORY_LIMIT_BYTES};
-use weir_common::process_memory;
+use weir_common::platform::process_memory;
 use weir_proto::v1;
 
 use crate::node::Node;

@@ -15,13 +15,14 @@ use weir_common::config::{AuthConfig, Config, S3Config, TaskManagerConfig, TlsCo
 use weir_common::ids::JobId;
 use weir_common::limits::{CONTROL_MESSAGE_BYTES, EXCHANGE_MESSAGE_BYTES};
 use weir_common::memory::MemoryBudget;
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::transport::{self, Credentials};
 use weir_proto::v1::exchange_server::ExchangeServer;
 use weir_proto::v1::task_manager_control_server::TaskManagerControlServer;
 use weir_state::StateMemory;
 
 use crate::budget;
-use crate::deploy::open::{Connectors, StandardConnectors};
+use crate::deploy::open::Connectors;
 use crate::drain::{self, Leaving};
 use crate::node::{Node, NodeParts, REMOVED};
 use crate::service::Service;
@@ -52,7 +53,7 @@ pub struct TaskManagerOptions {
     /// Access to object stores.
     pub s3: S3Config,
     /// The secrets and local paths that jobs may use.
-    pub job_access: weir_connectors::JobAccess,
+    pub job_access: weir_connectors_api::JobAccess,
     /// How Python functions are run.
     pub python: crate::PythonOptions,
     /// How Flink programs are run.
@@ -66,20 +67,20 @@ pub struct TaskManagerOptions {
 }
 
 impl TaskManagerOptions {
-    /// With the connectors of `weir-connectors`, the system's clock, and no worker processes.
-    pub fn from_config(config: &Config) -> Self {
+    /// With the system's clock and no worker processes.
+    pub fn from_config(config: &Config, connectors: ConnectorRegistry) -> Self {
         Self {
             cluster_id: config.cluster_id.clone(),
             config: config.taskmanager.clone(),
             tls: config.tls.clone(),
             auth: config.auth.clone(),
             s3: config.s3.clone(),
-            job_access: weir_connectors::JobAccess::new(config),
+            job_access: weir_connectors_api::JobAccess::new(config),
             python: crate::PythonOptions::new(config),
             hosted: crate::HostedOptions::new(config),
             hosting: Hosting::InProcess,
             clock: Clock::System,
-            connectors: Arc::new(StandardConnectors),
+            connectors: Arc::new(connectors),
         }
     }
 }
@@ -120,14 +121,17 @@ pub struct TaskManagerHandle {
 }
 
 impl TaskManager {
-    /// With the connectors of `weir-connectors`; see [`Self::start_with`]. Flink programs run in
+    /// See [`Self::start_with`]. Flink programs run in
     /// child processes of the current executable, which must be `weir`.
     ///
     /// # Errors
     /// If the configuration can't be carried out here.
-    pub async fn start(config: Config) -> Result<TaskManagerHandle, StartError> {
+    pub async fn start(
+        config: Config,
+        connectors: ConnectorRegistry,
+    ) -> Result<TaskManagerHandle, StartError> {
         worker::check(&config.worker).map_err(StartError::Config)?;
-        let mut options = TaskManagerOptions::from_config(&config);
+        let mut options = TaskManagerOptions::from_config(&config, connectors);
         options.hosting = Hosting::Workers(Arc::new(config));
         Self::start_with(options).await
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use weir_common::clock::Clock;
 use weir_common::config::{S3Config, TaskManagerConfig};
-use weir_connectors::{SinkContext, SourceContext};
+use weir_connectors_api::{SinkContext, SourceContext};
 use weir_dataflow::{Batch, Committer, Deferred, Result, SinkWriter, SourceEvent, SourceReader};
 use weir_proto::v1;
 use weir_proto::v1::SubtaskState;
@@ -209,7 +209,7 @@ async fn a_panic_fails_its_own_job_only() {
             ..TaskManagerConfig::default()
         },
         tls: None,
-        job_access: weir_connectors::JobAccess::default(),
+        job_access: weir_connectors_api::JobAccess::default(),
         python: weir_taskmanager::PythonOptions::default(),
         hosted: weir_taskmanager::HostedOptions::new(&Default::default()),
         hosting: weir_taskmanager::Hosting::InProcess,

@@ -3,8 +3,14 @@
 # Env: KERBEROS_PORT (8888), KERBEROS_FILES: the directory that receives krb5.conf, broker.keytab and alice.keytab.
 NAME=kerberos; . "$(dirname "$0")/common.sh"
 PORT="${KERBEROS_PORT:-8888}"; REALM=WEIR.TEST; PATH="$PATH:/usr/sbin"
-svc_install() { need krb5kdc "apt-get install krb5-kdc"; need kadmin.local "apt-get install krb5-admin-server"; }
+DIR="$WEIR_CACHE/debian-krb5"
+svc_install() {
+  command -v krb5kdc >/dev/null && command -v kadmin.local >/dev/null && return
+  once "$DIR" debian_packages "krb5-kdc krb5-admin-server"
+}
 svc_run() {
+  PATH="$PATH:$DIR/usr/sbin"; use_libraries "$DIR"
+  local modules; modules=$(ls -d {,"$DIR"}/usr/lib/*/krb5/plugins/kdb 2>/dev/null | tail -1) || true
   local files=${KERBEROS_FILES:-$DATA}
   export KRB5_CONFIG="$files/krb5.conf" KRB5_KDC_PROFILE="$DATA/kdc.conf"
   cat > "$KRB5_CONFIG" <<P
@@ -30,6 +36,8 @@ $REALM = {
   database_name = $DATA/principals
   key_stash_file = $DATA/stash
 }
+[dbmodules]
+db_module_dir = $modules
 [logging]
 kdc = STDERR
 P

@@ -2,7 +2,7 @@
 # MariaDB from Debian's packages, for what speaks MySQL. Env: MARIADB_PORT (3306). User weir, password weirtest, database shop.
 # MARIADB_TLS names a folder with cert.pem and key.pem; the server then accepts only TLS connections.
 NAME=mariadb; . "$(dirname "$0")/common.sh"
-PORT="${MARIADB_PORT:-3306}"
+PORT="${MARIADB_PORT:-3306}"; PATH="$PATH:/usr/sbin"
 TLS=(); [ -z "${MARIADB_TLS:-}" ] || TLS=(--ssl-cert="$MARIADB_TLS/cert.pem" --ssl-key="$MARIADB_TLS/key.pem" --require-secure-transport=ON)
 svc_install() { need mariadbd "apt-get install mariadb-server-core"; }
 svc_run() {

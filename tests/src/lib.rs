@@ -26,5 +26,6 @@ mod sockets;
 pub mod sql;
 pub mod stream;
 pub mod terminal;
+pub mod tier;
 pub mod tls;
 pub mod wire;

@@ -34,16 +34,17 @@ pub fn weir_binary() -> PathBuf {
     binary
 }
 
-/// The binary of the last release, from `WEIR_RELEASED_BIN`.
+/// The binary of the first release, which has cluster version 1.
 pub fn released_binary() -> anyhow::Result<PathBuf> {
-    let path = std::env::var_os("WEIR_RELEASED_BIN").context(
-        "WEIR_RELEASED_BIN is not set; set it to the path of a weir binary built from commit \
-         3ef1433, or run `make test-full`",
-    )?;
-    let path = PathBuf::from(path);
+    binary_of("3ef1433")
+}
+
+/// The binary of a released commit, which `make test-full` builds.
+pub fn binary_of(commit: &str) -> anyhow::Result<PathBuf> {
+    let path = crate::hosted::cache().join(format!("released/{commit}/weir"));
     anyhow::ensure!(
         path.is_file(),
-        "WEIR_RELEASED_BIN is {}, which is not a file",
+        "{} is missing: run `tools/build-release.sh {commit}`",
         path.display()
     );
     Ok(path)

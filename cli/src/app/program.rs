@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::anyhow;
 use indicatif::HumanBytes;
 use weir_application::spec::program_kind;
+use weir_connectors::CONNECTORS;
 use weir_proto::v1;
 use weir_sql::{Environment, SessionDefaults};
 
@@ -36,6 +37,7 @@ async fn hosted_script(
 ) -> anyhow::Result<Option<LocalProgram>> {
     let script = String::from_utf8(definition.code()?)?;
     let defaults = SessionDefaults {
+        connectors: CONNECTORS,
         default_parallelism: 0,
         options: spec.settings.clone(),
     };

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde_json::{Value, json};
 use weir_common::config::Config;
+use weir_connectors::CONNECTORS;
 use weir_proto::v1::{self, python_function::Code};
 use weir_sql::python::{PythonSettings, parse_description, script_needs};
 use weir_sql::{Properties, SessionDefaults};
@@ -54,6 +55,7 @@ impl Packer {
             return Ok(None);
         }
         let defaults = SessionDefaults {
+            connectors: CONNECTORS,
             default_parallelism: 0,
             options,
         };

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use anyhow::ensure;
 use clap::{Args, ValueHint};
 use weir_common::config::{Config, JobManagerConfig, ProvisionerBackend};
+use weir_connectors::CONNECTORS;
 use weir_jobmanager::JobManager;
 
 use crate::backend::{ConfiguredBackend, local};
@@ -63,7 +64,7 @@ pub async fn run(mut config: Config, args: ServeArgs) -> anyhow::Result<()> {
     let metrics = Metrics::install()?;
     let backend = ConfiguredBackend::open(&mut config).await?;
     let served = async {
-        let handle = JobManager::start_with(config, backend.backend.clone()).await?;
+        let handle = JobManager::start_with(config, CONNECTORS, backend.backend.clone()).await?;
         let readiness = Readiness::default();
         readiness.follow(handle.readiness());
         let routes = metrics.routes(readiness, backend.children.clone());

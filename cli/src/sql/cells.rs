@@ -1,8 +1,8 @@
 //! Turns the values of a batch into text.
 
 use arrow::datatypes::SchemaRef;
-use weir_connectors::OptionReader;
-use weir_connectors::format::{EncodedRecords, Encoder, Format};
+use weir_connectors_api::OptionReader;
+use weir_connectors_formats::{EncodedRecords, Encoder, Format};
 use weir_dataflow::Batch;
 use weir_expr::Zone;
 use weir_session::values;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use weir_common::config::Config;
+use weir_connectors::CONNECTORS;
 use weir_jvm::Exported;
 use weir_proto::v1::{self, program::Kind};
 use weir_sql::java::{self, Jar};
@@ -77,6 +78,7 @@ pub async fn detect_for_command(
 ) -> anyhow::Result<Option<Hosted>> {
     let flags: BTreeMap<String, String> = key_values("--set", flags)?.into_iter().collect();
     let defaults = SessionDefaults {
+        connectors: CONNECTORS,
         default_parallelism: 0,
         options: config
             .job_defaults

@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use weir_common::config::Config;
+use weir_connectors::CONNECTORS;
 use weir_session::jobs::{DML_SYNC, SAVEPOINT_DIRECTORY};
 use weir_sql::options::PARALLELISM;
 use weir_sql::{Session, SessionDefaults};
@@ -182,6 +183,7 @@ pub async fn open_shell(
         options.retain(|key, value| key != DML_SYNC || value.eq_ignore_ascii_case("true"));
     }
     let mut session = Session::new(SessionDefaults {
+        connectors: CONNECTORS,
         default_parallelism: command.parallelism.unwrap_or(0),
         options: settings::merged(options, flags),
     })?;

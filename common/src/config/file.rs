@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use figment::providers::{Format, Yaml};
 use figment::value::{Dict, Map};
 use figment::{Metadata, Profile, Provider};
 
@@ -15,6 +14,8 @@ impl Provider for YamlFile<'_> {
 
     fn data(&self) -> figment::Result<Map<Profile, Dict>> {
         let text = crate::text::read(self.0).map_err(|error| error.to_string())?;
-        Yaml::string(&text).data()
+        let values: Option<Dict> =
+            crate::yaml::from_str(&text).map_err(|error| error.to_string())?;
+        Ok(Profile::Default.collect(values.unwrap_or_default()))
     }
 }

@@ -97,7 +97,7 @@ mod tests {
     use arrow::array::TimestampMillisecondArray;
     use arrow::datatypes::Field;
     use rand::rngs::SmallRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
     use crate::testing::random_text;

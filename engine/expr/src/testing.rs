@@ -12,7 +12,7 @@ use datafusion_expr::execution_props::ExecutionProps;
 use datafusion_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion_expr::{Expr, col};
 use datafusion_physical_expr::create_physical_expr;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use weir_dataflow::types::{LogicalField, LogicalType};

@@ -122,42 +122,6 @@ impl SnapshotError {
             },
         }
     }
-
-    /// An error of `object_store`, which reads and lists local folders.
-    pub(crate) fn local_store(
-        action: &'static str,
-        url: &str,
-        error: &object_store::Error,
-    ) -> Self {
-        let url = url.to_owned();
-        match (error, io_cause(error).map(io::Error::kind)) {
-            (object_store::Error::NotFound { .. }, _) => Self::NotFound { url },
-            (_, Some(io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)) => {
-                Self::NoSpace { action, url }
-            }
-            (object_store::Error::Generic { source, .. }, _) => Self::Store {
-                action,
-                url,
-                message: causes(source.as_ref()),
-            },
-            _ => Self::Store {
-                action,
-                url,
-                message: causes(error),
-            },
-        }
-    }
-}
-
-fn io_cause(error: &object_store::Error) -> Option<&io::Error> {
-    let mut cause: Option<&(dyn StdError + 'static)> = Some(error);
-    while let Some(error) = cause {
-        if let Some(io) = error.downcast_ref::<io::Error>() {
-            return Some(io);
-        }
-        cause = error.source();
-    }
-    None
 }
 
 /// An error and its causes in one line. The error alone often does not tell a refused connection from an unknown host.
@@ -178,11 +142,8 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_said_so() {
-        let error = object_store::Error::Generic {
-            store: "LocalFileSystem",
-            source: Box::new(io::Error::from(io::ErrorKind::StorageFull)),
-        };
-        let shown = SnapshotError::local_store("write", "file:///x", &error).to_string();
+        let error = io::Error::from(io::ErrorKind::StorageFull);
+        let shown = SnapshotError::io("write", "file:///x", error).to_string();
         assert_eq!(shown, "cannot write file:///x: no space left on device");
     }
 }

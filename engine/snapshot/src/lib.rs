@@ -12,6 +12,7 @@ pub mod error;
 pub mod flink;
 pub mod gc;
 mod limit;
+mod listing;
 mod local;
 pub mod locate;
 pub mod manifest;

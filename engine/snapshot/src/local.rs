@@ -1,9 +1,8 @@
-//! Durable writes and deletes in a local folder. `object_store`'s own never call fsync, so a completed checkpoint could be
-//! gone after a power cut; reading and listing are left to it.
+//! Durable writes and deletes in a local folder.
 //!
-//! A file appears under its name only when all of it is on disk. Unfinished ones are named `NAME#NUMBER`, which
-//! `object_store` does not list.
+//! A file appears under its name only when all of it is on disk. Unfinished ones are named `NAME#NUMBER`, and are not listed.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -71,10 +70,34 @@ fn settle(staged: &Path, to: &Path, mode: Mode) -> io::Result<()> {
     }
 }
 
-fn create_staged(to: &Path) -> io::Result<(File, PathBuf)> {
+/// Makes `to` a second name of the file `from`, replacing an existing file. Both are in one file system.
+pub(crate) fn link_over(from: &Path, to: &Path) -> io::Result<()> {
+    // A missing source must not leave an empty folder behind.
+    fs::metadata(from)?;
+    let (folder, staged) = (parent(to)?, staged_name(to));
+    create_in(folder, || fs::hard_link(from, &staged))?;
+    let renamed = fs::rename(&staged, to);
+    // Renaming does nothing if both names are of one file, as in a repeated commit.
+    let _ = fs::remove_file(&staged);
+    renamed?;
+    sync_folder(folder)
+}
+
+fn staged_name(to: &Path) -> PathBuf {
     let mut name = to.as_os_str().to_owned();
     name.push(format!("#{}", rand::random::<u64>()));
-    let staged = PathBuf::from(name);
+    name.into()
+}
+
+/// Whether a file with this name is unfinished.
+pub(crate) fn is_staged(name: &OsStr) -> bool {
+    let name = name.to_string_lossy();
+    let number = name.rsplit_once('#').map_or("", |(_, number)| number);
+    !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn create_staged(to: &Path) -> io::Result<(File, PathBuf)> {
+    let staged = staged_name(to);
     let file = File::options().write(true).create_new(true).open(&staged)?;
     Ok((file, staged))
 }
@@ -139,11 +162,7 @@ pub(crate) fn sweep_staged(folder: &Path, age: Duration) -> io::Result<usize> {
             swept += sweep_staged(&path, age)?;
             continue;
         }
-        let name = entry.file_name();
-        let staged = name
-            .to_string_lossy()
-            .rsplit_once('#')
-            .is_some_and(|(_, n)| !n.is_empty() && n.bytes().all(|byte| byte.is_ascii_digit()));
+        let staged = is_staged(&entry.file_name());
         let old = || {
             let modified = entry.metadata().and_then(|meta| meta.modified()).ok()?;
             SystemTime::now().duration_since(modified).ok()

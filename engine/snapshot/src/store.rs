@@ -12,7 +12,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use object_store::path::Path as Key;
 use weir_proto::v1;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
@@ -152,9 +151,7 @@ impl Store {
     pub fn child(&self, path: &str) -> Result<Self> {
         let place = match &self.place {
             Place::Local(folder) => Place::Local(folder.child(path)?),
-            Place::S3(prefix) => {
-                Place::S3(prefix.child(checked(path, || self.url_of(path))?.as_ref()))
-            }
+            Place::S3(prefix) => Place::S3(prefix.child(checked(path, || self.url_of(path))?)),
         };
         Ok(Self {
             url: self.url_of(path).into(),
@@ -345,7 +342,7 @@ impl Store {
 
     /// An object of S3 that is to be written. Its path must also be valid in a file system.
     fn new_object(&self, path: &str) -> Result<s3::Object> {
-        self.object(checked(path, || self.url_of(path))?.as_ref())
+        self.object(checked(path, || self.url_of(path))?)
     }
 }
 
@@ -356,13 +353,32 @@ fn joined(url: &str, path: &str) -> String {
     }
 }
 
-/// Refuses empty segments, `.`, `..` and control characters; `url` names the file in the error.
-fn checked(path: &str, url: impl FnOnce() -> String) -> Result<Key> {
-    match Key::parse(path) {
-        Ok(key) if key.as_ref().is_empty() => Err(bad_url(&url(), "a file name is missing")),
-        Ok(key) => Ok(key),
-        Err(error) => Err(bad_url(&url(), error.to_string())),
+/// As [`normalized`], and refuses an empty path.
+fn checked(path: &str, url: impl Fn() -> String) -> Result<&str> {
+    match normalized(path, &url)? {
+        "" => Err(bad_url(&url(), "a file name is missing")),
+        path => Ok(path),
     }
+}
+
+/// The path without a slash at either end. Refuses empty segments, `.`, `..` and control characters;
+/// `url` names the file in the error.
+fn normalized(path: &str, url: impl Fn() -> String) -> Result<&str> {
+    let path = path.strip_prefix('/').unwrap_or(path);
+    if path.is_empty() {
+        return Ok(path);
+    }
+    let path = path.strip_suffix('/').unwrap_or(path);
+    for segment in path.split('/') {
+        let fault = match segment {
+            "" => "an empty segment",
+            "." | ".." => "a segment '.' or '..'",
+            _ if segment.contains(|c: char| c.is_ascii_control()) => "a control character",
+            _ => continue,
+        };
+        return Err(bad_url(&url(), format!("the path has {fault}")));
+    }
+    Ok(path)
 }
 
 fn bad_url(url: &str, reason: impl Into<String>) -> SnapshotError {

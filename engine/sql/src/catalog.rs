@@ -14,6 +14,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use sqlparser::ast::{self, Ident, ObjectName};
+use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::types::LogicalField;
 
 use crate::error::{Result, SqlError};
@@ -165,10 +166,17 @@ pub struct Catalog {
     space: Space,
     /// Absent if the session has no shared catalog.
     overlay: Option<Arc<Overlay>>,
+    connectors: ConnectorRegistry,
 }
 
-impl Default for Catalog {
-    fn default() -> Self {
+impl Catalog {
+    /// The connectors that its tables can name.
+    pub fn connectors(&self) -> ConnectorRegistry {
+        self.connectors
+    }
+
+    /// Has only the default database.
+    pub fn new(connectors: ConnectorRegistry) -> Self {
         let databases = [(DATABASE.to_owned(), Database::default())];
         let options = [("type".to_owned(), IN_MEMORY.to_owned())];
         let own = NamedCatalog {
@@ -181,6 +189,7 @@ impl Default for Catalog {
             temporary: Arc::default(),
             functions: Arc::default(),
             overlay: None,
+            connectors,
             space: Space {
                 catalog: CATALOG.to_owned(),
                 database: DATABASE.to_owned(),

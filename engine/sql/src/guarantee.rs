@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::{self, operator::Kind};
 
@@ -11,12 +12,12 @@ const DIRECTORY: &str = "execution.checkpointing.dir";
 const INTERVAL: &str = "execution.checkpointing.interval";
 
 /// The tables whose sinks commit their output with checkpoints.
-pub fn exactly_once_sinks(graph: &v1::JobGraph) -> Vec<&str> {
-    tables(graph, is_transactional)
+pub fn exactly_once_sinks(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Vec<&str> {
+    tables(graph, |sink| is_transactional(sink, connectors))
 }
 
 /// At most one warning, which names the sinks and the missing settings.
-pub fn warning(graph: &v1::JobGraph) -> Option<String> {
+pub fn warning(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Option<String> {
     let has_checkpoints = graph
         .checkpoint
         .as_ref()
@@ -25,7 +26,7 @@ pub fn warning(graph: &v1::JobGraph) -> Option<String> {
     if graph.bounded || has_checkpoints {
         return None;
     }
-    let exactly_once = exactly_once_sinks(graph);
+    let exactly_once = exactly_once_sinks(graph, connectors);
     let others = tables(graph, |sink| {
         !WITHOUT_GUARANTEE.contains(&sink.connector.as_str())
     });
@@ -53,15 +54,15 @@ pub fn warning(graph: &v1::JobGraph) -> Option<String> {
     ))
 }
 
-fn is_transactional(sink: &v1::Sink) -> bool {
+fn is_transactional(sink: &v1::Sink, connectors: ConnectorRegistry) -> bool {
     let described = decode_schema(&sink.schema).and_then(|schema| {
-        weir_connectors::describe_sink(&sink.connector, &sink.options, &schema, &sink.primary_key)
+        connectors.describe_sink(&sink.connector, &sink.options, &schema, &sink.primary_key)
     });
     described.is_ok_and(|sink| sink.transactional)
 }
 
 /// Sorted, and each one once.
-fn tables(graph: &v1::JobGraph, wanted: fn(&v1::Sink) -> bool) -> Vec<&str> {
+fn tables(graph: &v1::JobGraph, wanted: impl Fn(&v1::Sink) -> bool) -> Vec<&str> {
     let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
     let tables = operators.filter_map(|operator| match &operator.kind {
         Some(Kind::Sink(sink)) if wanted(sink) => Some(sink.table.as_str()),

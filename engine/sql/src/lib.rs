@@ -1,7 +1,7 @@
 //! Flink SQL: text to job graph.
 //!
 //! Owns: the dialect and its statements (`parse`), the tables, views and settings of a session (`session`, `catalog`, `options`), and the
-//! streaming planner (`plan`). Must never know: sockets, state, how an operator runs.
+//! streaming planner (`plan`). Must never know: sockets, state, how an operator runs, a particular connector's crate.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod alter;
@@ -12,10 +12,10 @@ mod ctas;
 mod ddl;
 pub mod dialect;
 pub mod error;
+mod graph_tables;
 pub mod guarantee;
 mod jars;
 pub mod java;
-mod local_paths;
 pub mod options;
 pub mod parse;
 pub mod plan;
@@ -36,20 +36,21 @@ pub mod statements;
 mod submitted;
 #[cfg(test)]
 mod table_tests;
+#[cfg(test)]
+mod testing;
 pub mod tvf;
 pub mod types;
 
 pub use application::plan_application;
 pub use catalog::SharedCatalog;
 pub use error::{Result, SqlError};
-pub use local_paths::check_table_paths;
+pub use graph_tables::check_table_paths;
 pub use options::SessionOptions;
 pub use parse::{is_complete, parse_script};
 pub use plan::PlannedQuery;
 pub use properties::Properties;
 pub use redact::redact_script;
 pub use session::{JobKind, PlannedJob, Session, SessionDefaults, SessionNames, StatementResult};
-pub use show::redact_option;
 pub use split::{Piece, SetPart, split_script};
 pub use stack::with_large as with_large_stack;
 pub use statement::{JobStatement, Spanned, Statement};

@@ -1,25 +1,25 @@
 //! Masks the secrets in a script's text.
 
 use sqlparser::tokenizer::{Token, Tokenizer, Whitespace};
+use weir_connectors_api::ConnectorRegistry;
 
 use crate::dialect::FlinkDialect;
-use crate::show::redact_option;
 
 const MASK: &str = "******";
 
 /// The script with the secret values of options, settings and hints masked, also in comments.
-pub fn redact_script(script: &str) -> String {
-    redacted(script, true)
+pub fn redact_script(script: &str, connectors: ConnectorRegistry) -> String {
+    redacted(script, true, connectors)
 }
 
 /// Works on tokens, because a script that does not parse is shown too.
-fn redacted(text: &str, reads_comments: bool) -> String {
+fn redacted(text: &str, reads_comments: bool, connectors: ConnectorRegistry) -> String {
     let tokenizer = Tokenizer::new(&FlinkDialect, text);
     let Ok(tokens) = tokenizer.with_unescape(false).tokenize() else {
         return masked_lines(text);
     };
     let comment = |text: &str| match reads_comments {
-        true => redacted(text, false),
+        true => redacted(text, false, connectors),
         false => masked_lines(text),
     };
     let (mut shown, mut key, mut is_value) = (String::new(), String::new(), false);
@@ -37,7 +37,7 @@ fn redacted(text: &str, reads_comments: bool) -> String {
             Token::Whitespace(space) => shown.push_str(&space.to_string()),
             Token::SingleQuotedString(value) => {
                 let owner = if is_value { key.as_str() } else { "" };
-                shown.push_str(&format!("'{}'", redact_option(owner, &value)));
+                shown.push_str(&format!("'{}'", connectors.redact_option(owner, &value)));
                 (key, is_value) = (value, false);
             }
             token => {
@@ -69,6 +69,7 @@ fn masked_lines(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::CONNECTORS;
 
     #[test]
     fn secrets_are_masked_and_everything_else_is_kept() {
@@ -76,12 +77,12 @@ mod tests {
                       -- 'password' = 'old-S3CRET',\n  'password' /* new */ = 'S3CRET',\n  \
                       'url' = 'jdbc:mysql://me:S3CRET@db/x');\n\
                       SELECT * FROM t /*+ OPTIONS(sink.password = 'S3CRET') */ WHERE a = 'b';";
-        let shown = redact_script(script);
+        let shown = redact_script(script, CONNECTORS);
         assert!(!shown.contains("S3CRET"), "{shown}");
         for kept in ["-- it's a note\n", "'topic' = 'it''s'", "WHERE a = 'b';"] {
             assert!(shown.contains(kept), "{shown}");
         }
-        let unterminated = redact_script("SELECT 1;\nSET 'password' = 'S3CRET");
+        let unterminated = redact_script("SELECT 1;\nSET 'password' = 'S3CRET", CONNECTORS);
         assert_eq!(unterminated, "SELECT 1;\n ******");
     }
 }

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 
 use sqlparser::tokenizer::Location;
 use weir_common::local_paths::LocalPaths;
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::{CatalogChange, JobGraph};
 
 use crate::budget::{self, Budget};
@@ -18,15 +19,28 @@ use crate::error::{Result, SqlError};
 use crate::options::{PARALLELISM, SessionOptions, unknown_key};
 use crate::plan::{self, PlannedQuery};
 use crate::statement::{CompilePlan, Insert, JobStatement, PlanFile, Spanned, Statement};
-use crate::{ctas, plan_file, show, spaces, stack};
+use crate::{ctas, graph_tables, plan_file, show, spaces, stack};
 
 /// What a session starts with.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct SessionDefaults {
+    /// The connectors that tables can name.
+    pub connectors: ConnectorRegistry,
     /// Parallelism of jobs, if 'parallelism.default' is not among the options; 0 is 1.
     pub default_parallelism: u32,
     /// Settings under Flink's keys, in place of Flink's defaults.
     pub options: BTreeMap<String, String>,
+}
+
+impl SessionDefaults {
+    /// Flink's defaults.
+    pub fn new(connectors: ConnectorRegistry) -> Self {
+        Self {
+            connectors,
+            default_parallelism: 0,
+            options: BTreeMap::new(),
+        }
+    }
 }
 
 /// What a statement gives. Those with a job do nothing yet: the caller runs it, before the next statement if it is to see its effects.
@@ -109,7 +123,7 @@ impl Session {
                 .or_insert_with(|| defaults.default_parallelism.to_string());
         }
         Ok(Self {
-            catalog: Catalog::default(),
+            catalog: Catalog::new(defaults.connectors),
             options: SessionOptions::with_defaults(&options)?,
             requested_parallelism: defaults.default_parallelism,
             budget: Budget::interactive(),
@@ -177,6 +191,7 @@ impl Session {
             (name.to_owned(), columns.unwrap_or_default())
         };
         let tables = || {
+            self.configure_thread();
             self.catalog
                 .relations(space)
                 .into_keys()
@@ -286,10 +301,15 @@ impl Session {
         let zone = self.options.time_zone().map(str::to_owned);
         let database = self.catalog.space().database.clone();
         stack::with_large(|| {
-            plan::zone::set_legacy_cast(self.options.has_legacy_casts());
-            plan::zone::set_local_paths(self.local_paths.clone());
+            self.configure_thread();
             plan::zone::with(zone.as_deref(), &database, || work(self))
         })?
+    }
+
+    fn configure_thread(&self) {
+        plan::zone::set_legacy_cast(self.options.has_legacy_casts());
+        plan::zone::set_local_paths(self.local_paths.clone());
+        plan::zone::set_connectors(self.catalog.connectors());
     }
 
     fn add_warnings(&self, graph: &mut JobGraph) {
@@ -297,7 +317,7 @@ impl Session {
             .options
             .overrides_parallelism(self.requested_parallelism);
         graph.warnings.extend(overridden);
-        let ignored = weir_connectors::ignored_kafka_properties(graph);
+        let ignored = graph_tables::warnings(graph, self.catalog.connectors());
         graph.warnings.extend(ignored);
     }
 
@@ -329,7 +349,7 @@ impl Session {
                 let text = plan::explain(&self.catalog, &self.options, explain)?;
                 Ok(show::one_cell("result", text))
             }
-            Statement::ShowSettings => Ok(show::settings(&self.options)),
+            Statement::ShowSettings => Ok(show::settings(&self.catalog, &self.options)),
             Statement::Set {
                 key,
                 value,

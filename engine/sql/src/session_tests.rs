@@ -1,9 +1,10 @@
+use crate::testing::CONNECTORS;
 use crate::{
     Result, Session, SessionDefaults, SqlError, StatementResult, parse_script, plan_script,
 };
 
 pub(crate) fn session() -> Session {
-    Session::new(SessionDefaults::default()).unwrap()
+    Session::new(SessionDefaults::new(CONNECTORS)).unwrap()
 }
 
 /// Executes a script; the result of its last statement.
@@ -237,7 +238,7 @@ fn there_is_one_catalog_at_first() {
 
 #[test]
 fn scripts_for_a_cluster_have_inserts_only() {
-    let defaults = SessionDefaults::default();
+    let defaults = SessionDefaults::new(CONNECTORS);
     let message = |script: &str| {
         plan_script(script, defaults.clone())
             .unwrap_err()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use sqlparser::ast::{Ident, ObjectName};
-use weir_connectors::redact_options;
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::SqlTableColumn;
 
 use crate::alter;
@@ -46,7 +46,11 @@ pub(crate) fn show(
             if let Some(comment) = &found.comment {
                 let _ = writeln!(text, "COMMENT {}", string(comment));
             }
-            let _ = writeln!(text, "WITH (\n  {}\n)", options_list(&found.options));
+            let _ = writeln!(
+                text,
+                "WITH (\n  {}\n)",
+                options_list(&found.options, catalog.connectors())
+            );
             Ok(one_cell("result", text))
         }
         Show::Modules(false) => Ok(one_cell("module name", "core")),
@@ -60,7 +64,7 @@ pub(crate) fn show(
         Show::CreateTable(name) => match catalog.resolve(name)? {
             Relation::Table(table) => Ok(one_cell(
                 "result",
-                create_table(table, &catalog.path(name)?),
+                create_table(table, &catalog.path(name)?, catalog.connectors()),
             )),
             Relation::View(_) => Err(SqlError::new(format!("'{name}' is a view"))
                 .hint(format!("use SHOW CREATE VIEW {name}"))
@@ -71,7 +75,7 @@ pub(crate) fn show(
                 let columns = view_columns(catalog, options, view)?;
                 Ok(one_cell(
                     "result",
-                    create_view(view, &columns, &catalog.path(name)?),
+                    create_view(view, &columns, &catalog.path(name)?, catalog.connectors()),
                 ))
             }
             Relation::Table(_) => Err(SqlError::new(format!("'{name}' is a table"))
@@ -114,8 +118,11 @@ fn space_of(catalog: &Catalog, database: Option<&ObjectName>) -> Result<Space> {
 }
 
 /// SET
-pub(crate) fn settings(options: &SessionOptions) -> StatementResult {
-    let rows = redact_options(&options.listed()).into_iter();
+pub(crate) fn settings(catalog: &Catalog, options: &SessionOptions) -> StatementResult {
+    let rows = catalog
+        .connectors()
+        .redact_options(&options.listed())
+        .into_iter();
     let rows = rows.map(|(key, value)| vec![Some(key), Some(value)]);
     StatementResult::Rows {
         columns: vec!["key".to_owned(), "value".to_owned()],
@@ -295,11 +302,6 @@ fn metadata_clause(name: &str, key: &str, is_virtual: bool) -> String {
     text
 }
 
-/// The value of an option or property, with anything masked that may be a secret.
-pub fn redact_option(key: &str, value: &str) -> String {
-    weir_connectors::redact_option("", key, value)
-}
-
 /// As a literal.
 pub(crate) fn string(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
@@ -359,7 +361,7 @@ pub(crate) fn table_elements(
 }
 
 /// A statement that makes the table again, laid out as Flink's.
-fn create_table(table: &Table, path: &Path) -> String {
+fn create_table(table: &Table, path: &Path, connectors: ConnectorRegistry) -> String {
     let elements = table_elements(table, Some(&alter::key_name(table)), |expr| {
         expr.tree.to_string()
     });
@@ -376,12 +378,16 @@ fn create_table(table: &Table, path: &Path) -> String {
         let names = quoted_list(&table.partitioned_by);
         let _ = writeln!(text, "PARTITIONED BY ({names})");
     }
-    let _ = writeln!(text, "WITH (\n  {}\n)", options_list(&table.options));
+    let _ = writeln!(
+        text,
+        "WITH (\n  {}\n)",
+        options_list(&table.options, connectors)
+    );
     text
 }
 
-fn options_list(options: &BTreeMap<String, String>) -> String {
-    let options = redact_options(options).into_iter();
+fn options_list(options: &BTreeMap<String, String>, connectors: ConnectorRegistry) -> String {
+    let options = connectors.redact_options(options).into_iter();
     let options = options.map(|(key, value)| format!("{} = {}", string(&key), string(&value)));
     options.collect::<Vec<_>>().join(",\n  ")
 }
@@ -407,7 +413,12 @@ fn column_clause(column: &Column, sql: fn(&Expression) -> String) -> String {
 }
 
 /// A statement that makes the view again.
-fn create_view(view: &View, columns: &[ResolvedColumn], path: &Path) -> String {
+fn create_view(
+    view: &View,
+    columns: &[ResolvedColumn],
+    path: &Path,
+    connectors: ConnectorRegistry,
+) -> String {
     let names = columns.iter().map(|column| quoted(&column.name));
     let mut text = format!(
         "CREATE {}VIEW {} (\n  {}\n)\n",
@@ -418,7 +429,7 @@ fn create_view(view: &View, columns: &[ResolvedColumn], path: &Path) -> String {
     if let Some(comment) = &view.comment {
         let _ = writeln!(text, "COMMENT {}", string(comment));
     }
-    let _ = writeln!(text, "AS {}", hints::redacted(&view.text));
+    let _ = writeln!(text, "AS {}", hints::redacted(&view.text, connectors));
     text
 }
 

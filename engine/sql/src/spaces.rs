@@ -233,7 +233,7 @@ pub(crate) fn describe(
         row("comment", found.comment.as_ref()),
     ];
     if extended {
-        let options = weir_connectors::redact_options(&found.options);
+        let options = catalog.connectors().redact_options(&found.options);
         let options = options.iter().filter(|(key, _)| *key != "type");
         rows.extend(options.map(|(key, value)| row(&format!("option:{key}"), Some(value))));
     }

@@ -1,6 +1,7 @@
 //! What a job's graph warns of, and EXPLAIN PLAN_ADVICE.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+use weir_connectors::CONNECTORS;
 use weir_sql::{Session, SessionDefaults, StatementResult, parse_script};
 
 const TABLES: &str = "
@@ -15,7 +16,7 @@ const TABLES: &str = "
 
 /// The warnings of the last statement.
 fn warnings(script: &str) -> Vec<String> {
-    let mut session = Session::new(SessionDefaults::default()).unwrap();
+    let mut session = Session::new(SessionDefaults::new(CONNECTORS)).unwrap();
     let mut last = Vec::new();
     for statement in parse_script(&format!("{TABLES}{script}")).unwrap() {
         last = match session.execute(&statement).unwrap() {
@@ -133,7 +134,7 @@ fn values_that_change_between_a_row_and_its_retraction_are_told() {
 #[test]
 fn explain_shows_the_advice() {
     let explained = |query: &str| {
-        let mut session = Session::new(SessionDefaults::default()).unwrap();
+        let mut session = Session::new(SessionDefaults::new(CONNECTORS)).unwrap();
         let mut text = String::new();
         for statement in parse_script(&format!("{TABLES} EXPLAIN PLAN_ADVICE {query}")).unwrap() {
             if let StatementResult::Rows { rows, .. } = session.execute(&statement).unwrap() {

@@ -5,13 +5,14 @@
 
 use std::path::Path;
 
+use weir_connectors::CONNECTORS;
 use weir_sql::{Session, SessionDefaults, StatementResult, parse_script};
 
 const TABLE: &str = include_str!("functions.txt");
 
 fn plan(sql: &str) -> Result<StatementResult, String> {
     let statements = parse_script(sql).map_err(|error| error.to_string())?;
-    let mut session = Session::new(SessionDefaults::default()).unwrap();
+    let mut session = Session::new(SessionDefaults::new(CONNECTORS)).unwrap();
     let table =
         "CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen')";
     session.execute(&parse_script(table).unwrap()[0]).unwrap();
@@ -125,7 +126,7 @@ fn reference() -> String {
 #[test]
 fn the_docs_list_the_same_functions() {
     let list = reference();
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/functions.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/functions.md");
     let docs = std::fs::read_to_string(&path).unwrap();
     let start = docs.find("<!-- functions -->\n").unwrap() + "<!-- functions -->\n".len();
     let end = docs.find("<!-- /functions -->").unwrap();

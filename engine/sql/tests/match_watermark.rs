@@ -1,6 +1,7 @@
 //! When a MATCH_RECOGNIZE with two time attributes holds back the watermark.
 #![allow(clippy::unwrap_used)]
 
+use weir_connectors::CONNECTORS;
 use weir_proto::v1::operator::Kind;
 use weir_sql::{SessionDefaults, plan_script};
 
@@ -14,7 +15,7 @@ fn holds_watermark(query: &str) -> bool {
            PATTERN (A B+ C) DEFINE B AS B.v > A.v, C AS C.v < A.v);
          INSERT INTO sink {query}"
     );
-    let graphs = plan_script(&script, SessionDefaults::default()).unwrap();
+    let graphs = plan_script(&script, SessionDefaults::new(CONNECTORS)).unwrap();
     let mut operators = graphs[0].vertices.iter().flat_map(|vertex| &vertex.chain);
     let holds = operators.find_map(|operator| match &operator.kind {
         Some(Kind::MatchRecognize(spec)) => Some(spec.holds_watermark),

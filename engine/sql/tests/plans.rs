@@ -6,6 +6,7 @@ use std::collections::HashSet;
 use std::path::Path;
 
 use arrow::datatypes::Schema;
+use weir_connectors::CONNECTORS;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::types::LogicalField;
 use weir_proto::v1::{self, operator::Kind, window_aggregate::Phase};
@@ -16,7 +17,7 @@ const NEXMARK: &str = include_str!("nexmark.sql");
 fn session(ddl: &str) -> Session {
     let mut session = Session::new(SessionDefaults {
         default_parallelism: 2,
-        ..SessionDefaults::default()
+        ..SessionDefaults::new(CONNECTORS)
     })
     .unwrap();
     for statement in parse_script(ddl).unwrap() {
@@ -47,7 +48,7 @@ fn explain(session: &mut Session, sql: &str) -> String {
 }
 
 fn check(name: &str, text: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/plans/{name}.txt"));
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("plans/{name}.txt"));
     if std::env::var_os("WEIR_BLESS").is_some() {
         std::fs::write(&path, text).unwrap();
     }

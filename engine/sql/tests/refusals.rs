@@ -4,6 +4,7 @@
 
 use std::path::Path;
 
+use weir_connectors::CONNECTORS;
 use weir_sql::{Session, SessionDefaults, parse_script};
 
 const DDL: &str = "
@@ -34,7 +35,7 @@ fn error(session: &Session, sql: &str) -> String {
 
 #[test]
 fn what_is_wrong_is_said_with_its_place() {
-    let mut session = Session::new(SessionDefaults::default()).unwrap();
+    let mut session = Session::new(SessionDefaults::new(CONNECTORS)).unwrap();
     for statement in parse_script(DDL).unwrap() {
         session.execute(&statement).unwrap();
     }
@@ -43,7 +44,7 @@ fn what_is_wrong_is_said_with_its_place() {
         let error = error(&session, sql).replace('\n', "\n    ");
         text.push_str(&format!("{sql}\n    {error}\n"));
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/plans/refusals.txt");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans/refusals.txt");
     if std::env::var_os("WEIR_BLESS").is_some() {
         std::fs::write(&path, &text).unwrap();
     }

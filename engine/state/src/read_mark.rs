@@ -9,10 +9,7 @@ use rustix::fs::{XattrFlags, getxattr, setxattr};
 
 const ATTRIBUTE: &str = "user.weir.checksum";
 /// Differs after each start of the system: a file may then lack what was written to it last.
-static BOOT_ID: LazyLock<Option<String>> = LazyLock::new(|| {
-    let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
-    Some(id.trim().to_owned())
-});
+static BOOT_ID: LazyLock<Option<String>> = LazyLock::new(weir_common::platform::boot_id);
 
 /// Writes down the checksum of a file's whole content.
 pub(crate) fn set(file: &Path, metadata: &Metadata, checksum: u64) {

@@ -306,8 +306,9 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::GetHistoryRequest>,
     ) -> Answer<v1::GetHistoryResponse> {
         let (caller, request) = open(request)?;
-        let record = find(&*self.current().await?, &request.name)?;
-        Ok(Response::new(read::history(&record, &caller)))
+        let leader = self.current().await?;
+        let record = find(&leader, &request.name)?;
+        Ok(Response::new(read::history(&leader, &record, &caller)))
     }
 
     async fn get_operation(

@@ -56,7 +56,7 @@ impl CatalogService for Catalogs {
             false if redacted => record
                 .entries
                 .iter()
-                .map(weir_sql::catalog::redacted)
+                .map(|entry| weir_sql::catalog::redacted(entry, leader.connectors))
                 .collect(),
             false => record.entries.clone(),
         };

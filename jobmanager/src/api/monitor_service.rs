@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use tonic::{Request, Response, Status};
 use weir_access::Principal;
-use weir_common::process_memory;
+use weir_common::platform::process_memory;
 use weir_proto::v1;
 use weir_proto::v1::get_metric_history_request::Subject;
 use weir_proto::v1::monitor_service_server::MonitorService;

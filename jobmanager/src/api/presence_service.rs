@@ -76,7 +76,7 @@ impl Presence for PresenceService {
         request: Request<v1::GetMemoryRequest>,
     ) -> Result<Response<v1::GetMemoryResponse>, Status> {
         self.check_cluster(&request.get_ref().cluster_id, "job manager")?;
-        let memory = Some(weir_common::process_memory::own());
+        let memory = Some(weir_common::platform::process_memory::own());
         Ok(Response::new(v1::GetMemoryResponse { memory }))
     }
 }

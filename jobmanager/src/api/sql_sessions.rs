@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use weir_access::LocalApi;
 use weir_common::config::Config;
+use weir_connectors_api::ConnectorRegistry;
 use weir_session::{QUERY_REQUEST_PREFIX, SqlApi};
 
 use crate::cluster::leader::Leader;
@@ -12,8 +13,13 @@ use crate::cluster::leadership::Leadership;
 use crate::job::driver::Message;
 
 /// Its sessions end with the leadership under which they were opened.
-pub fn service(leader: Leader, api: LocalApi, config: &Config) -> SqlApi {
-    SqlApi::new(api, config, move || Ok(leader.get()?.ended()))
+pub fn service(
+    leader: Leader,
+    api: LocalApi,
+    config: &Config,
+    connectors: ConnectorRegistry,
+) -> SqlApi {
+    SqlApi::new(api, config, connectors, move || Ok(leader.get()?.ended()))
 }
 
 /// Cancels the queries of an earlier leader's sessions. Nobody can fetch their rows, and one on a

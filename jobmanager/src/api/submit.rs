@@ -59,7 +59,7 @@ pub async fn submit(
         if let Some(checkpoint) = &mut graph.checkpoint {
             place_checkpoints(checkpoint, &leader.s3)?;
         }
-        let warning = guarantee::warning(graph);
+        let warning = guarantee::warning(graph, leader.connectors);
         graph.warnings.splice(..0, warning);
     }
     check_savepoint(leader, &mut graphs, &recovery).await?;
@@ -225,6 +225,7 @@ async fn graphs(
                 )));
             }
             let defaults = SessionDefaults {
+                connectors: leader.connectors,
                 default_parallelism: parallelism,
                 options: job_defaults.clone(),
             };

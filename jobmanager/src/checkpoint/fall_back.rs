@@ -3,6 +3,7 @@
 //! Sinks may commit a restore point as soon as the log has it, so skipping one can repeat committed
 //! output. A job with exactly-once sinks does that only if [`ALLOW_FALLBACK`] is set.
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 use weir_sql::guarantee::exactly_once_sinks;
 
@@ -10,10 +11,10 @@ use weir_sql::guarantee::exactly_once_sinks;
 pub const ALLOW_FALLBACK: &str = "execution.state-recovery.allow-fallback";
 
 /// Whether the job may write output again that is already committed.
-pub fn allows_fallback(graph: &v1::JobGraph) -> bool {
+pub fn allows_fallback(graph: &v1::JobGraph, commits_output: bool) -> bool {
     match graph.options.get(ALLOW_FALLBACK) {
         Some(value) => value.eq_ignore_ascii_case("true"),
-        None => !crate::job::hosted::commits_output(graph),
+        None => !commits_output,
     }
 }
 
@@ -56,7 +57,11 @@ impl<'a> FallBack<'a> {
     ///
     /// # Errors
     /// The reason for failing the job, if it must not fall back.
-    pub fn accept(&self, intact: &v1::CheckpointInfo) -> Result<String, String> {
+    pub fn accept(
+        &self,
+        intact: &v1::CheckpointInfo,
+        connectors: ConnectorRegistry,
+    ) -> Result<String, String> {
         let latest = self.job.checkpoints.last();
         let Some(latest) = latest.filter(|_| !self.damaged.is_empty()) else {
             return Ok(String::new());
@@ -69,13 +74,13 @@ impl<'a> FallBack<'a> {
             .saturating_sub(intact.completed_ms)
             .max(0) as f64
             / 1e3;
-        let sinks = match exactly_once_sinks(graph).as_slice() {
+        let sinks = match exactly_once_sinks(graph, connectors).as_slice() {
             [] => String::new(),
             tables => format!(" to '{}'", tables.join("', '")),
         };
         let output =
             format!("the output that was committed{sinks} in the {seconds:.1} s between them");
-        if allows_fallback(graph) {
+        if allows_fallback(graph, crate::job::hosted::commits_output(graph, connectors)) {
             return Ok(format!(
                 "fell back from {from} to {to}, which repeats {output}: {damage}"
             ));
@@ -136,7 +141,10 @@ fn name(point: &v1::CheckpointInfo) -> String {
 
 #[cfg(test)]
 mod tests {
+    use weir_sql::SessionDefaults;
+
     use super::*;
+    use crate::testing::CONNECTORS;
 
     fn job(checkpoints: &[u64], from_savepoint: &str) -> v1::JobRecord {
         let info = |id: &u64| v1::CheckpointInfo {
@@ -195,13 +203,16 @@ mod tests {
                 set.unwrap_or_default()
             );
             let mut job = job(&[3, 5], "");
-            job.graph = weir_sql::plan_script(&script, Default::default())
+            job.graph = weir_sql::plan_script(&script, SessionDefaults::new(CONNECTORS))
                 .unwrap()
                 .pop();
             let mut search = FallBack::of(&job);
-            assert_eq!(search.accept(&job.checkpoints[1]), Ok(String::new()));
+            assert_eq!(
+                search.accept(&job.checkpoints[1], CONNECTORS),
+                Ok(String::new())
+            );
             search.damaged("5 is gone".to_owned());
-            let verdict = search.accept(&job.checkpoints[0]);
+            let verdict = search.accept(&job.checkpoints[0], CONNECTORS);
             assert_eq!(verdict.is_ok(), allowed, "{script}");
             let (Ok(text) | Err(text)) = verdict;
             for part in ["checkpoint 5", "checkpoint 3", "5 is gone", "repeat"] {

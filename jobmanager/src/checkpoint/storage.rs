@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use weir_common::config::S3Config;
 use weir_common::ids::{CheckpointId, JobId};
+use weir_connectors_api::ConnectorRegistry;
 use weir_layout::fit;
 use weir_proto::v1;
 use weir_snapshot::recovery::{self, Candidate, Verify, examine};
@@ -153,6 +154,7 @@ impl Restore {
 /// error: a job never starts empty when it once had state. `Err((reason, passing))`: whether another try may help.
 pub async fn choose_restore(
     s3: &S3Config,
+    connectors: ConnectorRegistry,
     job: &v1::JobRecord,
     checkpoint_base: &str,
     verify: Verify,
@@ -176,7 +178,9 @@ pub async fn choose_restore(
                 return Ok(Restore {
                     checkpoint_id: checkpoint.checkpoint_id,
                     from: Some(from),
-                    fallback: search.accept(checkpoint).map_err(|why| (why, false))?,
+                    fallback: search
+                        .accept(checkpoint, connectors)
+                        .map_err(|why| (why, false))?,
                 });
             }
             Err(error) if error.is_damage() => {
@@ -329,6 +333,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::testing::CONNECTORS;
 
     const SHARED: &str = "shared/1-1-u-1.sst";
 
@@ -370,7 +375,8 @@ mod tests {
         async fn chosen(&self) -> Result<u64, (String, bool)> {
             let base = self.dir.path().to_string_lossy();
             let s3 = S3Config::default();
-            let restore = choose_restore(&s3, &self.job, &base, Verify::Checksums).await?;
+            let restore =
+                choose_restore(&s3, CONNECTORS, &self.job, &base, Verify::Checksums).await?;
             assert!(restore.from.is_some());
             Ok(restore.checkpoint_id)
         }

@@ -16,6 +16,7 @@ use weir_common::clock::Clock;
 use weir_common::config::{Config, S3Config};
 use weir_common::ids::{CheckpointId, JobId};
 use weir_common::metric_names;
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_provisioner::Backend;
@@ -49,6 +50,8 @@ pub struct Surroundings {
     pub cluster_id: String,
     /// The process's configuration.
     pub config: Arc<Config>,
+    /// For planning, validating and masking the options of tables.
+    pub connectors: ConnectorRegistry,
     /// Starts and stops task managers. Absent if they are all started by hand.
     pub backend: Option<Arc<dyn Backend>>,
     /// The cluster runs in its only client's process, so a job may read artifacts where they are.
@@ -120,12 +123,12 @@ impl Leadership {
     pub fn begin(surroundings: Surroundings, term: u64) -> Arc<Self> {
         let leader = Arc::new(Self {
             members: Mutex::new(crate::cluster::provisioning::members(&surroundings)),
-            surroundings,
             term,
             applications: Applications::default(),
             application_monitor: ApplicationMonitor::default(),
             autoscaling: Autoscaling::default(),
-            history: History::default(),
+            history: History::new(surroundings.connectors),
+            surroundings,
             provisioning: Provisioning::default(),
             program_results: Default::default(),
             jobs: RwLock::new(HashMap::new()),

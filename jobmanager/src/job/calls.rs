@@ -146,7 +146,7 @@ async fn choose_restore(
         return Err(Gone::Reload);
     };
     let newest_checkpoint_id = crate::raft::meta::view::newest_checkpoint_id(&job);
-    let chosen = storage::choose_restore(&leader.s3, &job, &base, verify).await;
+    let chosen = storage::choose_restore(&leader.s3, leader.connectors, &job, &base, verify).await;
     Ok(Some(Input::RestoreChosen(chosen.map(|restore| Choice {
         restore,
         newest_checkpoint_id,

@@ -164,7 +164,8 @@ impl Driver {
         record: &v1::JobRecord,
     ) -> (Self, JobHandle) {
         let (sender, mailbox) = mpsc::channel(MAILBOX);
-        let (status, status_receiver) = watch::channel(JobStatus::taken_over(record));
+        let (status, status_receiver) =
+            watch::channel(JobStatus::taken_over(record, leader.connectors));
         let driver = Self {
             leader,
             checkpoint_base: storage::base_of(&record.checkpoint_directory, &job_id),
@@ -201,7 +202,8 @@ impl Driver {
             // What the last entry made of it may not be known here.
             self.leader.delete_subsumed(&record);
             let now_ms = self.leader.monotonic_ms();
-            let (mut job, mut actions) = Job::open(&record, self.leader.limits, now_ms);
+            let (mut job, mut actions) =
+                Job::open(&record, self.leader.limits, self.leader.connectors, now_ms);
             if !self.cancels.is_empty() {
                 // The log may not have the request.
                 actions.extend(job.step(now_ms, rand::random(), Input::Cancel));

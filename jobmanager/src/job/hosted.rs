@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_layout::hosted::key_groups;
 use weir_proto::v1;
 
@@ -74,8 +75,8 @@ pub fn restored_checkpoint_id(graph: &v1::JobGraph) -> u64 {
 }
 
 /// Whether the job may commit output with its checkpoints. Any of Flink's operators can.
-pub fn commits_output(graph: &v1::JobGraph) -> bool {
-    graph.hosted.is_some() || !weir_sql::guarantee::exactly_once_sinks(graph).is_empty()
+pub fn commits_output(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> bool {
+    graph.hosted.is_some() || !weir_sql::guarantee::exactly_once_sinks(graph, connectors).is_empty()
 }
 
 pub fn artifacts(job: &v1::HostedJob) -> impl Iterator<Item = &v1::Artifact> {

@@ -11,9 +11,9 @@ use crate::cluster::leadership::Leadership;
 
 /// Checks the tables of a job, and its checkpoint and savepoint directories.
 pub async fn check_graph(leader: &Leadership, graph: &v1::JobGraph) -> Result<(), Status> {
-    let graph = graph.clone();
+    let (graph, connectors) = (graph.clone(), leader.connectors);
     blocking(leader, move |paths| {
-        let tables = weir_sql::check_table_paths(&graph, paths);
+        let tables = weir_sql::check_table_paths(&graph, connectors, paths);
         tables.map_err(|error| Status::invalid_argument(error.to_string()))?;
         let checkpoint = graph.checkpoint.unwrap_or_default();
         let directory = &checkpoint.directory;

@@ -34,6 +34,7 @@ pub mod validate;
 
 use std::sync::Arc;
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 use weir_snapshot::recovery::Verify;
 
@@ -255,12 +256,17 @@ pub struct Job {
 
 impl Job {
     /// Takes over a job as the log has it.
-    pub fn open(record: &v1::JobRecord, limits: Limits, now_ms: i64) -> (Self, Vec<Action>) {
+    pub fn open(
+        record: &v1::JobRecord,
+        limits: Limits,
+        connectors: ConnectorRegistry,
+        now_ms: i64,
+    ) -> (Self, Vec<Action>) {
         let graph = Arc::new(record.graph.clone().unwrap_or_default());
         let mut context = Context {
             job_id: record.job_id.clone(),
             policy: RestartPolicy::of(&graph),
-            is_transactional: crate::job::hosted::commits_output(&graph),
+            is_transactional: crate::job::hosted::commits_output(&graph, connectors),
             needs_checkpoint: record.checkpoints.last().is_none_or(|last| last.savepoint),
             graph,
             limits,

@@ -23,7 +23,9 @@ pub async fn prepare(
 ) {
     let job = leader.raft.view().read().job(&fence.job_id);
     if let (Some(job), Ok(places)) = (job, places) {
-        match storage::choose_restore(&leader.s3, &job, base, Verify::Sizes).await {
+        match storage::choose_restore(&leader.s3, leader.connectors, &job, base, Verify::Sizes)
+            .await
+        {
             Ok(restore) => {
                 let next = Attempt {
                     fence: fence.clone(),

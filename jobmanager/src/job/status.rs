@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use weir_common::ids::SubtaskId;
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 
 use super::placement::Placement;
@@ -45,14 +46,14 @@ pub struct JobStatus {
 impl JobStatus {
     /// Before the job's task has taken its first step. Task managers may ask as soon as somebody leads: what they run is not stale only because
     /// nobody has looked at the job yet.
-    pub fn taken_over(record: &v1::JobRecord) -> Self {
+    pub fn taken_over(record: &v1::JobRecord, connectors: ConnectorRegistry) -> Self {
         // Times make no difference to what is shown.
         let limits = Limits {
             slot_timeout_ms: 0,
             reattach_timeout_ms: 0,
             restarting_timeout_ms: 0,
         };
-        Job::open(record, limits, 0).0.status()
+        Job::open(record, limits, connectors, 0).0.status()
     }
 
     /// Whether something of an attempt runs on there while the rest of the job starts anew, or until it has handed over.

@@ -7,6 +7,7 @@ use crate::checkpoint::storage::Restore;
 use crate::cluster::scheduler::place::Shortage;
 use crate::job::execution::subtasks_of;
 use crate::job::validate::tests::two_vertices;
+use crate::testing::CONNECTORS;
 
 mod hosted;
 mod moves;
@@ -113,7 +114,7 @@ fn shown(action: &Action) -> String {
 
 impl Course {
     fn open(record: &v1::JobRecord) -> Self {
-        let (job, actions) = Job::open(record, LIMITS, 0);
+        let (job, actions) = Job::open(record, LIMITS, CONNECTORS, 0);
         Self {
             job,
             now_ms: 0,
@@ -480,11 +481,12 @@ fn what_runs_is_welcome_before_the_new_leader_has_looked_at_the_job() {
         v1::JobState::Running,
         v1::JobState::Stopping,
     ] {
-        let status = status::JobStatus::taken_over(&record(state, 3, true));
+        let status = status::JobStatus::taken_over(&record(state, 3, true), CONNECTORS);
         assert_eq!((status.accepts, status.attempt), (Some(3), 3), "{state:?}");
         assert!(status.slots.uses("a"));
     }
-    let over = status::JobStatus::taken_over(&record(v1::JobState::Restarting, 3, true));
+    let over =
+        status::JobStatus::taken_over(&record(v1::JobState::Restarting, 3, true), CONNECTORS);
     assert_eq!(over.accepts, None);
 }
 

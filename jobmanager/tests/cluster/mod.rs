@@ -22,6 +22,8 @@ use weir_proto::v1::job_manager_control_client::JobManagerControlClient;
 use weir_proto::v1::job_service_client::JobServiceClient;
 use weir_proto::v1::raft_transport_client::RaftTransportClient;
 
+use crate::testing::CONNECTORS;
+
 const PATIENCE: Duration = Duration::from_secs(30);
 
 fn config(folder: &Path, id: u64, peers: &[String]) -> Config {
@@ -156,7 +158,7 @@ struct Single {
 
 async fn single() -> Single {
     let folder = tempfile::tempdir().unwrap();
-    let handle = JobManager::start(config(folder.path(), 1, &[]))
+    let handle = JobManager::start(config(folder.path(), 1, &[]), CONNECTORS)
         .await
         .unwrap();
     assert!(handle.wait_for_leader(PATIENCE).await);
@@ -272,7 +274,7 @@ async fn a_leader_that_goes_restarts_no_job() {
     let mut managers = Vec::new();
     for id in 1..=3 {
         managers.push(
-            JobManager::start(config(folder.path(), id, &peers))
+            JobManager::start(config(folder.path(), id, &peers), CONNECTORS)
                 .await
                 .unwrap(),
         );
@@ -471,14 +473,18 @@ async fn what_is_in_the_log_survives_a_restart_of_the_process() {
     cluster.handle.shutdown().await;
 
     let mut again = config(cluster.folder.path(), 1, &[]);
-    let handle = JobManager::start(again.clone()).await.unwrap();
+    let handle = JobManager::start(again.clone(), CONNECTORS).await.unwrap();
     let address = handle.address().to_string();
     let _task_manager = FakeTaskManager::start("tm-1", std::slice::from_ref(&address)).await;
     in_state(&address, &job_id, v1::JobState::Running, 1).await;
     handle.shutdown().await;
 
     again.cluster_id = "other".to_owned();
-    let error = JobManager::start(again).await.err().unwrap().to_string();
+    let error = JobManager::start(again, CONNECTORS)
+        .await
+        .err()
+        .unwrap()
+        .to_string();
     assert!(
         error.contains("belongs to cluster 'test', but cluster_id is 'other'"),
         "{error}"

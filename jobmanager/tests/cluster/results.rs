@@ -28,7 +28,7 @@ async fn push(to: v1::ResultAddress, numbers: std::ops::Range<u32>) -> Result<()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_client_holds_the_sink_back_and_gets_every_row() {
     let folder = tempfile::tempdir().unwrap();
-    let manager = JobManager::start(config(folder.path(), 1, &[])).await;
+    let manager = JobManager::start(config(folder.path(), 1, &[]), CONNECTORS).await;
     let manager = manager.unwrap();
     let address = manager.address().to_string();
     let (job_runs, requests) = mpsc::channel::<v1::ReceiveResultsRequest>(1);

@@ -42,7 +42,7 @@ async fn only_who_has_a_certificate_of_the_authority_is_heard() {
     for id in 1..=3 {
         let mut config = config(folder.path(), id, &peers);
         config.tls = Some(tls.clone());
-        managers.push(JobManager::start(config).await.unwrap());
+        managers.push(JobManager::start(config, CONNECTORS).await.unwrap());
     }
     // An election needs the links between them.
     let leader = eventually("a leader", || async {

@@ -72,7 +72,7 @@ async fn a_new_cluster_accepts_jobs_with_two_of_three_job_managers() {
     let peers = addresses(3);
     let mut handles = Vec::new();
     for id in 1..=2 {
-        let started = JobManager::start(config(folder.path(), id, &peers)).await;
+        let started = JobManager::start(config(folder.path(), id, &peers), CONNECTORS).await;
         handles.push(started.unwrap());
     }
     let leader = eventually("a leader", || async {

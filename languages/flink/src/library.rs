@@ -157,17 +157,6 @@ impl Library {
     pub fn opt_dir(&self) -> PathBuf {
         self.dir.join(lock_file::OPT)
     }
-
-    /// What Flink calls `FLINK_PLUGINS_DIR`.
-    pub fn plugins_dir(&self) -> PathBuf {
-        self.dir.join("plugins")
-    }
-
-    /// The Java part of PyFlink.
-    pub fn python_jar(&self) -> PathBuf {
-        self.opt_dir()
-            .join(format!("flink-python-{}.jar", self.line.release()))
-    }
 }
 
 /// The jars as the value of `-cp`.

@@ -11,6 +11,16 @@ from support import REPOSITORY, Service
 import weir
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--shard", default="1/1", metavar="I/N", help="run every Nth test, starting with the Ith")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    index, count = map(int, config.getoption("--shard").split("/"))
+    items[:] = items[index - 1 :: count]
+
+
 def pytest_configure() -> None:
     if "WEIR_BIN" not in os.environ:
         raise pytest.UsageError("set WEIR_BIN to the weir binary, or run `make test`")

@@ -45,14 +45,15 @@ mod tests {
             let path = directory.join(format!("{}.yaml", definition.spec.names.plural));
             let expected = format!(
                 "# Generated from service/kubernetes/src/resources. Do not edit.\n{}",
-                for_kubernetes(&serde_yaml::to_string(&definition).unwrap())
+                for_kubernetes(&serde_saphyr::to_string(&definition).unwrap())
             );
             if std::env::var_os("WEIR_BLESS").is_some() {
                 std::fs::create_dir_all(&directory).unwrap();
                 std::fs::write(&path, &expected).unwrap();
             }
             // Key order depends on the features of serde_json, so the parsed forms are compared.
-            let parse = |text: &str| serde_yaml::from_str::<serde_json::Value>(text).unwrap();
+            let parse =
+                |text: &str| weir_common::yaml::from_str::<serde_json::Value>(text).unwrap();
             let committed = std::fs::read_to_string(&path).unwrap_or_default();
             assert!(
                 parse(&committed) == parse(&expected),

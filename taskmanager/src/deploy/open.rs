@@ -11,7 +11,9 @@ use weir_common::clock::Clock;
 use weir_common::config::S3Config;
 use weir_common::ids::{AttemptId, JobId, SubtaskId};
 use weir_common::key_group::hash_key;
-use weir_connectors::{JobManagers, LookupContext, SinkContext, SourceContext};
+use weir_connectors_api::{
+    ConnectorRegistry, JobManagers, LookupContext, SinkContext, SourceContext,
+};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{
     Batch, Error, KeyedState, LookupTable, OpenContext, Operator, OperatorInfo, OperatorStates,
@@ -51,25 +53,29 @@ pub trait Connectors: Send + Sync {
         spec: &v1::LookupJoin,
         context: &LookupContext,
     ) -> Result<Arc<dyn LookupTable>> {
-        weir_connectors::open_lookup(spec, context)
+        ConnectorRegistry::EMPTY.open_lookup(spec, context)
     }
 }
 
-/// Those of `weir-connectors`.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct StandardConnectors;
-
-impl Connectors for StandardConnectors {
+impl Connectors for ConnectorRegistry {
     fn open_source(
         &self,
         spec: &v1::Source,
         context: SourceContext,
     ) -> Result<Box<dyn SourceReader>> {
-        weir_connectors::open_source(spec, context)
+        ConnectorRegistry::open_source(*self, spec, context)
     }
 
     fn open_sink(&self, spec: &v1::Sink, context: SinkContext) -> Result<Box<dyn SinkWriter>> {
-        weir_connectors::open_sink(spec, context)
+        ConnectorRegistry::open_sink(*self, spec, context)
+    }
+
+    fn open_lookup(
+        &self,
+        spec: &v1::LookupJoin,
+        context: &LookupContext,
+    ) -> Result<Arc<dyn LookupTable>> {
+        ConnectorRegistry::open_lookup(*self, spec, context)
     }
 }
 
@@ -113,7 +119,7 @@ pub struct Site {
     /// Access to object stores.
     pub s3: S3Config,
     /// The secrets and local paths that jobs may use.
-    pub job_access: weir_connectors::JobAccess,
+    pub job_access: weir_connectors_api::JobAccess,
     /// How Python functions are run.
     pub python: crate::PythonOptions,
     /// Opens what is outside.

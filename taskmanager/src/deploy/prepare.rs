@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use weir_common::ids::SubtaskId;
-use weir_connectors::JobManagers;
+use weir_connectors_api::JobManagers;
 use weir_dataflow::{Result, SlotWaker};
 use weir_snapshot::Store;
 use weir_snapshot::shared::may_be_shared;

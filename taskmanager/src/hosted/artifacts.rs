@@ -101,7 +101,7 @@ async fn save(
         file.write_all(&chunk).await.map_err(failed)?;
     }
     file.flush().await.map_err(failed)?;
-    if format!("{:x}", hash.finalize()) != artifact.sha256 {
+    if hex::encode(hash.finalize()) != artifact.sha256 {
         return Err(Error::Config(format!(
             "artifact '{}' is corrupt: its content does not match its SHA-256, {}; submit the \
              program again",
@@ -124,7 +124,7 @@ mod tests {
         fn new() -> Self {
             let artifact = v1::Artifact {
                 name: "app.jar".to_owned(),
-                sha256: format!("{:x}", Sha256::digest(b"code")),
+                sha256: hex::encode(Sha256::digest(b"code")),
                 size_bytes: 4,
                 content: Vec::new(),
             };

@@ -73,7 +73,7 @@ fn key<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
         hash.update(part);
         hash.update([0u8]);
     }
-    format!("{:x}", hash.finalize())
+    hex::encode(hash.finalize())
 }
 
 fn unpack(
@@ -149,7 +149,7 @@ fn read(site: &Site, artifact: &v1::Artifact) -> Result<Bytes> {
             ))
         })?
     };
-    if format!("{:x}", Sha256::digest(&content)) != artifact.sha256 {
+    if hex::encode(Sha256::digest(&content)) != artifact.sha256 {
         return Err(Error::Config(format!(
             "Python artifact '{name}' in {location} is corrupt: its content does not match its \
              SHA-256, {}",

@@ -244,7 +244,7 @@ async fn watch(pid: Pid, limits: Limits, debt: &Debt) -> End {
 
 /// Resident memory without mapped files. Address space limits would break the allocators of Arrow and NumPy.
 fn private_bytes(pid: Pid) -> Option<u64> {
-    weir_common::process_memory::status_bytes(&pid.to_string(), "RssAnon:")
+    weir_common::platform::process_memory::status_bytes(&pid.to_string(), "RssAnon:")
 }
 
 /// The exit status, if the worker ends by itself within `grace`.

@@ -129,7 +129,9 @@ fn start_node(
     job: JobAssignment,
     listener: TcpListener,
 ) -> Result<Arc<Node>, WorkerError> {
-    let mut options = TaskManagerOptions::from_config(config);
+    // A hosted job brings its own connectors.
+    let connectors = weir_connectors_api::ConnectorRegistry::EMPTY;
+    let mut options = TaskManagerOptions::from_config(config, connectors);
     options.hosting = Hosting::Worker {
         relay: job.relay.clone(),
     };

@@ -192,7 +192,7 @@ fn spec(launch: &Launch<'_>, assignment: Assignment) -> WorkerSpec {
 }
 
 fn command(launch: &Launch<'_>) -> io::Result<Command> {
-    let mut command = Command::new(executable()?);
+    let mut command = Command::new(weir_common::platform::own_executable());
     for (name, _) in std::env::vars_os() {
         if !sizing::is_inherited(&name.to_string_lossy(), launch.parent) {
             command.env_remove(name);
@@ -206,13 +206,4 @@ fn command(launch: &Launch<'_>) -> io::Result<Command> {
         .stderr(Stdio::piped())
         .process_group(0);
     Ok(command)
-}
-
-/// The binary of this process, even if an upgrade has replaced its file.
-fn executable() -> io::Result<PathBuf> {
-    let path = std::env::current_exe()?;
-    Ok(match path.exists() {
-        true => path,
-        false => PathBuf::from("/proc/self/exe"),
-    })
 }

@@ -46,7 +46,7 @@ impl Cluster {
                 cluster_id: CLUSTER.to_owned(),
                 config,
                 tls: None,
-                job_access: weir_connectors::JobAccess::default(),
+                job_access: weir_connectors_api::JobAccess::default(),
                 python: weir_taskmanager::PythonOptions::default(),
                 hosted: weir_taskmanager::HostedOptions::new(&Default::default()),
                 hosting: weir_taskmanager::Hosting::InProcess,

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Int64Type, SchemaRef};
 use bytes::Bytes;
-use weir_connectors::{SinkContext, SourceContext};
+use weir_connectors_api::{SinkContext, SourceContext};
 use weir_dataflow::testing::schema;
 use weir_dataflow::{
     Batch, Committer, Deferred, Error, Result, RowKind, SinkWriter, SourceEvent, SourceReader,

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use weir_common::container::{group_path, own_groups};
+use weir_common::platform::container::{group_path, own_groups};
 
 const ROOT: &str = "/sys/fs/cgroup";
 const HELP: &str = "a memory limit needs a cgroup that may be created: run this as root, in a container with --privileged, or under \

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{Schema, SchemaRef};
-use weir_connectors::OptionReader;
-use weir_connectors::format::{EncodedRecords, Format};
+use weir_connectors_api::OptionReader;
+use weir_connectors_formats::{EncodedRecords, Format};
 use weir_dataflow::Batch;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::types::{BYTES, STRING};

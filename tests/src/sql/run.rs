@@ -7,13 +7,18 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use serde_json::Value;
+use tokio::runtime::Runtime;
+use tonic::transport::Channel;
+use weir_proto::transport::connect;
+use weir_proto::v1;
+use weir_proto::v1::job_service_client::JobServiceClient;
 
 use super::case::{Case, Expected};
 use super::feed::{self, Portion};
 use super::fold::Rows;
 use crate::cluster::{Cluster, ClusterOptions};
 use crate::eventually::eventually;
+use crate::tier;
 
 /// No case works for longer, also on a machine that does much else.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -47,7 +52,8 @@ pub fn modes(case: &Case) -> Vec<Mode> {
     }
     let mut modes: Vec<Mode> = match case.no_parallel {
         Some(_) => vec![Mode::Plain(1)],
-        None => [1, 3, 4].map(Mode::Plain).into(),
+        None if tier::is_full() => [1, 3, 4].map(Mode::Plain).into(),
+        None => [1, 3].map(Mode::Plain).into(),
     };
     if case.no_restore.is_none() && !case.tables.is_empty() {
         let sum: usize = case.name.bytes().map(usize::from).sum();
@@ -63,6 +69,9 @@ pub fn modes(case: &Case) -> Vec<Mode> {
 /// The cluster that cases run on.
 pub struct Runner {
     cluster: Cluster,
+    /// Polling through the command line would cost more than the cases themselves.
+    jobs: JobServiceClient<Channel>,
+    runtime: Runtime,
 }
 
 /// What the client said.
@@ -90,8 +99,15 @@ impl Runner {
             task_manager_conf: memory.into_iter().collect(),
             ..ClusterOptions::default()
         };
+        let cluster = Cluster::start(options)?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        let channel = runtime.block_on(async { connect(&cluster.addresses[0], None) })?;
         Ok(Self {
-            cluster: Cluster::start(options)?,
+            cluster,
+            jobs: JobServiceClient::new(channel),
+            runtime,
         })
     }
 
@@ -176,26 +192,35 @@ impl Runner {
         rows: &[(String, u64)],
     ) -> anyhow::Result<Option<String>> {
         let mut id = None;
-        let mut seen = Value::Null;
+        let mut seen = Vec::new();
         eventually("all rows are read", TIMEOUT, || {
             if client.has_ended() {
                 return Some(None);
             }
             id = id.clone().or_else(|| self.running(job));
-            seen = self.cluster.status(id.as_deref()?).ok()?;
+            seen = self.subtasks(id.clone()?)?;
             has_read(&seen, rows).then(|| Some(id.clone()))?
         })
-        .with_context(|| format!("the job is {}", seen["subtasks"]))
+        .with_context(|| format!("the job is {seen:?}"))
     }
 
     /// Id of the job of this name that runs.
     fn running(&self, name: &str) -> Option<String> {
-        let jobs = self.cluster.call("list", &["--format", "json"]).ok()?;
-        jobs.lines().find_map(|line| {
-            let job: Value = serde_json::from_str(line).ok()?;
-            let is_it = job["name"] == name && job["state"] == "RUNNING";
-            is_it.then(|| job["job_id"].as_str().map(str::to_owned))?
-        })
+        let mut client = self.jobs.clone();
+        let listed = self
+            .runtime
+            .block_on(client.list_jobs(v1::ListJobsRequest {}));
+        let mut jobs = listed.ok()?.into_inner().jobs.into_iter();
+        let job = jobs.find(|job| job.name == name && job.state() == v1::JobState::Running)?;
+        Some(job.job_id)
+    }
+
+    fn subtasks(&self, job_id: String) -> Option<Vec<v1::SubtaskInfo>> {
+        let mut client = self.jobs.clone();
+        let job = self
+            .runtime
+            .block_on(client.get_job(v1::GetJobRequest { job_id }));
+        Some(job.ok()?.into_inner().subtasks)
     }
 
     fn client(&self, place: &Place<'_>, script: &str, parallelism: u32) -> anyhow::Result<Client> {
@@ -219,26 +244,25 @@ impl Runner {
 }
 
 /// Whether each scan of each table has read the rows of the table.
-fn has_read(status: &Value, rows: &[(String, u64)]) -> bool {
-    let subtasks = status["subtasks"].as_array().map_or(&[][..], Vec::as_slice);
+fn has_read(subtasks: &[v1::SubtaskInfo], rows: &[(String, u64)]) -> bool {
     let mut sources = 0;
     for (table, rows) in rows {
         let source = format!("Source: {table}");
-        let of_it: Vec<&Value> = subtasks
+        let of_it: Vec<v1::SubtaskStatus> = subtasks
             .iter()
             .filter(|subtask| {
-                let name = subtask["vertex"].as_str().unwrap_or_default();
-                let rest = name.strip_prefix(&source);
+                let rest = subtask.vertex_name.strip_prefix(&source);
                 rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
             })
+            .filter_map(|subtask| subtask.status)
             .collect();
         let scans = of_it
             .iter()
-            .filter(|subtask| subtask["subtask"] == 0)
+            .filter(|subtask| subtask.subtask.is_some_and(|id| id.index == 0))
             .count() as u64;
         let read: u64 = of_it
             .iter()
-            .filter_map(|subtask| subtask["records_in"].as_u64())
+            .filter_map(|subtask| Some(subtask.metrics?.records_in))
             .sum();
         if read != scans * rows {
             return false;
@@ -246,11 +270,11 @@ fn has_read(status: &Value, rows: &[(String, u64)]) -> bool {
         sources += scans;
     }
     // VALUES may be at their end by now.
-    let is_up = |subtask: &Value| {
-        matches!(
-            subtask["state"].as_str(),
-            Some("RUNNING" | "END_OF_DATA" | "FINISHED")
-        )
+    let is_up = |subtask: &v1::SubtaskInfo| {
+        use v1::SubtaskState::{EndOfData, Finished, Running};
+        subtask
+            .status
+            .is_some_and(|status| matches!(status.state(), Running | EndOfData | Finished))
     };
     sources > 0 && subtasks.iter().all(is_up)
 }
@@ -368,8 +392,6 @@ impl Drop for Client {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -380,18 +402,35 @@ mod tests {
 
     #[test]
     fn all_scans_of_all_tables_must_have_read_their_rows() {
-        let subtask = |vertex: &str, subtask: u32, rows: u32| json!({"vertex": vertex, "subtask": subtask, "records_in": rows, "state": "RUNNING"});
-        let status = |rows: u32| {
-            json!({"subtasks": [
-                subtask("Source: a -> Calc", 0, 2), subtask("Source: a -> Calc", 1, rows),
-                subtask("Source: a", 0, 0), subtask("Source: a", 1, 5),
-                subtask("Source: ab", 0, 1), subtask("Join", 0, 9),
-                json!({"vertex": "Source: Values", "subtask": 0, "records_in": 0, "state": "END_OF_DATA"})
-            ]})
+        let subtask = |vertex: &str, index: u32, records_in: u64| v1::SubtaskInfo {
+            vertex_name: vertex.to_owned(),
+            status: Some(v1::SubtaskStatus {
+                subtask: Some(v1::SubtaskId { vertex: 0, index }),
+                state: match vertex {
+                    "Source: Values" => v1::SubtaskState::EndOfData.into(),
+                    _ => v1::SubtaskState::Running.into(),
+                },
+                metrics: Some(v1::SubtaskMetrics {
+                    records_in,
+                    ..Default::default()
+                }),
+            }),
+            ..Default::default()
+        };
+        let status = |rows: u64| {
+            [
+                subtask("Source: a -> Calc", 0, 2),
+                subtask("Source: a -> Calc", 1, rows),
+                subtask("Source: a", 0, 0),
+                subtask("Source: a", 1, 5),
+                subtask("Source: ab", 0, 1),
+                subtask("Join", 0, 9),
+                subtask("Source: Values", 0, 0),
+            ]
         };
         let rows = [("a".to_owned(), 5), ("ab".to_owned(), 1)];
         assert!(!has_read(&status(2), &rows));
         assert!(has_read(&status(3), &rows));
-        assert!(!has_read(&json!({"subtasks": []}), &rows));
+        assert!(!has_read(&[], &rows));
     }
 }

@@ -1,21 +1,25 @@
 //! kill -9 of task managers and of the leading job manager, at random and again and again, changes no result.
 //!
-//! `WEIR_KILL_SEEDS` (list of seeds), `WEIR_KILLS` and `WEIR_KILL_RECORDS` make it longer. `WEIR_KILL_UNALIGNED=1`: with a slow sink and
+//! `WEIR_SEEDS` (list of seeds), `WEIR_KILLS` and `WEIR_KILL_RECORDS` make it longer. `WEIR_KILL_UNALIGNED=1`: with a slow sink and
 //! unaligned checkpoints.
 
 use std::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
 use weir_tests::cluster::{Cluster, ClusterOptions};
+use weir_tests::eventually::eventually;
 use weir_tests::services::{Service, SharedKafka};
 use weir_tests::stream::Stream;
+use weir_tests::tier;
 
 fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name)
-        .ok()
-        .and_then(|text| text.parse().ok())
-        .unwrap_or(default)
+    let parse = |text: String| {
+        text.parse()
+            .unwrap_or_else(|_| panic!("{name} is '{text}': expected a number"))
+    };
+    std::env::var(name).map_or(default, parse)
 }
 
 fn pause(random: &mut StdRng, from_ms: u64, to_ms: u64) {
@@ -25,20 +29,29 @@ fn pause(random: &mut StdRng, from_ms: u64, to_ms: u64) {
 /// Gives the numbers of job managers and task managers killed.
 fn kill_at_random(
     cluster: &mut Cluster,
+    job: &str,
     kills: u64,
     random: &mut StdRng,
 ) -> anyhow::Result<(u64, u64)> {
     let (mut job_managers, mut task_managers) = (0, 0);
-    for _ in 0..kills {
+    // Whatever the seed, both kinds of process are killed.
+    let mut is_leader: Vec<bool> = (0..kills).map(|kill| kill % 3 == 1).collect();
+    is_leader.shuffle(random);
+    for is_leader in is_leader {
         pause(random, 1000, 4000);
-        if random.random_bool(0.3) {
+        if is_leader {
             let leader = cluster.leader()?;
             cluster.kill_job_manager(leader);
             job_managers += 1;
             pause(random, 300, 1500);
             cluster.start_job_manager(leader)?;
         } else {
+            // Four subtasks on three task managers with two slots each can leave one idle.
             let victim = random.random_range(0..cluster.task_managers.len());
+            let victim = match task_managers {
+                0 => eventually("a subtask runs", Duration::from_secs(60), || cluster.busy_task_manager(job).ok())?,
+                _ => victim,
+            };
             cluster.kill_task_manager(victim);
             task_managers += 1;
             pause(random, 300, 1500);
@@ -49,13 +62,13 @@ fn kill_at_random(
 }
 
 fn run(seed: u64) -> anyhow::Result<()> {
-    let kills = setting("WEIR_KILLS", 12);
+    let kills = setting("WEIR_KILLS", if tier::is_full() { 12 } else { 6 });
     let kafka = SharedKafka::connect()?;
     let s3 = Service::s3(&format!("kill{seed}"))?;
     let stream = Stream {
         brokers: kafka.address(),
         name: format!("kill{seed}"),
-        records: setting("WEIR_KILL_RECORDS", 600_000),
+        records: setting("WEIR_KILL_RECORDS", 50_000 * kills),
         keys: 500,
         partitions: 4,
     };
@@ -80,7 +93,7 @@ fn run(seed: u64) -> anyhow::Result<()> {
     // The last records come behind the last kill.
     let feed = stream.feed(Duration::from_millis(3000 * kills));
     let mut random = StdRng::seed_from_u64(seed);
-    let killed = kill_at_random(&mut cluster, kills, &mut random);
+    let killed = kill_at_random(&mut cluster, &job, kills, &mut random);
     feed.finish()?;
     let (job_managers, task_managers) = killed?;
     let outcome = cluster
@@ -108,8 +121,7 @@ fn run(seed: u64) -> anyhow::Result<()> {
 
 #[test]
 fn kill_9_changes_no_result() {
-    let seeds = std::env::var("WEIR_KILL_SEEDS").unwrap_or_else(|_| "1".to_owned());
-    for seed in seeds.split([',', ' ']).filter_map(|seed| seed.parse().ok()) {
+    for seed in tier::seeds() {
         if let Err(error) = run(seed) {
             panic!("{error:#}");
         }

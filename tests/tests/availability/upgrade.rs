@@ -1,11 +1,11 @@
-//! A rolling upgrade from the released binary (`WEIR_RELEASED_BIN`) to the one under test.
+//! Rolling upgrades from the released binaries to the one under test.
 
 use std::path::Path;
 use std::time::Duration;
 
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
-use weir_tests::process::released_binary;
+use weir_tests::process::{binary_of, released_binary};
 use weir_tests::said::weir_says;
 use weir_tests::services::SharedKafka;
 use weir_tests::stream::Stream;
@@ -71,29 +71,59 @@ fn assert_released_job_manager_exits(cluster: &mut Cluster, released: &Path, err
     assert!(process.log_text().contains(error), "{}", process.log_text());
 }
 
-#[test]
-#[ignore = "long: make test-full"]
-fn a_rolling_upgrade_loses_and_repeats_no_row() {
-    let released = released_binary().unwrap();
-    let kafka = SharedKafka::connect().unwrap();
+/// A stream, a cluster of a release, and the script that copies the stream exactly once.
+fn start(kafka: &SharedKafka, name: &str, released: &Path) -> (Stream, Cluster, String) {
     let stream = Stream {
         brokers: kafka.address(),
-        name: "upgrade".to_owned(),
+        name: name.to_owned(),
         records: 150_000,
         keys: 50,
         partitions: 2,
     };
     stream.create_topics().unwrap();
-    let mut cluster = Cluster::start(ClusterOptions {
+    let cluster = Cluster::start(ClusterOptions {
         job_managers: 3,
         task_managers: 2,
         slots: 3,
-        binary: Some(released.clone()),
+        binary: Some(released.to_owned()),
         ..ClusterOptions::default()
     })
     .unwrap();
     let checkpoints = cluster.dir.path().join("checkpoints");
     let script = stream.script(&format!("file://{}", checkpoints.display()), "1 s");
+    (stream, cluster, script)
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_rolling_upgrade_from_90df8c1_loses_and_repeats_no_row() {
+    let released = binary_of("90df8c1").unwrap();
+    let kafka = SharedKafka::connect().unwrap();
+    let (stream, mut cluster, script) = start(&kafka, "upgrade-90df8c1", &released);
+    let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
+    let feed = stream.feed(Duration::from_secs(45));
+    cluster.wait_for_checkpoint_after_now(&job, WAIT).unwrap();
+
+    replace_job_manager(&mut cluster, 0, None, &job);
+    replace_job_manager(&mut cluster, 0, Some(&released), &job);
+    replace_job_manager(&mut cluster, 0, None, &job);
+    upgrade_task_manager(&mut cluster, 0, &job);
+    replace_job_manager(&mut cluster, 1, None, &job);
+    replace_job_manager(&mut cluster, 2, None, &job);
+    upgrade_task_manager(&mut cluster, 1, &job);
+
+    feed.finish().unwrap();
+    let timeout = Duration::from_secs(180);
+    cluster.wait_for_state(&job, "FINISHED", timeout).unwrap();
+    stream.check().unwrap();
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_rolling_upgrade_loses_and_repeats_no_row() {
+    let released = released_binary().unwrap();
+    let kafka = SharedKafka::connect().unwrap();
+    let (stream, mut cluster, script) = start(&kafka, "upgrade", &released);
     let arguments = ["--parallelism", "2", "--request-id", "r1"];
     let job = cluster.submit(&script, &arguments).unwrap();
     let feed = stream.feed(Duration::from_secs(60));

@@ -1,13 +1,13 @@
 //! A stream of Kinesis is split and merged at random while it is written and read, calls are throttled and answers lost, the job is rescaled, and task managers are
 //! killed with -9: every record counts once, in the order of its key. By calls and by subscriptions over HTTP/2.
 //!
-//! WEIR_RESHARDING_SEEDS: "1 2 3"; WEIR_RESHARDING_RECORDS: a shard of the four at the beginning.
+//! WEIR_SEEDS: "1 2 3"; WEIR_RESHARDING_RECORDS: a shard of the four at the beginning.
 
 use std::time::{Duration, Instant};
 
 use base64::Engine;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use weir_tests::aws::front::{self, Faults, Front};
 use weir_tests::aws::kinesis::{Kinesis, Limits, Settings};
@@ -266,8 +266,7 @@ fn run(seed: u64, reader: Reader) -> anyhow::Result<()> {
 }
 
 fn run_all(reader: Reader) {
-    let seeds = std::env::var("WEIR_RESHARDING_SEEDS").unwrap_or_else(|_| "1".to_owned());
-    for seed in seeds.split([',', ' ']).filter_map(|seed| seed.parse().ok()) {
+    for seed in weir_tests::tier::seeds() {
         if let Err(error) = run(seed, reader) {
             panic!("seed {seed}, {reader:?}: {error:#}");
         }

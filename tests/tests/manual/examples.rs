@@ -9,6 +9,7 @@
 use std::path::Path;
 
 use tempfile::TempDir;
+use weir_connectors::CONNECTORS;
 use weir_sql::{
     Session, SessionDefaults, Spanned, SqlError, Statement, StatementResult, parse_script,
 };
@@ -39,7 +40,7 @@ struct HistoryEntry {
 impl PageSession {
     fn new() -> Self {
         Self {
-            session: Session::new(SessionDefaults::default()).unwrap(),
+            session: Session::new(SessionDefaults::new(CONNECTORS)).unwrap(),
             directory: tempfile::tempdir().unwrap(),
             history: Vec::new(),
         }

@@ -49,7 +49,6 @@ fn sum_up_to(last: u64) -> u64 {
 }
 
 #[test]
-#[ignore = "long: make test-full"]
 fn a_tumbling_window_with_many_keys() {
     let query = "SELECT id, MAX(pad) AS pad FROM w GROUP BY id, window_start, window_end";
     check(WIDE_ROWS, query, (WIDE_ROWS, sum_up_to(WIDE_ROWS)));

@@ -1,6 +1,6 @@
 //! One test per file under `tests/sql`, whose README describes the format. `build.rs` lists them.
 //!
-//! Each case runs at three parallelisms, and with a restore in the middle.
+//! Each case runs at several parallelisms, and with a restore in the middle.
 
 use weir_tests::sql::case::read_named;
 use weir_tests::sql::run::{Runner, modes};

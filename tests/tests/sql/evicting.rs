@@ -2,29 +2,36 @@
 
 use weir_tests::sql::case::{folder, read_named};
 use weir_tests::sql::run::{Runner, modes};
+use weir_tests::tier;
 
 /// Runs each case of a directory in its last mode, which has a restore unless the case rules that out.
+/// `make test` runs every fourth case, and which ones depends on the commit.
 fn check(group: &str) {
     let runner = Runner::with_memory(Some("1".to_owned())).unwrap();
-    let (mut cases, mut failures) = (0, String::new());
-    for entry in std::fs::read_dir(folder().join(group)).unwrap() {
-        let path = entry.unwrap().path();
-        if path.extension().is_none_or(|ending| ending != "test") {
-            continue;
-        }
+    let entries = std::fs::read_dir(folder().join(group)).unwrap();
+    let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|ending| ending == "test"));
+    paths.sort();
+    assert!(!paths.is_empty(), "{group} has no cases");
+    let step = if tier::is_full() {
+        1
+    } else {
+        paths.len().min(4)
+    };
+    let first = tier::seeds().next().unwrap() as usize % step;
+    let mut failures = String::new();
+    for path in paths.iter().skip(first).step_by(step) {
         let name = format!("{group}/{}", path.file_stem().unwrap().display());
         let case = read_named(&name).unwrap();
         failures.extend(runner.check(&case, modes(&case).pop().unwrap()).err());
-        cases += 1;
     }
-    assert!(cases > 0, "{group} has no cases");
     assert!(!runner.has_panicked(), "a cluster thread panicked");
     assert!(failures.is_empty(), "{failures}");
 }
 
 macro_rules! groups {
     ($($group:ident)*) => {
-        $(#[test] #[ignore = "long: make test-full"] fn $group() { check(stringify!($group)) })*
+        $(#[test] fn $group() { check(stringify!($group)) })*
     };
 }
 

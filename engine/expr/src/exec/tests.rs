@@ -155,7 +155,7 @@ fn patterns_are_limited_in_depth_and_in_work() {
 fn case_agrees_with_datafusion() {
     use datafusion_physical_expr::expressions::{CaseExpr, IsNullExpr};
     use rand::seq::IndexedRandom;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     let mut random = rand::rngs::SmallRng::seed_from_u64(1);
     let mut number = |_| random.random_bool(0.8).then(|| random.random_range(0..10));

@@ -9,7 +9,7 @@ use arrow::datatypes::{
     Int16Type, Int32Type, Int64Type, IntervalYearMonthType,
 };
 use datafusion_common::{Result, exec_err, plan_err};
-use rand::Rng;
+use rand::RngExt;
 use weir_dataflow::types::LogicalType;
 
 use super::call::{Call, numbers, try_numbers};

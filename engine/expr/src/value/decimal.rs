@@ -391,7 +391,7 @@ mod tests {
 
     #[test]
     fn shortcuts_for_small_numbers_agree_with_wide_arithmetic() {
-        use rand::{Rng, SeedableRng};
+        use rand::{RngExt, SeedableRng};
         let mut random = rand::rngs::SmallRng::seed_from_u64(1);
         for _ in 0..5000 {
             let [a, b] = [(); 2].map(|()| random.random::<i128>() >> random.random_range(2..128));

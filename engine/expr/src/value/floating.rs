@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn the_plain_form_has_the_digits_of_the_scientific_one() {
-        use rand::{Rng, SeedableRng};
+        use rand::{RngExt, SeedableRng};
         let mut random = rand::rngs::SmallRng::seed_from_u64(1);
         for _ in 0..5000 {
             let value = random.random_range(-1.0..1.0) * 10f64.powi(random.random_range(-4..9));

@@ -223,7 +223,7 @@ impl Scanner<'_> {
 mod tests {
     use rand::rngs::SmallRng;
     use rand::seq::IndexedRandom;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::super::json_path::Path;
     use super::*;

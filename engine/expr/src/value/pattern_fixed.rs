@@ -84,7 +84,7 @@ impl FixedLayout {
 #[cfg(test)]
 mod tests {
     use rand::rngs::SmallRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::super::pattern::Pattern;
     use super::*;

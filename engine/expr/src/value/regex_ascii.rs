@@ -371,7 +371,7 @@ impl Search<'_> {
 mod tests {
     use rand::rngs::SmallRng;
     use rand::seq::IndexedRandom;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::super::regex_syntax::{Engine, translate};
     use super::*;

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use aws_sdk_s3::Client;
 use aws_sdk_s3::types::ChecksumAlgorithm;
-use backon::{ExponentialBuilder, Retryable};
+use backon::Retryable;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
+use weir_common::backoff::Backoff;
 use weir_common::config::S3Config;
 
 use super::failure::{Failure, Kind, REGION_HEADER, region_name};
@@ -19,11 +20,12 @@ use crate::limit::limited;
 use crate::{Result, SnapshotError};
 
 /// About ten seconds in total.
-const RETRIES: ExponentialBuilder = ExponentialBuilder::new()
-    .with_min_delay(Duration::from_millis(50))
-    .with_max_delay(Duration::from_secs(1))
-    .with_max_times(10)
-    .with_jitter();
+const RETRIES: u32 = 10;
+const BACKOFF: Backoff = Backoff {
+    initial: Duration::from_millis(75),
+    max: Duration::from_millis(1500),
+    ..Backoff::CALLS
+};
 /// Per attempt; stops servers that redirect in a circle.
 const MAX_REDIRECTS: usize = 2;
 
@@ -111,7 +113,7 @@ impl Bucket {
             })?;
             let start = Instant::now();
             let attempts = (|| self.attempt(client, &request))
-                .retry(RETRIES)
+                .retry(BACKOFF.delays(RETRIES))
                 .when(|failure| failure.is_retried(start.elapsed()))
                 .notify(|failure, delay| {
                     tracing::debug!("cannot {action} {url}: {failure}; retrying in {delay:?}");

@@ -1,41 +1,36 @@
 //! A store in a folder of this machine. Runs the blocking calls of [`crate::local`] off the runtime's threads and within time limits.
 
 use std::fs;
-use std::io::{self, Read, Write};
+use std::io::{self, Read, Seek as _, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use object_store::local::LocalFileSystem;
-use object_store::path::Path as Key;
-use object_store::{GetOptions, GetRange, ObjectMeta, ObjectStore, ObjectStoreExt};
+use tokio::io::AsyncReadExt as _;
+use tokio_util::io::ReaderStream;
 
-use super::{Answer, Created, FileInfo, Level, Listed, bad_url, checked, local_error};
+use super::{Answer, Created, FileInfo, Level, Listed, checked, local_error};
 use crate::limit::{limited, within};
 use crate::local::{self, Mode};
-use crate::{Result, SnapshotError};
+use crate::{Result, SnapshotError, listing};
 
-/// One whole file from or to a local folder.
+/// One whole file from or to a local folder, or one whole listing.
 const FILE_TIMEOUT: Duration = Duration::from_secs(600);
+/// The size of the pieces in which a file is streamed.
+const PIECE_BYTES: usize = 64 << 10;
 
 #[derive(Clone)]
 pub(super) struct Folder {
     path: Arc<Path>,
-    root: Key,
-    objects: Arc<LocalFileSystem>,
 }
 
 impl Folder {
     /// `path` is absolute and has no `.` or `..`; `url` is for the error.
     pub fn new(path: PathBuf, url: &str) -> Result<Self> {
-        Ok(Self {
-            root: Key::from_absolute_path(&path)
-                .map_err(|error| bad_url(url, error.to_string()))?,
-            path: path.into(),
-            objects: Arc::new(LocalFileSystem::new()),
-        })
+        super::normalized(&path.to_string_lossy(), || url.to_owned())?;
+        Ok(Self { path: path.into() })
     }
 
     pub fn path(&self) -> &Path {
@@ -44,9 +39,7 @@ impl Folder {
 
     pub fn child(&self, path: &str) -> Result<Self> {
         Ok(Self {
-            root: self.key(path)?,
             path: self.file(path)?.into(),
-            objects: Arc::clone(&self.objects),
         })
     }
 
@@ -110,34 +103,47 @@ impl Folder {
     }
 
     pub async fn copy(&self, from: &str, to: &str) -> Result<()> {
-        let (source, target) = (self.key(from)?, self.key(to)?);
-        self.call("copy", from, self.objects.copy(&source, &target))
+        let (source, target) = (self.file(from)?, self.file(to)?);
+        self.call("copy", from, move || local::link_over(&source, &target))
             .await
     }
 
     pub async fn get(&self, path: &str) -> Result<Bytes> {
-        let key = self.key(path)?;
-        let call = async { self.objects.get(&key).await?.bytes().await };
-        self.call("read", path, call).await
+        let file = self.file(path)?;
+        let read = move || {
+            let mut content = Vec::new();
+            listing::open(&file)?.0.read_to_end(&mut content)?;
+            Ok(content.into())
+        };
+        self.call("read", path, read).await
     }
 
     /// The content from `offset` on. With a `version`, any other version is an error.
     pub async fn read(&self, path: &str, offset: u64, version: Option<String>) -> Result<Answer> {
-        let (key, url) = (self.key(path)?, self.url_of(path));
-        let options = GetOptions {
-            range: (offset > 0).then_some(GetRange::Offset(offset)),
-            if_match: version,
-            ..GetOptions::default()
+        let (file, url) = (self.file(path)?, self.url_of(path));
+        let open = move || {
+            let (mut file, metadata) = listing::open(&file)?;
+            let (size, found) = (metadata.len(), listing::version(&metadata));
+            if version.is_some_and(|version| version != found) {
+                return Err(io::Error::other("the file changed while it was read"));
+            }
+            if offset > 0 && offset >= size {
+                let message = format!("expected more than {offset} bytes, but the file has {size}");
+                return Err(io::Error::other(message));
+            }
+            file.seek(SeekFrom::Start(offset))?;
+            Ok((file, size, found))
         };
-        let found = self
-            .call("read", path, self.objects.get_opts(&key, options))
-            .await?;
-        let failed = move |error| SnapshotError::local_store("read", &url, &error);
+        let (file, end, version) = self.call("read", path, open).await?;
+        let content = tokio::fs::File::from_std(file).take(end - offset);
+        let failed = move |error| SnapshotError::io("read", &url, error);
         Ok(Answer {
-            next: found.range.start,
-            end: found.range.end,
-            version: found.meta.e_tag.clone(),
-            pieces: found.into_stream().map_err(failed).boxed(),
+            next: offset,
+            end,
+            version: Some(version),
+            pieces: ReaderStream::with_capacity(content, PIECE_BYTES)
+                .map_err(failed)
+                .boxed(),
         })
     }
 
@@ -167,37 +173,36 @@ impl Folder {
     }
 
     pub async fn head(&self, path: &str) -> Result<Option<Listed>> {
-        let key = self.key(path)?;
-        match self.call("read", path, self.objects.head(&key)).await {
-            Ok(meta) => Ok(Some(listed(path.to_owned(), &meta))),
+        let file = self.file(path)?;
+        match self
+            .call("read", path, move || listing::metadata(&file))
+            .await
+        {
+            Ok(metadata) => Ok(Some(listing::listed(path.to_owned(), &metadata))),
             Err(SnapshotError::NotFound { .. }) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
     pub async fn list(&self, folder: &str) -> Result<Vec<Listed>> {
-        let prefix = self.prefix(folder)?;
-        let mut objects = self.objects.list(Some(&prefix));
-        let mut files = Vec::new();
-        while let Some(meta) = self.call("list", folder, objects.try_next()).await? {
-            files.extend(
-                self.relative(&meta.location)
-                    .map(|path| listed(path, &meta)),
-            );
-        }
-        Ok(files)
+        Ok(self.walk(folder, usize::MAX).await?.files)
     }
 
     pub async fn list_level(&self, folder: &str) -> Result<Level> {
-        let prefix = self.prefix(folder)?;
-        let list = self.objects.list_with_delimiter(Some(&prefix));
-        let found = self.call("list", folder, list).await?;
-        let file = |meta: &ObjectMeta| Some(listed(self.relative(&meta.location)?, meta));
-        let subfolder = |key: &Key| Some(self.relative(key)? + "/");
-        Ok(Level {
-            files: found.objects.iter().filter_map(file).collect(),
-            folders: found.common_prefixes.iter().filter_map(subfolder).collect(),
-        })
+        self.walk(folder, 1).await
+    }
+
+    async fn walk(&self, folder: &str, max_depth: usize) -> Result<Level> {
+        let (root, url) = (Arc::clone(&self.path), self.url_of(folder));
+        let directory = if folder.is_empty() {
+            root.to_path_buf()
+        } else {
+            self.file(folder)?
+        };
+        let walk = blocking(move || listing::walk(&root, &directory, max_depth));
+        within(FILE_TIMEOUT, "list", &url, walk)
+            .await?
+            .map_err(|error| SnapshotError::io("list", &url, error))
     }
 
     pub async fn exists(&self) -> Result<bool> {
@@ -225,16 +230,16 @@ impl Folder {
             .map_err(|error| SnapshotError::io("sweep", &self.url_of(""), error))
     }
 
-    async fn call<T>(
+    async fn call<T: Send + 'static>(
         &self,
         action: &'static str,
         path: &str,
-        call: impl Future<Output = object_store::Result<T>>,
+        call: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> Result<T> {
         let url = self.url_of(path);
-        limited(action, &url, call)
+        limited(action, &url, blocking(call))
             .await?
-            .map_err(|error| SnapshotError::local_store(action, &url, &error))
+            .map_err(|error| SnapshotError::io(action, &url, error))
     }
 
     pub fn url_of(&self, path: &str) -> String {
@@ -242,35 +247,7 @@ impl Folder {
     }
 
     pub fn file(&self, path: &str) -> Result<PathBuf> {
-        Ok(self
-            .path
-            .join(checked(path, || self.url_of(path))?.as_ref()))
-    }
-
-    fn key(&self, path: &str) -> Result<Key> {
-        let key = checked(path, || self.url_of(path))?;
-        Ok(self.root.parts().chain(key.parts()).collect())
-    }
-
-    fn prefix(&self, folder: &str) -> Result<Key> {
-        match folder.is_empty() {
-            true => Ok(self.root.clone()),
-            false => self.key(folder),
-        }
-    }
-
-    fn relative(&self, key: &Key) -> Option<String> {
-        let parts: Vec<_> = key.prefix_match(&self.root)?.collect();
-        let parts: Vec<&str> = parts.iter().map(AsRef::as_ref).collect();
-        Some(parts.join("/"))
-    }
-}
-
-fn listed(path: String, meta: &ObjectMeta) -> Listed {
-    Listed {
-        path,
-        size_bytes: meta.size,
-        modified_ms: meta.last_modified.timestamp_millis(),
+        Ok(self.path.join(checked(path, || self.url_of(path))?))
     }
 }
 

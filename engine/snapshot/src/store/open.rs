@@ -3,7 +3,6 @@
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use object_store::path::Path as Key;
 use weir_common::config::S3Config;
 
 use super::{Folder, Place, Store, bad_url};
@@ -86,13 +85,13 @@ fn in_bucket(
         let reason = "credentials in the URL are not supported; set 's3.access_key_id' and 's3.secret_access_key'";
         return Err(bad_url(&format!("s3://******@{bucket}/{folder}"), reason));
     }
-    let folder = Key::parse(folder).map_err(|e| bad_url(url, e.to_string()))?;
+    let folder = super::normalized(folder, || url.to_owned())?;
     let bucket = match known.filter(|bucket| bucket.name() == name) {
         Some(bucket) => Arc::clone(bucket),
         None => Bucket::open(name, &options.config, &options.access)
             .map_err(|reason| bad_url(url, reason))?,
     };
-    let prefix = Prefix::new(bucket, folder.as_ref());
+    let prefix = Prefix::new(bucket, folder);
     Ok((format!("s3://{rest}"), Place::S3(prefix)))
 }
 

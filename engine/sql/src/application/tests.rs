@@ -2,6 +2,7 @@ use weir_proto::v1::operator::Kind;
 
 use super::*;
 use crate::plan_script;
+use crate::testing::CONNECTORS;
 
 const TABLES: &str = "CREATE TABLE t (a INT) WITH ('connector' = 'datagen');
 CREATE TABLE s (a INT) WITH ('connector' = 'print');
@@ -13,7 +14,7 @@ fn plan(script: &str, values: &[(&str, &str, &str)]) -> Result<JobGraph> {
         let group = properties.entry((*group).to_owned()).or_default();
         group.insert((*key).to_owned(), (*value).to_owned());
     }
-    let (defaults, environment) = (SessionDefaults::default(), Environment::default());
+    let (defaults, environment) = (SessionDefaults::new(CONNECTORS), Environment::default());
     plan_application(
         &format!("{TABLES}{script}"),
         defaults,
@@ -23,7 +24,10 @@ fn plan(script: &str, values: &[(&str, &str, &str)]) -> Result<JobGraph> {
 }
 
 fn plain(script: &str) -> JobGraph {
-    let graphs = plan_script(&format!("{TABLES}{script}"), SessionDefaults::default());
+    let graphs = plan_script(
+        &format!("{TABLES}{script}"),
+        SessionDefaults::new(CONNECTORS),
+    );
     graphs.unwrap().remove(0)
 }
 

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::{self, CatalogEntryKind};
 
 use super::{Catalog, ColumnKind, Relation, Space, Table, View};
@@ -95,7 +96,7 @@ pub(super) fn to_relation(entry: &v1::CatalogEntry) -> Result<Relation> {
                 name,
                 temporary: false,
                 comment: entry.comment.clone(),
-                ..ddl::resolve(&create, &Catalog::default())?
+                ..ddl::resolve(&create, &Catalog::new(ConnectorRegistry::EMPTY))?
             })))
         }
         (CatalogEntryKind::View, Ok([Statement::CreateView(create)]), [catalog, database]) => {
@@ -135,10 +136,10 @@ pub(super) fn is_faithful(entry: &v1::CatalogEntry, relation: &Relation) -> bool
 }
 
 /// The entry with the secrets in its options and hints masked.
-pub fn redacted(entry: &v1::CatalogEntry) -> v1::CatalogEntry {
+pub fn redacted(entry: &v1::CatalogEntry, connectors: ConnectorRegistry) -> v1::CatalogEntry {
     v1::CatalogEntry {
-        sql: hints::redacted(&entry.sql),
-        options: weir_connectors::redact_options(&entry.options),
+        sql: hints::redacted(&entry.sql, connectors),
+        options: connectors.redact_options(&entry.options),
         ..entry.clone()
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 
 use super::{Relation, entry};
@@ -123,10 +124,14 @@ impl SharedCatalog {
     }
 
     /// Whether the catalog has exactly this definition, as far as the session can tell.
-    pub(super) fn contains(&self, definition: &v1::CatalogEntry) -> bool {
+    pub(super) fn contains(
+        &self,
+        definition: &v1::CatalogEntry,
+        connectors: ConnectorRegistry,
+    ) -> bool {
         self.get(&definition.name)
             .is_some_and(|stored| match self.is_redacted {
-                true => stored.entry == entry::redacted(definition),
+                true => stored.entry == entry::redacted(definition, connectors),
                 false => stored.entry == *definition,
             })
     }

@@ -3,6 +3,7 @@
 use weir_proto::v1;
 
 use super::SharedCatalog;
+use crate::testing::CONNECTORS;
 use crate::{
     Environment, Result, Session, SessionDefaults, StatementResult, parse_script, plan_script_in,
 };
@@ -17,7 +18,7 @@ struct Cluster(SharedCatalog);
 type Output = (Vec<String>, Vec<String>);
 
 fn session() -> Session {
-    Session::new(SessionDefaults::default()).unwrap()
+    Session::new(SessionDefaults::new(CONNECTORS)).unwrap()
 }
 
 impl Cluster {
@@ -248,7 +249,7 @@ fn a_submitted_script_reads_the_catalog_and_is_told_that_it_changes_nothing() {
         catalog: cluster.0,
         ..Environment::default()
     };
-    let graphs = plan_script_in(script, SessionDefaults::default(), environment).unwrap();
+    let graphs = plan_script_in(script, SessionDefaults::new(CONNECTORS), environment).unwrap();
     let [warning] = graphs[0].warnings.as_slice() else {
         panic!("{:?}", graphs[0].warnings);
     };

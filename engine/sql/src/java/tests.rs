@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::testing::CONNECTORS;
 
 const FUNCTION: &str =
     "CREATE TEMPORARY FUNCTION f AS 'x.Y' LANGUAGE JAVA USING JAR 'a.jar', JAR 'b.jar'";
@@ -8,7 +9,7 @@ const ICEBERG: &str =
     "CREATE TABLE t (a INT) WITH ('connector' = 'iceberg');\nINSERT INTO t VALUES (1)";
 
 fn examine(text: &str) -> Result<Option<HostedScript>> {
-    let defaults = SessionDefaults::default();
+    let defaults = SessionDefaults::new(CONNECTORS);
     needs_flink(text, &defaults, None, &Environment::default())
 }
 
@@ -110,7 +111,7 @@ fn native_only_features_are_refused_with_their_position() {
             .starts_with("line 2, column 1: a Python function")
     );
     let text = format!("{FUNCTION};\nSET 'a' = '${{g.k}}'");
-    let (defaults, none) = (SessionDefaults::default(), Properties::new());
+    let (defaults, none) = (SessionDefaults::new(CONNECTORS), Properties::new());
     let error = needs_flink(&text, &defaults, Some(&none), &Environment::default()).unwrap_err();
     assert!(error.to_string().contains("undefined property 'g.k'"));
 }

@@ -12,6 +12,7 @@ use sqlparser::ast::{
 };
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, Whitespace};
+use weir_connectors_api::ConnectorRegistry;
 
 use super::{errors, words};
 use crate::dialect::FlinkDialect;
@@ -302,13 +303,15 @@ fn substituted(text: &str, properties: &Properties) -> Result<String> {
 }
 
 /// SQL text with the secret option values in its hints masked.
-pub(crate) fn redacted(sql: &str) -> String {
+pub(crate) fn redacted(sql: &str, connectors: ConnectorRegistry) -> String {
     let mut parts = sql.split("/*+");
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         text.push_str("/*+");
         match part.split_once("*/") {
-            Some((hint, rest)) => text.extend([redacted_hint(hint).as_str(), "*/", rest]),
+            Some((hint, rest)) => {
+                text.extend([redacted_hint(hint, connectors).as_str(), "*/", rest])
+            }
             None => text.push_str(part),
         }
     }
@@ -316,7 +319,7 @@ pub(crate) fn redacted(sql: &str) -> String {
 }
 
 /// Works on tokens, because hints that do not parse are shown too.
-fn redacted_hint(hint: &str) -> String {
+fn redacted_hint(hint: &str, connectors: ConnectorRegistry) -> String {
     let tokenizer = Tokenizer::new(&FlinkDialect, hint);
     let Ok(tokens) = tokenizer.with_unescape(false).tokenize() else {
         return " ... ".to_owned();
@@ -325,7 +328,7 @@ fn redacted_hint(hint: &str) -> String {
     for token in tokens {
         match token {
             Token::SingleQuotedString(value) => {
-                let shown = weir_connectors::redact_option("", &key, &value);
+                let shown = connectors.redact_option(&key, &value);
                 text.push_str(&format!("'{shown}'"));
                 key = if key.is_empty() { value } else { String::new() };
                 continue;

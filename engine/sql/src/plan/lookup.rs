@@ -201,7 +201,8 @@ impl Lowering {
         let keys: Option<Vec<usize>> = join.right_keys.iter().map(read).collect();
         let keys = keys.ok_or_else(lost)?;
         let schema = super::scan::read_schema(&scan.read);
-        weir_connectors::describe_lookup(&table.connector, &table.options, &schema, &keys)
+        super::zone::connectors()
+            .describe_lookup(&table.connector, &table.options, &schema, &keys)
             .map_err(|error| {
                 super::scan::in_table(&scan.table, SqlError::new(error.to_string()))
             })?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use weir_connectors::{watermark_alignment, watermark_idle_timeout};
+use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::schema::{decode_schema, encode_schema};
 use weir_expr::Zone;
 use weir_proto::v1::{self, Partitioning, operator::Kind};
@@ -132,7 +132,10 @@ impl Lowering {
             text::names(&columns, &plan.rel.columns)
         );
         let own_parallelism = own_parallelism(&plan.options, "sink.parallelism");
-        if plan.options.contains_key(weir_connectors::OVERWRITE_OPTION) {
+        if plan
+            .options
+            .contains_key(weir_connectors_api::OVERWRITE_OPTION)
+        {
             detail.push_str(", overwrite=[true]");
         }
         if plan.materialized {
@@ -282,12 +285,12 @@ impl Lowering {
             Some(watermark) if !self.settings.batch => Some(v1::WatermarkSpec {
                 time_column: encode::index(watermark.column),
                 expr: Some(encode::expr(&watermark.expr, &rel.columns)?),
-                idle_timeout_ms: option(&scan.table, watermark_idle_timeout)?
+                idle_timeout_ms: option(&scan.table, ConnectorRegistry::watermark_idle_timeout)?
                     .unwrap_or(self.settings.idle_timeout_ms),
                 // A reader of Kafka tells its watermark by the clock, in Flink, too.
                 eager_interval_ms: (connector(&scan.table)? != "kafka")
                     .then_some(self.settings.watermark_interval_ms),
-                alignment: option(&scan.table, watermark_alignment)?,
+                alignment: option(&scan.table, ConnectorRegistry::watermark_alignment)?,
                 every_step: false,
             }),
             _ => None,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
-use weir_connectors::Accepts;
+use weir_connectors_api::Accepts;
 use weir_dataflow::agg::LAST_ROW;
 
 use super::call::scalar;

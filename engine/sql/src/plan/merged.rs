@@ -55,7 +55,9 @@ fn check_order(earlier: &[SinkPlan], plan: &SinkPlan) -> Result<()> {
                     read("path"),
                     sink.options.get("path"),
                 ) {
-                    (_, Some(read), Some(written)) => weir_connectors::paths_overlap(read, written),
+                    (_, Some(read), Some(written)) => {
+                        weir_connectors_api::paths_overlap(read, written)
+                    }
                     ("jdbc", ..) => same("url") && same("table-name"),
                     ("kafka" | "upsert-kafka", ..) => same("topic"),
                     _ => false,

@@ -88,7 +88,7 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use datafusion_expr::Expr;
 use sqlparser::ast;
-use weir_connectors::Accepts;
+use weir_connectors_api::Accepts;
 use weir_dataflow::types::LogicalField;
 use weir_proto::v1::sink::NestedEnforcer;
 use weir_proto::v1::{self, JobGraph};

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
-use weir_connectors::{OVERWRITE_OPTION, paths_overlap};
+use weir_connectors_api::{OVERWRITE_OPTION, paths_overlap};
 use weir_dataflow::types::LogicalField;
 
 use super::call::implicit_cast;

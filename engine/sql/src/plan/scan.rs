@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sqlparser::ast::ObjectName;
-use weir_connectors::OptionReader;
+use weir_connectors_api::{ConnectorRegistry, Options};
 use weir_dataflow::types::{LogicalField, LogicalType, METADATA_KEY};
 
 use super::expr::{Analyzer, column};
@@ -44,7 +44,8 @@ impl Planner<'_> {
 /// The table with the content of its formats' schema files in its options, so that task managers do not need the files.
 pub(super) fn with_embedded_schemas(table: &Table) -> Result<Table> {
     let paths = super::zone::local_paths();
-    let options = weir_connectors::format::with_embedded_schemas(&table.options, &paths)
+    let options = super::zone::connectors()
+        .embed_schemas(&table.options, &paths)
         .map_err(|error| in_table(table, SqlError::new(error.to_string())))?;
     Ok(Table {
         options,
@@ -60,9 +61,9 @@ pub(super) fn scan(table: &Table, changes_repeat: bool) -> Result<RelRef> {
     let read = read_columns(table);
     let schema = read_schema(&read);
     let key = key_places(table, &schema);
-    let description =
-        weir_connectors::describe_source(connector(table)?, &table.options, &schema, &key)
-            .map_err(|error| in_table(table, SqlError::new(error.to_string())))?;
+    let description = super::zone::connectors()
+        .describe_source(connector(table)?, &table.options, &schema, &key)
+        .map_err(|error| in_table(table, SqlError::new(error.to_string())))?;
     let (mut columns, mut projection, mut watermark) = resolve(table, &read)?;
     let deferred = Deferred::take(&mut columns, &mut projection, watermark.as_mut());
     let scan = Rel {
@@ -100,7 +101,7 @@ pub(super) fn scan(table: &Table, changes_repeat: bool) -> Result<RelRef> {
 /// The relation that a table is when its rows are looked up by key. Whether they can be is known when the keys are.
 pub(super) fn looked_up(table: &Table) -> Result<RelRef> {
     let mut read = read_columns(table);
-    if !weir_connectors::keeps_partitions_apart(connector(table)?) {
+    if !super::zone::connectors().keeps_partitions_apart(connector(table)?) {
         // The records contain their partition columns, so these can be lookup keys.
         for (column, metadata) in &mut read {
             metadata.take_if(|key| partition_key(table, &column.name).as_ref() == Some(key));
@@ -150,10 +151,10 @@ pub(super) fn connector(table: &Table) -> Result<&str> {
 /// What `read` finds in the table's options, which may be there whatever its connector.
 pub(super) fn option<T>(
     table: &Table,
-    read: fn(&OptionReader<'_>) -> weir_dataflow::Result<T>,
+    read: fn(ConnectorRegistry, &str, &Options) -> weir_dataflow::Result<T>,
 ) -> Result<T> {
-    let options = OptionReader::new(connector(table)?, &table.options);
-    read(&options).map_err(|error| in_table(table, SqlError::new(error.to_string())))
+    read(super::zone::connectors(), connector(table)?, &table.options)
+        .map_err(|error| in_table(table, SqlError::new(error.to_string())))
 }
 
 /// Says which table an error is about.
@@ -190,7 +191,8 @@ pub(super) fn key_places(table: &Table, schema: &arrow::datatypes::Schema) -> Ve
 /// All columns that records of the external system have.
 pub(super) fn physical_schema(table: &Table) -> arrow::datatypes::Schema {
     let connector = table.options.get("connector");
-    let apart = connector.is_some_and(|name| weir_connectors::keeps_partitions_apart(name));
+    let apart =
+        connector.is_some_and(|name| super::zone::connectors().keeps_partitions_apart(name));
     let stored = table
         .columns
         .iter()
@@ -208,7 +210,10 @@ pub(super) fn physical_schema(table: &Table) -> arrow::datatypes::Schema {
 /// The metadata key of a column of PARTITIONED BY.
 pub(super) fn partition_key(table: &Table, column: &str) -> Option<String> {
     let place = table.partitioned_by.iter().position(|key| key == column)?;
-    Some(format!("{}{place}", weir_connectors::PARTITION_KEY))
+    Some(format!(
+        "{}{place}",
+        weir_connectors_api::columns::PARTITION_KEY
+    ))
 }
 
 fn read_columns(table: &Table) -> Vec<(Column, Option<String>)> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
 use datafusion_expr::Expr;
-use weir_connectors::Accepts;
+use weir_connectors_api::Accepts;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::sink::NestedEnforcer;
 
@@ -70,13 +70,14 @@ fn target(
     let primary_key = primary_key(table, &columns, rel.updating)?;
     let positions: Vec<u32> = super::encode::indexes(&primary_key);
     let connector = connector(table)?;
-    let description = weir_connectors::describe_sink(
-        connector,
-        &table.options,
-        &read_schema(&columns),
-        &positions,
-    )
-    .map_err(|error| in_table(table, SqlError::new(error.to_string())))?;
+    let description = super::zone::connectors()
+        .describe_sink(
+            connector,
+            &table.options,
+            &read_schema(&columns),
+            &positions,
+        )
+        .map_err(|error| in_table(table, SqlError::new(error.to_string())))?;
     Ok(SinkPlan {
         rel,
         table: table.name.clone(),

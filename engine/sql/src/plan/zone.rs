@@ -6,12 +6,23 @@
 use std::cell::{Cell, RefCell};
 
 use weir_common::local_paths::LocalPaths;
+use weir_connectors_api::ConnectorRegistry;
 
 thread_local! {
     static ZONE: RefCell<Option<String>> = const { RefCell::new(None) };
     static DATABASE: RefCell<String> = const { RefCell::new(String::new()) };
     static LEGACY_CAST: Cell<bool> = const { Cell::new(false) };
     static LOCAL_PATHS: RefCell<LocalPaths> = RefCell::default();
+    static CONNECTORS: Cell<ConnectorRegistry> = const { Cell::new(ConnectorRegistry::EMPTY) };
+}
+
+/// Sets the connectors for the statement that this thread plans.
+pub(crate) fn set_connectors(connectors: ConnectorRegistry) {
+    CONNECTORS.set(connectors);
+}
+
+pub(super) fn connectors() -> ConnectorRegistry {
+    CONNECTORS.get()
 }
 
 /// Restricts the schema files of the statement that this thread plans.

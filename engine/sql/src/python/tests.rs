@@ -9,6 +9,7 @@ use weir_proto::v1::python_function::{Code, Kind};
 
 use super::*;
 use crate::session_tests::{rows, run, session};
+use crate::testing::CONNECTORS;
 use crate::{Environment, Session, SessionDefaults, StatementResult, plan_script_in};
 
 const TABLES: &str = "
@@ -280,20 +281,20 @@ fn a_submitted_script_is_planned_from_its_bundle() {
          SET 'python.files' = 'm.py, lib'; SET 'python.requirements' = 'r.txt#wheels'; SET 'python.executable' = 'py';
          INSERT INTO o SELECT h(x), f(x) FROM t; RESET;"
     );
-    let needs = script_needs(&script, SessionDefaults::default(), None).unwrap();
+    let needs = script_needs(&script, SessionDefaults::new(CONNECTORS), None).unwrap();
     assert_eq!(needs.import_paths, ["m.a"]);
     assert_eq!(needs.settings.files, ["m.py", "lib"]);
     assert_eq!(needs.settings.requirements.as_deref(), Some("r.txt"));
     assert_eq!(needs.settings.requirements_cache.as_deref(), Some("wheels"));
     let differing = format!("{script} INSERT INTO o SELECT 1, 2");
-    assert!(script_needs(&differing, SessionDefaults::default(), None).is_err());
+    assert!(script_needs(&differing, SessionDefaults::new(CONNECTORS), None).is_err());
 
     let mut environment = Environment {
         python: bundle(),
         ..Environment::default()
     };
     environment.python.functions.push(unary("F", "INT"));
-    let mut graph = plan_script_in(&script, SessionDefaults::default(), environment)
+    let mut graph = plan_script_in(&script, SessionDefaults::new(CONNECTORS), environment)
         .unwrap()
         .remove(0);
     let names: Vec<_> = functions_of(&graph).map(|it| it.name.as_str()).collect();

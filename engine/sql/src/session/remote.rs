@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use sqlparser::tokenizer::Location;
 use weir_common::local_paths::LocalPaths;
-use weir_connectors::redact_options;
 
 use super::Session;
 use crate::budget::{Budget, Cancellation};
@@ -68,7 +67,9 @@ impl Session {
 
     /// What SET lists, with secrets masked.
     pub fn listed_settings(&self) -> BTreeMap<String, String> {
-        redact_options(&self.options.listed())
+        self.catalog
+            .connectors()
+            .redact_options(&self.options.listed())
     }
 
     /// Approximately the length of the session's own definitions and settings as SQL text.

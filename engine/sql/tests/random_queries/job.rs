@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use arrow::array::UInt32Array;
 use bytes::Bytes;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use weir_common::key_group::{key_group_of_hash, subtask_of};
 use weir_dataflow::key::KeyEncoder;

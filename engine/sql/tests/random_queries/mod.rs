@@ -18,7 +18,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
+use weir_connectors::CONNECTORS;
 use weir_dataflow::RowKind;
 use weir_proto::v1::JobGraph;
 use weir_sql::{Session, SessionDefaults, StatementResult, parse_script};
@@ -45,7 +46,7 @@ struct Case {
 fn session() -> Session {
     let defaults = SessionDefaults {
         default_parallelism: 2,
-        ..SessionDefaults::default()
+        ..SessionDefaults::new(CONNECTORS)
     };
     let mut session = Session::new(defaults).unwrap();
     for statement in parse_script(tables::DDL).unwrap() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray, TimestampMillisecondArray};
 use arrow::datatypes::SchemaRef;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::SmallRng;
 use weir_dataflow::{Batch, RowKind};
 

@@ -26,8 +26,12 @@ pub fn list(
     let records: Vec<_> = leader.raft.view().read().applications().cloned().collect();
     let visible = records.iter().filter(|it| caller.may_access(&it.name));
     let targets = visible.clone().filter(|_| with_target_versions);
-    let targets =
-        targets.filter_map(|it| Some((it.name.clone(), shown_to(caller, it.target_version()?))));
+    let targets = targets.filter_map(|it| {
+        Some((
+            it.name.clone(),
+            shown_to(leader, caller, it.target_version()?),
+        ))
+    });
     v1::ListApplicationsResponse {
         applications: visible.map(|record| summary(leader, record)).collect(),
         target_versions: targets.collect(),
@@ -60,13 +64,17 @@ pub fn details(
     let report = leader.autoscaling.report(&record.name);
     v1::GetApplicationResponse {
         application: Some(summary(leader, record)),
-        version: record.current_version().map(|it| shown_to(caller, it)),
+        version: record
+            .current_version()
+            .map(|it| shown_to(leader, caller, it)),
         operation: operation.cloned(),
         job: job.map(|job| job_status::details(leader, &job)),
         latest_snapshot: ready.max_by_key(|it| it.created_ms).cloned(),
         autoscaling: report.map(|it| it.decision).unwrap_or_default(),
         now_ms: leader.clock.now_ms(),
-        target_version: record.target_version().map(|it| shown_to(caller, it)),
+        target_version: record
+            .target_version()
+            .map(|it| shown_to(leader, caller, it)),
     }
 }
 
@@ -104,17 +112,21 @@ pub async fn code(
         };
     }
     if !caller.has_role(Role::Operator) {
-        let redacted = weir_sql::redact_script(&response.sql);
+        let redacted = weir_sql::redact_script(&response.sql, leader.connectors);
         response.masked = redacted != response.sql;
         response.sql = redacted;
     }
     Ok(response)
 }
 
-pub fn history(record: &v1::ApplicationRecord, caller: &Principal) -> v1::GetHistoryResponse {
+pub fn history(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    caller: &Principal,
+) -> v1::GetHistoryResponse {
     let versions = record.versions.iter();
     v1::GetHistoryResponse {
-        versions: versions.map(|it| shown_to(caller, it)).collect(),
+        versions: versions.map(|it| shown_to(leader, caller, it)).collect(),
         operations: record.operations.clone(),
         current_version: record.state().version,
     }
@@ -122,7 +134,11 @@ pub fn history(record: &v1::ApplicationRecord, caller: &Principal) -> v1::GetHis
 
 /// Code can use any property or argument as a password, so viewers see no such values other than
 /// secret references.
-fn shown_to(caller: &Principal, version: &v1::ApplicationVersion) -> v1::ApplicationVersion {
+fn shown_to(
+    leader: &Leadership,
+    caller: &Principal,
+    version: &v1::ApplicationVersion,
+) -> v1::ApplicationVersion {
     let mut version = version.clone();
     if let Some(spec) = &mut version.spec
         && !caller.has_role(Role::Operator)
@@ -134,7 +150,7 @@ fn shown_to(caller: &Principal, version: &v1::ApplicationVersion) -> v1::Applica
             HIDDEN.clone_into(value);
         }
         for (key, value) in &mut spec.settings {
-            *value = weir_sql::redact_option(key, value);
+            *value = leader.connectors.redact_option(key, value);
         }
     }
     version

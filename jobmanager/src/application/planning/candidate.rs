@@ -145,6 +145,7 @@ impl Candidate<'_> {
 
     pub fn settings(&self, parallelism: u32) -> Settings<'_> {
         Settings {
+            connectors: self.leader.connectors,
             spec: self.spec,
             job_defaults: &self.leader.config.job_defaults,
             key_groups: self.key_groups,
@@ -155,6 +156,7 @@ impl Candidate<'_> {
     pub async fn plan_at(&self, parallelism: u32) -> Result<(Plan, Vec<Bytes>), Status> {
         let settings = self.settings(parallelism);
         let defaults = SessionDefaults {
+            connectors: self.leader.connectors,
             default_parallelism: 0,
             options: settings.defaults().map_err(invalid)?,
         };

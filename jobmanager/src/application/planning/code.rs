@@ -62,6 +62,7 @@ async fn hosting(
     let mut options = site.leader.config.job_defaults.clone();
     options.extend(spec.settings.clone());
     let defaults = SessionDefaults {
+        connectors: site.leader.connectors,
         default_parallelism: 0,
         options,
     };

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tonic::Status;
 use weir_application::reconcile::{RecordExt, VersionExt as _};
+use weir_connectors_api::ConnectorRegistry;
 use weir_layout::fit::WAY_TO_DROP;
 use weir_layout::{Verdict, describe, fates, fit, hosted};
 use weir_proto::v1;
@@ -84,7 +85,7 @@ impl State {
                 Some(graph) => graph,
                 None => storage::load_plan(&leader.s3, record, version).await?,
             };
-            let assumed = Self::of_job(&graph, version.number)?;
+            let assumed = Self::of_job(&graph, version.number, leader.connectors)?;
             // Only a snapshot tells which of Flink's operators have state.
             let needs_snapshot = graph.hosted.is_some() && version.number == record.state().version;
             let Some(point) = point.filter(|_| needs_snapshot) else {
@@ -152,11 +153,15 @@ impl State {
 
     /// The manifest that a savepoint of the job would have. Every operator that can have state
     /// counts as having some, because it may get some before the job stops.
-    fn of_job(graph: &v1::JobGraph, version: u64) -> Result<Self, Status> {
+    fn of_job(
+        graph: &v1::JobGraph,
+        version: u64,
+        connectors: ConnectorRegistry,
+    ) -> Result<Self, Status> {
         let descriptions = describe(graph).map_err(|error| {
             Status::internal(format!("cannot describe version {version}: {error}"))
         })?;
-        let transactional = exactly_once_sinks(graph);
+        let transactional = exactly_once_sinks(graph, connectors);
         let has_state = |operator: &&v1::Operator| match &operator.kind {
             Some(v1::operator::Kind::Source(_)) => true,
             Some(v1::operator::Kind::Hosted(it)) => it.keyed || it.source,

@@ -14,6 +14,7 @@ use weir_application::spec::{
     PARALLELISM_SETTING as PARALLELISM, SpecError, SpecExt,
 };
 use weir_common::units::parse_duration_ms;
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 use weir_sql::guarantee::exactly_once_sinks;
 use weir_sql::options::current_key;
@@ -66,6 +67,7 @@ pub struct Plan {
 
 /// Everything besides the script that determines a plan's settings.
 pub struct Settings<'a> {
+    pub connectors: ConnectorRegistry,
     pub spec: &'a v1::ApplicationSpec,
     pub job_defaults: &'a Options,
     /// The number of key groups of the state to restore, if there is any.
@@ -167,7 +169,7 @@ impl Settings<'_> {
             graph.options.insert(key.to_owned(), value);
         }
         graph.checkpoint = Some(session.checkpoint());
-        warnings.extend(uncommitted_output(&graph));
+        warnings.extend(uncommitted_output(&graph, self.connectors));
         let planned = session.parallelism();
         let parallelism = self.parallelism_for(planned);
         if parallelism != planned {
@@ -267,7 +269,7 @@ pub fn checkpoint_fields(
 }
 
 /// A warning if sinks commit with checkpoints and the job takes no periodic ones.
-fn uncommitted_output(graph: &v1::JobGraph) -> Option<String> {
+fn uncommitted_output(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Option<String> {
     let is_off = graph
         .checkpoint
         .as_ref()
@@ -275,7 +277,7 @@ fn uncommitted_output(graph: &v1::JobGraph) -> Option<String> {
     if !is_off || graph.bounded {
         return None;
     }
-    let sinks = exactly_once_sinks(graph);
+    let sinks = exactly_once_sinks(graph, connectors);
     (!sinks.is_empty()).then(|| {
         format!(
             "checkpoints are disabled, so rows written to '{}' are committed only by a snapshot, \

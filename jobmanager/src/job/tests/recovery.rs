@@ -112,7 +112,7 @@ fn a_commit_without_a_checkpoint_is_not_followed_by_a_restart() {
              INSERT INTO t VALUES (1);"
         );
         let mut job = record(v1::JobState::Running, 1, false);
-        job.graph = weir_sql::plan_script(&script, Default::default())
+        job.graph = weir_sql::plan_script(&script, weir_sql::SessionDefaults::new(CONNECTORS))
             .unwrap()
             .pop();
         let mut course = Course::open(&job);

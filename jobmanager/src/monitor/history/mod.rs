@@ -14,13 +14,14 @@ use failures::Failures;
 use metrics::Metrics;
 use operations::Operations;
 use parking_lot::Mutex;
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 
 use crate::raft::meta::view::has_ended;
 
 /// The histories of all jobs and applications.
-#[derive(Default)]
 pub struct History {
+    connectors: ConnectorRegistry,
     jobs: Mutex<HashMap<String, JobHistory>>,
     /// By the ID of a plain job, or by the directory of an application.
     pub metrics: Mutex<HashMap<String, Metrics>>,
@@ -41,6 +42,16 @@ pub struct JobHistory {
 }
 
 impl History {
+    /// `connectors` tell which settings are secret.
+    pub fn new(connectors: ConnectorRegistry) -> Self {
+        Self {
+            connectors,
+            jobs: Mutex::default(),
+            metrics: Mutex::default(),
+            operations: Mutex::default(),
+        }
+    }
+
     /// Starts a job's history with what its record has, unless the job has a history.
     pub fn open(&self, job: &v1::JobRecord) {
         self.read(job, |_| ());
@@ -50,7 +61,7 @@ impl History {
     pub fn read<T>(&self, job: &v1::JobRecord, read: impl FnOnce(&JobHistory) -> T) -> T {
         let mut jobs = self.jobs.lock();
         let history = jobs.entry(job.job_id.clone());
-        read(history.or_insert_with(|| JobHistory::of(job)))
+        read(history.or_insert_with(|| JobHistory::of(job, self.connectors)))
     }
 
     /// Changes the history of a job that has one.
@@ -73,11 +84,15 @@ impl History {
 }
 
 impl JobHistory {
-    fn of(job: &v1::JobRecord) -> Self {
+    fn of(job: &v1::JobRecord, connectors: ConnectorRegistry) -> Self {
         let mut history = Self {
             checkpoints: Checkpoints::of(job),
             failures: Failures::of(job),
-            config: job.graph.as_ref().map(config).unwrap_or_default(),
+            config: job
+                .graph
+                .as_ref()
+                .map(|graph| config(graph, connectors))
+                .unwrap_or_default(),
             is_batch: job.graph.as_ref().is_some_and(crate::job::hosted::is_batch),
             state_times: Vec::new(),
         };
@@ -99,12 +114,12 @@ impl JobHistory {
     }
 }
 
-fn config(graph: &v1::JobGraph) -> v1::GetJobConfigResponse {
+fn config(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> v1::GetJobConfigResponse {
     let masked =
-        |(key, value): (&String, &String)| (key.clone(), weir_sql::redact_option(key, value));
+        |(key, value): (&String, &String)| (key.clone(), connectors.redact_option(key, value));
     let checkpoint = graph.checkpoint.clone().map(|it| v1::CheckpointConfig {
-        directory: weir_sql::redact_option("directory", &it.directory),
-        savepoint_directory: weir_sql::redact_option("directory", &it.savepoint_directory),
+        directory: connectors.redact_option("directory", &it.directory),
+        savepoint_directory: connectors.redact_option("directory", &it.savepoint_directory),
         ..it
     });
     let hosted = graph.hosted.as_ref();

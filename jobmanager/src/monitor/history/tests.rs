@@ -164,5 +164,8 @@ fn settings_are_masked() {
     graph
         .options
         .insert("s3.secret-key".to_owned(), "hunter2".to_owned());
-    assert_eq!(config(&graph).settings["s3.secret-key"], "******");
+    assert_eq!(
+        config(&graph, crate::testing::CONNECTORS).settings["s3.secret-key"],
+        "******"
+    );
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use backon::{ExponentialBuilder, Retryable};
+use backon::Retryable;
 use futures::stream::{FuturesUnordered, TryStreamExt};
 use reqwest::StatusCode;
 use sha2::{Digest, Sha256};
@@ -13,6 +13,7 @@ use tokio::fs::{self, File};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Semaphore;
 use url::Url;
+use weir_common::backoff::Backoff;
 use weir_common::config::JavaConfig;
 
 use super::Progress;
@@ -22,8 +23,11 @@ use crate::line::Line;
 
 const MAVEN_CENTRAL: &str = "https://repo.maven.apache.org/maven2/";
 const PARALLEL_DOWNLOADS: usize = 6;
-const RETRIES: usize = 4;
-const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
+const RETRIES: u32 = 4;
+const BACKOFF: Backoff = Backoff {
+    initial: Duration::from_millis(250),
+    ..Backoff::CALLS
+};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
 const CHUNK_BYTES: usize = 1 << 20;
@@ -114,12 +118,9 @@ impl<'a> Downloader<'a> {
         let url = self.repository.join(&artifact.repository_path());
         let url = url.map_err(|error| LibraryError::Repository(error.to_string()))?;
         let path = artifact.path(self.library);
-        let backoff = ExponentialBuilder::new()
-            .with_min_delay(FIRST_RETRY_DELAY)
-            .with_max_times(RETRIES);
         let attempt = || self.attempt(artifact, &url, &path);
         let result = attempt
-            .retry(backoff)
+            .retry(BACKOFF.delays(RETRIES))
             .when(|failure| matches!(failure, Failure::Transient(_)))
             .await;
         let url = redacted(&url);

@@ -29,7 +29,7 @@ def run(*command, **options):
 
 def test_the_wheel_alone_runs_an_updating_query_and_a_function(tmp_path):
     run(REPOSITORY / "tools/python-wheel.sh", os.environ["WEIR_BIN"], tmp_path, env={**os.environ, "WEIR_BUILD_PYTHON": sys.executable})
-    (wheel,) = tmp_path.glob("weir-*-py3-none-linux_*.whl")
+    (wheel,) = tmp_path.glob("weir-*-py3-none-*linux_*.whl")
     scripts = tmp_path / "environment" / "bin"
     run(sys.executable, "-m", "venv", "--without-pip", scripts.parent)
     outside = {name: value for name, value in os.environ.items() if not name.startswith(("WEIR_", "PYTHON"))}

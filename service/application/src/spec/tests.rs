@@ -49,7 +49,7 @@ fn every_field_survives_a_round_trip() {
     assert!(spec.is_dedicated() && !spec.rolls_back_automatically());
     let file = ApplicationFile::from_spec(&spec);
     assert_eq!(
-        parse(&serde_yaml::to_string(&file).unwrap()),
+        parse(&serde_saphyr::to_string(&file).unwrap()),
         Ok(spec.clone())
     );
     assert_eq!(parse(&serde_json::to_string(&file).unwrap()), Ok(spec));

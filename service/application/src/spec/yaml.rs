@@ -8,8 +8,10 @@ use std::fmt;
 
 use schemars::generate::SchemaSettings;
 use serde::Deserialize;
-use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
+use serde_saphyr::Spanned;
+use weir_common::yaml::{self, YamlError};
 
 use super::{ApplicationFile, SpecError};
 
@@ -27,16 +29,12 @@ pub(super) fn parse(text: &str) -> Result<ApplicationFile, SpecError> {
 }
 
 fn deserialize(text: &str) -> Result<ApplicationFile, SpecError> {
-    let mut documents = serde_yaml::Deserializer::from_str(text);
-    let outline = documents.next().map(Node::deserialize).transpose();
-    let outline = outline.map_err(|error| syntax_error(&error, text))?;
-    let Some(outline @ Node::Mapping(_)) = outline else {
+    let outlines: Vec<Node> = yaml::documents(text).map_err(|error| syntax_error(error, text))?;
+    let Some(outline @ Node::Mapping(_)) = outlines.first() else {
         let message = "expected an application file with the fields 'name' and 'code'";
         return Err(SpecError::new(&[], message));
     };
-    // An empty document follows a trailing '---'.
-    let next = documents.next().map(Node::deserialize);
-    if !matches!(next, None | Some(Ok(Node::Null))) || documents.next().is_some() {
+    if outlines.len() > 1 {
         let message = "the file has several YAML documents; use one file per application";
         return Err(SpecError::new(&[], message));
     }
@@ -44,32 +42,40 @@ fn deserialize(text: &str) -> Result<ApplicationFile, SpecError> {
     let schema = settings
         .into_generator()
         .into_root_schema_for::<ApplicationFile>();
-    check(&outline, schema.as_value(), &[])?;
-    let file = first_document(text).map(ApplicationFile::deserialize);
-    let file = file.transpose().map_err(|it| syntax_error(&it, text))?;
-    Ok(file.unwrap_or_default())
+    check(outline, schema.as_value(), &[])?;
+    let files = yaml::documents(text).map_err(|error| SpecError {
+        field: outline.field_at(error.line),
+        ..syntax_error(error, text)
+    })?;
+    Ok(files.into_iter().next().unwrap_or_default())
 }
 
-fn first_document(text: &str) -> Option<serde_yaml::Deserializer<'_>> {
-    serde_yaml::Deserializer::from_str(text).next()
-}
-
-fn syntax_error(error: &serde_yaml::Error, text: &str) -> SpecError {
-    let mut message = error.to_string();
-    let location = error.location();
-    if let Some(at) = &location {
-        let place = format!(" at line {} column {}", at.line(), at.column());
-        message = message.replacen(&place, "", 1);
+fn syntax_error(error: YamlError, text: &str) -> SpecError {
+    let YamlError {
+        mut message,
+        mut line,
+    } = error;
+    let is_tabbed = |source: &str| source.trim_start_matches(' ').starts_with('\t');
+    // The parser reports a tab at the value before it.
+    if let Some(before) = line
+        && message.contains("tab")
+        && let Some(skipped) = text
+            .lines()
+            .skip(before.saturating_sub(1))
+            .position(is_tabbed)
+    {
+        line = Some(before + skipped);
     }
-    let line = location.map(|at| at.line());
     let source = line.and_then(|line| text.lines().nth(line.saturating_sub(1)));
     let source = source.unwrap_or_default();
-    if source.trim_start_matches(' ').starts_with('\t') {
+    if is_tabbed(source) {
         message.push_str("; indent with spaces instead of tabs");
     } else if source.starts_with("```") {
         message.push_str("; remove the Markdown code fence");
     } else if source.contains(": *") || source.contains(": @") {
         message.push_str("; put quotes around a value that begins with '*' or '@'");
+    } else if source.contains("{{") {
+        message.push_str("; put quotes around a value that contains braces");
     }
     SpecError {
         field: Vec::new(),
@@ -105,12 +111,16 @@ fn check(node: &Node, schema: &Value, field: &[&str]) -> Result<(), SpecError> {
     Err(SpecError::new(field, format!("expected {expected}")))
 }
 
-fn check_entries(
-    entries: &[(String, Node)],
-    schema: &Value,
-    parent: &[&str],
-) -> Result<(), SpecError> {
-    for (key, node) in entries {
+fn check_entries(entries: &[Entry], schema: &Value, parent: &[&str]) -> Result<(), SpecError> {
+    let mut seen = BTreeSet::new();
+    for Entry { key, line, node } in entries {
+        if !seen.insert(key) {
+            let error = SpecError::new(parent, format!("duplicate key '{key}'"));
+            return Err(SpecError {
+                line: *line,
+                ..error
+            });
+        }
         let field = [parent, &[key.as_str()]].concat();
         let schema = match schema["properties"].as_object() {
             None => &schema["additionalProperties"],
@@ -149,7 +159,32 @@ enum Node {
     Count,
     Scalar,
     Sequence(Vec<Node>),
-    Mapping(Vec<(String, Node)>),
+    Mapping(Vec<Entry>),
+}
+
+struct Entry {
+    key: String,
+    line: Option<usize>,
+    node: Node,
+}
+
+impl Node {
+    /// The keys that lead to the value in a line. Stops at a line with several keys.
+    fn field_at(&self, line: Option<usize>) -> Vec<String> {
+        let (mut node, mut field) = (self, Vec::new());
+        while let Self::Mapping(entries) = node
+            && let Some(entry) = entries.iter().rfind(|entry| entry.line <= line)
+            && entries
+                .iter()
+                .filter(|other| other.line == entry.line)
+                .count()
+                == 1
+        {
+            field.push(entry.key.clone());
+            node = &entry.node;
+        }
+        field
+    }
 }
 
 impl<'de> Deserialize<'de> for Node {
@@ -164,7 +199,7 @@ impl<'de> Visitor<'de> for NodeVisitor {
     type Value = Node;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a value without a YAML tag; put quotes around a value that begins with '!'")
+        f.write_str("a YAML value")
     }
 
     fn visit_unit<E>(self) -> Result<Node, E> {
@@ -209,74 +244,28 @@ impl<'de> Visitor<'de> for NodeVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Node, A::Error> {
-        let mut seen = BTreeSet::new();
         let mut entries = Vec::new();
-        while let Some(key) = map.next_key_seed(Key(|key: &str| {
-            let is_new = seen.insert(key.to_owned());
-            (!is_new).then(|| format!("duplicate key '{key}'"))
-        }))? {
-            entries.push((key, map.next_value()?));
+        while let Some(key) = map.next_key::<Spanned<String>>()? {
+            entries.push(Entry {
+                line: usize::try_from(key.referenced.line()).ok(),
+                key: key.value,
+                node: map.next_value()?,
+            });
         }
         Ok(Node::Mapping(entries))
     }
 }
 
-/// Reads a key, and fails if the function returns a message. serde_yaml reveals positions only in
-/// errors, and an error that is raised here has the position of the key.
-struct Key<F>(F);
-
-impl<'de, F: FnOnce(&str) -> Option<String>> DeserializeSeed<'de> for Key<F> {
-    type Value = String;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<String, D::Error> {
-        deserializer.deserialize_str(self)
-    }
-}
-
-impl<F: FnOnce(&str) -> Option<String>> Visitor<'_> for Key<F> {
-    type Value = String;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a key; put quotes around a value that contains braces")
-    }
-
-    fn visit_str<E: de::Error>(self, key: &str) -> Result<String, E> {
-        (self.0)(key).map_or_else(|| Ok(key.to_owned()), |message| Err(E::custom(message)))
-    }
-}
-
 /// The line of the key that `field` leads to.
 pub(super) fn line_of(text: &str, field: &[String]) -> Option<usize> {
-    let error = Search(field).deserialize(first_document(text)?).err()?;
-    Some(error.location()?.line())
-}
-
-/// Descends along a field's keys and fails at the last one.
-struct Search<'a>(&'a [String]);
-
-impl<'de> DeserializeSeed<'de> for Search<'_> {
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        deserializer.deserialize_map(self)
+    let outlines: Vec<Node> = yaml::documents(text).ok()?;
+    let (mut node, mut line) = (outlines.first()?, None);
+    for key in field {
+        let Node::Mapping(entries) = node else {
+            return None;
+        };
+        let entry = entries.iter().find(|entry| entry.key == *key)?;
+        (node, line) = (&entry.node, entry.line);
     }
-}
-
-impl<'de> Visitor<'de> for Search<'_> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a mapping")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
-        let found = |key: &str| matches!(self.0, [last] if last == key).then(String::new);
-        while let Some(key) = map.next_key_seed(Key(found))? {
-            match self.0.split_first() {
-                Some((first, rest)) if *first == key => map.next_value_seed(Search(rest))?,
-                _ => map.next_value::<IgnoredAny>().map(|_| ())?,
-            }
-        }
-        Ok(())
-    }
+    line
 }

@@ -1,6 +1,6 @@
 //! The leader dies at each step of each operation, and at random.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use weir_application::reconcile::{Command, RecordExt as _};
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::{self, ApplicationStatus};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use weir_application::reconcile::{
     self, Command, Decision, Effect, Limits, Observation, Outcome, PlannedVersion, RecordExt as _,
     Refusal, Request, VersionExt as _, change, layout,

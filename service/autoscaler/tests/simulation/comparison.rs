@@ -1,5 +1,5 @@
 //! Compares the policy with MSF's rule. Each test prints its row of the table in
-//! docs/applications/autoscaling.md.
+//! docs/benchmarks.md.
 
 use std::f64::consts::TAU;
 

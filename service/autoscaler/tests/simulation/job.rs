@@ -4,7 +4,7 @@
 //! that grow with the parallelism, noise, a sink that hides its load, and rescales that take time.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use weir_autoscaler::{Counters, Operator};
 
 use crate::topic::Partition;

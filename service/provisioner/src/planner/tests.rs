@@ -1,6 +1,6 @@
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::simulation::{Fault, Simulation, TIMING};
 use super::*;

@@ -5,13 +5,13 @@
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
-use std::os::fd::AsRawFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
+use weir_common::platform::{short_path, start_ticks};
 
 const LOCK: &str = "instance.lock";
 const RECORD: &str = "instance.json";
@@ -156,18 +156,10 @@ impl InstanceDirectory {
         }
         let directory = File::open(&self.0)?;
         Ok(SocketPath {
-            path: format!("/proc/self/fd/{}/{METRICS_SOCKET}", directory.as_raw_fd()).into(),
+            path: short_path(&directory).join(METRICS_SOCKET),
             _directory: Some(directory),
         })
     }
-}
-
-/// The start time of a process: field 22 in proc_pid_stat(5).
-pub(super) fn start_ticks(pid: u32) -> Option<u64> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The second field is the program's name, which may contain spaces and parentheses.
-    let (_, from_third) = stat.rsplit_once(')')?;
-    from_third.split_whitespace().nth(19)?.parse().ok()
 }
 
 #[cfg(test)]

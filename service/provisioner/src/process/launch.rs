@@ -17,8 +17,6 @@ use crate::InstanceSpec;
 /// The child's configuration as JSON. Other users can read a command line but not an environment.
 pub(super) const CONFIG_VARIABLE: &str = "PROVISIONED_WEIR_CONFIG";
 pub(super) const DIRECTORY_VARIABLE: &str = "PROVISIONED_WEIR_DIRECTORY";
-/// Refers to the running binary even after an upgrade has replaced its file.
-const OWN_BINARY: &str = "/proc/self/exe";
 
 pub(super) struct Launcher {
     config: Config,
@@ -50,7 +48,7 @@ impl Launcher {
         config.taskmanager.instance = Some(spec.name.clone());
         config.taskmanager.pool.clone_from(&spec.pool);
         config.taskmanager.data_dir = directory.data();
-        Command::new(binary())
+        Command::new(weir_common::platform::own_executable())
             .arg("taskmanager")
             .env(CONFIG_VARIABLE, serde_json::to_string(&config)?)
             .env(DIRECTORY_VARIABLE, &directory.0)
@@ -62,12 +60,6 @@ impl Launcher {
             .spawn()
             .map_err(ProcessError::Spawn)
     }
-}
-
-/// The binary's own path if it is unchanged, so that process lists show the usual name.
-fn binary() -> PathBuf {
-    let path = std::env::current_exe().ok().filter(|path| path.exists());
-    path.unwrap_or_else(|| OWN_BINARY.into())
 }
 
 /// Each child advertises the port that it was given.
@@ -83,7 +75,7 @@ fn fingerprint(config: &Config) -> Result<u64, ProcessError> {
     common.jobmanager = JobManagerConfig::default();
     let mut hasher = DefaultHasher::new();
     serde_json::to_string(&common)?.hash(&mut hasher);
-    let file = std::fs::metadata(binary()).ok();
+    let file = std::fs::metadata(weir_common::platform::own_executable()).ok();
     file.map(|it| (it.len(), it.modified().ok()))
         .hash(&mut hasher);
     Ok(hasher.finish())

@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 use weir_common::local_paths::create_data_directory;
 
 use super::ProcessError;
-use super::directory::{InstanceDirectory, Intent, Record, start_ticks, supervisor_lock};
+use super::directory::{InstanceDirectory, Intent, Record, supervisor_lock};
 use super::launch::{Launcher, describe_exit};
 use crate::{Instance, InstanceSpec, InstanceState, StopMode};
 
@@ -129,7 +129,7 @@ impl Supervisor {
             pool: spec.pool.clone(),
             intent: Intent::Run,
             pid,
-            start_ticks: start_ticks(pid),
+            start_ticks: weir_common::platform::start_ticks(pid),
             fingerprint: self.launcher.fingerprint,
         });
         if recorded.is_err() {

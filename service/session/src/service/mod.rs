@@ -23,6 +23,7 @@ use tonic::{Request, Response, Status};
 use weir_access::{Identity, LocalApi};
 use weir_common::config::Config;
 use weir_common::limits::SQL_SCRIPT_BYTES;
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 use weir_proto::v1::sql_service_server::SqlService;
 
@@ -53,13 +54,14 @@ impl SqlApi {
     pub fn new(
         api: LocalApi,
         config: &Config,
+        connectors: ConnectorRegistry,
         leadership: impl Fn() -> Result<CancellationToken, Status> + Send + Sync + 'static,
     ) -> Self {
         Self {
             api,
             leadership: Box::new(leadership),
             sessions: Sessions::default(),
-            planner: Arc::new(Planner::new(config)),
+            planner: Arc::new(Planner::new(config, connectors)),
             memory: Memory::default(),
         }
     }

@@ -11,6 +11,7 @@ use tonic::Status;
 use weir_access::Role;
 use weir_common::config::Config;
 use weir_common::local_paths::LocalPaths;
+use weir_connectors_api::ConnectorRegistry;
 use weir_sql::budget::Cancellation;
 use weir_sql::{Session, SessionDefaults, SharedCatalog, Spanned, StatementResult};
 
@@ -21,6 +22,7 @@ use crate::catalog::CatalogCopy;
 const THREADS: usize = 4;
 
 pub struct Planner {
+    connectors: ConnectorRegistry,
     threads: Arc<Semaphore>,
     paths: LocalPaths,
     /// For viewers, who cannot make a job read a file either.
@@ -48,10 +50,11 @@ impl Drop for CancelOnDrop {
 }
 
 impl Planner {
-    pub fn new(config: &Config) -> Self {
+    pub fn new(config: &Config, connectors: ConnectorRegistry) -> Self {
         let mut closed = config.clone();
         closed.local_paths.allowed = Some(Vec::new());
         Self {
+            connectors,
             threads: Arc::new(Semaphore::new(THREADS)),
             paths: LocalPaths::new(config),
             no_paths: LocalPaths::new(&closed),
@@ -91,6 +94,7 @@ impl Planning {
     /// An empty session with the cluster's job defaults.
     pub fn new_session(&self) -> Result<Session, Status> {
         let defaults = SessionDefaults {
+            connectors: self.planner.connectors,
             default_parallelism: 0,
             options: self.runtime.block_on(self.cluster.job_defaults())?,
         };

@@ -7,6 +7,7 @@ use anyhow::Context;
 use tokio::runtime::Runtime;
 use tonic::transport::Channel;
 use weir_common::config::Config;
+use weir_connectors::CONNECTORS;
 use weir_jobmanager::{JobManager, JobManagerHandle};
 use weir_proto::transport::connect;
 use weir_proto::v1;
@@ -50,7 +51,9 @@ impl Group {
                 .thread_name(format!("jobmanager-{id}"))
                 .enable_all()
                 .build()?;
-            let handle = runtime.spawn(JobManager::start(config)).await??;
+            let handle = runtime
+                .spawn(JobManager::start(config, CONNECTORS))
+                .await??;
             members.push(Some(Member { runtime, handle }));
         }
         let group = Self {

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use figment::providers::{Format, Yaml};
 use serde_json::Value;
 
 use super::Items;
@@ -33,7 +32,7 @@ pub fn literals(path: &Path) -> Vec<String> {
 
 pub fn helm_values(source: &Path) -> Items {
     let text = read(&source.join("deploy/helm/weir/values.yaml"));
-    let values: Value = Yaml::from_str(&text).unwrap();
+    let values: Value = weir_common::yaml::from_str(&text).unwrap();
     let mut paths = Items::new();
     for (path, _) in leaves(&values) {
         // With its parents, so that an empty map may gain defaults.

@@ -16,7 +16,6 @@ const LINE: &str = "1.20";
 const PARTITIONS: i32 = 6;
 /// A multiple of the partitions, so that the records of an account stay in one.
 const ACCOUNTS: u64 = 600;
-const KILLS: usize = 20;
 const UPGRADED: &str = ",v2";
 
 fn payment(number: u64) -> (u64, u64) {
@@ -91,8 +90,18 @@ fn kill_one(cluster: &mut Cluster, job: &str, round: usize) {
 }
 
 #[test]
+fn output_is_exact_through_one_kill_of_each_kind() {
+    check_output(4);
+}
+
+#[test]
 #[ignore = "long: make test-full"]
 fn output_is_exact_through_kills_rescales_and_an_upgrade() {
+    check_output(20);
+}
+
+/// Rescales after the fifth and tenth kill, and upgrades after the fifteenth.
+fn check_output(kills: usize) {
     let jar = hosted::jar("tests/programs/kafka-totals", LINE);
     let broker = SharedKafka::connect().unwrap();
     let (brokers, id) = (broker.address(), rand::random::<u32>());
@@ -114,7 +123,7 @@ fn output_is_exact_through_kills_rescales_and_an_upgrade() {
             &[&brokers, &input, &output],
         );
         wait_for_recovery(&cluster, &job, 0);
-        for round in 0..KILLS {
+        for round in 0..kills {
             kill_one(&mut cluster, &job, round);
             match round {
                 4 => drop(
@@ -164,7 +173,8 @@ fn output_is_exact_through_kills_rescales_and_an_upgrade() {
     assert!(lag.count() > 0, "no subtask reports Kafka's lag: {status}");
     let records = read().unwrap();
     let upgraded = records.iter().filter(|it| it.ends_with(UPGRADED)).count();
-    assert!(0 < upgraded && upgraded < records.len());
+    assert_eq!(upgraded > 0, kills >= 15);
+    assert!(upgraded < records.len());
     let mut actual: Vec<_> = records
         .iter()
         .map(|it| it.trim_end_matches(UPGRADED))

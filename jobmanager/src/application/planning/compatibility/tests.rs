@@ -1,4 +1,5 @@
 use super::*;
+use crate::testing::CONNECTORS;
 
 const COUNT: &str = "SELECT a, COUNT(*) FROM t GROUP BY a";
 
@@ -8,12 +9,15 @@ fn plan(query: &str) -> v1::JobGraph {
          CREATE TABLE o (a INT, n BIGINT) WITH ('connector' = 'blackhole');
          INSERT INTO o {query};"
     );
-    let graphs = weir_sql::plan_script(&script, weir_sql::SessionDefaults::default());
+    let graphs = weir_sql::plan_script(&script, weir_sql::SessionDefaults::new(CONNECTORS));
     graphs.unwrap().remove(0)
 }
 
 fn update(query: &str, allow_non_restored_state: bool) -> Result<Vec<String>, Incompatible> {
-    let (state, graph) = (State::of_job(&plan(COUNT), 1).unwrap(), plan(query));
+    let (state, graph) = (
+        State::of_job(&plan(COUNT), 1, CONNECTORS).unwrap(),
+        plan(query),
+    );
     let restore = v1::Restore {
         allow_non_restored_state,
         ..Default::default()

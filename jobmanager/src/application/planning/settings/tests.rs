@@ -1,6 +1,7 @@
 use weir_sql::{Environment, Properties, SessionDefaults};
 
 use super::*;
+use crate::testing::CONNECTORS;
 
 const QUERY: &str = "CREATE TABLE t (a INT) WITH ('connector' = 'datagen');
     CREATE TABLE o (a INT) WITH ('connector' = 'blackhole');
@@ -44,12 +45,14 @@ impl Case {
     fn plan(&mut self) -> Result<Plan, String> {
         self.spec.name = "orders".to_owned();
         let settings = Settings {
+            connectors: CONNECTORS,
             spec: &self.spec,
             job_defaults: &self.job_defaults,
             key_groups: self.key_groups,
             parallelism: self.spec.parallelism,
         };
         let defaults = SessionDefaults {
+            connectors: CONNECTORS,
             default_parallelism: 0,
             options: settings.defaults().map_err(|it| it.to_string())?,
         };

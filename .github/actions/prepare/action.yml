@@ -1,0 +1,26 @@
+name: Prepare
+description: Installs the Rust toolchain and restores the build cache.
+inputs:
+  cache:
+    description: Jobs with the same name share a cache.
+    required: true
+runs:
+  using: composite
+  steps:
+    - name: Install the toolchain of rust-toolchain.toml
+      run: rustup toolchain install
+      shell: bash
+    - name: Turn off incremental builds, whose data would exceed the cache's size limit
+      run: echo CARGO_INCREMENTAL=0 >>"$GITHUB_ENV"
+      shell: bash
+    - uses: actions/cache@v4
+      with:
+        path: |
+          ~/.cache/weir
+          !~/.cache/weir/run
+          ~/.cargo/registry
+        key: weir-${{ inputs.cache }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml') }}
+        restore-keys: weir-${{ inputs.cache }}-${{ runner.arch }}-
+    - name: Allow user namespaces, in which one test mounts a small disk
+      run: sudo sysctl --ignore -w kernel.apparmor_restrict_unprivileged_userns=0
+      shell: bash

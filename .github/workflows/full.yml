@@ -1,0 +1,28 @@
+name: Full tests
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4, 5, 6, 7, 8]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests build the released commits.
+          fetch-depth: 0
+      - uses: ./.github/actions/prepare
+        with:
+          cache: full
+      - uses: mamba-org/setup-micromamba@v2
+      - run: make test-full SHARD=${{ matrix.shard }}/${{ strategy.job-total }}

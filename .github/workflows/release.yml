@@ -1,0 +1,90 @@
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+env:
+  REGISTRY: ghcr.io
+
+jobs:
+  # Ubuntu 22.04 has the oldest glibc among the runners, which decides where the packages run.
+  packages:
+    strategy:
+      matrix:
+        runner: [ubuntu-22.04, ubuntu-22.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+      - name: Check that the tag is the version
+        run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - uses: ./.github/actions/prepare
+        with:
+          cache: package
+      - run: make package
+      - name: Deploy the example from the archive and the wheel
+        run: tools/try-packages.sh dist
+      - uses: actions/upload-artifact@v4
+        with:
+          name: dist-${{ runner.arch }}
+          path: dist/
+
+  images:
+    needs: packages
+    strategy:
+      matrix:
+        include:
+          - {runner: ubuntu-24.04, arch: amd64}
+          - {runner: ubuntu-24.04-arm, arch: arm64}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 180
+    permissions:
+      contents: read
+      packages: write
+    env:
+      ARCH: ${{ matrix.arch }}
+      TOKEN: ${{ github.token }}
+    steps:
+      - uses: actions/checkout@v4
+      - run: docker login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+      - name: Build and push both images
+        run: |
+          image=$REGISTRY/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
+          build=(docker build --file deploy/docker/Dockerfile --build-arg "WEIR_COMMIT=${GITHUB_SHA::12}")
+          "${build[@]}" --tag "$image-$ARCH" .
+          "${build[@]}" --target flink --tag "$image-flink-$ARCH" .
+          for tag in "$image-$ARCH" "$image-flink-$ARCH"; do
+            docker run --rm "$tag" sql -e 'SELECT 1;'
+            docker push "$tag"
+          done
+
+  publish:
+    needs: [packages, images]
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+      packages: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: dist-*
+          path: dist
+          merge-multiple: true
+      - name: Join the images of both architectures, and push the chart
+        run: |
+          docker login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          version=${GITHUB_REF_NAME#v} repository=$REGISTRY/${GITHUB_REPOSITORY,,}
+          for image in "$repository:$version" "$repository:$version-flink"; do
+            docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          done
+          helm push "dist/weir-$version.tgz" "oci://$repository/charts"
+      - name: Create the release
+        run: |
+          (cd dist && sha256sum weir-* >SHA256SUMS)
+          gh release create "$GITHUB_REF_NAME" dist/* --repo "$GITHUB_REPOSITORY" --verify-tag --generate-notes

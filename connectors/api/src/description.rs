@@ -1,0 +1,50 @@
+//! What the planner must know of a table.
+
+use weir_dataflow::types::LogicalType;
+
+/// What the planner must know of a source.
+#[derive(Debug, Clone, PartialEq)]
+pub struct SourceDescription {
+    /// Ends by itself.
+    pub bounded: bool,
+    /// Its rows may be other than `+I`.
+    pub emits_updates: bool,
+    /// Its rows are `+U` and `-D` by primary key, where `+U` may be the first of its key and `-D` knows the key only.
+    pub emits_upserts: bool,
+    /// The metadata columns that it can deliver: key and type.
+    pub metadata: Vec<(String, LogicalType)>,
+}
+
+/// Which changelogs a sink can be given.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Accepts {
+    /// `+I` only.
+    InsertOnly,
+    /// `+I`, `+U` and `-D` by primary key; `-U` rows are not needed and may be left out.
+    Upsert,
+    /// Everything, `-U` included.
+    All,
+}
+
+/// What the planner must know of a sink.
+#[derive(Debug, Clone, PartialEq)]
+pub struct SinkDescription {
+    /// The changelogs that it takes.
+    pub accepts: Accepts,
+    /// Rows become visible by the commit of a checkpoint, each exactly once.
+    pub transactional: bool,
+    /// Places of the columns by whose values rows have to come together in one subtask; without columns, all rows have to.
+    /// `None`: any subtask takes any row.
+    pub gathered_by: Option<Vec<usize>>,
+}
+
+impl SinkDescription {
+    /// Of a sink that writes at least once, and where any subtask takes any row.
+    pub fn new(accepts: Accepts) -> Self {
+        Self {
+            accepts,
+            transactional: false,
+            gathered_by: None,
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! What a connector implements.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow::datatypes::Schema;
+use weir_common::local_paths::LocalPaths;
+use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
+use weir_proto::v1;
+
+use crate::context::{SinkContext, SourceContext};
+use crate::description::{SinkDescription, SourceDescription};
+use crate::lookup::{LookupContext, LookupOptions};
+use crate::options::OptionReader;
+use crate::secrets::SecretOption;
+
+/// The options of a table.
+pub type Options = BTreeMap<String, String>;
+
+/// One value of the option 'connector', and the ways in which its tables can be used.
+pub trait ConnectorFactory: Sync {
+    /// The value of 'connector'.
+    fn name(&self) -> &'static str;
+
+    /// Whether error messages suggest it. False for connectors that only Weir's clients name.
+    fn is_listed(&self) -> bool {
+        true
+    }
+
+    /// `None` if its tables cannot be scanned.
+    fn source(&self) -> Option<&dyn SourceFactory> {
+        None
+    }
+
+    /// `None` if its tables cannot be written.
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        None
+    }
+
+    /// `None` if its tables cannot be used in a lookup join.
+    fn lookup(&self) -> Option<&dyn LookupFactory> {
+        None
+    }
+
+    /// For a connector without a source: an error that says what to do instead.
+    fn refuse_source(&self) -> Option<Error> {
+        None
+    }
+
+    /// What PARTITIONED BY means for its tables.
+    fn partitioning(&self) -> Partitioning {
+        Partitioning::Unsupported
+    }
+
+    /// The options whose values are masked in output.
+    fn secrets(&self) -> Vec<SecretOption> {
+        Vec::new()
+    }
+
+    /// The local paths that an option names, for `local_paths.allowed`. If there are none,
+    /// [`LocalPath::conventional`] applies.
+    fn local_paths(&self, _key: &str, _value: &str) -> Vec<LocalPath> {
+        Vec::new()
+    }
+
+    /// One warning for each option that is accepted but has no effect.
+    fn warnings(&self, _options: &Options) -> Vec<String> {
+        Vec::new()
+    }
+}
+
+/// Reads tables.
+pub trait SourceFactory {
+    /// Validates all options, without I/O. `schema` has the physical and metadata columns, and
+    /// `primary_key` positions in it.
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        primary_key: &[u32],
+    ) -> Result<SourceDescription>;
+
+    /// A reader for one subtask. Secret references are resolved in `options` and `spec`.
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>>;
+
+    /// The connector's own spelling of 'scan.watermark.idle-timeout'.
+    fn idle_timeout_ms(&self, _options: &OptionReader<'_>) -> Result<Option<u64>> {
+        Ok(None)
+    }
+
+    /// The connector's own spelling of 'scan.watermark.alignment.*'.
+    fn alignment(&self, _options: &OptionReader<'_>) -> Result<Option<v1::WatermarkAlignment>> {
+        Ok(None)
+    }
+}
+
+/// Writes tables.
+pub trait SinkFactory {
+    /// Validates all options, without I/O.
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        primary_key: &[u32],
+    ) -> Result<SinkDescription>;
+
+    /// A writer for one subtask. Secret references are resolved in `options` and `spec`.
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>>;
+}
+
+/// Looks rows up by key.
+pub trait LookupFactory {
+    /// Validates all options, without I/O. `keys` are positions in `schema`.
+    fn describe(&self, options: OptionReader<'_>, schema: &Schema, keys: &[usize]) -> Result<()>;
+
+    /// The table, and the options by which the registry adds retries and a cache.
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Source,
+        context: &LookupContext,
+    ) -> Result<(Arc<dyn LookupTable>, LookupOptions)>;
+}
+
+/// Where the columns of PARTITIONED BY are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Partitioning {
+    /// PARTITIONED BY is refused.
+    Unsupported,
+    /// In the records, like all other columns.
+    InRecords,
+    /// Outside the records, for example in directory names.
+    Apart,
+}
+
+/// A location that a table option names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LocalPath {
+    /// The name of a file.
+    File(String),
+    /// A path or URL of data. Only local ones are restricted.
+    Data(String),
+    /// A path or URL of a savepoint or checkpoint. Only local ones are restricted.
+    Snapshot(String),
+}
+
+/// What the planner needs of the formats, which all connectors share.
+#[derive(Clone, Copy)]
+pub struct Formats {
+    /// The options whose values are masked in output.
+    pub secrets: &'static [SecretOption],
+    /// Replaces the names of schema files by their content, so that task managers do not need the files.
+    pub embed_schemas: fn(&Options, &LocalPaths) -> Result<Options>,
+}

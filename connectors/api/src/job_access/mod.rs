@@ -1,0 +1,52 @@
+//! What a job may use of the process that runs it: secrets and local paths.
+//!
+//! The registry passes the options of every source, sink and lookup table through here, so
+//! connectors and formats see only resolved values.
+
+mod paths;
+mod references;
+
+use weir_common::config::Config;
+use weir_common::local_paths::LocalPaths;
+use weir_common::secrets::SecretStore;
+use weir_dataflow::{OperatorInfo, Result};
+
+use crate::established::Established;
+use crate::factory::{ConnectorFactory, Options};
+pub(crate) use paths::check_unresolved;
+pub(crate) use references::{Direction, for_validation};
+
+/// The default has no secrets and allows every path.
+#[derive(Debug, Clone, Default)]
+pub struct JobAccess {
+    /// Resolves `${secret:NAME}`.
+    pub secrets: SecretStore,
+    /// The files and directories that tables may name.
+    pub local_paths: LocalPaths,
+}
+
+impl JobAccess {
+    /// As the process is configured.
+    pub fn new(config: &Config) -> Self {
+        Self {
+            secrets: SecretStore::new(&config.secrets),
+            local_paths: LocalPaths::new(config),
+        }
+    }
+
+    /// The options with which a table is opened. Blocks.
+    pub(crate) fn resolve(
+        &self,
+        factory: Option<&dyn ConnectorFactory>,
+        options: &Options,
+        direction: Direction,
+        info: &OperatorInfo,
+    ) -> Result<Options> {
+        references::check_placement(options, direction)?;
+        // A secret that an earlier attempt has found is probably being replaced.
+        let resolved = references::resolve(options, &self.secrets)
+            .map_err(|error| Established::new(info).classify("secrets", error))?;
+        paths::check(factory, &resolved, &self.local_paths)?;
+        Ok(resolved)
+    }
+}

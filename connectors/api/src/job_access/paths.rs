@@ -1,0 +1,75 @@
+//! Checks the local paths in a table's options against `local_paths.allowed`.
+
+use std::path::Path;
+
+use weir_common::config::S3Config;
+use weir_common::local_paths::{LocalPaths, PathError};
+use weir_common::secrets::has_reference;
+use weir_dataflow::{Error, Result};
+use weir_snapshot::Store;
+
+use super::{Options, references};
+use crate::factory::{ConnectorFactory, LocalPath};
+
+/// The ends of the keys whose value is the name of a file.
+const FILES: &[&str] = &[
+    "profile.path",
+    "ssl.keystore.location",
+    "ssl.truststore.location",
+    "webIdentityToken.file",
+];
+
+impl LocalPath {
+    /// The path in an option that several connectors or formats share.
+    pub fn conventional(key: &str, value: &str) -> Option<Self> {
+        if matches!(key, "path" | "sink.dead-letter-path") {
+            return Some(Self::Data(value.to_owned()));
+        }
+        let is_file = FILES.iter().any(|end| key.ends_with(end));
+        is_file.then(|| Self::File(value.to_owned()))
+    }
+
+    fn check(&self, paths: &LocalPaths) -> std::result::Result<(), PathError> {
+        // The connector reports a malformed URL.
+        let local = |url: &str| {
+            let store = Store::open(url, &S3Config::default()).ok()?;
+            store.local_folder().map(Path::to_owned)
+        };
+        match self {
+            Self::File(file) if file.is_empty() => Ok(()),
+            Self::File(file) => paths.check(Path::new(file)),
+            Self::Data(url) => local(url).map_or(Ok(()), |path| paths.check(&path)),
+            Self::Snapshot(url) => local(url).map_or(Ok(()), |path| paths.check_snapshot(&path)),
+        }
+    }
+}
+
+/// As [`check`], for the options that refer to no secret.
+pub(crate) fn check_unresolved(
+    factory: Option<&dyn ConnectorFactory>,
+    options: &Options,
+    paths: &LocalPaths,
+) -> Result<()> {
+    let mut known = references::with_placeholders(options)?;
+    known.retain(|key, _| !options.get(key).is_some_and(|value| has_reference(value)));
+    check(factory, &known, paths)
+}
+
+pub(super) fn check(
+    factory: Option<&dyn ConnectorFactory>,
+    options: &Options,
+    paths: &LocalPaths,
+) -> Result<()> {
+    for (key, value) in options {
+        let value = value.trim();
+        let mut named = factory.map_or_else(Vec::new, |factory| factory.local_paths(key, value));
+        if named.is_empty() {
+            named.extend(LocalPath::conventional(key, value));
+        }
+        for path in named {
+            path.check(paths)
+                .map_err(|error| Error::Config(format!("option '{key}': {error}")))?;
+        }
+    }
+    Ok(())
+}

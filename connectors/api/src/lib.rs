@@ -1,0 +1,36 @@
+//! The interface between connectors and the engine.
+//!
+//! Owns: the [`ConnectorFactory`] trait, the [`ConnectorRegistry`], and what applies to every table: option parsing, secrets, local
+//! paths, rate limits, and retries and caches of lookups. Must never know: a particular connector or format, operators, the planner.
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
+pub mod columns;
+mod context;
+mod description;
+mod established;
+mod factory;
+mod job_access;
+mod lookup;
+pub mod options;
+mod overwrite;
+mod registry;
+pub mod retry;
+pub mod secrets;
+pub mod testing;
+mod throttle;
+mod unbuilt;
+mod watermark_options;
+
+pub use context::{JobManagers, SinkContext, SourceContext};
+pub use description::{Accepts, SinkDescription, SourceDescription};
+pub use established::Established;
+pub use factory::{
+    ConnectorFactory, Formats, LocalPath, LookupFactory, Options, Partitioning, SinkFactory,
+    SourceFactory,
+};
+pub use job_access::JobAccess;
+pub use lookup::{CacheKind, LookupContext, LookupOptions, PartialCache};
+pub use options::OptionReader;
+pub use overwrite::{OVERWRITE_OPTION, paths_overlap};
+pub use registry::{ConnectorRegistry, Factories};
+pub use secrets::SecretOption;

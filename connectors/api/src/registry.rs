@@ -1,0 +1,354 @@
+//! Finds a connector by its name, and applies the options that all connectors share.
+
+use std::fmt;
+use std::sync::Arc;
+
+use arrow::datatypes::Schema;
+use weir_common::local_paths::LocalPaths;
+use weir_dataflow::{Error, LookupTable, OperatorInfo, Result, SinkWriter, SourceReader};
+use weir_proto::v1;
+
+use crate::columns::refuse_partitions;
+use crate::context::{SinkContext, SourceContext};
+use crate::description::{SinkDescription, SourceDescription};
+use crate::factory::{
+    ConnectorFactory, Formats, LookupFactory, Options, Partitioning, SinkFactory, SourceFactory,
+};
+use crate::job_access::{self, Direction, JobAccess, for_validation};
+use crate::lookup::{self, LookupContext};
+use crate::options::{OptionReader, nearest, quoted};
+use crate::secrets::{self, SecretOption};
+use crate::throttle::{self, Throttle};
+use crate::unbuilt::refuse_unbuilt;
+use crate::watermark_options;
+
+/// The connectors of one crate.
+pub type Factories = &'static [&'static dyn ConnectorFactory];
+
+/// The connectors of a process. The planner calls the `describe_*` methods, which do no I/O, and a
+/// task manager calls the `open_*` methods.
+#[derive(Clone, Copy)]
+pub struct ConnectorRegistry {
+    crates: &'static [Factories],
+    formats: Formats,
+}
+
+impl fmt::Debug for ConnectorRegistry {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_list().entries(self.names()).finish()
+    }
+}
+
+impl ConnectorRegistry {
+    /// Has no connectors and no formats.
+    pub const EMPTY: Self = Self::new(
+        &[],
+        Formats {
+            secrets: &[],
+            embed_schemas: |options, _| Ok(options.clone()),
+        },
+    );
+
+    /// The names of the connectors must be distinct.
+    pub const fn new(crates: &'static [Factories], formats: Formats) -> Self {
+        Self { crates, formats }
+    }
+
+    /// The names of all connectors.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        self.factories().map(|factory| factory.name())
+    }
+
+    /// Validates all options of a table that is read. `schema` has its physical and metadata
+    /// columns, and `primary_key` positions in it.
+    ///
+    /// # Errors
+    /// [`Error::Config`], naming the option.
+    pub fn describe_source(
+        self,
+        connector: &str,
+        options: &Options,
+        schema: &Schema,
+        primary_key: &[u32],
+    ) -> Result<SourceDescription> {
+        refuse_unbuilt(connector)?;
+        for_validation(options, Direction::Read, |options| {
+            let source = self.source(connector)?;
+            let reader = self.reader(connector, options);
+            watermark_options::alignment(&reader, source)?;
+            watermark_options::idle_timeout_ms(&reader, source)?;
+            self.check_partitions(connector, schema)?;
+            source.describe(reader, schema, primary_key)
+        })
+    }
+
+    /// Validates all options of a table that is written.
+    ///
+    /// # Errors
+    /// [`Error::Config`], naming the option.
+    pub fn describe_sink(
+        self,
+        connector: &str,
+        options: &Options,
+        schema: &Schema,
+        primary_key: &[u32],
+    ) -> Result<SinkDescription> {
+        refuse_unbuilt(connector)?;
+        for_validation(options, Direction::Write, |options| {
+            let sink = self.sink(connector)?;
+            let reader = self.reader(connector, options);
+            throttle::rows_per_second(&reader)?;
+            self.check_partitions(connector, schema)?;
+            sink.describe(reader, schema, primary_key)
+        })
+    }
+
+    /// Validates all options of a table in a lookup join. `schema` has the columns that are
+    /// wanted, and `keys` the positions of those that are looked up by.
+    ///
+    /// # Errors
+    /// [`Error::Config`], naming the option, or the columns that the system cannot look up by.
+    pub fn describe_lookup(
+        self,
+        connector: &str,
+        options: &Options,
+        schema: &Schema,
+        keys: &[usize],
+    ) -> Result<()> {
+        refuse_unbuilt(connector)?;
+        for_validation(options, Direction::Read, |options| {
+            let reader = self.reader(connector, options);
+            self.lookup(connector)?.describe(reader, schema, keys)
+        })
+    }
+
+    /// A reader for one subtask.
+    ///
+    /// # Errors
+    /// [`Error::Config`] as [`Self::describe_source`], [`Error::Restore`] for state that does not
+    /// fit, and [`Error::External`] if the system cannot be reached.
+    pub fn open_source(
+        self,
+        spec: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>> {
+        let spec = &self.resolved(spec, &context.access, &context.info)?;
+        let reader = self.reader(&spec.connector, &spec.options);
+        self.source(&spec.connector)?.open(reader, spec, context)
+    }
+
+    /// A writer for one subtask.
+    ///
+    /// # Errors
+    /// As [`Self::open_source`].
+    pub fn open_sink(self, spec: &v1::Sink, context: SinkContext) -> Result<Box<dyn SinkWriter>> {
+        let (factory, access) = (self.find(&spec.connector), &context.access);
+        let mut spec = spec.clone();
+        spec.options = access.resolve(factory, &spec.options, Direction::Write, &context.info)?;
+        let limit = throttle::rows_per_second(&self.reader(&spec.connector, &spec.options))?;
+        spec.options.remove(throttle::ROWS_PER_SECOND);
+        let reader = self.reader(&spec.connector, &spec.options);
+        let sink = self.sink(&spec.connector)?;
+        let writer = sink.open(reader, &spec, context.clone())?;
+        Ok(match limit {
+            None => writer,
+            Some(limit) => Box::new(Throttle::new(writer, limit, &context)),
+        })
+    }
+
+    /// The table of a lookup join, with the retries, timeout and cache that its options ask for.
+    ///
+    /// # Errors
+    /// As [`Self::open_source`].
+    pub fn open_lookup(
+        self,
+        spec: &v1::LookupJoin,
+        context: &LookupContext,
+    ) -> Result<Arc<dyn LookupTable>> {
+        let missing =
+            || Error::Config("the job graph has a lookup join without a table".to_owned());
+        let source = spec.table.as_ref().ok_or_else(missing)?;
+        let source = &self.resolved(source, &context.access, &context.info)?;
+        let reader = self.reader(&source.connector, &source.options);
+        let factory = self.lookup(&source.connector)?;
+        let (table, options) = factory.open(reader, source, context)?;
+        lookup::with_options(table, &options, spec, context)
+    }
+
+    /// The table's own 'table.exec.source.idle-timeout' in milliseconds, if it has one.
+    ///
+    /// # Errors
+    /// [`Error::Config`] for an invalid value.
+    pub fn watermark_idle_timeout(self, connector: &str, options: &Options) -> Result<Option<u64>> {
+        let reader = self.reader(connector, options);
+        match self.find(connector).and_then(|factory| factory.source()) {
+            Some(source) => watermark_options::idle_timeout_ms(&reader, source),
+            None => Ok(None),
+        }
+    }
+
+    /// The group with which the table's watermark is aligned, if any.
+    ///
+    /// # Errors
+    /// [`Error::Config`] for an invalid or incomplete setting.
+    pub fn watermark_alignment(
+        self,
+        connector: &str,
+        options: &Options,
+    ) -> Result<Option<v1::WatermarkAlignment>> {
+        let reader = self.reader(connector, options);
+        match self.find(connector).and_then(|factory| factory.source()) {
+            Some(source) => watermark_options::alignment(&reader, source),
+            None => Ok(None),
+        }
+    }
+
+    /// Whether the columns of PARTITIONED BY are stored outside the records.
+    pub fn keeps_partitions_apart(self, connector: &str) -> bool {
+        self.partitioning(connector) == Partitioning::Apart
+    }
+
+    /// One warning for each option of a table that has no effect.
+    pub fn warnings(self, connector: &str, options: &Options) -> Vec<String> {
+        let factory = self.find(connector);
+        factory.map_or_else(Vec::new, |factory| factory.warnings(options))
+    }
+
+    /// The options with the content of their formats' schema files. Blocks.
+    ///
+    /// # Errors
+    /// If a file cannot be read or is invalid.
+    pub fn embed_schemas(self, options: &Options, paths: &LocalPaths) -> Result<Options> {
+        (self.formats.embed_schemas)(options, paths)
+    }
+
+    /// Checks the local paths of a table that has not been opened. Those that depend on a secret
+    /// are left to the process that resolves it. Blocks.
+    ///
+    /// # Errors
+    /// [`Error::Config`], naming the option.
+    pub fn check_table_paths(
+        self,
+        connector: &str,
+        options: &Options,
+        paths: &LocalPaths,
+    ) -> Result<()> {
+        job_access::check_unresolved(self.find(connector), options, paths)
+    }
+
+    /// The options of a table or catalog, or session settings, with all secrets masked.
+    pub fn redact_options(self, options: &Options) -> Options {
+        let connector = options.get("connector").map_or("", |name| name.trim());
+        let declared = self.secrets(connector);
+        let redacted = options
+            .iter()
+            .map(|(key, value)| (key.clone(), secrets::redact(&declared, key, value)));
+        redacted.collect()
+    }
+
+    /// The value of a setting, or of an option of any connector, with its secrets masked.
+    pub fn redact_option(self, key: &str, value: &str) -> String {
+        secrets::redact(&self.secrets(""), key, value)
+    }
+
+    fn factories(self) -> impl Iterator<Item = &'static dyn ConnectorFactory> {
+        self.crates.iter().copied().flatten().copied()
+    }
+
+    fn find(self, connector: &str) -> Option<&'static dyn ConnectorFactory> {
+        self.factories().find(|factory| factory.name() == connector)
+    }
+
+    fn source(self, connector: &str) -> Result<&'static dyn SourceFactory> {
+        let refusal = self
+            .find(connector)
+            .and_then(|factory| factory.refuse_source());
+        match refusal {
+            Some(error) => Err(error),
+            None => self.usable(connector, "used as a source", |factory| factory.source()),
+        }
+    }
+
+    fn sink(self, connector: &str) -> Result<&'static dyn SinkFactory> {
+        self.usable(connector, "used as a sink", |factory| factory.sink())
+    }
+
+    fn lookup(self, connector: &str) -> Result<&'static dyn LookupFactory> {
+        self.usable(connector, "used in a lookup join", |factory| {
+            factory.lookup()
+        })
+    }
+
+    /// The part of a connector for one use, or an error that lists the connectors that have it.
+    fn usable<T>(
+        self,
+        connector: &str,
+        verb: &str,
+        part: fn(&'static dyn ConnectorFactory) -> Option<T>,
+    ) -> Result<T> {
+        let factory = self.find(connector);
+        if let Some(part) = factory.and_then(part) {
+            return Ok(part);
+        }
+        let mut known: Vec<&str> = self
+            .factories()
+            .filter(|factory| factory.is_listed() && part(*factory).is_some())
+            .map(|factory| factory.name())
+            .collect();
+        known.sort_unstable();
+        let listed = quoted(known.iter().copied());
+        if factory.is_some_and(|factory| factory.is_listed()) {
+            return Err(Error::Config(format!(
+                "connector '{connector}' cannot be {verb}; supported connectors: {listed}"
+            )));
+        }
+        let hint = nearest(connector, known.into_iter())
+            .map(|near| format!("; did you mean '{near}'?"))
+            .unwrap_or_default();
+        Err(Error::Config(format!(
+            "unknown connector '{connector}'{hint} (connectors that can be {verb}: {listed})"
+        )))
+    }
+
+    fn partitioning(self, connector: &str) -> Partitioning {
+        let factory = self.find(connector);
+        factory.map_or(Partitioning::Unsupported, |factory| factory.partitioning())
+    }
+
+    fn check_partitions(self, connector: &str, schema: &Schema) -> Result<()> {
+        match self.partitioning(connector) {
+            Partitioning::Unsupported => refuse_partitions(connector, schema),
+            Partitioning::InRecords | Partitioning::Apart => Ok(()),
+        }
+    }
+
+    /// Those of a connector and of all formats. For an unknown connector, those of all connectors.
+    fn secrets(self, connector: &str) -> Vec<SecretOption> {
+        let mut declared = match self.find(connector) {
+            Some(factory) => factory.secrets(),
+            None => self
+                .factories()
+                .flat_map(|factory| factory.secrets())
+                .collect(),
+        };
+        declared.extend(self.formats.secrets);
+        declared
+    }
+
+    fn reader<'a>(self, connector: &str, options: &'a Options) -> OptionReader<'a> {
+        OptionReader::new(connector, options).with_secrets(self.secrets(connector))
+    }
+
+    fn resolved(
+        self,
+        spec: &v1::Source,
+        access: &JobAccess,
+        info: &OperatorInfo,
+    ) -> Result<v1::Source> {
+        let factory = self.find(&spec.connector);
+        Ok(v1::Source {
+            options: access.resolve(factory, &spec.options, Direction::Read, info)?,
+            ..spec.clone()
+        })
+    }
+}

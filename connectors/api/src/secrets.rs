@@ -1,0 +1,135 @@
+//! Masks the secrets in table options for output such as SHOW CREATE TABLE.
+//!
+//! Each connector and format declares its secret options as [`SecretOption`]s.
+
+use weir_common::secrets::is_reference;
+
+const MASK: &str = "******";
+
+/// Flink's rule for keys that no connector declares, such as settings and the options of catalogs.
+const SENSITIVE_WORDS: &[&str] = &[
+    "access-key",
+    "access.key",
+    "api-key",
+    "apikey",
+    "auth-params",
+    "header.authorization",
+    "http-headers",
+    "jaas.config",
+    "password",
+    "secret",
+    "service-key",
+    "token",
+];
+
+/// An option that holds a secret. A name also matches with any dotted prefix, such as `value.`.
+#[derive(Debug, Clone, Copy)]
+pub enum SecretOption {
+    /// The whole value is secret.
+    Value(&'static str),
+    /// All options that continue this name are secret, except for the listed continuations.
+    Group {
+        name: &'static str,
+        except: &'static [&'static str],
+    },
+    /// A URL. The function tells by name and value whether a parameter is secret.
+    Url(&'static str, fn(&str, &str) -> bool),
+}
+
+impl SecretOption {
+    /// `key` is in lower case. `None` if the declaration is for another option.
+    fn redact(self, key: &str, value: &str) -> Option<String> {
+        let starts_a_name = |before: &str| before.is_empty() || before.ends_with('.');
+        let is = |name| key.strip_suffix(name).is_some_and(starts_a_name);
+        match self {
+            Self::Value(name) => is(name).then(|| MASK.to_owned()),
+            Self::Group { name, except } => {
+                let (before, rest) = key.split_once(name)?;
+                (starts_a_name(before) && !except.contains(&rest)).then(|| MASK.to_owned())
+            }
+            Self::Url(name, is_secret) => is(name).then(|| redact_url(value, is_secret)),
+        }
+    }
+}
+
+/// The value of one option with its secrets masked.
+pub(crate) fn redact(declared: &[SecretOption], key: &str, value: &str) -> String {
+    if is_sensitive(key) && !is_reference(value) {
+        return MASK.to_owned();
+    }
+    redact_declared(declared, key, value)
+}
+
+/// As [`redact`], without guessing from the words in the key.
+pub(crate) fn redact_declared(declared: &[SecretOption], key: &str, value: &str) -> String {
+    if is_reference(value) {
+        return value.to_owned();
+    }
+    let key = key.to_lowercase();
+    // Any option can hold a URL with a login, for example an endpoint.
+    let value = mask_logins(value);
+    declared.iter().fold(value, |value, secret| {
+        secret.redact(&key, &value).unwrap_or(value)
+    })
+}
+
+/// Whether a name contains one of the words by which Flink recognizes a secret.
+pub fn is_sensitive(name: &str) -> bool {
+    let name = name.to_lowercase();
+    SENSITIVE_WORDS.iter().any(|word| name.contains(word))
+}
+
+/// Works on the text, because URLs that do not parse are shown too.
+pub fn redact_url(url: &str, is_secret: fn(&str, &str) -> bool) -> String {
+    let url = mask_logins(url);
+    // Some JDBC drivers separate parameters by semicolons.
+    let (start, separator) = match url.contains('?') {
+        true => ('?', "&"),
+        false => (';', ";"),
+    };
+    let (address, parameters) = match url.split_once(start) {
+        Some((address, parameters)) => (address, Some(parameters)),
+        None => (url.as_str(), None),
+    };
+    let address = match address.rsplit_once('@') {
+        Some((_, host)) if !address.contains("://") => format!("{MASK}@{host}"),
+        _ => address.to_owned(),
+    };
+    let Some(parameters) = parameters else {
+        return address;
+    };
+    let redact = |parameter: &str| match parameter.split_once('=') {
+        Some((name, value)) if is_secret(name, value) && !is_reference(value) => {
+            format!("{name}={MASK}")
+        }
+        None if !parameter.is_empty() && is_secret("", parameter) => MASK.to_owned(),
+        _ => parameter.to_owned(),
+    };
+    let parameters: Vec<String> = parameters.split(separator).map(redact).collect();
+    format!("{address}{start}{}", parameters.join(separator))
+}
+
+/// Masks `user:password` in each `scheme://user:password@host` of a text.
+fn mask_logins(text: &str) -> String {
+    let mut parts = text.split("://");
+    let mut masked = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        masked.push_str("://");
+        match login_end(part) {
+            Some(at) => masked.extend([MASK, &part[at..]]),
+            None => masked.push_str(part),
+        }
+    }
+    masked
+}
+
+/// The position of the `@` that ends the login in the text after `://`.
+fn login_end(rest: &str) -> Option<usize> {
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    authority.rfind('@').or_else(|| {
+        // A colon that starts no port starts a password, and that contains an unescaped delimiter.
+        let host = authority.split([',', ';']).next().unwrap_or_default();
+        let (_, port) = host.rsplit_once(':').filter(|_| !host.starts_with('['))?;
+        port.parse::<u16>().err().and_then(|_| rest.rfind('@'))
+    })
+}

@@ -1,0 +1,38 @@
+//! Flink connectors that Weir does not have, with what to use instead.
+
+use weir_dataflow::{Error, Result};
+
+const ICEBERG: &str = "no released Rust Iceberg library is compatible with Weir's Arrow version; \
+    write Parquet files exactly once with 'connector' = 'filesystem' and 'format' = 'parquet' \
+    instead";
+const FILES: &str = "write Parquet files exactly once with 'connector' = 'filesystem' and \
+    'format' = 'parquet' instead";
+const CHANGES: &str = "capture the changes into Kafka with Debezium, and read them with \
+    'connector' = 'kafka' and 'format' = 'debezium-json'";
+const FED: &str = "write to 'kafka' or 'firehose' and load the data from there";
+/// Names that users bring from Flink and that have nothing behind them here, with what to use instead.
+const UNBUILT: &[(&str, &str)] = &[
+    ("delta", FILES),
+    ("elasticsearch-7", FED),
+    (
+        "http-sink",
+        "use the 'lambda' connector to send rows to a function",
+    ),
+    ("hudi", FILES),
+    ("iceberg", ICEBERG),
+    ("mongodb", FED),
+    ("mysql-cdc", CHANGES),
+    ("opensearch", FED),
+    ("paimon", FILES),
+    ("postgres-cdc", CHANGES),
+];
+
+/// By name, whatever else is wrong with the table: its options are those of another connector.
+pub(crate) fn refuse_unbuilt(connector: &str) -> Result<()> {
+    match UNBUILT.iter().find(|(name, _)| *name == connector) {
+        None => Ok(()),
+        Some((name, why)) => Err(Error::Config(format!(
+            "connector '{name}' is not supported yet: {why}; or load Flink's connector with ADD JAR in a script"
+        ))),
+    }
+}

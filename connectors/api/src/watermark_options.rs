@@ -1,0 +1,54 @@
+//! 'scan.watermark.*': options of any table that has a watermark, whatever its connector.
+
+use std::time::Duration;
+
+use weir_dataflow::{Error, Result};
+use weir_proto::v1;
+
+use crate::factory::SourceFactory;
+use crate::options::OptionReader;
+
+const GROUP: &str = "scan.watermark.alignment.group";
+const MAX_DRIFT: &str = "scan.watermark.alignment.max-drift";
+const UPDATE_INTERVAL: &str = "scan.watermark.alignment.update-interval";
+const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
+const STRATEGY: &str = "scan.watermark.emit.strategy";
+/// Connectors do not ask for them, and a table that is also written to or looked up in may have them.
+pub(crate) const OPTIONS: [&str; 5] = [GROUP, MAX_DRIFT, UPDATE_INTERVAL, IDLE_TIMEOUT, STRATEGY];
+
+/// The table's own 'table.exec.source.idle-timeout' in milliseconds, if it has one.
+pub(crate) fn idle_timeout_ms(
+    reader: &OptionReader<'_>,
+    source: &dyn SourceFactory,
+) -> Result<Option<u64>> {
+    // Readers tell their watermark behind each batch, which is sooner than at intervals, and as soon as there are rows.
+    reader.choice(STRATEGY, &["on-periodic", "on-event"])?;
+    let timeout = reader.duration(IDLE_TIMEOUT)?.map(millis);
+    Ok(timeout.or(source.idle_timeout_ms(reader)?))
+}
+
+/// With what the table's watermark is aligned, if with anything.
+pub(crate) fn alignment(
+    reader: &OptionReader<'_>,
+    source: &dyn SourceFactory,
+) -> Result<Option<v1::WatermarkAlignment>> {
+    let group = reader.text(GROUP).filter(|group| !group.is_empty());
+    let max_drift = reader.duration(MAX_DRIFT)?;
+    let update_interval = reader.duration(UPDATE_INTERVAL)?;
+    match (group, max_drift) {
+        (None, None) if update_interval.is_none() => source.alignment(reader),
+        (Some(group), Some(max_drift)) => Ok(Some(v1::WatermarkAlignment {
+            group: group.to_owned(),
+            max_drift_ms: millis(max_drift),
+            update_interval_ms: millis(update_interval.unwrap_or(Duration::from_secs(1))),
+        })),
+        _ => Err(Error::Config(format!(
+            "connector '{}': watermark alignment needs both '{GROUP}' and '{MAX_DRIFT}'",
+            reader.connector()
+        ))),
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

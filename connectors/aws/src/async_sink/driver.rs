@@ -1,0 +1,422 @@
+//! The task that sends what a writer encoded: puts requests together, keeps them under way, and deals with their answers.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::Sender;
+use metrics::{Counter, Gauge};
+use parking_lot::Mutex;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::task::JoinSet;
+use weir_common::metric_names;
+use weir_connectors_api::Established;
+use weir_connectors_support::aws::{Class, Failure};
+use weir_dataflow::{Error, Result, SlotWaker};
+
+use super::buffer::{Buffer, Repeat};
+use super::congestion::{self, Congestion};
+use super::refused::{DeadLetters, OnRefusal, Refused};
+use super::{AsyncSinkOptions, Destination, Entry};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// From the writer.
+pub(super) enum Command<T> {
+    Write(Vec<Entry<T>>),
+    /// Everything up to `epoch` is to be written now; the answer comes when it is.
+    Flush {
+        epoch: u64,
+        written: Sender<Result<()>>,
+    },
+}
+
+/// What ended the task. The same error is told to everybody who asks.
+#[derive(Debug, Clone)]
+pub(super) enum Fault {
+    Config(String),
+    Data(String),
+    External(String),
+}
+
+impl Fault {
+    fn new(error: Error) -> Self {
+        match error {
+            Error::External { message, .. } => Self::External(message),
+            Error::Data(message) => Self::Data(message),
+            error if error.is_fatal() => Self::Config(error.to_string()),
+            error => Self::External(error.to_string()),
+        }
+    }
+
+    pub(super) fn to_error(&self, system: &'static str) -> Error {
+        match self.clone() {
+            Self::Config(message) => Error::Config(message),
+            Self::Data(message) => Error::Data(message),
+            Self::External(message) => Error::External { system, message },
+        }
+    }
+}
+
+/// What the writer sees of the task.
+pub(super) struct Shared {
+    pub(super) fault: Mutex<Option<Fault>>,
+    /// See the fields of [`Buffer`].
+    pub(super) taken_entries: AtomicU64,
+    pub(super) done_bytes: AtomicU64,
+    /// The slot waits for room.
+    pub(super) waits: AtomicBool,
+    pub(super) waker: SlotWaker,
+}
+
+pub(super) struct Metrics {
+    sent: Counter,
+    bytes: Counter,
+    errors: Counter,
+    refused: Counter,
+    send_time: Gauge,
+}
+
+impl Metrics {
+    pub(super) fn new(labels: &[(&'static str, String)]) -> Self {
+        let labels = &labels.to_vec();
+        Self {
+            sent: metrics::counter!(metric_names::SENT_RECORDS, labels),
+            bytes: metrics::counter!(metric_names::SENT_BYTES, labels),
+            errors: metrics::counter!(metric_names::SEND_ERRORS, labels),
+            refused: metrics::counter!(metric_names::REFUSED_RECORDS, labels),
+            send_time: metrics::gauge!(metric_names::SEND_TIME, labels),
+        }
+    }
+}
+
+/// What the task begins with.
+pub(super) struct Start<T> {
+    pub(super) system: &'static str,
+    pub(super) options: AsyncSinkOptions,
+    pub(super) commands: UnboundedReceiver<Command<T>>,
+    pub(super) dead_letters: Option<DeadLetters>,
+    pub(super) established: Established,
+    pub(super) metrics: Metrics,
+    pub(super) shared: Arc<Shared>,
+}
+
+struct Driver<D: Destination> {
+    destination: Arc<D>,
+    start: Start<D::Content>,
+    buffer: Buffer<D::Content>,
+    congestion: Congestion,
+    requests: JoinSet<Answer<D::Content>>,
+    /// Barriers that wait.
+    flushes: Vec<(u64, Sender<Result<()>>)>,
+}
+
+/// Of one request.
+pub(super) struct Answer<T> {
+    batch: Vec<Entry<T>>,
+    sent: Instant,
+    /// By the place in the batch, in order.
+    failures: Vec<(usize, Failure)>,
+    /// No record can be written.
+    fatal: Option<Failure>,
+}
+
+type Outcome<T> = std::result::Result<T, Fault>;
+
+/// Until the writer is closed, or something cannot be written.
+pub(super) async fn run<D: Destination>(
+    connect: impl Future<Output = Result<D>>,
+    mut start: Start<D::Content>,
+) {
+    let system = start.system;
+    let shared = Arc::clone(&start.shared);
+    let connected = match tokio::time::timeout(CONNECT_TIMEOUT, connect).await {
+        Ok(connected) => {
+            connected.map_err(|error| Fault::new(start.established.classify(system, error)))
+        }
+        Err(_) => Err(Fault::External(format!(
+            "connection timed out after {CONNECT_TIMEOUT:?}"
+        ))),
+    };
+    let (fault, mut flushes) = match connected {
+        Err(fault) => (fault, Vec::new()),
+        Ok(destination) => {
+            let mut driver = Driver::new(destination, start);
+            let Err(fault) = driver.work().await else {
+                return;
+            };
+            start = driver.start;
+            (fault, driver.flushes)
+        }
+    };
+    *shared.fault.lock() = Some(fault.clone());
+    start.commands.close();
+    while let Ok(command) = start.commands.try_recv() {
+        if let Command::Flush { epoch, written } = command {
+            flushes.push((epoch, written));
+        }
+    }
+    for (_, written) in flushes {
+        // A checkpoint that was given up has nobody who listens.
+        let _ = written.send(Err(fault.to_error(system)));
+    }
+    shared.waker.wake();
+}
+
+impl<D: Destination> Driver<D> {
+    fn new(destination: D, start: Start<D::Content>) -> Self {
+        let options = &start.options;
+        let limits = options.limits.clone();
+        Self {
+            destination: Arc::new(destination),
+            congestion: Congestion::new(limits.entries * options.requests_in_flight),
+            buffer: Buffer::new(options.same_key, limits),
+            requests: JoinSet::new(),
+            flushes: Vec::new(),
+            start,
+        }
+    }
+
+    async fn work(&mut self) -> Outcome<()> {
+        loop {
+            self.send();
+            self.report();
+            let wake = self.buffer.next_due(Instant::now());
+            let alarm = tokio::time::sleep_until(wake.unwrap_or_else(Instant::now).into());
+            tokio::select! {
+                command = self.start.commands.recv() => match command {
+                    None => return Ok(()),
+                    Some(command) => {
+                        self.take(command).await?;
+                        while let Ok(command) = self.start.commands.try_recv() {
+                            self.take(command).await?;
+                        }
+                    }
+                },
+                Some(answer) = self.requests.join_next() => {
+                    let answer = answer.map_err(|error| Fault::External(format!("request task \
+                        panicked: {error}")))?;
+                    self.answered(answer).await?;
+                }
+                () = alarm, if wake.is_some() => {}
+            }
+        }
+    }
+
+    async fn take(&mut self, command: Command<D::Content>) -> Outcome<()> {
+        match command {
+            Command::Write(entries) => {
+                let now = Instant::now();
+                let (largest, mut too_large) = (self.start.options.entry_bytes, Vec::new());
+                for entry in entries {
+                    if entry.bytes > largest {
+                        let reason =
+                            format!("a record has {} bytes; the limit is {largest}", entry.bytes);
+                        too_large.push(self.refused(&entry, reason));
+                        self.buffer.leave_out(&entry);
+                    } else {
+                        self.buffer.push(entry, now);
+                    }
+                }
+                self.refuse(too_large).await
+            }
+            Command::Flush { epoch, written } => {
+                self.buffer.flush(epoch);
+                self.flushes.push((epoch, written));
+                Ok(())
+            }
+        }
+    }
+
+    fn send(&mut self) {
+        let now = Instant::now();
+        while self.requests.len() < self.start.options.requests_in_flight
+            && self.congestion.has_room()
+            && self.buffer.is_due(self.requests.len(), now)
+        {
+            let batch = self.buffer.take(now);
+            if batch.is_empty() {
+                break;
+            }
+            self.congestion.sent(batch.len());
+            let destination = Arc::clone(&self.destination);
+            self.requests
+                .spawn(send(destination, batch, self.start.options.request_timeout));
+        }
+    }
+
+    /// Tells the writer of room, and barriers that they are reached.
+    fn report(&mut self) {
+        let shared = &self.start.shared;
+        let taken = self.buffer.taken_entries;
+        let done = self.buffer.done_bytes;
+        let changed = (shared.taken_entries.swap(taken, Ordering::Release) != taken)
+            | (shared.done_bytes.swap(done, Ordering::Release) != done);
+        if changed && shared.waits.swap(false, Ordering::AcqRel) {
+            shared.waker.wake();
+        }
+        let buffer = &self.buffer;
+        self.flushes.retain(|(epoch, written)| {
+            let is_written = buffer.is_written(*epoch);
+            if is_written {
+                let _ = written.send(Ok(()));
+            }
+            !is_written
+        });
+    }
+
+    async fn answered(&mut self, answer: Answer<D::Content>) -> Outcome<()> {
+        let now = Instant::now();
+        let Answer {
+            batch,
+            sent,
+            failures,
+            fatal,
+        } = answer;
+        if let Some(failure) = fatal {
+            return Err(self.give_up(failure));
+        }
+        let throttled = |(_, failure): &(usize, Failure)| failure.class == Class::Throttled;
+        let throttled = failures.iter().any(throttled);
+        let outcome = congestion::Outcome {
+            entries: batch.len(),
+            failed: failures.len(),
+            throttled,
+            sent,
+        };
+        self.congestion.answered(&outcome, now);
+        let took = now.duration_since(sent);
+        self.start.metrics.send_time.set(took.as_secs_f64() * 1e3);
+        self.start.metrics.errors.increment(failures.len() as u64);
+        let mut failures = failures.into_iter().peekable();
+        let (mut done, mut repeated, mut refused) = (Vec::new(), Vec::new(), Vec::new());
+        let mut wait = Duration::ZERO;
+        for (place, mut entry) in batch.into_iter().enumerate() {
+            let Some((_, failure)) = failures.next_if(|(failed, _)| *failed == place) else {
+                self.start.established.confirm();
+                self.start.metrics.sent.increment(1);
+                self.start.metrics.bytes.increment(entry.bytes as u64);
+                done.push(entry);
+                continue;
+            };
+            if ends_the_attempt(&failure) {
+                return Err(self.give_up(failure));
+            }
+            if failure.class == Class::Fatal {
+                refused.push(self.refused(&entry, failure.to_string()));
+                done.push(entry);
+                continue;
+            }
+            let overdue = entry.failures.add(&failure, sent, now);
+            wait = wait.max(self.congestion.wait(failure.class, entry.failures.attempts));
+            self.check_repetition(failure, overdue)?;
+            repeated.push(entry);
+        }
+        self.refuse(refused).await?;
+        let repeat = (!repeated.is_empty()).then(|| Repeat {
+            entries: repeated,
+            not_before: now + wait,
+        });
+        self.buffer.answered(&done, repeat);
+        Ok(())
+    }
+
+    /// Whether a record may be sent again. `overdue`: it has been failing for this long, which is too long.
+    fn check_repetition(&self, mut failure: Failure, overdue: Option<Duration>) -> Outcome<()> {
+        if self.start.options.fail_on_error {
+            let why = " (not retried because 'sink.fail-on-error' is true)";
+            failure.message.push_str(why);
+        } else if let Some(failing_for) = overdue {
+            let why = format!(" (retried for {} s)", failing_for.as_secs());
+            failure.message.push_str(&why);
+        } else {
+            return Ok(());
+        }
+        Err(self.give_up(failure))
+    }
+
+    fn give_up(&self, failure: Failure) -> Fault {
+        let context = format!("cannot write to {}", self.destination.name());
+        let (system, established) = (self.start.system, &self.start.established);
+        Fault::new(established.classify(system, failure.into_error(system, &context)))
+    }
+
+    fn refused(&self, entry: &Entry<D::Content>, reason: String) -> Refused {
+        let record = match self.start.options.on_refusal {
+            OnRefusal::DeadLetter(_) => self.destination.dead_letter(&entry.content),
+            _ => serde_json::Value::Null,
+        };
+        Refused { record, reason }
+    }
+
+    /// The table's policy.
+    async fn refuse(&mut self, refused: Vec<Refused>) -> Outcome<()> {
+        let Some(first) = refused.first() else {
+            return Ok(());
+        };
+        if self.start.options.on_refusal == OnRefusal::Fail {
+            return Err(Fault::Data(format!(
+                "{}: {} rejected a record: {}; to continue without rejected records, set \
+                 'sink.refused-records' to 'skip' or 'dead-letter'",
+                self.start.system,
+                self.destination.name(),
+                first.reason
+            )));
+        }
+        self.start.metrics.refused.increment(refused.len() as u64);
+        tracing::warn!(
+            system = self.start.system,
+            records = refused.len(),
+            reason = first.reason,
+            "skipped records that the destination rejected"
+        );
+        match &mut self.start.dead_letters {
+            Some(dead_letters) => dead_letters.write(&refused).await.map_err(Fault::new),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A failure that is not the record's fault must not make the sink skip the record.
+fn ends_the_attempt(failure: &Failure) -> bool {
+    !failure.is_retryable() && !failure.is_about_content()
+}
+
+/// One request. If the service refuses it for what is in it, its halves are sent, one after the other, until the records are found that it does
+/// not take.
+async fn send<D: Destination>(
+    destination: Arc<D>,
+    batch: Vec<Entry<D::Content>>,
+    timeout: Duration,
+) -> Answer<D::Content> {
+    let sent = Instant::now();
+    let (mut failures, mut fatal) = (Vec::new(), None);
+    let mut parts = vec![(0, batch.len())];
+    while let Some((start, end)) = parts.pop() {
+        let request = destination.send(&batch[start..end]);
+        let answer = tokio::time::timeout(timeout, request).await;
+        match answer.unwrap_or_else(|_| Err(Failure::without_answer(timeout))) {
+            Ok(failed) => {
+                let placed = failed.into_iter();
+                failures.extend(placed.map(|(place, failure)| (start + place, failure)));
+            }
+            Err(failure) if ends_the_attempt(&failure) => {
+                fatal = Some(failure);
+                break;
+            }
+            Err(failure) if failure.class == Class::Fatal && end - start > 1 => {
+                let middle = start.midpoint(end);
+                parts.extend([(middle, end), (start, middle)]);
+            }
+            Err(failure) => failures.extend((start..end).map(|place| (place, failure.clone()))),
+        }
+    }
+    failures.sort_by_key(|(place, _)| *place);
+    Answer {
+        batch,
+        sent,
+        failures,
+        fatal,
+    }
+}

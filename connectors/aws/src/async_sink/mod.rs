@@ -1,0 +1,115 @@
+//! Sinks that write by requests, each with many records: Kinesis, Firehose, DynamoDB, Lambda.
+//!
+//! Behaves as Flink's AsyncSinkBase (FLIP-171). The slot's thread encodes rows into [`Entry`]s ([`Encode`]); a task of the runtime (`driver`)
+//! forms batches of them (`buffer`), keeps a bounded number of requests under way and repeats what a [`Destination`] says was not written.
+//! Throttling lowers what is under way (`congestion`). A checkpoint waits until everything before its barrier is written: at least once.
+
+mod buffer;
+mod congestion;
+mod driver;
+mod failures;
+mod numbers;
+mod options;
+mod refused;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+use std::future::Future;
+use std::time::Duration;
+
+use aws_config::SdkConfig;
+use aws_smithy_types::timeout::TimeoutConfig;
+use weir_connectors_support::aws::Failure;
+use weir_dataflow::{Batch, Result};
+
+use failures::Failures;
+
+pub(crate) use buffer::SameKey;
+pub(crate) use numbers::Numbers;
+pub(crate) use options::{AsyncSinkOptions, Defaults};
+pub(crate) use refused::letter_of_bytes;
+pub(crate) use writer::AsyncSink;
+
+/// One record on its way to a service.
+#[derive(Debug, Clone)]
+pub(crate) struct Entry<T> {
+    /// As the connector needs it for a request.
+    pub(crate) content: T,
+    /// What it takes of a request's size, as the service counts.
+    pub(crate) bytes: usize,
+    /// Set if entries with the same key have to reach the service in their order: a hash of 128 bits, see [`key_of`].
+    pub(crate) key: Option<u128>,
+    /// Number of barriers before it.
+    epoch: u64,
+    failures: Failures,
+}
+
+impl<T> Entry<T> {
+    /// Without a key: in any order.
+    pub(crate) fn new(content: T, bytes: usize) -> Self {
+        Self {
+            content,
+            bytes,
+            key: None,
+            epoch: 0,
+            failures: Failures::default(),
+        }
+    }
+
+    /// How often the destination has failed on it. Throttling and outages do not count.
+    pub(crate) fn rejections(&self) -> u32 {
+        self.failures.rejections
+    }
+
+    /// In order among those of the same key.
+    pub(crate) fn with_key(mut self, key: u128) -> Self {
+        self.key = Some(key);
+        self
+    }
+}
+
+/// The key of an [`Entry`]. Keys that differ are taken for the same once in 2^64 full buffers or so.
+pub(crate) fn key_of(bytes: &[u8]) -> u128 {
+    xxhash_rust::xxh3::xxh3_128(bytes)
+}
+
+/// The same access, but an answer may take so long.
+pub(crate) fn with_timeout(config: &SdkConfig, timeout: Duration) -> SdkConfig {
+    let timeouts = config.timeout_config().map(TimeoutConfig::to_builder);
+    let timeouts = timeouts.unwrap_or_default().read_timeout(timeout);
+    config.to_builder().timeout_config(timeouts.build()).build()
+}
+
+/// Rows to entries, on the slot's thread.
+pub(crate) trait Encode: Send {
+    /// See [`Entry::content`].
+    type Content;
+
+    /// Appends an entry for each record.
+    fn encode(&mut self, batch: &Batch, out: &mut Vec<Entry<Self::Content>>) -> Result<()>;
+
+    /// The numbers that it gives records, if it does: they become part of the snapshot.
+    fn numbers(&self) -> Option<Numbers> {
+        None
+    }
+}
+
+/// A service that takes records by batches, and the stream, table or function that they are for.
+pub(crate) trait Destination: Send + Sync + 'static {
+    /// See [`Entry::content`].
+    type Content: Send + Sync + 'static;
+
+    /// Sends a batch, once: repeating is the caller's. Gives the places of those that were not written; `Err`: it is said of all of them.
+    fn send(&self, batch: &[Entry<Self::Content>]) -> impl Future<Output = Sent> + Send;
+
+    /// For errors: "table 'x' in eu-west-1".
+    fn name(&self) -> String;
+
+    /// The record as JSON for a dead letter.
+    fn dead_letter(&self, content: &Self::Content) -> serde_json::Value;
+}
+
+/// Answer of [`Destination::send`]. A record is refused for good if its failure, or that of the whole request, is fatal and about the content
+/// ([`Failure::is_about_content`]); the table's policy then applies. Any other failure that is not retryable ends the attempt.
+pub(crate) type Sent = std::result::Result<Vec<(usize, Failure)>, Failure>;

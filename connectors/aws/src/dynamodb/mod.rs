@@ -1,0 +1,163 @@
+//! Amazon DynamoDB: a table is written to, at least once; since a row replaces the item with its key, what the table holds at the end is exact.
+//! It is not read as a whole, but looked up in.
+
+mod attributes;
+mod item;
+mod lookup;
+mod table;
+mod throttling;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use arrow::datatypes::{Schema, SchemaRef};
+use weir_connectors_api::columns::{check_metadata, partition_place};
+use weir_connectors_api::{
+    Accepts, CacheKind, LookupContext, LookupOptions, OptionReader, SinkContext, SinkDescription,
+};
+use weir_connectors_support::aws::AwsOptions;
+use weir_dataflow::schema::decode_schema;
+use weir_dataflow::{Error, LookupTable, Result, SinkWriter};
+use weir_proto::v1;
+
+use crate::async_sink::{AsyncSink, AsyncSinkOptions, Defaults, SameKey};
+use attributes::ItemDecoder;
+use item::Items;
+use lookup::Lookup;
+use table::{KeyColumn, Table};
+
+const SYSTEM: &str = "dynamodb";
+
+const DEFAULTS: Defaults = Defaults {
+    batch_entries: 25,
+    max_batch_entries: 25,
+    batch_bytes: 16 << 20,
+    // The service measures items in its own way, and says itself which one is too large.
+    entry_bytes: usize::MAX,
+    requests_in_flight: 50,
+    linger: Duration::ZERO,
+    request_timeout: Duration::from_secs(60),
+};
+
+/// Of writing and of looking up: one table may be used both ways.
+struct Options {
+    table: String,
+    ignore_nulls: bool,
+    aws: AwsOptions,
+    requests: AsyncSinkOptions,
+    lookup: LookupOptions,
+}
+
+impl Options {
+    fn read(reader: OptionReader<'_>) -> Result<Self> {
+        let read = Self {
+            table: reader.required("table-name")?.to_owned(),
+            ignore_nulls: reader.boolean("sink.ignore-nulls")?.unwrap_or(false),
+            aws: AwsOptions::read(&reader)?,
+            requests: AsyncSinkOptions::read(&reader, &DEFAULTS)?.with_same_key(SameKey::Replaces),
+            lookup: LookupOptions::read(&reader)?,
+        };
+        reader.finish()?;
+        Ok(read)
+    }
+}
+
+/// The columns that make an item's key: PRIMARY KEY, or PARTITIONED BY, which is how Flink's connector is told them.
+fn key_columns(schema: &Schema, primary_key: &[u32]) -> Result<Vec<usize>> {
+    let fields = schema.fields().iter().enumerate();
+    let partitions: Vec<usize> = fields
+        .filter(|(_, field)| partition_place(field).is_some())
+        .map(|(column, _)| column)
+        .collect();
+    let key: Vec<usize> = match primary_key {
+        [] => partitions,
+        key => key.iter().map(|column| *column as usize).collect(),
+    };
+    if key.len() > 2 {
+        return Err(Error::Config(format!(
+            "connector 'dynamodb': the key has {} columns; a DynamoDB key is a partition key and \
+             an optional sort key",
+            key.len()
+        )));
+    }
+    Ok(key)
+}
+
+pub(crate) fn describe_sink(
+    reader: OptionReader<'_>,
+    schema: &Schema,
+    primary_key: &[u32],
+) -> Result<SinkDescription> {
+    let options = Options::read(reader)?;
+    check_metadata(SYSTEM, schema, &[])?;
+    let key = key_columns(schema, primary_key)?;
+    Items::new(schema, &key, options.ignore_nulls)?;
+    Ok(SinkDescription::new(match primary_key {
+        [] => Accepts::InsertOnly,
+        _ => Accepts::Upsert,
+    }))
+}
+
+pub(crate) fn open_sink(
+    reader: OptionReader<'_>,
+    spec: &v1::Sink,
+    context: &SinkContext,
+) -> Result<Box<dyn SinkWriter>> {
+    let options = Options::read(reader)?;
+    let schema = &context.schema;
+    let key = key_columns(schema, &spec.primary_key)?;
+    let items = Items::new(schema, &key, options.ignore_nulls)?;
+    let key = key
+        .iter()
+        .map(|column| KeyColumn::new(schema.field(*column)));
+    let timeout = options.requests.request_timeout();
+    let connect = Table::connect(options.table, options.aws, key.collect(), timeout);
+    let sink = AsyncSink::open(
+        SYSTEM,
+        &spec.table,
+        context,
+        options.requests,
+        items,
+        connect,
+    )?;
+    Ok(Box::new(sink))
+}
+
+/// What is read otherwise than by key.
+pub(crate) fn refuse_scan() -> Error {
+    Error::Config(
+        "connector 'dynamodb' does not support table scans: use a lookup join (FOR SYSTEM_TIME AS \
+         OF), or export the table to S3 and read it with the 'filesystem' connector"
+            .to_owned(),
+    )
+}
+
+pub(crate) fn describe_lookup(reader: OptionReader<'_>, schema: &Schema) -> Result<()> {
+    let options = Options::read(reader)?;
+    if matches!(options.lookup.cache, CacheKind::Full { .. }) {
+        return Err(Error::Config(
+            "connector 'dynamodb': 'lookup.cache' = 'FULL' is not supported yet; use 'PARTIAL'"
+                .to_owned(),
+        ));
+    }
+    ItemDecoder::new(&SchemaRef::new(schema.clone()))?;
+    Ok(())
+}
+
+pub(crate) fn open_lookup(
+    reader: OptionReader<'_>,
+    spec: &v1::Source,
+    context: &LookupContext,
+) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
+    let options = Options::read(reader)?;
+    let table = decode_schema(&spec.table_schema)?;
+    let known = |column: &u32| {
+        let name = table.field(*column as usize).name();
+        let mut by = context.keys.iter();
+        by.any(|place| context.schema.field(*place).name() == name)
+    };
+    let has_whole_key = !spec.primary_key.is_empty() && spec.primary_key.iter().all(known);
+    let (schema, by) = (Arc::clone(&context.schema), context.keys.clone());
+    let lookup = Lookup::new(options.table, options.aws, schema, by, has_whole_key);
+    Ok((Arc::new(lookup), options.lookup))
+}

@@ -1,0 +1,239 @@
+//! The factories of the AWS connectors.
+
+use std::sync::Arc;
+
+use arrow::datatypes::Schema;
+use weir_connectors_api::{
+    ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions, OptionReader,
+    Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
+    SourceDescription, SourceFactory,
+};
+use weir_connectors_support::aws;
+use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
+use weir_proto::v1;
+
+use crate::{dynamodb, firehose, kinesis, lambda};
+
+/// The connectors of this crate.
+pub const FACTORIES: Factories = &[
+    &DynamoDb,
+    &Firehose,
+    &Kinesis { name: "kinesis" },
+    &Kinesis {
+        name: "kinesis-legacy",
+    },
+    &Lambda,
+];
+
+struct DynamoDb;
+
+impl ConnectorFactory for DynamoDb {
+    fn name(&self) -> &'static str {
+        "dynamodb"
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn lookup(&self) -> Option<&dyn LookupFactory> {
+        Some(self)
+    }
+
+    fn refuse_source(&self) -> Option<Error> {
+        Some(dynamodb::refuse_scan())
+    }
+
+    fn partitioning(&self) -> Partitioning {
+        Partitioning::InRecords
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        aws::SECRETS.to_vec()
+    }
+}
+
+impl SinkFactory for DynamoDb {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        primary_key: &[u32],
+    ) -> Result<SinkDescription> {
+        dynamodb::describe_sink(options, schema, primary_key)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        dynamodb::open_sink(options, spec, &context)
+    }
+}
+
+impl LookupFactory for DynamoDb {
+    fn describe(&self, options: OptionReader<'_>, schema: &Schema, _: &[usize]) -> Result<()> {
+        dynamodb::describe_lookup(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Source,
+        context: &LookupContext,
+    ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
+        dynamodb::open_lookup(options, spec, context)
+    }
+}
+
+struct Firehose;
+
+impl ConnectorFactory for Firehose {
+    fn name(&self) -> &'static str {
+        "firehose"
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn refuse_source(&self) -> Option<Error> {
+        Some(firehose::refuse_source())
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        aws::SECRETS.to_vec()
+    }
+}
+
+impl SinkFactory for Firehose {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SinkDescription> {
+        firehose::describe(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        firehose::open(options, spec, &context)
+    }
+}
+
+struct Kinesis {
+    name: &'static str,
+}
+
+impl ConnectorFactory for Kinesis {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn source(&self) -> Option<&dyn SourceFactory> {
+        Some(self)
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn partitioning(&self) -> Partitioning {
+        Partitioning::InRecords
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        aws::SECRETS.to_vec()
+    }
+}
+
+impl SourceFactory for Kinesis {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SourceDescription> {
+        kinesis::describe_source(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>> {
+        kinesis::open_source(options, spec, &context)
+    }
+
+    fn idle_timeout_ms(&self, options: &OptionReader<'_>) -> Result<Option<u64>> {
+        kinesis::legacy::idle_timeout_ms(options)
+    }
+
+    fn alignment(&self, options: &OptionReader<'_>) -> Result<Option<v1::WatermarkAlignment>> {
+        kinesis::legacy::alignment(options)
+    }
+}
+
+impl SinkFactory for Kinesis {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SinkDescription> {
+        kinesis::describe_sink(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        kinesis::open_sink(options, spec, &context)
+    }
+}
+
+struct Lambda;
+
+impl ConnectorFactory for Lambda {
+    fn name(&self) -> &'static str {
+        "lambda"
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        aws::SECRETS.to_vec()
+    }
+}
+
+impl SinkFactory for Lambda {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SinkDescription> {
+        lambda::describe(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        lambda::open(options, spec, &context)
+    }
+}

@@ -1,0 +1,248 @@
+//! Amazon Data Firehose: a delivery stream is written to, at least once. It can't be read: what it delivers is where its destination is.
+
+use std::time::Duration;
+
+use arrow::datatypes::{Schema, SchemaRef};
+use aws_sdk_firehose::Client;
+use aws_sdk_firehose::types::{DeliveryStreamStatus, DeliveryStreamType, Record};
+use aws_smithy_types::Blob;
+use bytes::Bytes;
+use weir_connectors_api::columns::check_metadata;
+use weir_connectors_api::{OptionReader, SinkContext, SinkDescription};
+use weir_connectors_formats::{EncodedRecords, Encoder, Format};
+use weir_connectors_support::aws::{AwsOptions, Class, Failure, ask_if_allowed};
+use weir_dataflow::{Batch, Error, Result, SinkWriter};
+use weir_proto::v1;
+
+use crate::async_sink::{
+    AsyncSink, AsyncSinkOptions, Defaults, Destination, Encode, Entry, Sent, letter_of_bytes,
+    with_timeout,
+};
+
+const SYSTEM: &str = "firehose";
+
+const DEFAULTS: Defaults = Defaults {
+    batch_entries: 500,
+    max_batch_entries: 500,
+    batch_bytes: 4 << 20,
+    entry_bytes: 1000 << 10,
+    requests_in_flight: 50,
+    linger: Duration::ZERO,
+    request_timeout: Duration::from_secs(60),
+};
+
+/// Why nothing is read from here, and what to do.
+pub(crate) fn refuse_source() -> Error {
+    Error::Config(
+        "connector 'firehose' cannot be used as a source; read the delivery stream's destination \
+         ('filesystem' for S3) or its source stream ('kinesis', 'kafka') instead"
+            .to_owned(),
+    )
+}
+
+struct Options {
+    stream: String,
+    /// Behind each record.
+    delimiter: String,
+    aws: AwsOptions,
+    requests: AsyncSinkOptions,
+    format: Format,
+}
+
+impl Options {
+    fn read(reader: OptionReader<'_>) -> Result<Self> {
+        let delimiter = reader.raw_text("sink.record-delimiter").unwrap_or_default();
+        let read = Self {
+            stream: reader.required("delivery-stream")?.to_owned(),
+            delimiter: delimiter.replace("\\n", "\n").replace("\\r", "\r"),
+            aws: AwsOptions::read(&reader)?,
+            requests: AsyncSinkOptions::read(&reader, &DEFAULTS)?,
+            format: Format::required(&reader, "")?,
+        };
+        reader.finish()?;
+        Ok(read)
+    }
+}
+
+pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<SinkDescription> {
+    let options = Options::read(reader)?;
+    check_metadata(SYSTEM, schema, &[])?;
+    options.format.encoder(&SchemaRef::new(schema.clone()))?;
+    Ok(SinkDescription::new(options.format.accepts()))
+}
+
+pub(crate) fn open(
+    reader: OptionReader<'_>,
+    spec: &v1::Sink,
+    context: &SinkContext,
+) -> Result<Box<dyn SinkWriter>> {
+    let options = Options::read(reader)?;
+    let records = Records {
+        encoder: options.format.encoder(&context.schema)?,
+        encoded: EncodedRecords::default(),
+        delimiter: options.delimiter.into_bytes(),
+    };
+    let connect = DeliveryStream::connect(
+        options.stream,
+        options.aws,
+        options.requests.request_timeout(),
+    );
+    let sink = AsyncSink::open(
+        SYSTEM,
+        &spec.table,
+        context,
+        options.requests,
+        records,
+        connect,
+    )?;
+    Ok(Box::new(sink.after_registering(&options.format, context)))
+}
+
+/// Rows as the bytes of records.
+struct Records {
+    encoder: Box<dyn Encoder>,
+    encoded: EncodedRecords,
+    delimiter: Vec<u8>,
+}
+
+impl Encode for Records {
+    type Content = Bytes;
+
+    fn encode(&mut self, batch: &Batch, out: &mut Vec<Entry<Bytes>>) -> Result<()> {
+        self.encoded.clear();
+        self.encoder.encode(batch, &mut self.encoded)?;
+        for record in self.encoded.iter() {
+            let record = Bytes::from([record, &self.delimiter].concat());
+            let bytes = record.len();
+            out.push(Entry::new(record, bytes));
+        }
+        Ok(())
+    }
+}
+
+struct DeliveryStream {
+    client: Client,
+    name: String,
+    region: String,
+    /// Its status was CREATING when the sink opened.
+    is_creating: bool,
+}
+
+impl DeliveryStream {
+    async fn connect(name: String, aws: AwsOptions, timeout: Duration) -> Result<Self> {
+        let config = aws.load().await?;
+        let mut stream = Self {
+            client: Client::new(&with_timeout(&config, timeout)),
+            name,
+            region: config.region().map(ToString::to_string).unwrap_or_default(),
+            is_creating: false,
+        };
+        stream.check().await?;
+        Ok(stream)
+    }
+
+    async fn check(&mut self) -> Result<()> {
+        let call = || {
+            let request = self.client.describe_delivery_stream();
+            request.delivery_stream_name(&self.name).send()
+        };
+        let answer = ask_if_allowed(call).await.map_err(|failure| {
+            failure.into_error(SYSTEM, &format!("cannot access {}", self.name()))
+        })?;
+        let description = answer.and_then(|answer| answer.delivery_stream_description);
+        let status = description.as_ref().map(|it| it.delivery_stream_status());
+        self.is_creating = status == Some(&DeliveryStreamStatus::Creating);
+        let kind = description.map(|stream| stream.delivery_stream_type);
+        match kind {
+            Some(kind) if kind != DeliveryStreamType::DirectPut => Err(Error::Config(format!(
+                "firehose: {} does not accept direct writes because its type is {}; write to its \
+                 source instead",
+                self.name(),
+                kind.as_str()
+            ))),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// By "unavailable" the service means, first of all, that the stream's throughput is reached: "Slow down."
+fn judged(mut failure: Failure) -> Failure {
+    if failure.code == "ServiceUnavailableException" {
+        failure.class = Class::Throttled;
+    }
+    failure
+}
+
+impl Destination for DeliveryStream {
+    type Content = Bytes;
+
+    async fn send(&self, batch: &[Entry<Bytes>]) -> Sent {
+        let record = |entry: &Entry<Bytes>| {
+            let data = Blob::new(entry.content.to_vec());
+            Record::builder().data(data).build().ok()
+        };
+        let request = self.client.put_record_batch();
+        let request = request.delivery_stream_name(&self.name);
+        let request = request.set_records(Some(batch.iter().filter_map(record).collect()));
+        let answer = request.send().await;
+        let answer = answer
+            .map_err(|error| judged(Failure::of_call(&error)).while_creating(self.is_creating))?;
+        if answer.failed_put_count() == 0 {
+            return Ok(Vec::new());
+        }
+        let records = answer.request_responses().iter().enumerate();
+        let failed = records.filter_map(|(place, record)| {
+            let message = record.error_message().unwrap_or_default();
+            let failure = Failure::of_record(record.error_code()?, message);
+            Some((place, judged(failure)))
+        });
+        Ok(failed.collect())
+    }
+
+    fn name(&self) -> String {
+        format!("delivery stream '{}' in {}", self.name, self.region)
+    }
+
+    fn dead_letter(&self, content: &Bytes) -> serde_json::Value {
+        letter_of_bytes(content)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::datatypes::DataType;
+    use weir_connectors_api::testing::options;
+    use weir_dataflow::testing::{batch, schema};
+
+    use super::*;
+
+    #[test]
+    fn records_end_with_the_delimiter() {
+        let given = options(&[
+            ("delivery-stream", "s"),
+            ("format", "json"),
+            ("sink.record-delimiter", "\\n"),
+        ]);
+        let options = Options::read(OptionReader::new("firehose", &given)).unwrap();
+        let schema = schema(&[("a", DataType::Int32)]);
+        let mut records = Records {
+            encoder: options.format.encoder(&schema).unwrap(),
+            encoded: EncodedRecords::default(),
+            delimiter: options.delimiter.into_bytes(),
+        };
+        let mut entries = Vec::new();
+        records
+            .encode(&batch(&schema, "1\n2").unwrap(), &mut entries)
+            .unwrap();
+        let contents: Vec<_> = entries.iter().map(|entry| entry.content.as_ref()).collect();
+        assert_eq!(contents, [b"{\"a\":1}\n", b"{\"a\":2}\n"]);
+        assert_eq!(entries[0].bytes, 8);
+    }
+
+    #[test]
+    fn a_stream_at_its_limit_throttles() {
+        let class = |code| judged(Failure::of_record(code, "Slow down.")).class;
+        assert_eq!(class("ServiceUnavailableException"), Class::Throttled);
+        assert_eq!(class("InternalFailure"), Class::Transient);
+    }
+}

@@ -1,0 +1,251 @@
+//! Calls that all readers of shards share: which shards there are, and what follows on one that has ended.
+
+use std::time::Duration;
+
+use aws_config::SdkConfig;
+use aws_sdk_kinesis::Client;
+use aws_sdk_kinesis::config::StalledStreamProtectionConfig;
+use aws_sdk_kinesis::types::{self, ShardFilter, ShardFilterType};
+use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
+use aws_smithy_runtime_api::client::result::SdkError;
+use aws_smithy_types::DateTime;
+use aws_smithy_types::error::metadata::ProvideErrorMetadata;
+use tokio::time::{Instant, sleep};
+use weir_connectors_api::retry::{Delays, Retry};
+use weir_connectors_support::aws::{AwsOptions, Class, Failure};
+use weir_dataflow::{Error, Result};
+
+use super::frontier::{Shard, is_older, place};
+use super::hash_range::HashRange;
+use super::options::Stream;
+
+/// How long a call that a start waits for is repeated while nothing answers.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// How long a job that reads goes on without an answer, before it is restarted with the error. Throttling is no reason.
+pub(super) const OUTAGE: Duration = Duration::from_secs(600);
+const FIRST_WAIT: Duration = Duration::from_millis(200);
+const LONGEST_WAIT: Duration = Duration::from_secs(10);
+
+/// The service in one region.
+#[derive(Debug, Clone)]
+pub(super) struct Kinesis {
+    pub(super) client: Client,
+    pub(super) region: String,
+}
+
+/// Which shards are asked for.
+pub(super) enum Shards {
+    /// Within the retention period.
+    All,
+    /// That were open then; milliseconds since 1970.
+    OpenAt(i64),
+}
+
+/// Counts failures of one thing, and waits after each.
+pub(super) struct Attempts {
+    backoff: Delays,
+    patience: Duration,
+    failing_since: Option<Instant>,
+}
+
+impl Attempts {
+    pub(super) fn new(patience: Duration) -> Self {
+        Self {
+            backoff: Retry::new(FIRST_WAIT, LONGEST_WAIT).backoff(),
+            patience,
+            failing_since: None,
+        }
+    }
+
+    pub(super) fn succeeded(&mut self) {
+        self.backoff.reset();
+        self.failing_since = None;
+    }
+
+    /// Waits after a failure that may pass; gives the others back, and those that last.
+    pub(super) async fn wait(&mut self, failure: Failure, context: &str) -> Result<()> {
+        // A service that throttles is there.
+        self.failing_since = (failure.class == Class::Transient)
+            .then(|| self.failing_since.unwrap_or_else(Instant::now));
+        let lasts = self
+            .failing_since
+            .is_some_and(|since| since.elapsed() >= failure.patience(self.patience));
+        if lasts || !failure.is_retryable() {
+            return Err(failure.into_error("kinesis", context));
+        }
+        let wait = self.backoff.next_delay();
+        // One failure is nothing; a row of them should be found in the log.
+        if self.backoff.failures().is_power_of_two() && self.backoff.failures() >= 4 {
+            tracing::warn!(%failure, failures = self.backoff.failures(), "kinesis: {context}; \
+                retrying");
+        }
+        sleep(wait).await;
+        Ok(())
+    }
+}
+
+impl Kinesis {
+    /// Makes the client. No call is made.
+    pub(super) async fn new(options: &AwsOptions) -> Result<Self> {
+        Ok(Self::with(&options.load().await?))
+    }
+
+    /// The same with another configuration.
+    pub(super) fn with(config: &SdkConfig) -> Self {
+        let region = config.region().map(ToString::to_string);
+        let config = aws_sdk_kinesis::config::Builder::from(config)
+            // A shard without records is silent.
+            .stalled_stream_protection(StalledStreamProtectionConfig::disabled());
+        Self {
+            client: Client::from_conf(config.build()),
+            region: region.unwrap_or_default(),
+        }
+    }
+
+    /// For errors: what was attempted with which stream.
+    pub(super) fn context(&self, attempted: &str, stream: &Stream) -> String {
+        format!(
+            "cannot {attempted} stream '{}' in region '{}'",
+            stream.name, self.region
+        )
+    }
+
+    /// Repeats a call until it succeeds, fails for good, or nothing has answered for a while.
+    pub(super) async fn insist<T, E, F>(
+        &self,
+        context: &str,
+        mut call: impl FnMut() -> F,
+    ) -> Result<T>
+    where
+        E: ProvideErrorMetadata + std::error::Error + 'static,
+        F: Future<Output = std::result::Result<T, SdkError<E, HttpResponse>>>,
+    {
+        let mut attempts = Attempts::new(PATIENCE);
+        loop {
+            match call().await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => attempts.wait(Failure::of_call(&error), context).await?,
+            }
+        }
+    }
+
+    /// In the order in which they were made.
+    pub(super) async fn shards(
+        &self,
+        stream: &Stream,
+        which: &Shards,
+    ) -> Result<Vec<types::Shard>> {
+        let filter = match which {
+            Shards::All => None,
+            Shards::OpenAt(ms) => Some(DateTime::from_millis(*ms)),
+        };
+        let filter = filter.map(|time| {
+            let filter = ShardFilter::builder().r#type(ShardFilterType::AtTimestamp);
+            filter.timestamp(time).build()
+        });
+        let filter = filter
+            .transpose()
+            .map_err(|error| Error::Internal(error.to_string()))?;
+        let context = self.context("list the shards of", stream);
+        let mut shards = Vec::new();
+        let mut next: Option<String> = None;
+        loop {
+            // A token stands for all that the first call said.
+            let call = || match &next {
+                Some(token) => self.client.list_shards().next_token(token).send(),
+                None => self
+                    .client
+                    .list_shards()
+                    .set_stream_arn(stream.arn.clone())
+                    .set_stream_name(stream.arn.is_none().then(|| stream.name.clone()))
+                    .set_shard_filter(filter.clone())
+                    .send(),
+            };
+            let answer = self.insist(&context, call).await?;
+            shards.extend(answer.shards.unwrap_or_default());
+            next = answer.next_token;
+            if next.is_none() {
+                break;
+            }
+        }
+        shards.sort_by(|left, right| match left.shard_id == right.shard_id {
+            true => std::cmp::Ordering::Equal,
+            false if is_older(&left.shard_id, &right.shard_id) => std::cmp::Ordering::Less,
+            false => std::cmp::Ordering::Greater,
+        });
+        Ok(shards)
+    }
+
+    /// Where the keys of a shard that has ended go on. `named`: the children that the service told of. If they are not all, the shards
+    /// are listed until they are.
+    pub(super) async fn successors(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        named: Vec<types::ChildShard>,
+        interval: Duration,
+    ) -> Result<Vec<Shard>> {
+        let named = named.into_iter().map(|child| {
+            let keys = child.hash_key_range.as_ref();
+            convert(&child.shard_id, keys)
+        });
+        let mut next = named.collect::<Result<Vec<_>>>()?;
+        let has_all = |next: &[Shard]| {
+            let position = super::frontier::Position::Beginning;
+            place(&[shard.keys], next, &position).1.is_empty()
+        };
+        while !has_all(&next) {
+            let listed = self.shards(stream, &Shards::All).await?;
+            let later = listed
+                .iter()
+                .filter(|other| is_older(&shard.id, &other.shard_id));
+            // The oldest ones that have the keys: after the children have expired, theirs.
+            next = later.map(of_listed).collect::<Result<Vec<_>>>()?;
+            if !has_all(&next) {
+                sleep(interval.max(FIRST_WAIT)).await;
+            }
+        }
+        Ok(next)
+    }
+}
+
+/// As the service lists it.
+pub(super) fn of_listed(shard: &types::Shard) -> Result<Shard> {
+    convert(&shard.shard_id, shard.hash_key_range.as_ref())
+}
+
+fn convert(id: &str, keys: Option<&types::HashKeyRange>) -> Result<Shard> {
+    let range = keys.and_then(|keys| {
+        Some(HashRange {
+            first: keys.starting_hash_key.parse().ok()?,
+            last: keys.ending_hash_key.parse().ok()?,
+        })
+    });
+    match range {
+        Some(keys) => Ok(Shard {
+            id: id.to_owned(),
+            keys,
+        }),
+        None => Err(Error::External {
+            system: "kinesis",
+            message: format!("the response has no hash key range for shard '{id}'"),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn time_under_throttling_is_no_part_of_an_outage() {
+        // No wait is shorter.
+        let mut attempts = Attempts::new(FIRST_WAIT / 2);
+        let mut after = async |code| attempts.wait(Failure::of_record(code, ""), "").await;
+        after("ProvisionedThroughputExceededException")
+            .await
+            .unwrap();
+        after("InternalFailure").await.unwrap();
+        after("InternalFailure").await.unwrap_err();
+    }
+}

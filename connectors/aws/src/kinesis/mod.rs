@@ -1,0 +1,71 @@
+//! Amazon Kinesis Data Streams: streams as tables.
+//!
+//! Guarantees: the source keeps the positions of all keys in the snapshot, over splits and merges of shards; the sink is at-least-once.
+
+mod aggregated;
+mod aggregation;
+mod client;
+mod consumer;
+mod expiry;
+mod fetcher;
+mod frontier;
+mod hash_range;
+pub(crate) mod legacy;
+mod options;
+mod records;
+mod retention;
+mod shard;
+mod sink;
+mod source;
+mod state;
+
+use std::sync::Arc;
+
+use arrow::datatypes::Schema;
+use weir_connectors_api::{OptionReader, SourceContext, SourceDescription};
+use weir_connectors_formats::{Format, Layout};
+use weir_dataflow::types::LogicalType;
+use weir_dataflow::{Result, SourceReader};
+use weir_proto::v1;
+
+use options::SourceOptions;
+pub(crate) use sink::{describe as describe_sink, open as open_sink};
+
+/// Metadata columns of a record.
+fn metadata() -> Vec<(String, LogicalType)> {
+    let text = || LogicalType::VarChar(u32::MAX);
+    vec![
+        ("timestamp".to_owned(), LogicalType::TimestampLtz(3)),
+        ("shard-id".to_owned(), text()),
+        ("sequence-number".to_owned(), text()),
+        ("partition-key".to_owned(), text()),
+    ]
+}
+
+pub(crate) fn describe_source(
+    reader: OptionReader<'_>,
+    schema: &Schema,
+) -> Result<SourceDescription> {
+    SourceOptions::read(&reader)?;
+    sink::declare(&reader)?;
+    let format = Format::required(&reader, "")?;
+    let layout = Layout::with_partitions(&Arc::new(schema.clone()));
+    format.decoder(layout.physical(), layout.physical())?;
+    reader.finish()?;
+    Ok(SourceDescription {
+        bounded: false,
+        emits_updates: format.emits_updates(),
+        emits_upserts: false,
+        metadata: metadata(),
+    })
+}
+
+pub(crate) fn open_source(
+    reader: OptionReader<'_>,
+    spec: &v1::Source,
+    context: &SourceContext,
+) -> Result<Box<dyn SourceReader>> {
+    Ok(Box::new(source::KinesisSource::open(
+        reader, spec, context,
+    )?))
+}

@@ -1,0 +1,50 @@
+//! The retention periods of streams, which are requested only for positions that are older than a day.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+use weir_connectors_support::aws::ask;
+
+use super::client::Kinesis;
+use super::options::Stream;
+
+/// Operators extend the retention period of a stream whose reader falls behind.
+const MAX_AGE: Duration = Duration::from_secs(300);
+
+/// Shared by the shard readers of a subtask.
+#[derive(Default)]
+pub(super) struct Retentions(Mutex<HashMap<Stream, (Instant, Option<i64>)>>);
+
+impl Retentions {
+    /// In milliseconds. `None` if the service does not say: reading does not require the permission to describe a stream.
+    pub(super) async fn of(&self, kinesis: &Kinesis, stream: &Stream) -> Option<i64> {
+        let mut known = self.0.lock().await;
+        if let Some((_, retention_ms)) = known.get(stream).filter(|(at, _)| at.elapsed() < MAX_AGE)
+        {
+            return *retention_ms;
+        }
+        let call = || {
+            let request = kinesis.client.describe_stream_summary();
+            let request = request.set_stream_arn(stream.arn.clone());
+            let name = stream.arn.is_none().then(|| stream.name.clone());
+            request.set_stream_name(name).send()
+        };
+        let summary = match ask(call).await {
+            Ok(answer) => answer.stream_description_summary,
+            Err(failure) => {
+                tracing::warn!(
+                    stream = stream.id(),
+                    %failure,
+                    "kinesis: cannot check whether a position older than a day is still retained"
+                );
+                None
+            }
+        };
+        let hours = summary.map(|summary| i64::from(summary.retention_period_hours));
+        let retention_ms = hours.map(|hours| hours * 3_600_000);
+        known.insert(stream.clone(), (Instant::now(), retention_ms));
+        retention_ms
+    }
+}

@@ -1,0 +1,356 @@
+//! The reader of a Kinesis table: takes records from the fetcher and decodes them on the slot's thread.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, StringArray, TimestampMillisecondArray};
+use arrow::datatypes::Field;
+use bytes::Bytes;
+use weir_common::key_group::hash_key;
+use weir_common::metric_names;
+use weir_connectors_api::{Established, OptionReader, SourceContext};
+use weir_connectors_formats::{Decoder, Format, Layout};
+use weir_connectors_support::lag_gauge::LagGauge;
+use weir_connectors_support::start_positions::{self, StartPositions};
+use weir_dataflow::schema::decode_schema;
+use weir_dataflow::{Deferred, Error, Result, SourceEvent, SourceReader};
+use weir_proto::v1;
+
+use super::fetcher::{Fetcher, Unread};
+use super::frontier::{Frontier, Shard, Slice, restored};
+use super::options::{SourceOptions, Stream};
+use super::records::UserRecord;
+use super::shard::{Fetched, Reading};
+use super::state;
+
+/// A shard that was found; its index is the number that events carry.
+struct Split {
+    stream: usize,
+    shard: Shard,
+    is_read: bool,
+    /// Set while the shard is being read.
+    behind: Option<LagGauge>,
+}
+
+/// Reads the keys of one subtask.
+pub(super) struct KinesisSource {
+    table: String,
+    labels: Vec<metrics::Label>,
+    layout: Layout,
+    decoder: Box<dyn Decoder>,
+    streams: Vec<Stream>,
+    fetcher: Fetcher,
+    /// For each stream.
+    frontiers: Vec<Frontier>,
+    splits: Vec<Split>,
+    events: VecDeque<SourceEvent>,
+    /// Numbers of the shards that are behind or have not responded yet.
+    backlogged: Vec<u32>,
+    is_discovered: bool,
+    start_positions: StartPositions<Vec<Vec<Slice>>>,
+    established: Established,
+    expired_positions: metrics::Counter,
+    decode_errors: metrics::Counter,
+}
+
+impl KinesisSource {
+    /// Starts the fetcher; what the service says comes by [`SourceReader::poll`].
+    pub(super) fn open(
+        reader: OptionReader<'_>,
+        spec: &v1::Source,
+        context: &SourceContext,
+    ) -> Result<Self> {
+        let options = SourceOptions::read(&reader)?;
+        let format = Format::required(&reader, "")?;
+        let layout = Layout::with_partitions(&context.schema);
+        let table = Layout::new(&decode_schema(&spec.table_schema)?);
+        let decoder = format.decoder(layout.physical(), table.physical())?;
+        let slices = state::decode(&spec.connector, &options.streams, &context.restored)?;
+        let streams = options.streams.iter().zip(&slices);
+        let (frontiers, unread) = streams
+            .map(|(stream, all)| begin(stream, all, context))
+            .unzip();
+        let (resolver, start_positions) = start_positions::channel();
+        let info = &context.info;
+        let labels = vec![
+            metrics::Label::new("job", info.job.to_string()),
+            metrics::Label::new("table", spec.table.clone()),
+            metrics::Label::new("subtask", info.subtask.to_string()),
+        ];
+        Ok(Self {
+            table: spec.table.clone(),
+            decode_errors: metrics::counter!(metric_names::DECODE_ERRORS, labels.clone()),
+            expired_positions: metrics::counter!(metric_names::EXPIRED_POSITIONS, labels.clone()),
+            labels,
+            layout,
+            decoder,
+            streams: options.streams.clone(),
+            fetcher: Fetcher::start(options, &format, unread, resolver, context),
+            frontiers,
+            splits: Vec::new(),
+            events: VecDeque::new(),
+            backlogged: Vec::new(),
+            is_discovered: false,
+            start_positions,
+            established: Established::new(info),
+        })
+    }
+
+    fn take(&mut self, fetched: Fetched) -> Result<()> {
+        match fetched {
+            Fetched::Found(found) => {
+                extend(&mut self.frontiers, found);
+                self.is_discovered = true;
+                self.start_splits();
+            }
+            Fetched::Records {
+                number,
+                records,
+                read,
+                progress,
+                is_behind,
+            } => {
+                self.established.confirm();
+                self.backlogged.retain(|other| *other != number);
+                self.backlogged.extend(is_behind.then_some(number));
+                let (stream, id) = self.split(number)?;
+                self.decode(number, &id, &records)?;
+                if let Some(frontier) = self.frontiers.get_mut(stream) {
+                    frontier.advance(&id, &read, progress);
+                }
+            }
+            Fetched::Ended { number, next } => {
+                self.backlogged.retain(|other| *other != number);
+                let (stream, id) = self.split(number)?;
+                let frontier = self.frontiers.get_mut(stream);
+                if !frontier.is_some_and(|frontier| frontier.pass_on(&id, &next)) {
+                    return Err(Error::Internal(format!(
+                        "shard '{id}' ends without a child"
+                    )));
+                }
+                if let Some(split) = self.splits.get_mut(number as usize) {
+                    split.behind = None;
+                }
+                // Children first: otherwise the watermark would pass what is in them.
+                self.start_splits();
+                self.events.push_back(SourceEvent::SplitFinished(number));
+            }
+        }
+        Ok(())
+    }
+
+    fn split(&self, number: u32) -> Result<(usize, String)> {
+        let split = self.splits.get(number as usize);
+        let split = split.map(|split| (split.stream, split.shard.id.clone()));
+        split.ok_or_else(|| Error::Internal("records of an unknown shard".to_owned()))
+    }
+
+    /// Numbers the shards that are new, and begins to read those whose parents are read.
+    fn start_splits(&mut self) {
+        for (stream, frontier) in self.frontiers.iter().enumerate() {
+            for slice in &frontier.slices {
+                let shard = &slice.shard;
+                let mut known = self.splits.iter();
+                if !known.any(|split| split.stream == stream && split.shard.id == shard.id) {
+                    let number = self.splits.len() as u32;
+                    self.events.push_back(SourceEvent::SplitStarted(number));
+                    self.splits.push(Split {
+                        stream,
+                        shard: shard.clone(),
+                        is_read: false,
+                        behind: None,
+                    });
+                }
+            }
+        }
+        for (number, split) in (0..).zip(&mut self.splits) {
+            let Some(frontier) = self.frontiers.get(split.stream) else {
+                continue;
+            };
+            if split.is_read || !frontier.is_complete(&split.shard) {
+                continue;
+            }
+            split.is_read = true;
+            self.backlogged.push(number);
+            // The shard may have turned idle while it waited for its other parent.
+            self.events.push_back(SourceEvent::SplitStarted(number));
+            let Some(stream) = self.streams.get(split.stream) else {
+                continue;
+            };
+            let mut labels = self.labels.clone();
+            let name = stream.shown_among(&self.streams).to_owned();
+            labels.push(metrics::Label::new("stream", name));
+            labels.push(metrics::Label::new("shard", split.shard.id.clone()));
+            let behind = LagGauge::new(metrics::gauge!(metric_names::MILLIS_BEHIND_LATEST, labels));
+            split.behind = Some(behind.clone());
+            self.fetcher.read(Reading {
+                number,
+                stream: stream.clone(),
+                shard: split.shard.clone(),
+                slices: frontier.of_shard(&split.shard.id).cloned().collect(),
+                millis_behind_latest: behind,
+                expired_positions: self.expired_positions.clone(),
+            });
+        }
+    }
+
+    fn decode(&mut self, number: u32, shard: &str, records: &[UserRecord]) -> Result<()> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let payloads: Vec<&[u8]> = records.iter().map(|record| &*record.data).collect();
+        let decoded = self.decoder.decode(&payloads).map_err(|error| {
+            let record = records.get(error.record);
+            let sequence_number = record.map_or("?", |record| &record.sequence_number);
+            error.at(
+                &self.table,
+                &format!("shard '{shard}', sequence number {sequence_number}"),
+            )
+        })?;
+        self.decode_errors.increment(decoded.skipped);
+        let rows = decoded.columns.num_rows();
+        let origins = decoded.record_of_row.clone();
+        let of_rows = (0..rows).map(|row| match &origins {
+            Some(origins) => origins.get(row).map_or(row, |record| *record as usize),
+            None => row,
+        });
+        let of_rows = of_rows.filter_map(|record| records.get(record));
+        let metadata =
+            |key: &str, field: &Field| metadata_column(key, field, shard, of_rows.clone());
+        let batch = self.layout.assemble(decoded, metadata)?;
+        if batch.num_rows() > 0 {
+            let split = number;
+            self.events.push_back(SourceEvent::Batch { split, batch });
+        }
+        Ok(())
+    }
+}
+
+/// Adds the slices that the fetcher has found for each stream.
+fn extend(frontiers: &mut [Frontier], found: Vec<Vec<Slice>>) {
+    for (frontier, slices) in frontiers.iter_mut().zip(found) {
+        frontier.slices.extend(slices);
+    }
+}
+
+/// What a subtask goes on with in a stream, and what it has to begin. `all`: the restored slices of all subtasks.
+fn begin(stream: &Stream, all: &[Slice], context: &SourceContext) -> (Frontier, Unread) {
+    let info = &context.info;
+    let (subtask, parallelism) = (info.subtask, info.parallelism);
+    let first = (hash_key(stream.name.as_bytes()) % u64::from(parallelism)) as u32;
+    if all.is_empty() {
+        let unread = Unread::Share {
+            subtask,
+            parallelism,
+            first,
+        };
+        return (Frontier::default(), unread);
+    }
+    let (mut slices, unread) = restored(all, subtask, parallelism, first);
+    for slice in &mut slices {
+        slice.position = slice.position.begun();
+    }
+    (Frontier { slices }, Unread::Keys(unread))
+}
+
+fn metadata_column<'r>(
+    key: &str,
+    field: &Field,
+    shard: &str,
+    records: impl Iterator<Item = &'r UserRecord>,
+) -> Result<ArrayRef> {
+    let texts = |text: fn(&'r UserRecord) -> &'r str,
+                 records: &mut dyn Iterator<Item = &'r UserRecord>| {
+        Arc::new(StringArray::from_iter_values(records.map(text)))
+    };
+    let mut records = records;
+    let column: ArrayRef = match key {
+        "shard-id" => Arc::new(StringArray::from_iter_values(records.map(|_| shard))),
+        "sequence-number" => texts(|record| &record.sequence_number, &mut records),
+        "partition-key" => texts(|record| &record.partition_key, &mut records),
+        "timestamp" => {
+            let times = TimestampMillisecondArray::from_iter_values(
+                records.map(|record| record.arrival_ms),
+            );
+            Arc::new(times.with_timezone("UTC"))
+        }
+        other => {
+            return Err(Error::Config(format!(
+                "connector 'kinesis' has no metadata column '{other}'"
+            )));
+        }
+    };
+    Ok(match column.data_type() == field.data_type() {
+        true => column,
+        false => arrow::compute::cast(&column, field.data_type())?,
+    })
+}
+
+impl SourceReader for KinesisSource {
+    fn poll(&mut self) -> Result<SourceEvent> {
+        loop {
+            if let Some(event) = self.events.pop_front() {
+                return Ok(event);
+            }
+            let next = self.fetcher.try_next();
+            match next.map_err(|error| self.established.classify("kinesis", error))? {
+                Some(fetched) => self.take(fetched)?,
+                None => return Ok(SourceEvent::Pending),
+            }
+        }
+    }
+
+    fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {
+        state::encode(&self.streams, &self.frontiers)
+    }
+
+    fn start_positions(&mut self) -> Option<Deferred<Vec<Bytes>>> {
+        if self.is_discovered {
+            return None;
+        }
+        let (streams, mut frontiers) = (self.streams.clone(), self.frontiers.clone());
+        let positions = self.start_positions.clone();
+        Some(Box::new(move || {
+            extend(&mut frontiers, positions.wait().unwrap_or_default());
+            state::encode(&streams, &frontiers)
+        }))
+    }
+
+    fn backlogged_splits(&self) -> &[u32] {
+        &self.backlogged
+    }
+
+    fn is_discovering(&self) -> bool {
+        !self.is_discovered
+    }
+
+    fn split_name(&self, split: u32) -> Option<String> {
+        let split = self.splits.get(split as usize)?;
+        let stream = self.streams.get(split.stream)?;
+        Some(format!(
+            "stream '{}', shard '{}'",
+            stream.shown_among(&self.streams),
+            split.shard.id
+        ))
+    }
+
+    fn split_count(&self) -> Option<usize> {
+        let open = self.splits.iter().filter(|split| split.behind.is_some());
+        self.is_discovered.then(|| open.count())
+    }
+
+    fn behind_ms(&self) -> Option<u64> {
+        let splits = self.splits.iter();
+        splits
+            .filter_map(|split| split.behind.as_ref()?.get())
+            .max()
+    }
+
+    fn close(&mut self) {
+        self.fetcher.stop();
+    }
+
+    fn hand_over(&mut self) {
+        self.fetcher.hand_over();
+    }
+}

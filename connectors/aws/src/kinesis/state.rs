@@ -1,0 +1,139 @@
+//! The items of a Kinesis source's snapshot, and which stream each belongs to.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use weir_connectors_support::split_state;
+use weir_dataflow::{Error, Result};
+
+use super::frontier::{Frontier, Slice};
+use super::options::Stream;
+
+#[derive(Serialize, Deserialize)]
+struct State {
+    stream: String,
+    /// [`Stream::id`]. Older snapshots have only the name, which is not unique across accounts.
+    #[serde(default)]
+    stream_id: Option<String>,
+    #[serde(flatten)]
+    slice: Slice,
+}
+
+/// `frontiers` has one entry per stream.
+pub(super) fn encode(streams: &[Stream], frontiers: &[Frontier]) -> Result<Vec<Bytes>> {
+    let states = streams
+        .iter()
+        .zip(frontiers)
+        .flat_map(|(stream, frontier)| {
+            frontier.slices.iter().map(|slice| State {
+                stream: stream.name.clone(),
+                stream_id: Some(stream.id().to_owned()),
+                slice: slice.clone(),
+            })
+        });
+    states.map(|state| split_state::encode(&state)).collect()
+}
+
+/// The restored slices of all subtasks, for each stream.
+pub(super) fn decode(
+    connector: &str,
+    streams: &[Stream],
+    items: &[Bytes],
+) -> Result<Vec<Vec<Slice>>> {
+    let mut slices = vec![Vec::<Slice>::new(); streams.len()];
+    for item in items {
+        let state: State = split_state::decode(connector, item)?;
+        let Some(own) = owner(&state, streams)?.and_then(|index| slices.get_mut(index)) else {
+            continue;
+        };
+        // A hash key has one position per stream.
+        let overlaps = |other: &Slice| other.keys.intersect(state.slice.keys).is_some();
+        if own.iter().any(overlaps) {
+            return Err(ambiguous(&state.stream));
+        }
+        own.push(state.slice);
+    }
+    Ok(slices)
+}
+
+/// The index of the stream that a state belongs to. A table may switch between the name and the ARN of a stream.
+fn owner(state: &State, streams: &[Stream]) -> Result<Option<usize>> {
+    let id = state.stream_id.as_deref();
+    if let Some(index) = streams.iter().position(|stream| Some(stream.id()) == id) {
+        return Ok(Some(index));
+    }
+    let has_arn = id.is_some_and(|id| id != state.stream);
+    let mut candidates = streams
+        .iter()
+        .enumerate()
+        .filter(|(_, stream)| stream.name == state.stream && !(has_arn && stream.arn.is_some()));
+    match (candidates.next(), candidates.next()) {
+        (Some(_), Some(_)) => Err(ambiguous(&state.stream)),
+        (only, _) => Ok(only.map(|(index, _)| index)),
+    }
+}
+
+fn ambiguous(name: &str) -> Error {
+    Error::Restore(format!(
+        "kinesis: several streams are named '{name}', and the snapshot does not say which of them \
+         its positions belong to. If it has only one of them, restore with only that stream's ARN \
+         in 'stream.arn' and take a new savepoint; otherwise start without the snapshot and set \
+         'source.init.position' = 'AT_TIMESTAMP'"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::frontier::{Position, Shard};
+    use super::super::hash_range::WHOLE;
+    use super::*;
+
+    fn stream(account: Option<u32>) -> Stream {
+        Stream {
+            name: "in".to_owned(),
+            arn: account.map(|account| format!("arn:aws:kinesis:us-east-1:{account}:stream/in")),
+        }
+    }
+
+    fn slice(sequence_number: &str) -> Slice {
+        Slice {
+            shard: Shard {
+                id: "shardId-000000000000".to_owned(),
+                keys: WHOLE,
+            },
+            keys: WHOLE,
+            position: Position::After(sequence_number.to_owned()),
+            progress: None,
+        }
+    }
+
+    fn snapshot(streams: &[Stream]) -> Vec<Bytes> {
+        let frontiers = ["100", "10"].map(|number| Frontier {
+            slices: vec![slice(number)],
+        });
+        encode(streams, &frontiers).unwrap()
+    }
+
+    #[test]
+    fn streams_of_the_same_name_keep_their_own_positions() {
+        let items = snapshot(&[stream(Some(1)), stream(Some(2))]);
+        let restored = decode("kinesis", &[stream(Some(2)), stream(Some(3))], &items);
+        assert_eq!(restored.unwrap(), [vec![slice("10")], vec![]]);
+    }
+
+    #[test]
+    fn a_table_can_switch_between_name_and_arn() {
+        for (before, after) in [(None, Some(1)), (Some(1), None)] {
+            let restored = decode("kinesis", &[stream(after)], &snapshot(&[stream(before)]));
+            assert_eq!(restored.unwrap(), [[slice("100")]]);
+        }
+    }
+
+    #[test]
+    fn positions_that_could_belong_to_either_stream_are_refused() {
+        let (one, two) = ([stream(None)], [stream(Some(1)), stream(Some(2))]);
+        for (before, after) in [(&one[..], &two[..]), (&two[..], &one[..])] {
+            let error = decode("kinesis", after, &snapshot(before)).unwrap_err();
+            assert!(error.to_string().contains("named 'in'"), "{error}");
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! AWS Lambda: a function is invoked with the rows of a table, many at a time, at least once.
+
+mod function;
+mod message;
+
+use std::time::Duration;
+
+use arrow::datatypes::{Schema, SchemaRef};
+use weir_connectors_api::columns::check_metadata;
+use weir_connectors_api::{OptionReader, SinkContext, SinkDescription};
+use weir_connectors_formats::Format;
+use weir_connectors_support::aws::AwsOptions;
+use weir_dataflow::{Error, Result, SinkWriter};
+use weir_proto::v1;
+
+use crate::async_sink::{AsyncSink, AsyncSinkOptions, Defaults, Numbers};
+use function::Function;
+use message::Messages;
+
+const SYSTEM: &str = "lambda";
+
+/// The service bills by request, so rows wait for each other.
+const DEFAULTS: Defaults = Defaults {
+    batch_entries: 100,
+    max_batch_entries: 10_000,
+    batch_bytes: (6 << 20) - message::ENVELOPE_BYTES,
+    entry_bytes: (6 << 20) - message::ENVELOPE_BYTES,
+    requests_in_flight: 10,
+    linger: Duration::from_secs(5),
+    // What a function may take at most.
+    request_timeout: Duration::from_secs(900),
+};
+
+/// Payloads of asynchronous invocations are smaller.
+const EVENT_BYTES: usize = (1 << 20) - message::ENVELOPE_BYTES;
+
+/// How a function is invoked.
+#[derive(Debug, Clone)]
+struct Invocation {
+    function: String,
+    /// Version or alias.
+    qualifier: Option<String>,
+    /// The service queues what it is given, and nobody hears what became of it.
+    is_event: bool,
+    /// After so many failures of the function a record counts as refused; `None`: never.
+    max_attempts: Option<u32>,
+}
+
+struct Options {
+    invocation: Invocation,
+    /// Columns whose rows stay in order.
+    key: Vec<String>,
+    aws: AwsOptions,
+    requests: AsyncSinkOptions,
+    format: Format,
+}
+
+impl Options {
+    fn read(reader: OptionReader<'_>) -> Result<Self> {
+        let kind = reader.choice("invocation-type", &["RequestResponse", "Event"])?;
+        let is_event = kind == Some("Event");
+        let mut defaults = DEFAULTS;
+        if is_event {
+            defaults.batch_bytes = EVENT_BYTES;
+            defaults.entry_bytes = EVENT_BYTES;
+        }
+        let max_attempts = reader.integer("function-error.max-attempts", 1..=1_000_000)?;
+        if is_event && max_attempts.is_some() {
+            return Err(Error::Config(
+                "connector 'lambda': 'function-error.max-attempts' requires 'invocation-type' = \
+                 'RequestResponse'; retries of asynchronous invocations are configured on the \
+                 function"
+                    .to_owned(),
+            ));
+        }
+        let key = reader.text("key.fields").unwrap_or_default();
+        let key = key
+            .split(';')
+            .map(str::trim)
+            .filter(|name| !name.is_empty());
+        let format = Format::required(&reader, "")?;
+        if format.name() == "avro" || format.needs_message_queue() {
+            return Err(Error::Config(
+                "connector 'lambda': function payloads must be text; use the format 'json', 'csv' \
+                 or 'raw'"
+                    .to_owned(),
+            ));
+        }
+        let read = Self {
+            invocation: Invocation {
+                function: reader.required("function-name")?.to_owned(),
+                qualifier: reader.text("qualifier").map(str::to_owned),
+                is_event,
+                max_attempts: max_attempts.map(|attempts| attempts as u32),
+            },
+            key: key.map(str::to_owned).collect(),
+            aws: AwsOptions::read(&reader)?,
+            requests: AsyncSinkOptions::read(&reader, &defaults)?,
+            format,
+        };
+        reader.finish()?;
+        Ok(read)
+    }
+
+    fn messages(&self, schema: &SchemaRef, numbers: Numbers) -> Result<Messages> {
+        let column = |name: &String| {
+            schema.index_of(name).map_err(|_| {
+                Error::Config(format!(
+                    "option 'key.fields' of connector 'lambda': there is no column '{name}'"
+                ))
+            })
+        };
+        let key = self.key.iter().map(column).collect::<Result<Vec<_>>>()?;
+        Messages::new(schema, &key, self.format.encoder(schema)?, numbers)
+    }
+}
+
+pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<SinkDescription> {
+    let options = Options::read(reader)?;
+    check_metadata(SYSTEM, schema, &[])?;
+    options.messages(&SchemaRef::new(schema.clone()), Numbers::default())?;
+    Ok(SinkDescription::new(options.format.accepts()))
+}
+
+pub(crate) fn open(
+    reader: OptionReader<'_>,
+    spec: &v1::Sink,
+    context: &SinkContext,
+) -> Result<Box<dyn SinkWriter>> {
+    let options = Options::read(reader)?;
+    let messages = options.messages(&context.schema, Numbers::new(&context.info))?;
+    let timeout = options.requests.request_timeout();
+    let connect = Function::connect(options.invocation, options.aws, timeout);
+    let requests = options.requests;
+    let sink = AsyncSink::open(SYSTEM, &spec.table, context, requests, messages, connect)?;
+    Ok(Box::new(sink))
+}

@@ -1,0 +1,79 @@
+//! `dataframe`: the rows that a client has registered as a table, as an Arrow IPC stream. 'path' names a file of the embedded cluster;
+//! 'data' holds the stream in Base64, so that it travels to a service in the job graph.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io::{BufReader, Cursor, Read};
+use std::path::PathBuf;
+
+use arrow::datatypes::Schema;
+use arrow::ipc::reader::StreamReader;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use weir_connectors_api::columns::check_metadata;
+use weir_connectors_api::{OptionReader, SourceContext, SourceDescription};
+use weir_connectors_formats::conform::{self, Purpose};
+use weir_connectors_support::part_source::PartSource;
+use weir_dataflow::{Error, Result, SourceReader};
+
+enum Location {
+    File(PathBuf),
+    Inline(String),
+}
+
+impl Location {
+    fn read(options: OptionReader<'_>) -> Result<Self> {
+        let location = match options.text("path") {
+            // Any other form could mean different files here and in the check of allowed paths.
+            Some(path) if path.starts_with('/') => Self::File(path.into()),
+            Some(path) => return Err(options.invalid("path", path, "an absolute path")),
+            None => Self::Inline(options.required("data")?.to_owned()),
+        };
+        options.finish()?;
+        Ok(location)
+    }
+
+    fn open(&self) -> Result<Box<dyn Read>> {
+        Ok(match self {
+            Self::File(path) => Box::new(BufReader::new(File::open(path).map_err(unreadable)?)),
+            Self::Inline(text) => Box::new(Cursor::new(STANDARD.decode(text).map_err(unreadable)?)),
+        })
+    }
+}
+
+fn unreadable(error: impl Display) -> Error {
+    Error::Config(format!("cannot read the registered table: {error}"))
+}
+
+pub(crate) fn describe(options: OptionReader<'_>, schema: &Schema) -> Result<SourceDescription> {
+    Location::read(options)?;
+    check_metadata("dataframe", schema, &[])?;
+    Ok(SourceDescription {
+        bounded: true,
+        emits_updates: false,
+        emits_upserts: false,
+        metadata: Vec::new(),
+    })
+}
+
+/// The whole table is one split, which keeps the order of its rows.
+pub(crate) fn open(
+    options: OptionReader<'_>,
+    context: &SourceContext,
+) -> Result<Box<dyn SourceReader>> {
+    let (location, schema) = (Location::read(options)?, context.schema.clone());
+    let source = PartSource::open("dataframe", context, move |parts| {
+        let offered = parts.offer(0, 1, |rows| {
+            for batch in StreamReader::try_new(location.open()?, None).map_err(unreadable)? {
+                let batch =
+                    conform::batch(&batch.map_err(unreadable)?, &schema, Purpose::ReadParquet);
+                if !rows.send(batch.map_err(unreadable)?) {
+                    break;
+                }
+            }
+            Ok(())
+        });
+        offered.map(drop)
+    })?;
+    Ok(Box::new(source))
+}

@@ -1,0 +1,15 @@
+//! The connectors that need no client library of their own: generators, `print`, `blackhole`, `http`, `savepoint`, and those through
+//! which clients send and receive rows.
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
+mod blackhole;
+mod collect;
+mod dataframe;
+mod datagen;
+mod factory;
+mod http;
+mod nexmark;
+mod print;
+mod savepoint;
+
+pub use factory::FACTORIES;

@@ -1,0 +1,103 @@
+//! The factory of 'filesystem'.
+
+use std::sync::Arc;
+
+use arrow::datatypes::Schema;
+use weir_connectors_api::{
+    ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions, OptionReader,
+    Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
+    SourceDescription, SourceFactory,
+};
+use weir_connectors_support::aws;
+use weir_dataflow::{LookupTable, Result, SinkWriter, SourceReader};
+use weir_proto::v1;
+
+/// The connectors of this crate.
+pub const FACTORIES: Factories = &[&FileSystem];
+
+struct FileSystem;
+
+impl ConnectorFactory for FileSystem {
+    fn name(&self) -> &'static str {
+        "filesystem"
+    }
+
+    fn source(&self) -> Option<&dyn SourceFactory> {
+        Some(self)
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn lookup(&self) -> Option<&dyn LookupFactory> {
+        Some(self)
+    }
+
+    fn partitioning(&self) -> Partitioning {
+        Partitioning::Apart
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        aws::SECRETS.to_vec()
+    }
+}
+
+impl SourceFactory for FileSystem {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SourceDescription> {
+        crate::describe_source(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>> {
+        crate::open_source(options, spec, context)
+    }
+}
+
+impl SinkFactory for FileSystem {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SinkDescription> {
+        crate::describe_sink(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        _: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        crate::open_sink(options, context)
+    }
+}
+
+impl LookupFactory for FileSystem {
+    fn describe(&self, options: OptionReader<'_>, schema: &Schema, _: &[usize]) -> Result<()> {
+        crate::describe_lookup(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Source,
+        context: &LookupContext,
+    ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
+        crate::open_lookup(options, spec, context)
+    }
+}
+
+#[cfg(test)]
+pub(crate) const CONNECTORS: weir_connectors_api::ConnectorRegistry =
+    weir_connectors_api::ConnectorRegistry::new(&[FACTORIES], weir_connectors_formats::FORMATS);

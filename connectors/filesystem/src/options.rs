@@ -1,0 +1,266 @@
+//! The options of the connector.
+
+use std::time::Duration;
+
+use weir_connectors_api::OVERWRITE_OPTION;
+use weir_connectors_api::{CacheKind, LookupOptions, OptionReader};
+use weir_connectors_formats::Format;
+use weir_dataflow::{Error, Result};
+
+use super::compression::{self, Compression};
+use super::location::Location;
+use super::partition::DEFAULT_NAME;
+use super::partition_commit::SuccessFile;
+use super::partition_time::PartitionTime;
+use super::text::TextOptions;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Of a table that is read.
+pub(super) struct SourceOptions {
+    pub location: Location,
+    pub format: Format,
+    pub text: TextOptions,
+    /// Look for new files so often; `None`: read what is there and end.
+    pub monitor_interval: Option<Duration>,
+    /// Files are in event-time order by path, so unread files do not hold the watermark back.
+    pub time_ordered: bool,
+    /// In the name of a folder: NULL.
+    pub default_partition: String,
+    /// For those who look rows up.
+    pub lookup: LookupOptions,
+}
+
+/// Of a table that is written to.
+pub(super) struct SinkOptions {
+    pub location: Location,
+    pub format: Format,
+    pub text: TextOptions,
+    pub compression: Option<Compression>,
+    /// INSERT OVERWRITE.
+    pub overwrites: bool,
+    /// A part file is closed when it is that large.
+    pub roll_bytes: u64,
+    /// A part file is closed when it is that old.
+    pub roll_after: Duration,
+    /// A part file is closed when nothing was written to it for so long.
+    pub inactive_after: Duration,
+    pub gathering: Gathering,
+    /// As for reading.
+    pub default_partition: String,
+    /// The empty file that tells readers of a partition; `None`: no file.
+    pub success_file: Option<SuccessFile>,
+    /// A restore continues without the rows of missing part files.
+    pub ignores_losses: bool,
+}
+
+/// Which rows come together in one subtask.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Gathering {
+    None,
+    /// Those of a partition, if the table has any.
+    Partitions,
+    /// Those of a partition, or of the whole table if it has none. Flink would merge the files that a checkpoint adds. Here only their size closes
+    /// them before the barrier, so that there is nothing to merge.
+    Compaction,
+}
+
+impl Gathering {
+    fn read(options: &OptionReader<'_>) -> Result<Self> {
+        let compacts = options.boolean("auto-compaction")?;
+        let shuffles = options.boolean("sink.shuffle-by-partition.enable")?;
+        Ok(match (compacts, shuffles) {
+            (Some(true), _) => Self::Compaction,
+            (_, Some(true)) => Self::Partitions,
+            _ => Self::None,
+        })
+    }
+}
+
+/// One reader serves both directions: a table may be used in both, and all its options are validated each time.
+struct Read {
+    location: Location,
+    format: Format,
+    text: TextOptions,
+    compression: Option<Compression>,
+    monitor_interval: Option<Duration>,
+    time_ordered: bool,
+    lookup: LookupOptions,
+    roll_bytes: u64,
+    roll_after: Duration,
+    inactive_after: Duration,
+    gathering: Gathering,
+    compact_bytes: Option<u64>,
+    default_partition: String,
+    success_file: Option<SuccessFile>,
+    ignores_losses: bool,
+}
+
+fn read(options: OptionReader<'_>) -> Result<Read> {
+    let location = Location::read(&options)?;
+    let monitor_interval = options.duration("source.monitor-interval")?;
+    if monitor_interval.is_some_and(|interval| interval.is_zero()) {
+        return Err(options.invalid("source.monitor-interval", "0", "more than 0"));
+    }
+    let lookup = LookupOptions::read(&options)?;
+    if let CacheKind::Partial(_) = lookup.cache {
+        return Err(options.invalid(
+            "lookup.cache",
+            "PARTIAL",
+            "FULL, because files are always loaded completely",
+        ));
+    }
+    let format = Format::required(&options, "")?;
+    if format.needs_message_queue() {
+        return Err(options.invalid(
+            "format",
+            format.name(),
+            "a file format; this format is only for message queues such as Kafka",
+        ));
+    }
+    let read = Read {
+        lookup,
+        text: TextOptions::read(&options, &format)?,
+        compression: sink_compression(&options, &format)?,
+        format,
+        monitor_interval,
+        time_ordered: options
+            .boolean("source.time-ordered-files")?
+            .unwrap_or(false),
+        roll_bytes: options
+            .memory("sink.rolling-policy.file-size")?
+            .unwrap_or(128 << 20)
+            .max(1),
+        roll_after: options
+            .duration("sink.rolling-policy.rollover-interval")?
+            .unwrap_or(30 * MINUTE),
+        inactive_after: options
+            .duration("sink.rolling-policy.inactivity-interval")?
+            .unwrap_or(30 * MINUTE),
+        gathering: Gathering::read(&options)?,
+        compact_bytes: options.memory("compaction.file-size")?,
+        default_partition: options
+            .text("partition.default-name")
+            .unwrap_or(DEFAULT_NAME)
+            .to_owned(),
+        success_file: success_file(&options)?,
+        ignores_losses: options.choice("sink.lost-files", &["fail", "ignore"])? == Some("ignore"),
+        location,
+    };
+    // How often Flink looks whether to close a file; here it is looked at every second.
+    options.duration("sink.rolling-policy.check-interval")?;
+    refuse_unbuilt(&options)?;
+    options.finish()?;
+    Ok(read)
+}
+
+fn sink_compression(options: &OptionReader<'_>, format: &Format) -> Result<Option<Compression>> {
+    let name = options.choice("sink.compression", compression::NAMES)?;
+    let name = name.unwrap_or("none");
+    let compression = Compression::named(name);
+    if compression.is_some() && format.container().is_some() {
+        let expected = "'none', because this format compresses its own blocks; set \
+            'parquet.compression' or 'avro.codec' instead";
+        return Err(options.invalid("sink.compression", name, expected));
+    }
+    Ok(compression)
+}
+
+/// The policy by which readers learn that a partition has new files.
+fn success_file(options: &OptionReader<'_>) -> Result<Option<SuccessFile>> {
+    let name = options.text("sink.partition-commit.success-file.name");
+    let wanted = match options.text("sink.partition-commit.policy.kind") {
+        None => false,
+        Some(kinds) if kinds.split(',').all(|kind| kind.trim() == "success-file") => true,
+        Some(kinds) => {
+            return Err(options.invalid(
+                "sink.partition-commit.policy.kind",
+                kinds,
+                "success-file; the metastore and custom policies are not supported",
+            ));
+        }
+    };
+    let time = PartitionTime::read(options)?;
+    Ok(wanted.then(|| SuccessFile {
+        name: name.unwrap_or("_SUCCESS").to_owned(),
+        time,
+    }))
+}
+
+fn refuse_unbuilt(options: &OptionReader<'_>) -> Result<()> {
+    options.refuse(
+        "compaction.parallelism",
+        "there is no separate compaction step; use 'sink.parallelism' to set the number of writers",
+    )?;
+    for key in [
+        "partition.time-extractor.class",
+        "sink.partition-commit.policy.class",
+        "sink.partition-commit.policy.class.parameters",
+    ] {
+        options.refuse(key, "custom Java classes cannot be loaded")?;
+    }
+    options.parallelism("sink.parallelism")?;
+    options.refuse(
+        "source.path.regex-pattern",
+        "set 'path' to the directory to read",
+    )?;
+    options.refuse(
+        "source.report-statistics",
+        "the source does not report statistics",
+    )
+}
+
+impl SourceOptions {
+    pub(super) fn read(options: OptionReader<'_>) -> Result<Self> {
+        let read = read(options)?;
+        Ok(Self {
+            location: read.location,
+            format: read.format,
+            text: read.text,
+            monitor_interval: read.monitor_interval,
+            time_ordered: read.time_ordered,
+            default_partition: read.default_partition,
+            lookup: read.lookup,
+        })
+    }
+}
+
+impl SinkOptions {
+    pub(super) fn read(options: OptionReader<'_>) -> Result<Self> {
+        // Only if present, so that errors do not list it among the supported options.
+        let is_present = options.keys().any(|key| key == OVERWRITE_OPTION);
+        let overwrites = is_present && options.boolean(OVERWRITE_OPTION)? == Some(true);
+        let read = read(options)?;
+        for (key, interval) in [
+            ("rollover", read.roll_after),
+            ("inactivity", read.inactive_after),
+        ] {
+            if interval.is_zero() {
+                return Err(Error::Config(format!(
+                    "option 'sink.rolling-policy.{key}-interval' of connector 'filesystem' must be more than 0"
+                )));
+            }
+        }
+        let (roll_bytes, roll_after, inactive_after) = match read.gathering {
+            Gathering::Compaction => {
+                let bytes = read.compact_bytes.unwrap_or(read.roll_bytes);
+                (bytes.max(1), Duration::MAX, Duration::MAX)
+            }
+            _ => (read.roll_bytes, read.roll_after, read.inactive_after),
+        };
+        Ok(Self {
+            location: read.location,
+            format: read.format,
+            text: read.text,
+            compression: read.compression,
+            overwrites,
+            roll_bytes,
+            roll_after,
+            inactive_after,
+            gathering: read.gathering,
+            default_partition: read.default_partition,
+            success_file: read.success_file,
+            ignores_losses: read.ignores_losses,
+        })
+    }
+}

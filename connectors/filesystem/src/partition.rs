@@ -1,0 +1,313 @@
+//! Folders of a PARTITIONED BY table, as Hive and Flink name them: `day=2026-01-01/shop=a%2Fb`. Partition columns are in no file.
+
+use std::collections::HashMap;
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt32Array, new_null_array};
+use arrow::compute::{CastOptions, cast_with_options};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
+use weir_connectors_api::columns::partition_place;
+use weir_dataflow::{Batch, Error, Result};
+
+/// Stands for NULL and for the empty text ('partition.default-name').
+pub(super) const DEFAULT_NAME: &str = "__DEFAULT_PARTITION__";
+
+/// Casts that fail instead of giving NULL.
+const STRICT: CastOptions<'static> = CastOptions {
+    safe: false,
+    format_options: arrow::util::display::FormatOptions::new(),
+};
+
+/// Refuses partition columns that no folder can be named after.
+pub(super) fn check(schema: &Schema) -> Result<()> {
+    for field in schema.fields() {
+        let nameable = match field.data_type() {
+            DataType::Utf8 | DataType::Boolean | DataType::Date32 | DataType::Timestamp(..) => true,
+            other => other.is_numeric(),
+        };
+        if partition_place(field).is_some() && !nameable {
+            return Err(Error::Config(format!(
+                "PARTITIONED BY ({}): the type of this column is not supported for partition \
+                 directories",
+                field.name()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Deals the rows of batches out to folders.
+#[derive(Clone)]
+pub(super) struct Partitioner {
+    /// Partition columns in the order of the folders.
+    keys: Vec<usize>,
+    key_fields: Vec<FieldRef>,
+    /// All others, in the order of the table.
+    rest: Vec<usize>,
+    schema: SchemaRef,
+    default_name: String,
+}
+
+impl Partitioner {
+    /// Of a sink's rows.
+    pub(super) fn new(schema: &SchemaRef, default_name: String) -> Self {
+        let fields = schema.fields().iter().enumerate();
+        let mut keys: Vec<(usize, usize)> = fields
+            .filter_map(|(index, field)| Some((partition_place(field)?, index)))
+            .collect();
+        keys.sort_unstable();
+        let keys: Vec<usize> = keys.into_iter().map(|(_, index)| index).collect();
+        let rest: Vec<usize> = (0..schema.fields().len())
+            .filter(|index| !keys.contains(index))
+            .collect();
+        let fields: Vec<_> = rest
+            .iter()
+            .map(|index| Arc::clone(&schema.fields()[*index]))
+            .collect();
+        let key_fields = keys.iter().map(|at| Arc::clone(&schema.fields()[*at]));
+        Self {
+            key_fields: key_fields.collect(),
+            keys,
+            rest,
+            schema: Arc::new(Schema::new(fields)),
+            default_name,
+        }
+    }
+
+    /// Places of the partition columns in a sink's rows.
+    pub(super) fn keys(&self) -> &[usize] {
+        &self.keys
+    }
+
+    /// What is in the files.
+    pub(super) fn schema(&self) -> &SchemaRef {
+        &self.schema
+    }
+
+    /// Each folder (`""` without partition columns) with its rows, in their order.
+    pub(super) fn split(&self, batch: &Batch) -> Result<Vec<(Arc<str>, Batch)>> {
+        if self.keys.is_empty() {
+            return Ok(vec![("".into(), batch.clone())]);
+        }
+        let columns: Vec<(&str, ArrayRef)> = self
+            .keys
+            .iter()
+            .map(|index| {
+                let name = batch.data().schema_ref().field(*index).name().as_str();
+                let column = batch.data().column(*index);
+                Ok((name, cast_with_options(column, &DataType::Utf8, &STRICT)?))
+            })
+            .collect::<Result<_>>()?;
+        let mut rows_of: HashMap<String, Vec<u32>> = HashMap::new();
+        let mut folder = String::new();
+        for row in 0..batch.num_rows() {
+            folder.clear();
+            for (name, values) in &columns {
+                self.append_level(name, values, row, &mut folder);
+            }
+            match rows_of.get_mut(folder.as_str()) {
+                Some(rows) => rows.push(row as u32),
+                None => drop(rows_of.insert(folder.clone(), vec![row as u32])),
+            }
+        }
+        rows_of
+            .into_iter()
+            .map(|(folder, rows)| {
+                let part = batch.take(&UInt32Array::from(rows))?;
+                let data = part.data().project(&self.rest)?;
+                Ok((folder.into(), part.with_data(data)?))
+            })
+            .collect()
+    }
+
+    /// The folder that the sink uses for the partition of an existing file. Other writers spell some values differently: `hr=07`.
+    pub(super) fn folder_of(&self, path: &str) -> Option<String> {
+        let mut folder = String::new();
+        for field in &self.key_fields {
+            let value = column(path, field, &self.default_name, 1).ok()?;
+            let text = cast_with_options(&value, &DataType::Utf8, &STRICT).ok()?;
+            self.append_level(field.name(), &text, 0, &mut folder);
+        }
+        Some(folder)
+    }
+
+    /// `values` are the column as strings.
+    fn append_level(&self, name: &str, values: &ArrayRef, row: usize, folder: &mut String) {
+        let values = values.as_string::<i32>();
+        if !folder.is_empty() {
+            folder.push('/');
+        }
+        escape(name, folder);
+        folder.push('=');
+        match values.is_null(row) || values.value(row).is_empty() {
+            true => folder.push_str(&self.default_name),
+            false => escape(values.value(row), folder),
+        }
+    }
+}
+
+/// What the folders of a file say about a partition column: one value for each of `rows` rows.
+pub(super) fn column(
+    url: &str,
+    field: &Field,
+    default_name: &str,
+    rows: usize,
+) -> Result<ArrayRef> {
+    let broken = |reason: String| Error::Data(format!("file {url}: {reason}"));
+    let folders = url.rsplit('/').skip(1);
+    let mut folders = folders.filter_map(|folder| folder.split_once('='));
+    let value = folders.find(|(name, _)| unescape(name) == *field.name());
+    let Some((_, value)) = value else {
+        return Err(broken(format!(
+            "the path has no partition directory '{}=...', which PARTITIONED BY requires",
+            field.name()
+        )));
+    };
+    if value == default_name {
+        return Ok(new_null_array(field.data_type(), rows));
+    }
+    let value = unescape(value);
+    let text = match field.data_type() {
+        DataType::Timestamp(..) => with_seconds(&value),
+        _ => value.clone(),
+    };
+    let values = StringArray::from(vec![text.as_str(); rows]);
+    cast_with_options(&values, field.data_type(), &STRICT).map_err(|_| {
+        broken(format!(
+            "partition value '{value}' is not valid for column '{}'",
+            field.name()
+        ))
+    })
+}
+
+/// Java omits the seconds of a timestamp if they are zero: `2026-01-01T10:00`.
+fn with_seconds(timestamp: &str) -> String {
+    match timestamp.split_at_checked("2026-01-01T10:00".len()) {
+        Some((minutes, rest)) if minutes.get(13..14) == Some(":") && !rest.starts_with(':') => {
+            format!("{minutes}:00{rest}")
+        }
+        _ => timestamp.to_owned(),
+    }
+}
+
+/// The characters that Hive does not have in the name of a folder.
+fn is_escaped(ch: char) -> bool {
+    ch.is_ascii_control() || "\"#%'*/:=?\\{[]^".contains(ch)
+}
+
+fn escape(text: &str, out: &mut String) {
+    for ch in text.chars() {
+        if is_escaped(ch) {
+            // Writing into a String cannot fail.
+            let _ = write!(out, "%{:02X}", u32::from(ch));
+        } else {
+            out.push(ch);
+        }
+    }
+}
+
+pub(super) fn unescape(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(at) = rest.find('%') {
+        out.push_str(&rest[..at]);
+        let code = rest.get(at + 1..at + 3);
+        match code.and_then(|code| u8::from_str_radix(code, 16).ok()) {
+            Some(byte) if byte.is_ascii() => {
+                out.push(char::from(byte));
+                rest = &rest[at + 3..];
+            }
+            _ => {
+                out.push('%');
+                rest = &rest[at + 1..];
+            }
+        }
+    }
+    out + rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_of_folders_are_read_back() {
+        for text in ["a", "a/b", "x=1:2", "50%", "é #?", "%41"] {
+            let mut escaped = String::new();
+            escape(text, &mut escaped);
+            assert!(!escaped.contains('/'), "{escaped}");
+            assert_eq!(unescape(&escaped), text);
+        }
+        let mut escaped = String::new();
+        escape("10:00", &mut escaped);
+        assert_eq!(escaped, "10%3A00");
+    }
+
+    #[test]
+    fn timestamps_are_read_as_java_prints_them() {
+        use arrow::datatypes::{TimeUnit, TimestampMillisecondType};
+        let ten = 1_767_261_600_000;
+        for (folder, zone, expected) in [
+            ("2026-01-01T10%3A00", None, ten),
+            ("2026-01-01 10%3A00", None, ten),
+            ("2026-01-01T10%3A00%3A05.250", None, ten + 5250),
+            ("2026-01-01T10%3A00%3A00Z", Some("+00:00".into()), ten),
+        ] {
+            let field = Field::new("d", DataType::Timestamp(TimeUnit::Millisecond, zone), true);
+            let url = format!("s3://lake/d={folder}/d=1.json");
+            let values = column(&url, &field, DEFAULT_NAME, 1).unwrap();
+            let values = values.as_primitive::<TimestampMillisecondType>();
+            assert_eq!(values.value(0), expected, "{folder}");
+        }
+    }
+
+    #[test]
+    fn a_file_tells_its_partition() {
+        let url = "file:///lake/day=2026-01-02/shop=a%2Fb/part-1";
+        let text = column(
+            url,
+            &Field::new("shop", DataType::Utf8, true),
+            DEFAULT_NAME,
+            2,
+        )
+        .unwrap();
+        assert_eq!(text.as_string::<i32>().value(1), "a/b");
+        let day = column(
+            url,
+            &Field::new("day", DataType::Date32, true),
+            DEFAULT_NAME,
+            1,
+        )
+        .unwrap();
+        assert_eq!(day.data_type(), &DataType::Date32);
+        let missing = column(
+            url,
+            &Field::new("hour", DataType::Int32, true),
+            DEFAULT_NAME,
+            1,
+        );
+        assert!(missing.unwrap_err().to_string().contains("'hour=...'"));
+        let wrong = column(
+            url,
+            &Field::new("shop", DataType::Int32, true),
+            DEFAULT_NAME,
+            1,
+        );
+        assert!(
+            wrong
+                .unwrap_err()
+                .to_string()
+                .contains("'a/b' is not valid")
+        );
+        let null = "file:///lake/shop=__DEFAULT_PARTITION__/part-1";
+        let null = column(
+            null,
+            &Field::new("shop", DataType::Int32, true),
+            DEFAULT_NAME,
+            1,
+        )
+        .unwrap();
+        assert_eq!(null.null_count(), 1);
+    }
+}

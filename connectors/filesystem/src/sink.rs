@@ -1,0 +1,170 @@
+//! The sink's side on the slot thread: splits batches by partition and encodes lines. A thread of its own writes the part files, which wait,
+//! hidden, for the commit of their checkpoint.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use crossbeam_channel::bounded;
+use weir_connectors_api::SinkContext;
+use weir_connectors_support::io_thread::{Worker, answer};
+use weir_dataflow::{Batch, Committer, Deferred, Error, Result, SinkWriter};
+
+use super::commit::FileCommitter;
+use super::content::Portions;
+use super::open_parts::{Command, OpenParts};
+use super::options::SinkOptions;
+use super::overwrite::Overwrite;
+use super::part::{PartName, Prepared};
+use super::partition::Partitioner;
+use super::partition_commit::Reached;
+
+/// Encoded batches that wait for the thread.
+const QUEUE: usize = 8;
+
+/// The writer of one subtask.
+pub(super) struct FileWriter {
+    partitioner: Partitioner,
+    portions: Portions,
+    worker: Worker<Command>,
+    mode: Mode,
+    watermark_ms: i64,
+}
+
+enum Mode {
+    Append {
+        committer: Arc<FileCommitter>,
+        /// What the next barrier says of event time; `None` if nobody asks for it.
+        reached: Option<Reached>,
+    },
+    Overwrite {
+        committer: Arc<Overwrite>,
+        has_all_rows: bool,
+    },
+}
+
+impl FileWriter {
+    pub(super) fn open(options: SinkOptions, context: SinkContext) -> Result<Self> {
+        let partitioner = Partitioner::new(&context.schema, options.default_partition.clone());
+        let portions = Portions::new(&options.format, partitioner.schema())?;
+        let store = options.location.open(&context.s3)?;
+        if let Some(file) = store.local_folder().filter(|path| path.is_file()) {
+            return Err(Error::Config(format!(
+                "connector 'filesystem': {} is a file, but a sink needs a directory for its part \
+                 files; set 'path' to a directory",
+                file.display()
+            )));
+        }
+        let schema = Arc::clone(partitioner.schema());
+        let parts = OpenParts::new(&options, store.clone(), schema, &context);
+        // A table without partitions has none that readers could be told of.
+        let is_partitioned = !partitioner.keys().is_empty();
+        let success_file = options.success_file.filter(|_| is_partitioned);
+        let mode = if options.overwrites {
+            let success_file = success_file.map(|file| file.name);
+            let committer = Overwrite::new(store, partitioner.clone(), success_file, &context);
+            Mode::Overwrite {
+                committer: Arc::new(committer),
+                has_all_rows: false,
+            }
+        } else {
+            let asks_for_time = success_file
+                .as_ref()
+                .is_some_and(|file| file.time.is_some());
+            let reached = asks_for_time.then(|| Reached {
+                sink: PartName::first(&context.info).sink,
+                checkpoint: 0,
+                subtask: context.info.subtask,
+                parallelism: context.info.parallelism.max(1),
+                watermark_ms: Some(i64::MIN),
+            });
+            let ignores_losses = options.ignores_losses;
+            let committer = FileCommitter::new(store, success_file, ignores_losses, &context);
+            let committer = Arc::new(committer);
+            Mode::Append { committer, reached }
+        };
+        Ok(Self {
+            partitioner,
+            portions,
+            worker: Worker::spawn("weir-files", QUEUE, context.waker, parts)?,
+            mode,
+            watermark_ms: i64::MIN,
+        })
+    }
+}
+
+impl SinkWriter for FileWriter {
+    fn ready(&mut self) -> Result<bool> {
+        self.worker.ready()
+    }
+
+    fn write(&mut self, batch: &Batch) -> Result<()> {
+        let is_surplus =
+            matches!(&self.mode, Mode::Overwrite { committer, .. } if committer.is_superfluous());
+        if batch.num_rows() == 0 || is_surplus {
+            return Ok(());
+        }
+        // Rows end idleness.
+        self.watermark(Some(self.watermark_ms));
+        let parts = self.partitioner.split(batch)?.into_iter();
+        let portions = parts.map(|(folder, rows)| Ok((folder, self.portions.portion(&rows)?)));
+        self.worker
+            .submit(Command::Write(portions.collect::<Result<_>>()?))
+    }
+
+    fn watermark(&mut self, watermark_ms: Option<i64>) {
+        self.watermark_ms = watermark_ms.unwrap_or(self.watermark_ms);
+        if let Mode::Append {
+            reached: Some(reached),
+            ..
+        } = &mut self.mode
+        {
+            reached.watermark_ms = watermark_ms;
+        }
+    }
+
+    fn end_of_data(&mut self) {
+        if let Mode::Overwrite { has_all_rows, .. } = &mut self.mode {
+            *has_all_rows = true;
+        }
+    }
+
+    fn prepare(&mut self, checkpoint: u64) -> Result<Deferred<Vec<Bytes>>> {
+        let (sender, closed) = bounded(1);
+        self.worker.submit(Command::Barrier(sender))?;
+        let files = move || answer("filesystem", &closed);
+        Ok(match &self.mode {
+            Mode::Append { reached, .. } => {
+                let reached = reached.clone().map(|reached| Reached {
+                    checkpoint,
+                    ..reached
+                });
+                Box::new(move || {
+                    let files = files()?.into_iter().map(Prepared::File);
+                    let prepared = files.chain(reached.map(Prepared::Reached));
+                    prepared.map(|it| it.encode()).collect()
+                })
+            }
+            Mode::Overwrite {
+                committer,
+                has_all_rows,
+            } => {
+                let (committer, has_all_rows) = (Arc::clone(committer), *has_all_rows);
+                Box::new(move || {
+                    let share = committer.share(checkpoint, files()?, has_all_rows);
+                    Ok(vec![Prepared::Share(share).encode()?])
+                })
+            }
+        })
+    }
+
+    fn committer(&self) -> Option<Arc<dyn Committer>> {
+        Some(match &self.mode {
+            Mode::Append { committer, .. } => Arc::clone(committer) as Arc<dyn Committer>,
+            Mode::Overwrite { committer, .. } => Arc::clone(committer) as Arc<dyn Committer>,
+        })
+    }
+
+    fn close(&mut self) {
+        self.worker.close();
+    }
+}

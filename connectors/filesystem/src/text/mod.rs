@@ -1,0 +1,363 @@
+//! Reads a text file as UTF-8 records, whichever charset and line ends it was saved with.
+
+mod charset;
+mod csv_head;
+mod framing;
+mod json_values;
+mod options;
+#[cfg(test)]
+mod tests;
+
+use arrow::datatypes::Schema;
+use encoding_rs::{Encoding, UTF_8};
+use weir_connectors_formats::DecodeError;
+use weir_dataflow::{Error, Result};
+use weir_snapshot::Listed;
+
+use self::charset::Transcoder;
+use self::csv_head::{CsvHead, Preamble};
+use self::framing::{BYTE_ORDER_MARK, Framer, Frames, Rules, Unframed};
+use self::json_values::{JsonValues, is_one_object};
+use self::options::Syntax;
+pub(super) use self::options::TextOptions;
+use super::compression::Compression;
+use super::reader::{Files, Pieces};
+
+/// How much of a file decides its charset and line ends. Every attempt must come to the same decision.
+const HEAD_BYTES: usize = 64 << 10;
+/// How much of a file is read again to find the line of an error.
+const MAX_COUNTED_BYTES: usize = 256 << 20;
+/// The first bytes of files that are commonly mistaken for text.
+const SIGNATURES: &[(&[u8], &str)] = &[
+    (
+        b"PK\x03\x04",
+        "a ZIP archive or an Excel workbook; extract it or save it as text",
+    ),
+    (b"\xd0\xcf\x11\xe0", "an Excel workbook; save it as text"),
+    (b"PAR1\x15", "Parquet; set 'format' = 'parquet'"),
+    (b"Obj\x01", "Avro; set 'format' = 'avro'"),
+];
+
+/// A file of a table.
+#[derive(Clone, Copy)]
+pub(super) struct TextSource<'a> {
+    pub files: &'a Files,
+    pub file: &'a Listed,
+    pub table: &'a str,
+    /// Whether nobody waits for the result any more.
+    pub is_closed: &'a dyn Fn() -> bool,
+}
+
+impl TextSource<'_> {
+    /// The error for a file that does not fit the table.
+    fn refused(&self, reason: &str) -> Error {
+        let url = self.files.url_of(&self.file.path);
+        let table = self.table;
+        Error::Data(format!("table '{table}': cannot read file {url}: {reason}"))
+    }
+
+    /// The line number of a byte. The file is read again, because a restored reader has not seen its beginning. `None` if that fails or would
+    /// take too long.
+    fn line_at(&self, byte: u64, encoding: &'static Encoding) -> Option<usize> {
+        let left = usize::try_from(byte).ok();
+        let mut left = left.filter(|left| *left <= MAX_COUNTED_BYTES)?;
+        let mut pieces = self.files.read(self.file, self.is_closed).ok()?;
+        let mut transcoder = (encoding != UTF_8).then(|| Transcoder::new(encoding, 0));
+        let (mut line, mut previous) = (1, 0);
+        while left > 0 {
+            let count = |piece: &[u8]| {
+                let piece = &piece[..piece.len().min(left)];
+                left -= piece.len();
+                let text = match &mut transcoder {
+                    Some(transcoder) => {
+                        transcoder.forget_before(u64::MAX);
+                        transcoder.convert(piece, false)
+                    }
+                    None => piece,
+                };
+                for &byte in text {
+                    line += usize::from(byte == b'\r' || (byte == b'\n' && previous != b'\r'));
+                    previous = byte;
+                }
+            };
+            if (self.is_closed)() || !pieces.next(count).ok()? {
+                return None;
+            }
+        }
+        Some(line)
+    }
+}
+
+/// An open text file. Its positions are bytes of the decompressed file in its own charset.
+pub(super) struct TextFile<'a> {
+    source: TextSource<'a>,
+    /// `None` after the end of the file.
+    pieces: Option<Pieces>,
+    encoding: &'static Encoding,
+    transcoder: Option<Transcoder>,
+    framer: Framer,
+    frames: Frames,
+    /// Records at the start of the file that are not rows.
+    to_skip: usize,
+    /// Set if the last of those records is a header.
+    header: Option<CsvHead>,
+    /// The line on which an undeclared header would be.
+    header_line: usize,
+    /// Invalid text fails the job, even if the format ignores parse errors.
+    requires_valid_text: bool,
+}
+
+impl<'a> TextFile<'a> {
+    /// Opens the file at `offset`, the start of a record. `columns` are those that the file holds.
+    pub(super) fn open(
+        source: TextSource<'a>,
+        options: &TextOptions,
+        columns: &Schema,
+        offset: u64,
+    ) -> Result<Self> {
+        let mut pieces = source.files.read(source.file, source.is_closed)?;
+        let mut start = Vec::new();
+        while start.len() <= HEAD_BYTES && pieces.next(|piece| start.extend_from_slice(piece))? {}
+        let head = Head::examine(&start, options).map_err(|reason| source.refused(&reason))?;
+        let preamble = match (&options.syntax, offset) {
+            (Syntax::Csv(csv), 0) => head.check_csv(csv, columns),
+            _ => Ok(Preamble::default()),
+        };
+        let preamble = preamble.map_err(|reason| source.refused(&reason))?;
+        let to_skip = preamble.lines + usize::from(preamble.has_header);
+        let offset = Transcoder::aligned(head.encoding, offset);
+        let read = start.len() as u64;
+        if offset > read {
+            let files = source.files;
+            pieces = files.advance(source.file, pieces, read..offset, source.is_closed)?;
+        }
+        let is_parsed = matches!(options.syntax, Syntax::Csv(_) | Syntax::Json);
+        let mut file = Self {
+            source,
+            pieces: Some(pieces),
+            encoding: head.encoding,
+            transcoder: (head.encoding != UTF_8).then(|| Transcoder::new(head.encoding, offset)),
+            framer: Framer::new(head.rules, offset).with_plain_lines(preamble.lines),
+            frames: Frames::default(),
+            to_skip,
+            header: match &options.syntax {
+                Syntax::Csv(csv) if preamble.has_header => Some(csv.clone()),
+                _ => None,
+            },
+            header_line: to_skip + 1,
+            requires_valid_text: is_parsed && options.charset.is_none(),
+        };
+        let unread = &start[offset.min(read) as usize..];
+        feed(&mut file.framer, file.transcoder.as_mut(), unread, false);
+        Ok(file)
+    }
+
+    /// Moves on to the next records, at most `limit`. Returns false at the end of the file.
+    pub(super) fn advance(&mut self, limit: usize) -> Result<bool> {
+        loop {
+            if let Some(transcoder) = &mut self.transcoder {
+                transcoder.forget_before(self.framer.position());
+            }
+            let taken = self.framer.take(limit, &mut self.frames);
+            taken.map_err(|failure| self.unframed(&failure))?;
+            let taken = self.frames.ranges.len();
+            let skipped = self.to_skip.min(taken);
+            let last_skipped = self.frames.ranges.drain(..skipped).next_back();
+            self.to_skip -= skipped;
+            if let (Some(csv), Some(range), 0) = (&self.header, last_skipped, self.to_skip) {
+                let header = String::from_utf8_lossy(self.framer.bytes(range));
+                let checked = csv.check_skipped_header(&header);
+                checked.map_err(|reason| self.source.refused(&reason))?;
+            }
+            if taken > skipped {
+                return self.check_text().map(|()| true);
+            }
+            if taken == 0 && !self.read_piece()? {
+                return Ok(false);
+            }
+        }
+    }
+
+    /// Returns false if the end of the file was reached before.
+    fn read_piece(&mut self) -> Result<bool> {
+        let Some(pieces) = &mut self.pieces else {
+            return Ok(false);
+        };
+        let (framer, transcoder) = (&mut self.framer, &mut self.transcoder);
+        if !pieces.next(|piece| feed(framer, transcoder.as_mut(), piece, false))? {
+            feed(framer, transcoder.as_mut(), &[], true);
+            framer.end();
+            self.pieces = None;
+        }
+        Ok(true)
+    }
+
+    /// The records that [`Self::advance`] moved to.
+    pub(super) fn records(&self) -> Vec<&[u8]> {
+        let ranges = self.frames.ranges.iter();
+        ranges.map(|range| self.framer.bytes(*range)).collect()
+    }
+
+    /// The position after [`Self::records`].
+    pub(super) fn position(&self) -> u64 {
+        self.original(self.framer.position())
+    }
+
+    fn original(&self, position: u64) -> u64 {
+        let transcoder = self.transcoder.as_ref();
+        transcoder.map_or(position, |transcoder| transcoder.original(position))
+    }
+
+    fn check_text(&self) -> Result<()> {
+        let ranges = &self.frames.ranges;
+        let (Some(first), Some(last), true) =
+            (ranges.first(), ranges.last(), self.requires_valid_text)
+        else {
+            return Ok(());
+        };
+        let Err(error) = std::str::from_utf8(self.framer.bytes((first.0, last.1))) else {
+            return Ok(());
+        };
+        let record = ranges.partition_point(|range| range.1 <= first.0 + error.valid_up_to());
+        let reason = charset::malformed(self.encoding);
+        Err(self.malformed(DecodeError { record, reason }, false))
+    }
+
+    /// Fails if a record that the decoder skipped may hold other rows, or may be a fragment of a value whose nested objects would become rows.
+    pub(super) fn check_skipped(&self, mut is_valid: impl FnMut(&[u8]) -> bool) -> Result<()> {
+        let is_unsafe = |record: &[u8]| {
+            self.framer.is_cut_by_brackets(record) && !is_one_object(record) && !is_valid(record)
+        };
+        let Some(record) = self.records().into_iter().position(is_unsafe) else {
+            return Ok(());
+        };
+        let reason =
+            "the pretty-printed JSON is malformed, and skipping it could lose other rows; \
+            correct it (without 'ignore-parse-errors', the error names the cause), or write one \
+            object per line"
+                .to_owned();
+        Err(self.malformed(DecodeError { record, reason }, false))
+    }
+
+    /// The error for one of [`Self::records`] that cannot be decoded.
+    pub(super) fn malformed(&self, mut error: DecodeError, may_be_header: bool) -> Error {
+        let range = self.frames.ranges.get(error.record).copied();
+        let range = range.unwrap_or_default();
+        if self.encoding != UTF_8 && std::str::from_utf8(self.framer.bytes(range)).is_err() {
+            error.reason = charset::malformed(self.encoding);
+        }
+        self.locate(error, self.framer.position_of(range.0), may_be_header)
+    }
+
+    fn unframed(&self, failure: &Unframed) -> Error {
+        let reason = match failure {
+            Unframed::TooLong => "the record is larger than 64 MiB",
+            Unframed::Unclosed => "the JSON value is not closed before the end of the file",
+        };
+        let reason = reason.to_owned();
+        let error = DecodeError { record: 0, reason };
+        self.locate(error, self.framer.position(), false)
+    }
+
+    fn locate(&self, mut error: DecodeError, position: u64, may_be_header: bool) -> Error {
+        let byte = self.original(position);
+        let line = self.source.line_at(byte, self.encoding);
+        if may_be_header && line == Some(self.header_line) {
+            let hint = "; if the line is a header, set 'csv.ignore-first-line' = 'true'";
+            error.reason.push_str(hint);
+        }
+        let line = line.map(|line| format!(", line {line}"));
+        let url = self.source.files.url_of(&self.source.file.path);
+        let place = format!(
+            "file {url}{}, record at byte {byte}",
+            line.unwrap_or_default()
+        );
+        error.at(self.source.table, &place)
+    }
+}
+
+fn feed(framer: &mut Framer, transcoder: Option<&mut Transcoder>, piece: &[u8], last: bool) {
+    match transcoder {
+        Some(transcoder) => framer.push(transcoder.convert(piece, last)),
+        None => framer.push(piece),
+    }
+}
+
+/// What the beginning of a file says about all of it.
+struct Head {
+    encoding: &'static Encoding,
+    rules: Rules,
+    /// As UTF-8, without the byte order mark.
+    text: Vec<u8>,
+    is_whole: bool,
+}
+
+impl Head {
+    fn examine(start: &[u8], options: &TextOptions) -> std::result::Result<Self, String> {
+        let is_whole = start.len() <= HEAD_BYTES;
+        let head = &start[..start.len().min(HEAD_BYTES)];
+        let syntax = &options.syntax;
+        if !matches!(syntax, Syntax::Bytes) {
+            refuse_binary(head)?;
+        }
+        let encoding = match syntax {
+            Syntax::Bytes | Syntax::EncodedLines => UTF_8,
+            _ => charset::detect(head, options.charset)?,
+        };
+        let (text, _) = encoding.decode_without_bom_handling(head);
+        let text = text.as_bytes();
+        let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
+        let is_json = matches!(syntax, Syntax::Json);
+        let rules = Rules {
+            framing: options.framing,
+            cr_ends_lines: match syntax {
+                Syntax::Csv(_) => true,
+                Syntax::Bytes => false,
+                // Among LF-terminated lines, a CR is data or white space.
+                _ => text.contains(&b'\r') && !text.contains(&b'\n'),
+            },
+            removes_marks: is_json || matches!(syntax, Syntax::Csv(_)),
+            has_comments: matches!(syntax, Syntax::Csv(csv) if csv.allows_comments),
+            is_json,
+            values: is_json
+                .then(|| JsonValues::of_file(text, is_whole))
+                .flatten(),
+        };
+        Ok(Self {
+            encoding,
+            rules,
+            text: text.to_vec(),
+            is_whole,
+        })
+    }
+
+    /// Returns which records precede the rows.
+    fn check_csv(&self, csv: &CsvHead, columns: &Schema) -> std::result::Result<Preamble, String> {
+        let first_line = self.text.split(|it| matches!(it, b'\n' | b'\r')).next();
+        let titles = csv.title_lines(&String::from_utf8_lossy(first_line.unwrap_or_default()));
+        let mut framer = Framer::new(self.rules, 0).with_plain_lines(titles);
+        let mut frames = Frames::default();
+        framer.push(&self.text);
+        if self.is_whole {
+            framer.end();
+        }
+        // The head is too short for either failure.
+        let _ = framer.take(usize::MAX, &mut frames);
+        let records = frames.ranges.iter().map(|range| framer.bytes(*range));
+        let records = records.map(|record| std::str::from_utf8(record).unwrap_or_default());
+        csv.check(&records.collect::<Vec<_>>(), self.is_whole, columns)
+    }
+}
+
+fn refuse_binary(head: &[u8]) -> std::result::Result<(), String> {
+    if let Some(compression) = Compression::of_content(head) {
+        let extension = compression.extension();
+        return Err(format!(
+            "the content is compressed; give the file the extension '.{extension}'"
+        ));
+    }
+    match SIGNATURES.iter().find(|(start, _)| head.starts_with(start)) {
+        Some((_, what)) => Err(format!("the file is not text but {what}")),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,185 @@
+//! The change events of Debezium, Canal and Maxwell, as data.
+
+use arrow::datatypes::{DataType, Field};
+
+use super::metadata::{Conversion, Metadata};
+
+/// The field in which Kafka Connect describes the payload.
+pub(super) const CONNECT_SCHEMA: &str = "schema";
+
+/// What an event does to the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Operation {
+    Insert,
+    Update,
+    /// The deleted row is in the [`Dialect::before`] field.
+    DeleteBefore,
+    /// The deleted row is in the [`Dialect::after`] field.
+    DeleteAfter,
+    /// The event changes no rows.
+    Skip,
+}
+
+/// The layout of one tool's change events.
+#[derive(Debug)]
+pub struct Dialect {
+    /// The name of the JSON format.
+    pub(super) name: &'static str,
+    /// The field with the old row.
+    pub(super) before: &'static str,
+    /// The field with the new row.
+    pub(super) after: &'static str,
+    /// The field with one of [`Self::operations`].
+    pub(super) operation: &'static str,
+    pub(super) operations: &'static [(&'static str, Operation)],
+    /// Whether `before` and `after` are arrays of rows.
+    pub(super) has_row_arrays: bool,
+    /// Whether `before` holds only the columns that changed.
+    pub(super) before_is_partial: bool,
+    /// Appended to the error for a missing `before` row.
+    pub(super) missing_before_hint: &'static str,
+    pub(super) has_schema_include: bool,
+    pub(super) has_table_filter: bool,
+    pub(super) metadata: &'static [Metadata],
+    /// The JSON text before and after a written row.
+    pub(super) insert_text: [&'static str; 2],
+    pub(super) delete_text: [&'static str; 2],
+}
+
+impl Dialect {
+    /// The `before`, `after` and operation fields of events whose rows have the type `row`.
+    pub(super) fn envelope(&self, row: DataType) -> Vec<Field> {
+        let side = self.side_type(row);
+        vec![
+            Field::new(self.before, side.clone(), true),
+            Field::new(self.after, side, true),
+            Field::new(self.operation, DataType::Utf8, true),
+        ]
+    }
+
+    /// The type of `before` and `after`.
+    pub(super) fn side_type(&self, row: DataType) -> DataType {
+        match self.has_row_arrays {
+            true => DataType::new_list(row, true),
+            false => row,
+        }
+    }
+
+    /// # Errors
+    /// If the operation is missing or unknown.
+    pub(super) fn parse_operation(&self, name: Option<&str>) -> Result<Operation, String> {
+        let field = self.operation;
+        let name = name.ok_or_else(|| format!("the event has no '{field}'"))?;
+        let found = self.operations.iter().find(|(known, _)| *known == name);
+        found.map(|(_, operation)| *operation).ok_or_else(|| {
+            let mut names: Vec<&str> = self.operations.iter().map(|(name, _)| *name).collect();
+            let last = names.pop().unwrap_or_default();
+            format!(
+                "the event's '{field}' is not one of {} or {last}",
+                names.join(", ")
+            )
+        })
+    }
+}
+
+pub(crate) static DEBEZIUM: Dialect = Dialect {
+    name: "debezium-json",
+    before: "before",
+    after: "after",
+    operation: "op",
+    operations: &[
+        ("c", Operation::Insert),
+        ("r", Operation::Insert),
+        ("u", Operation::Update),
+        ("d", Operation::DeleteBefore),
+    ],
+    has_row_arrays: false,
+    before_is_partial: false,
+    missing_before_hint: "; for PostgreSQL, set REPLICA IDENTITY of the table to FULL",
+    has_schema_include: true,
+    has_table_filter: false,
+    metadata: &[
+        Metadata::new("value.schema", CONNECT_SCHEMA, Conversion::Text),
+        Metadata::new("value.ingestion-timestamp", "ts_ms", Conversion::Millis),
+        Metadata::new(
+            "value.source.timestamp",
+            "source",
+            Conversion::MillisEntry("ts_ms"),
+        ),
+        Metadata::new(
+            "value.source.database",
+            "source",
+            Conversion::TextEntry("db"),
+        ),
+        Metadata::new(
+            "value.source.schema",
+            "source",
+            Conversion::TextEntry("schema"),
+        ),
+        Metadata::new(
+            "value.source.table",
+            "source",
+            Conversion::TextEntry("table"),
+        ),
+        Metadata::new("value.source.properties", "source", Conversion::TextMap),
+    ],
+    insert_text: [r#"{"before":null,"after":"#, r#","op":"c"}"#],
+    delete_text: [r#"{"before":"#, r#","after":null,"op":"d"}"#],
+};
+
+pub(crate) static CANAL: Dialect = Dialect {
+    name: "canal-json",
+    before: "old",
+    after: "data",
+    operation: "type",
+    operations: &[
+        ("INSERT", Operation::Insert),
+        ("UPDATE", Operation::Update),
+        ("DELETE", Operation::DeleteAfter),
+        ("CREATE", Operation::Skip),
+    ],
+    has_row_arrays: true,
+    before_is_partial: true,
+    missing_before_hint: "",
+    has_schema_include: false,
+    has_table_filter: true,
+    metadata: &[
+        Metadata::new("value.database", "database", Conversion::Text),
+        Metadata::new("value.table", "table", Conversion::Text),
+        Metadata::new("value.sql-type", "sqlType", Conversion::IntMap),
+        Metadata::new("value.pk-names", "pkNames", Conversion::TextArray),
+        Metadata::new("value.ingestion-timestamp", "ts", Conversion::Millis),
+        Metadata::new("value.event-timestamp", "es", Conversion::Millis),
+    ],
+    insert_text: [r#"{"data":["#, r#"],"type":"INSERT"}"#],
+    delete_text: [r#"{"data":["#, r#"],"type":"DELETE"}"#],
+};
+
+pub(crate) static MAXWELL: Dialect = Dialect {
+    name: "maxwell-json",
+    before: "old",
+    after: "data",
+    operation: "type",
+    operations: &[
+        ("insert", Operation::Insert),
+        ("update", Operation::Update),
+        ("delete", Operation::DeleteAfter),
+    ],
+    has_row_arrays: false,
+    before_is_partial: true,
+    missing_before_hint: "",
+    has_schema_include: false,
+    has_table_filter: false,
+    metadata: &[
+        Metadata::new("value.database", "database", Conversion::Text),
+        Metadata::new("value.table", "table", Conversion::Text),
+        Metadata::new(
+            "value.primary-key-columns",
+            "primary_key_columns",
+            Conversion::TextArray,
+        ),
+        Metadata::new("value.ingestion-timestamp", "ts", Conversion::Seconds),
+    ],
+    insert_text: [r#"{"data":"#, r#","type":"insert"}"#],
+    delete_text: [r#"{"data":"#, r#","type":"delete"}"#],
+};

@@ -1,0 +1,135 @@
+//! Change data capture formats: `debezium-json`, `canal-json`, `maxwell-json` and the envelope of `debezium-avro-confluent`.
+//!
+//! A [`Dialect`] describes a tool's change events. One decoder reads the events as nested rows with another format and then picks the changed
+//! rows from them. As in Flink, the encoders write an update as a delete followed by an insert.
+
+mod changed;
+mod decode;
+mod dialect;
+mod encode;
+mod filter;
+mod metadata;
+mod sides;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use changed::ChangedColumns;
+use decode::{ChangeDecoder, PAYLOAD};
+pub(super) use dialect::{CANAL, DEBEZIUM, Dialect, MAXWELL};
+use encode::JsonChangeEncoder;
+pub(super) use encode::debezium_encoder;
+use filter::{RecordFilter, TableFilter};
+pub use metadata::is_of_value;
+use weir_connectors_api::OptionReader;
+use weir_dataflow::types::LogicalType;
+use weir_dataflow::{Error, Result};
+
+use super::json::{JsonDecoder, JsonEncoder, JsonOptions};
+use super::{Decoder, Encoder};
+
+/// The options of a JSON change format.
+#[derive(Debug, Clone)]
+pub(super) struct CdcOptions {
+    dialect: &'static Dialect,
+    json: JsonOptions,
+    /// Debezium: events are wrapped by Kafka Connect's `schema` and `payload`.
+    schema_include: bool,
+    /// Canal: the databases and tables to read.
+    filter: Option<TableFilter>,
+}
+
+impl CdcOptions {
+    pub(super) fn read(
+        dialect: &'static Dialect,
+        options: &OptionReader<'_>,
+        prefix: &str,
+    ) -> Result<Self> {
+        let schema_include = dialect.has_schema_include
+            && options.boolean(&format!("{prefix}schema-include"))? == Some(true);
+        Ok(Self {
+            dialect,
+            json: JsonOptions::read_common(options, prefix)?,
+            schema_include,
+            filter: match dialect.has_table_filter {
+                true => TableFilter::read(options, prefix)?,
+                false => None,
+            },
+        })
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        self.dialect.name
+    }
+
+    /// Keys and types of the metadata columns.
+    pub(super) fn metadata(&self) -> Vec<(String, LogicalType)> {
+        let all = self.dialect.metadata.iter();
+        all.map(|metadata| (metadata.key.to_owned(), metadata.logical_type()))
+            .collect()
+    }
+
+    pub(super) fn decoder(&self, read: &SchemaRef) -> Result<Box<dyn Decoder>> {
+        let mut fields = self.dialect.envelope(sides::row_type(read));
+        let metadata = metadata::event_fields(self.dialect, read)?;
+        let filtered = self.filter.iter().flat_map(TableFilter::event_fields);
+        for field in metadata.into_iter().chain(filtered) {
+            if !fields.iter().any(|known| known.name() == field.name()) {
+                fields.push(field);
+            }
+        }
+        if self.schema_include {
+            let (outer, inner): (Vec<_>, Vec<_>) = fields
+                .into_iter()
+                .partition(|field| field.name() == dialect::CONNECT_SCHEMA);
+            fields = outer;
+            fields.push(Field::new(PAYLOAD, DataType::Struct(inner.into()), true));
+        }
+        let events = Box::new(JsonDecoder::new(Arc::new(Schema::new(fields)), &self.json)?);
+        let filter = self.filter.clone();
+        let filter = filter.map(|tables| RecordFilter::new(tables, &self.json));
+        let changed = match self.dialect.before_is_partial {
+            true => Some(ChangedColumns::new(self.dialect, &self.json)?),
+            false => None,
+        };
+        Ok(Box::new(ChangeDecoder {
+            dialect: self.dialect,
+            schema: Arc::clone(read),
+            filter: filter.transpose()?,
+            events,
+            changed,
+            ignore_errors: self.json.ignore_parse_errors,
+        }))
+    }
+
+    pub(super) fn encoder(&self, schema: &SchemaRef) -> Result<Box<dyn Encoder>> {
+        if self.schema_include {
+            return Err(Error::Config(format!(
+                "option '{}.schema-include' cannot be true for a sink",
+                self.name()
+            )));
+        }
+        Ok(Box::new(JsonChangeEncoder {
+            dialect: self.dialect,
+            json: JsonEncoder::new(Arc::clone(schema), self.json.clone())?,
+        }))
+    }
+}
+
+/// Decodes Debezium events in another encoding. `events` creates the decoder for the envelope schema.
+pub(super) fn debezium_decoder(
+    read: &SchemaRef,
+    events: impl FnOnce(&SchemaRef) -> Result<Box<dyn Decoder>>,
+) -> Result<Box<dyn Decoder>> {
+    let envelope = Schema::new(DEBEZIUM.envelope(sides::row_type(read)));
+    Ok(Box::new(ChangeDecoder {
+        dialect: &DEBEZIUM,
+        schema: Arc::clone(read),
+        filter: None,
+        events: events(&Arc::new(envelope))?,
+        changed: None,
+        ignore_errors: false,
+    }))
+}

@@ -1,0 +1,278 @@
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use weir_dataflow::Batch;
+
+use crate::{DecodeError, Decoded, EncodedRecords, Format};
+use weir_connectors_api::OptionReader;
+use weir_connectors_api::testing::options;
+use weir_dataflow::testing::{batch, format_rows, schema};
+use weir_dataflow::types::{LogicalField, LogicalType, METADATA_KEY};
+
+fn format(pairs: &[(&str, &str)]) -> Format {
+    let options = options(&[&[("format", "debezium-json")], pairs].concat());
+    let reader = OptionReader::new("test", &options);
+    let format = Format::required(&reader, "").unwrap();
+    reader.finish().unwrap();
+    format
+}
+
+fn table() -> SchemaRef {
+    schema(&[("a", DataType::Int32), ("b", DataType::Utf8)])
+}
+
+fn decode(pairs: &[(&str, &str)], records: &[&str]) -> std::result::Result<Decoded, DecodeError> {
+    let records: Vec<&[u8]> = records.iter().map(|record| record.as_bytes()).collect();
+    format(pairs)
+        .decoder(&table(), &table())
+        .unwrap()
+        .decode(&records)
+}
+
+fn rows(decoded: Decoded) -> Vec<String> {
+    let batch = Batch::with_kinds(decoded.columns, decoded.kinds.unwrap()).unwrap();
+    format_rows(&batch).unwrap()
+}
+
+const EVENTS: [&str; 4] = [
+    r#"{"before":null,"after":{"a":1,"b":"x"},"source":{"db":"d"},"op":"c","ts_ms":1}"#,
+    r#"{"before":{"a":1,"b":"x"},"after":{"a":1,"b":"y"},"op":"u"}"#,
+    "",
+    r#"{"before":{"a":1,"b":"y"},"after":null,"op":"d"}"#,
+];
+
+#[test]
+fn events_become_a_changelog() {
+    let decoded = decode(&[], &EVENTS).unwrap();
+    assert_eq!(decoded.record_of_row, Some(vec![0, 1, 1, 3]));
+    assert_eq!(rows(decoded), ["+I 1 x", "-U 1 x", "+U 1 y", "-D 1 y"]);
+    let snapshot = r#"{"schema":{},"payload":{"before":null,"after":{"a":7},"op":"r"}}"#;
+    let wrapped = decode(&[("debezium-json.schema-include", "true")], &[snapshot]);
+    assert_eq!(rows(wrapped.unwrap()), ["+I 7 null"]);
+}
+
+#[test]
+fn metadata_comes_from_the_event() {
+    let marked = |name: &str, key: &str, logical| {
+        let field = LogicalField::nullable(logical).to_field(name);
+        field.with_metadata([(METADATA_KEY.to_owned(), key.to_owned())].into())
+    };
+    let time = || LogicalType::TimestampLtz(3);
+    let table: SchemaRef = Arc::new(Schema::new(vec![
+        marked("seen", "value.ingestion-timestamp", time()),
+        Field::new("a", DataType::Int32, true),
+        marked(
+            "db",
+            "value.source.database",
+            LogicalType::VarChar(u32::MAX),
+        ),
+        marked("changed", "value.source.timestamp", time()),
+    ]));
+    let events = [
+        r#"{"before":{"a":1},"after":{"a":2},"source":{"ts_ms":1100,"db":"shop"},"op":"u","ts_ms":2200}"#,
+        r#"{"after":{"a":3},"op":"r"}"#,
+    ];
+    let mut decoder = format(&[]).decoder(&table, &table).unwrap();
+    let decoded = decoder.decode(&events.map(str::as_bytes)).unwrap();
+    assert_eq!(
+        rows(decoded),
+        [
+            "-U 1970-01-01T00:00:02.200Z 1 shop 1970-01-01T00:00:01.100Z",
+            "+U 1970-01-01T00:00:02.200Z 2 shop 1970-01-01T00:00:01.100Z",
+            "+I null 3 null null",
+        ]
+    );
+}
+
+#[test]
+fn incomplete_events_are_refused_or_skipped() {
+    let broken = [
+        (
+            r#"{"before":null,"after":{"a":1},"op":"u"}"#,
+            "REPLICA IDENTITY",
+        ),
+        (r#"{"after":{"a":1},"op":"x"}"#, "not one of c, r, u or d"),
+        (r#"{"after":{"a":1}}"#, "no 'op'"),
+        (r#"{"op":"c"}"#, "no 'after' row"),
+    ];
+    for (record, expected) in broken {
+        let error = decode(&[], &[EVENTS[0], record]).map(rows).unwrap_err();
+        assert_eq!(error.record, 1);
+        assert!(error.reason.contains(expected), "{error:?}");
+    }
+    let ignore = [("debezium-json.ignore-parse-errors", "true")];
+    let records = ["nonsense", broken[0].0, EVENTS[0]];
+    let decoded = decode(&ignore, &records).unwrap();
+    assert_eq!(
+        (decoded.skipped, decoded.record_of_row.clone()),
+        (2, Some(vec![2]))
+    );
+    assert_eq!(rows(decoded), ["+I 1 x"]);
+}
+
+#[test]
+fn updates_are_written_as_delete_and_create() {
+    let changes = batch(&table(), "1 x\n-U 1 x\n+U 1 null\n-D 1 null").unwrap();
+    let mut out = EncodedRecords::default();
+    let mut encoder = format(&[]).encoder(&table()).unwrap();
+    encoder.encode(&changes, &mut out).unwrap();
+    let records: Vec<_> = out
+        .iter()
+        .map(|record| std::str::from_utf8(record).unwrap())
+        .collect();
+    assert_eq!(
+        records,
+        [
+            r#"{"before":null,"after":{"a":1,"b":"x"},"op":"c"}"#,
+            r#"{"before":{"a":1,"b":"x"},"after":null,"op":"d"}"#,
+            r#"{"before":null,"after":{"a":1,"b":null},"op":"c"}"#,
+            r#"{"before":{"a":1,"b":null},"after":null,"op":"d"}"#,
+        ]
+    );
+}
+
+/// Decodes `(a INT, b STRING)` with another format. `options` have no prefix.
+fn decode_as(
+    name: &str,
+    options: &[(&str, &str)],
+    records: &[&str],
+) -> std::result::Result<Decoded, DecodeError> {
+    let keys: Vec<String> = options
+        .iter()
+        .map(|(key, _)| format!("{name}.{key}"))
+        .collect();
+    let values = options.iter().map(|(_, value)| *value);
+    let mut pairs: Vec<_> = keys.iter().map(String::as_str).zip(values).collect();
+    pairs.push(("format", name));
+    decode(&pairs, records)
+}
+
+#[test]
+fn old_values_are_completed_from_their_own_row() {
+    // The first row changed only 'a'. In the second, 'b' was NULL.
+    let canal = r#"{"data":[{"a":"2","b":"x"},{"a":"5","b":"y"}],"old":[{"a":"1"},{"b":null}],"type":"UPDATE"}"#;
+    let insert = r#"{"data":[{"a":"9"}],"old":null,"type":"INSERT"}"#;
+    let decoded = decode_as("canal-json", &[], &[insert, &format!("{insert}{canal}")]).unwrap();
+    assert_eq!(decoded.record_of_row, Some(vec![0, 1, 1, 1, 1, 1]));
+    assert_eq!(
+        rows(decoded),
+        [
+            "+I 9 null",
+            "+I 9 null",
+            "-U 1 x",
+            "+U 2 x",
+            "-U 5 null",
+            "+U 5 y"
+        ]
+    );
+    let maxwell = [
+        r#"{"type":"update","data":{"a":2,"b":"x"},"old":{"b":null,"other":{"a":0}}}"#,
+        r#"{"type":"update","data":{"a":3,"b":"x"},"old":{}}"#,
+        r#"{"type":"delete","data":{"a":3,"b":"x"}}"#,
+    ];
+    assert_eq!(
+        rows(decode_as("maxwell-json", &[], &maxwell).unwrap()),
+        ["-U 2 null", "+U 2 x", "-U 3 x", "+U 3 x", "-D 3 x"]
+    );
+}
+
+#[test]
+fn excluded_tables_are_not_converted() {
+    let event = |database: &str, table: &str, a: &str| {
+        format!(
+            r#"{{"data":[{{"a":"{a}"}}],"database":"{database}","table":"{table}","type":"INSERT"}}"#
+        )
+    };
+    let records = [
+        event("shop", "orders_old_1", "not a number"),
+        event("shop", "orders_1", "1"),
+        event("test", "orders_1", "not a number"),
+        event("shop", "users", "2") + &event("shop", "orders_2", "3"),
+        event("shop", "orders_3", "not a number"),
+    ];
+    let records = records.each_ref().map(String::as_str);
+    let filter = [
+        ("database.include", "(?!test).*"),
+        ("table.include", r"orders_\d"),
+    ];
+    let decoded = decode_as("canal-json", &filter, &records[..4]).unwrap();
+    assert_eq!(
+        (decoded.skipped, decoded.record_of_row.clone()),
+        (0, Some(vec![1, 3]))
+    );
+    assert_eq!(rows(decoded), ["+I 1 null", "+I 3 null"]);
+    let error = decode_as("canal-json", &filter, &records)
+        .map(rows)
+        .unwrap_err();
+    assert_eq!(error.record, 4);
+}
+
+#[test]
+fn broken_events_yield_no_rows() {
+    let valid = r#"{"data":[{"a":1}],"type":"DELETE"}"#;
+    let ddl = r#"{"data":null,"isDdl":true,"type":"CREATE"}"#;
+    for (record, expected) in [
+        (
+            r#"{"data":null,"type":"ALTER"}"#,
+            "'type' is not one of INSERT, UPDATE, DELETE or CREATE",
+        ),
+        (
+            r#"{"data":[{"a":1},null],"type":"INSERT"}"#,
+            "no 'data' row",
+        ),
+        (
+            r#"{"data":[{"a":1},{"a":2}],"old":[{"a":0}],"type":"UPDATE"}"#,
+            "no 'old' row",
+        ),
+        (r#"{"type":"INSERT"}"#, "no 'data' row"),
+    ] {
+        let records = [ddl, record, valid];
+        let error = decode_as("canal-json", &[], &records)
+            .map(rows)
+            .unwrap_err();
+        assert!(
+            error.record == 1 && error.reason.contains(expected),
+            "{error:?}"
+        );
+        let lenient = [("ignore-parse-errors", "true")];
+        let decoded = decode_as("canal-json", &lenient, &records).unwrap();
+        assert_eq!(decoded.skipped, 1);
+        assert_eq!(rows(decoded), ["-D 1 null"]);
+    }
+}
+
+#[test]
+fn null_in_a_not_null_column_names_the_record() {
+    let table = Arc::new(Schema::new(vec![Field::new("a", DataType::Int32, false)]));
+    let mut decoder = format(&[("format", "maxwell-json")])
+        .decoder(&table, &table)
+        .unwrap();
+    let unchanged = r#"{"type":"update","data":{"a":1},"old":{"b":2}}"#;
+    let missing = r#"{"type":"insert","data":{"b":2}}"#;
+    let decoded = decoder.decode(&[unchanged.as_bytes()]).unwrap();
+    assert_eq!(rows(decoded), ["-U 1", "+U 1"]);
+    let error = decoder.decode(&[unchanged, missing].map(str::as_bytes));
+    let error = error.map(rows).unwrap_err();
+    assert!(
+        error.record == 1 && error.reason.contains("'a'"),
+        "{error:?}"
+    );
+}
+
+#[test]
+fn the_connect_schema_is_metadata_next_to_the_payload() {
+    let marked = |name: &str, key: &str| {
+        let field = Field::new(name, DataType::Utf8, true);
+        field.with_metadata([(METADATA_KEY.to_owned(), key.to_owned())].into())
+    };
+    let columns = vec![
+        marked("s", "value.schema"),
+        marked("t", "value.source.table"),
+    ];
+    let table = Arc::new(Schema::new(columns));
+    let format = format(&[("debezium-json.schema-include", "true")]);
+    let event = r#"{"schema":{"v":1},"payload":{"after":{},"source":{"table":"t"},"op":"c"}}"#;
+    let mut decoder = format.decoder(&table, &table).unwrap();
+    let decoded = decoder.decode(&[event.as_bytes()]).unwrap();
+    assert_eq!(rows(decoded), [r#"+I {"v":1} t"#]);
+}

@@ -1,0 +1,376 @@
+//! The client of Confluent's Schema Registry REST API.
+
+use std::collections::HashSet;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use reqwest::{Client, ClientBuilder, StatusCode};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use url::Url;
+use weir_connectors_api::OptionReader;
+use weir_connectors_api::retry::Retry;
+use weir_connectors_api::secrets::redact_url;
+use weir_connectors_support::key_stores::KeyStores;
+use weir_dataflow::{Error, Result};
+
+use crate::schema_registry::{Registered, SYSTEM, SchemaId};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY: Retry = Retry::CALLS.timeout(Duration::from_secs(30));
+const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
+/// The number of schemas that one schema may reference, directly or indirectly.
+const MAX_REFERENCES: usize = 1000;
+
+/// How a request says who sends it.
+#[derive(Clone)]
+enum Login {
+    Nobody,
+    User { name: String, password: String },
+    Token(String),
+}
+
+pub(crate) struct ConfluentClient {
+    urls: Vec<Url>,
+    login: Login,
+    stores: KeyStores,
+    /// Under which the written schema is registered.
+    subject: Option<String>,
+    /// Else the schema has to be there already.
+    registers: bool,
+    client: OnceLock<Client>,
+}
+
+/// Without secrets.
+impl std::fmt::Debug for ConfluentClient {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "ConfluentClient({:?})", self.subject)
+    }
+}
+
+/// Builds the URL of a request from one of the registry's URLs.
+type UrlOf<'a> = dyn Fn(&Url) -> Url + Sync + 'a;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct SchemaResponse {
+    schema: String,
+    schema_type: Option<String>,
+    references: Option<Vec<Reference>>,
+}
+
+#[derive(Deserialize, Clone, PartialEq, Eq, Hash)]
+struct Reference {
+    subject: String,
+    version: i32,
+}
+
+#[derive(Deserialize)]
+struct IdResponse {
+    id: u32,
+}
+
+impl ConfluentClient {
+    pub(super) fn read(options: &OptionReader<'_>, prefix: &str) -> Result<Self> {
+        let url_key = given_key(options, prefix, "url");
+        let text = options.required(&url_key)?;
+        let urls = text.split(',').map(|url| Url::parse(url.trim()));
+        let urls = urls.collect::<std::result::Result<Vec<_>, _>>();
+        let urls = urls
+            .map_err(|_| options.invalid(&url_key, text, "a URL such as 'http://registry:8081'"))?;
+        options.refuse(
+            &format!("{prefix}properties"),
+            "use the format's URL, authentication and SSL options instead",
+        )?;
+        Ok(Self {
+            urls,
+            login: read_login(options, prefix)?,
+            stores: KeyStores::read(options, prefix)?,
+            subject: options
+                .text(&given_key(options, prefix, "subject"))
+                .map(str::to_owned)
+                .or_else(|| subject_of_topic(options, prefix)),
+            registers: options
+                .boolean(&format!("{prefix}auto.register.schemas"))?
+                .unwrap_or(true),
+            client: OnceLock::new(),
+        })
+    }
+
+    /// A schema, and all schemas that it references.
+    pub(crate) async fn schema(&self, id: SchemaId) -> Result<(String, Vec<String>)> {
+        let url = |base: &Url| join(base, &["schemas", "ids", &id.to_string()]);
+        let main = self.avro_schema(&format!("schema {id}"), &url).await?;
+        let mut pending = main.references.unwrap_or_default();
+        let (mut seen, mut references) = (HashSet::new(), Vec::new());
+        while let Some(reference) = pending.pop() {
+            if !seen.insert(reference.clone()) {
+                continue;
+            }
+            if seen.len() > MAX_REFERENCES {
+                return Err(Error::Data(format!(
+                    "{SYSTEM}: schema {id} references more than {MAX_REFERENCES} schemas"
+                )));
+            }
+            let Reference { subject, version } = reference;
+            let about =
+                format!("version {version} of subject '{subject}', which schema {id} references");
+            let url = |base: &Url| {
+                let mut url = join(
+                    base,
+                    &["subjects", &subject, "versions", &version.to_string()],
+                );
+                // Old records stay readable after the version has been soft-deleted.
+                url.query_pairs_mut().append_pair("deleted", "true");
+                url
+            };
+            let referenced = self.avro_schema(&about, &url).await?;
+            pending.extend(referenced.references.unwrap_or_default());
+            references.push(referenced.schema);
+        }
+        Ok((main.schema, references))
+    }
+
+    async fn avro_schema(&self, about: &str, url: &UrlOf<'_>) -> Result<SchemaResponse> {
+        let response: SchemaResponse = self.call(about, url, None).await?;
+        match response.schema_type.as_deref() {
+            None | Some("AVRO") => Ok(response),
+            Some(other) => Err(Error::Data(format!(
+                "{SYSTEM}: {about} has type \"{other}\", but only Avro is supported"
+            ))),
+        }
+    }
+
+    /// Registers or looks up the first of `candidates` that the subject accepts.
+    pub(crate) async fn register(&self, candidates: &[String]) -> Result<Registered> {
+        let subject = self.subject.as_deref().ok_or_else(|| {
+            Error::Config(
+                "a Confluent Avro format needs the option 'subject' unless it writes to a single \
+                 Kafka topic"
+                    .to_owned(),
+            )
+        })?;
+        let about = format!("subject '{subject}'");
+        let url = |base: &Url| match self.registers {
+            true => join(base, &["subjects", subject, "versions"]),
+            false => join(base, &["subjects", subject]),
+        };
+        let mut rejection = None;
+        for schema in candidates {
+            let body = json!({"schema": schema}).to_string();
+            match self.call(&about, &url, Some(&body)).await {
+                Ok(IdResponse { id }) => {
+                    let (id, schema) = (id.into(), schema.clone());
+                    return Ok(Registered { id, schema });
+                }
+                Err(error @ Error::Data(_)) => rejection = rejection.or(Some(error)),
+                Err(error) => return Err(error),
+            }
+        }
+        Err(rejection.unwrap_or_else(|| Error::Internal("no schema to register".to_owned())))
+    }
+
+    /// Sends a GET request, or a POST request if there is a `body`, with retries.
+    async fn call<T: DeserializeOwned>(
+        &self,
+        about: &str,
+        url: &UrlOf<'_>,
+        body: Option<&str>,
+    ) -> Result<T> {
+        let call_any = || async {
+            let mut result = Err(Error::Internal("the registry has no URL".to_owned()));
+            for base in &self.urls {
+                result = self.send(about, base, url(base), body).await;
+                if !result.as_ref().is_err_and(is_unavailable) {
+                    break;
+                }
+            }
+            result
+        };
+        let response = RETRY.run(call_any, is_unavailable).await?;
+        serde_json::from_value(response).map_err(|error| Error::External {
+            system: SYSTEM,
+            message: format!("{about}: invalid response: {error}"),
+        })
+    }
+
+    async fn send(&self, about: &str, base: &Url, url: Url, body: Option<&str>) -> Result<Value> {
+        let client = self.client()?;
+        let request = match body {
+            None => client.get(url),
+            Some(body) => client
+                .post(url)
+                .header("Content-Type", CONTENT_TYPE)
+                .body(body.to_owned()),
+        };
+        let request = match &self.login {
+            Login::Nobody => request,
+            Login::User { name, password } => request.basic_auth(name, Some(password)),
+            Login::Token(token) => request.bearer_auth(token),
+        };
+        let shown = redact_url(base.as_str(), |_, _| true);
+        let unavailable = |reason: String| Error::External {
+            system: SYSTEM,
+            message: format!("{about}: request to '{shown}' failed after retries: {reason}"),
+        };
+        let no_response = |error: reqwest::Error| unavailable(error.without_url().to_string());
+        let response = request
+            .header("Accept", CONTENT_TYPE)
+            .send()
+            .await
+            .map_err(no_response)?;
+        let status = response.status();
+        let text = response.text().await.map_err(no_response)?;
+        let response: Value = serde_json::from_str(&text).unwrap_or_default();
+        let message = response["message"].as_str().unwrap_or_default();
+        let refusal = format!("{SYSTEM} at '{shown}': {about}: {status}: {message}");
+        match status {
+            StatusCode::OK => Ok(response),
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(Error::Config(refusal)),
+            _ if is_transient(status) => Err(unavailable(format!("{status}: {response}"))),
+            _ => Err(Error::Data(refusal)),
+        }
+    }
+
+    fn client(&self) -> Result<Client> {
+        if let Some(client) = self.client.get() {
+            return Ok(client.clone());
+        }
+        let failed =
+            |error: reqwest::Error| Error::Config(format!("schema registry: TLS: {error}"));
+        let builder = Client::builder().timeout(REQUEST_TIMEOUT);
+        let builder = self.stores.load()?.apply(builder);
+        let client = builder.and_then(ClientBuilder::build).map_err(failed)?;
+        Ok(self.client.get_or_init(|| client).clone())
+    }
+}
+
+fn is_transient(status: StatusCode) -> bool {
+    let is_busy = [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status);
+    is_busy || status.is_server_error()
+}
+
+fn is_unavailable(error: &Error) -> bool {
+    matches!(error, Error::External { .. })
+}
+
+/// An address below the registry's own, which may have a path.
+fn join(url: &Url, parts: &[&str]) -> Url {
+    let mut joined = url.clone();
+    if let Ok(mut path) = joined.path_segments_mut() {
+        path.pop_if_empty().extend(parts);
+    }
+    joined
+}
+
+/// The key of an option that older versions of Flink name otherwise: the one that is given, else the newer one.
+pub(super) fn given_key(options: &OptionReader<'_>, prefix: &str, name: &str) -> String {
+    let key = format!("{prefix}{name}");
+    let older = format!("{prefix}schema-registry.{name}");
+    match options.text(&key).is_none() && options.text(&older).is_some() {
+        true => older,
+        false => key,
+    }
+}
+
+fn read_login(options: &OptionReader<'_>, prefix: &str) -> Result<Login> {
+    let key = |name: &str| format!("{prefix}{name}");
+    let (user_source, token_source) = (
+        key("basic-auth.credentials-source"),
+        key("bearer-auth.credentials-source"),
+    );
+    let user = options.text(&key("basic-auth.user-info"));
+    let token = options.text(&key("bearer-auth.token"));
+    match (options.text(&user_source), options.text(&token_source)) {
+        (None | Some("USER_INFO"), None) if user.is_some() => {
+            let user = user.unwrap_or_default();
+            let (name, password) = user.split_once(':').ok_or_else(|| {
+                Error::Config(format!(
+                    "option '{}': expected 'name:password'",
+                    key("basic-auth.user-info")
+                ))
+            })?;
+            Ok(Login::User {
+                name: name.to_owned(),
+                password: password.to_owned(),
+            })
+        }
+        (None, None | Some("STATIC_TOKEN")) if token.is_some() => {
+            Ok(Login::Token(token.unwrap_or_default().to_owned()))
+        }
+        (None, None) => Ok(Login::Nobody),
+        (Some(source), _) => Err(options.invalid(
+            &user_source,
+            source,
+            "'USER_INFO' with 'basic-auth.user-info'; others are not supported yet",
+        )),
+        (None, Some(source)) => Err(options.invalid(
+            &token_source,
+            source,
+            "'STATIC_TOKEN' with 'bearer-auth.token'; others are not supported yet",
+        )),
+    }
+}
+
+/// Confluent's strategy by the topic's name, which Flink's tables of Kafka have.
+fn subject_of_topic(options: &OptionReader<'_>, prefix: &str) -> Option<String> {
+    let topic = options.text("topic").filter(|topic| !topic.contains(';'))?;
+    let part = if prefix.starts_with("key.") {
+        "key"
+    } else {
+        "value"
+    };
+    Some(format!("{topic}-{part}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use weir_connectors_api::testing::options;
+
+    use super::*;
+
+    #[test]
+    fn subjects_are_named_after_the_topic() {
+        let pairs = [
+            ("topic", "orders"),
+            ("key.f.url", "http://r/base/"),
+            ("f.url", "http://r"),
+            ("f.subject", "mine"),
+            ("old.schema-registry.url", "http://old"),
+            ("old.schema-registry.subject", "old"),
+        ];
+        let values = options(&pairs);
+        let reader = OptionReader::new("kafka", &values);
+        let key = ConfluentClient::read(&reader, "key.f.").unwrap();
+        assert_eq!(key.subject.as_deref(), Some("orders-key"));
+        assert_eq!(
+            ConfluentClient::read(&reader, "f.")
+                .unwrap()
+                .subject
+                .as_deref(),
+            Some("mine")
+        );
+        let old = ConfluentClient::read(&reader, "old.").unwrap();
+        assert_eq!(old.subject.as_deref(), Some("old"));
+        assert_eq!(old.urls[0].as_str(), "http://old/");
+        let joined = join(&key.urls[0], &["subjects", "a/b", "versions"]);
+        assert_eq!(joined.as_str(), "http://r/base/subjects/a%2Fb/versions");
+    }
+
+    #[test]
+    fn secrets_are_not_repeated() {
+        let pairs = [
+            ("f.url", "http://r"),
+            ("f.basic-auth.user-info", "hush-hush"),
+        ];
+        let values = options(&pairs);
+        let error = ConfluentClient::read(&OptionReader::new("kafka", &values), "f.")
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("name:password") && !error.contains("hush"),
+            "{error}"
+        );
+    }
+}

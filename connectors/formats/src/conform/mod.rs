@@ -1,0 +1,230 @@
+//! Converts columns between the types of a Parquet or Avro schema and those of a table.
+//!
+//! Arrow's `cast` alone is not enough: it falls back to matching nested fields by position, and it rounds and truncates without an error.
+
+mod names;
+mod scalar;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::sync::Arc;
+
+use arrow::array::{
+    Array, ArrayRef, AsArray, BooleanArray, ListArray, MapArray, RecordBatch, RecordBatchOptions,
+    StructArray, UnionArray, new_null_array,
+};
+use arrow::buffer::NullBuffer;
+use arrow::compute::{cast, interleave, nullif};
+use arrow::datatypes::{DataType, Field, FieldRef, Fields, SchemaRef};
+use arrow::error::ArrowError;
+use weir_dataflow::types::LogicalType;
+
+pub(super) use self::names::find;
+pub(super) use self::scalar::{per_second, retagged};
+use super::maps::without_duplicate_keys;
+
+/// What the columns are converted for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    ReadParquet,
+    /// Avro's schema resolution lets an integer be rounded to a floating-point number.
+    ReadAvro,
+    /// The target schema is derived from the rows, so fields correspond by position.
+    Write,
+}
+
+/// Why a column cannot be converted. Never holds a value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Misfit {
+    /// Field names, the innermost first.
+    path: Vec<String>,
+    reason: String,
+}
+
+impl Misfit {
+    pub(super) fn new(reason: impl Into<String>) -> Self {
+        Self {
+            path: Vec::new(),
+            reason: reason.into(),
+        }
+    }
+
+    /// For a type, named by `found`, that never converts to the type of `wanted`.
+    pub(super) fn of_types(found: &str, wanted: &Field) -> Self {
+        Self::new(format!(
+            "{found} cannot be converted to {}; change the column's type",
+            type_name(wanted)
+        ))
+    }
+
+    pub(super) fn missing() -> Self {
+        Self::new("the field is missing, and its column is NOT NULL")
+    }
+
+    /// The same error, seen from the row that has the field `name`.
+    pub(super) fn in_field(mut self, name: &str) -> Self {
+        self.path.push(name.to_owned());
+        self
+    }
+}
+
+impl fmt::Display for Misfit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.path.is_empty() {
+            let path: Vec<&str> = self.path.iter().rev().map(String::as_str).collect();
+            write!(f, "field '{}': ", path.join("."))?;
+        }
+        f.write_str(&self.reason)
+    }
+}
+
+impl From<ArrowError> for Misfit {
+    fn from(error: ArrowError) -> Self {
+        Self::new(error.to_string())
+    }
+}
+
+fn type_name(field: &Field) -> String {
+    let logical = LogicalType::from_field(field);
+    logical.map_or_else(|| field.data_type().to_string(), |of| of.to_string())
+}
+
+fn name_of(data_type: &DataType) -> String {
+    type_name(&Field::new("", data_type.clone(), true))
+}
+
+/// The rows with the columns of `wanted`. Columns that they lack are NULL.
+pub fn batch(
+    rows: &RecordBatch,
+    wanted: &SchemaRef,
+    purpose: Purpose,
+) -> Result<RecordBatch, Misfit> {
+    let columns = purpose.members(&StructArray::from(rows.clone()), wanted.fields())?;
+    let options = RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
+    let wanted = Arc::clone(wanted);
+    Ok(RecordBatch::try_new_with_options(
+        wanted, columns, &options,
+    )?)
+}
+
+impl Purpose {
+    fn members(self, rows: &StructArray, wanted: &Fields) -> Result<Vec<ArrayRef>, Misfit> {
+        let names = rows.column_names();
+        let member = |index: usize, field: &FieldRef| {
+            let (found, parent) = match self {
+                Self::Write => (Some(index), None),
+                _ => (find(&names, field.name(), wanted)?, rows.nulls()),
+            };
+            match found.and_then(|index| rows.columns().get(index)) {
+                Some(column) => self.field(column, field, parent),
+                None if field.is_nullable() => Ok(new_null_array(field.data_type(), rows.len())),
+                None => Err(Misfit::missing()),
+            }
+        };
+        let members = wanted.iter().enumerate();
+        members
+            .map(|(index, field)| member(index, field).map_err(|it| it.in_field(field.name())))
+            .collect()
+    }
+
+    /// Converts the values and checks NOT NULL. Where the `parent` row is NULL, `array` holds arbitrary values.
+    fn field(
+        self,
+        array: &ArrayRef,
+        wanted: &Field,
+        parent: Option<&NullBuffer>,
+    ) -> Result<ArrayRef, Misfit> {
+        let has_validity = !matches!(array.data_type(), DataType::Null | DataType::Union(..));
+        let converted = match parent.filter(|_| has_validity) {
+            Some(parent) => {
+                let is_absent = BooleanArray::new(!parent.inner(), None);
+                self.values(&nullif(array, &is_absent)?, wanted)?
+            }
+            None => self.values(array, wanted)?,
+        };
+        let is_checked = self != Self::Write && !wanted.is_nullable();
+        if is_checked && converted.null_count() > parent.map_or(0, NullBuffer::null_count) {
+            return Err(Misfit::new("NULL for a NOT NULL column"));
+        }
+        Ok(converted)
+    }
+
+    fn values(self, array: &ArrayRef, wanted: &Field) -> Result<ArrayRef, Misfit> {
+        let (from, to) = (array.data_type(), wanted.data_type());
+        // Nested values that are read may still have duplicate map keys.
+        if from == to && (self == Self::Write || !to.is_nested()) {
+            return Ok(Arc::clone(array));
+        }
+        if array.logical_null_count() == array.len() {
+            return Ok(new_null_array(to, array.len()));
+        }
+        match (from, to) {
+            (DataType::Dictionary(_, values), _) => self.values(&cast(array, values)?, wanted),
+            (DataType::Union(..), _) => self.union(array.as_union(), wanted),
+            (DataType::Struct(_), DataType::Struct(fields)) => self.row(array.as_struct(), fields),
+            (DataType::List(_), DataType::List(element)) => self.list(array.as_list(), element),
+            (
+                DataType::LargeList(element)
+                | DataType::FixedSizeList(element, _)
+                | DataType::ListView(element)
+                | DataType::LargeListView(element),
+                DataType::List(_),
+            ) => self.values(&cast(array, &DataType::List(Arc::clone(element)))?, wanted),
+            (DataType::Map(..), DataType::Map(entries, _)) => self.map(array.as_map(), entries),
+            _ => scalar::convert(array, to, self).map_err(|failure| failure.explain(from, wanted)),
+        }
+    }
+
+    fn row(self, rows: &StructArray, wanted: &Fields) -> Result<ArrayRef, Misfit> {
+        let names = rows.column_names();
+        let is_missing = |field: &FieldRef| find(&names, field.name(), wanted) == Ok(None);
+        if self == Self::ReadParquet && wanted.iter().all(is_missing) {
+            let declared: Vec<&str> = wanted.iter().map(|field| field.name().as_str()).collect();
+            return Err(Misfit::new(format!(
+                "the file has none of the declared fields ({}); fields are matched by name, and \
+                 it has: {}",
+                declared.join(", "),
+                names.join(", ")
+            )));
+        }
+        let (columns, nulls) = (self.members(rows, wanted)?, rows.nulls().cloned());
+        let rows = StructArray::try_new_with_length(wanted.clone(), columns, nulls, rows.len())?;
+        Ok(Arc::new(rows))
+    }
+
+    fn list(self, lists: &ListArray, element: &FieldRef) -> Result<ArrayRef, Misfit> {
+        let values = self.field(lists.values(), element, None)?;
+        let (offsets, nulls) = (lists.offsets().clone(), lists.nulls().cloned());
+        let lists = ListArray::try_new(Arc::clone(element), offsets, values, nulls)?;
+        Ok(Arc::new(lists))
+    }
+
+    fn map(self, maps: &MapArray, entries: &FieldRef) -> Result<ArrayRef, Misfit> {
+        let DataType::Struct(fields) = entries.data_type() else {
+            return Err(Misfit::new("the map has no keys and values"));
+        };
+        let columns = maps.entries().columns().iter().zip(fields);
+        let columns = columns.map(|(column, field)| self.field(column, field, None));
+        let pairs = StructArray::try_new(fields.clone(), columns.collect::<Result<_, _>>()?, None)?;
+        let (offsets, nulls) = (maps.offsets().clone(), maps.nulls().cloned());
+        let maps = MapArray::try_new(Arc::clone(entries), offsets, pairs, nulls, false)?;
+        Ok(Arc::new(match self {
+            Self::Write => maps,
+            _ => without_duplicate_keys(maps)?,
+        }))
+    }
+
+    /// Converts each branch separately, so that a branch without values may have any type.
+    fn union(self, union: &UnionArray, wanted: &Field) -> Result<ArrayRef, Misfit> {
+        let ids: Vec<i8> = union.fields().iter().map(|(id, _)| id).collect();
+        let branches = ids.iter().map(|id| self.values(union.child(*id), wanted));
+        let branches: Vec<ArrayRef> = branches.collect::<Result<_, _>>()?;
+        let branches: Vec<&dyn Array> = branches.iter().map(AsRef::as_ref).collect();
+        let places = (0..union.len()).map(|row| {
+            let branch = ids.iter().position(|id| *id == union.type_id(row));
+            (branch.unwrap_or(0), union.value_offset(row))
+        });
+        Ok(interleave(&branches, &places.collect::<Vec<_>>())?)
+    }
+}

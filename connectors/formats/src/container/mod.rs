@@ -1,0 +1,116 @@
+//! Files that hold rows in blocks of their own instead of records one after another: Avro's object containers and Parquet.
+//!
+//! A file is read from its first row, or from a row on; it is written as a whole and is none before [`ContainerWriter::finish`].
+
+mod avro;
+mod blocks;
+mod int96;
+mod parquet;
+mod sql_timestamp;
+
+use std::fs::File;
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use weir_dataflow::{Error, Result};
+
+pub use self::avro::AvroFiles;
+pub use self::parquet::ParquetFiles;
+
+/// A format of files.
+#[derive(Debug, Clone)]
+pub enum Container {
+    Avro(AvroFiles),
+    Parquet(ParquetFiles),
+}
+
+/// The rows of a file, up to `BATCH_ROWS` at once, in the schema that was asked for. After an error there are no more.
+pub type Rows = Box<dyn Iterator<Item = std::result::Result<RecordBatch, String>>>;
+
+impl Container {
+    /// Whether the format can hold the columns.
+    ///
+    /// # Errors
+    /// For types that it has none for, with the column's name.
+    pub fn check(&self, schema: &SchemaRef) -> Result<()> {
+        match self {
+            Self::Avro(files) => files.check(schema),
+            Self::Parquet(_) => parquet::check(schema),
+        }
+    }
+
+    /// Reads the columns `read` from row `skip` on. Columns that the file does not have are NULL.
+    ///
+    /// # Errors
+    /// Why the file cannot be read, without its name.
+    pub fn open(
+        &self,
+        file: File,
+        read: &SchemaRef,
+        skip: u64,
+    ) -> std::result::Result<Rows, String> {
+        match self {
+            Self::Avro(files) => files.open(file, read, skip),
+            Self::Parquet(files) => files.open(file, read, skip),
+        }
+    }
+
+    /// Begins a file with rows of `schema`.
+    ///
+    /// # Errors
+    /// As [`Self::check`].
+    pub fn create(&self, file: File, schema: &SchemaRef) -> Result<ContainerWriter> {
+        Ok(match self {
+            Self::Avro(files) => ContainerWriter::Avro(files.create(file, schema)?),
+            Self::Parquet(files) => ContainerWriter::Parquet(files.create(file, schema)?),
+        })
+    }
+}
+
+/// A file that is being written.
+pub enum ContainerWriter {
+    Avro(Box<avro::Writer>),
+    Parquet(Box<parquet::Writer>),
+}
+
+impl ContainerWriter {
+    /// Appends rows.
+    ///
+    /// # Errors
+    /// Of the disk.
+    pub fn write(&mut self, rows: &RecordBatch) -> Result<()> {
+        match self {
+            Self::Avro(writer) => writer.write(rows),
+            Self::Parquet(writer) => writer.write(rows),
+        }
+    }
+
+    /// Bytes of the file so far, those that are still collected for its next block included.
+    pub fn bytes(&self) -> u64 {
+        match self {
+            Self::Avro(writer) => writer.bytes(),
+            Self::Parquet(writer) => writer.bytes(),
+        }
+    }
+
+    /// Writes what makes it a file of its format.
+    ///
+    /// # Errors
+    /// Of the disk.
+    pub fn finish(self) -> Result<()> {
+        match self {
+            Self::Avro(writer) => writer.finish(),
+            Self::Parquet(writer) => writer.finish(),
+        }
+    }
+}
+
+fn failed(format: &str, error: impl std::fmt::Display) -> Error {
+    Error::External {
+        system: "filesystem",
+        message: format!("cannot write a file of format '{format}': {error}"),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,253 @@
+//! Parquet. Timestamps are written as 64-bit numbers with their unit, which all readers of today take; the 96-bit ones of older writers are read.
+
+use std::fs::File;
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef, TimeUnit};
+use chrono::{Local, Utc};
+use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ParquetRecordBatchReaderBuilder};
+use parquet::arrow::{ArrowWriter, ProjectionMask};
+use parquet::basic::{BrotliLevel, Compression, GzipLevel, ZstdLevel};
+use parquet::file::properties::{WriterProperties, WriterVersion};
+use weir_common::limits::BATCH_ROWS;
+use weir_connectors_api::OptionReader;
+use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_dataflow::{Error, Result};
+
+use super::{Rows, failed, int96, sql_timestamp};
+use crate::conform::{self, Purpose};
+
+/// A row group is complete when it is that large: less than Hadoop's 128 MB, because it is collected in memory.
+const BLOCK_BYTES: u64 = 32 << 20;
+/// The name that Flink gives to the schema of its files.
+const FLINK_SCHEMA: &str = "flink_schema";
+
+/// The options `parquet.*`.
+#[derive(Debug, Clone)]
+pub(crate) struct ParquetFiles {
+    properties: Arc<WriterProperties>,
+    block_bytes: usize,
+    batch_rows: usize,
+    is_utc: Option<bool>,
+    /// Of written timestamps, instead of each column's own.
+    unit: Option<TimeUnit>,
+}
+
+impl ParquetFiles {
+    pub fn read(options: &OptionReader<'_>, prefix: &str) -> Result<Self> {
+        let key = |name: &str| format!("{prefix}{name}");
+        let int64 = key("write.int64.timestamp");
+        if options.boolean(&int64)? == Some(false) {
+            return Err(Error::Config(format!(
+                "option '{int64}' = 'false' is not supported: timestamps are always written as \
+                 INT64, which Flink can read, and INT96 is read without the option; remove it"
+            )));
+        }
+        let unit = options.choice(&key("timestamp.time.unit"), &["millis", "micros", "nanos"])?;
+        let block = options.memory(&key("block.size"))?;
+        let batch = options.integer(&key("batch-size"), 1..=i64::from(i32::MAX))?;
+        Ok(Self {
+            properties: Arc::new(properties(options, prefix)?),
+            block_bytes: size(block.unwrap_or(BLOCK_BYTES)),
+            batch_rows: batch.map_or(BATCH_ROWS, |rows| BATCH_ROWS.min(rows as usize)),
+            is_utc: options.boolean(&key("utc-timezone"))?,
+            unit: unit.map(|unit| match unit {
+                "millis" => TimeUnit::Millisecond,
+                "micros" => TimeUnit::Microsecond,
+                _ => TimeUnit::Nanosecond,
+            }),
+        })
+    }
+
+    pub(super) fn open(
+        &self,
+        file: File,
+        read: &SchemaRef,
+        skip: u64,
+    ) -> std::result::Result<Rows, String> {
+        let metadata = ArrowReaderMetadata::load(&file, Default::default());
+        let metadata = metadata.map_err(|error| error.to_string())?;
+        refuse_lzo(&metadata)?;
+        let metadata = int96::in_column_units(&file, metadata, read)?;
+        let schema = metadata.parquet_schema();
+        let mask = ProjectionMask::roots(schema, roots(metadata.schema(), read)?);
+        let is_from_flink = schema.name() == FLINK_SCHEMA;
+        let rows = ParquetRecordBatchReaderBuilder::new_with_metadata(file, metadata)
+            .with_projection(mask)
+            .with_offset(usize::try_from(skip).unwrap_or(usize::MAX))
+            .with_batch_size(self.batch_rows)
+            .build()
+            .map_err(|error| error.to_string())?;
+        let (read, is_utc) = (Arc::clone(read), self.is_utc);
+        Ok(Box::new(rows.map(move |batch| {
+            let batch = batch.and_then(|batch| match is_utc {
+                Some(false) => sql_timestamp::decode(&batch, &Local),
+                // Flink's default is 'false', and the managed service runs in UTC.
+                None if is_from_flink => sql_timestamp::decode(&batch, &Utc),
+                _ => Ok(batch),
+            });
+            let batch = batch.map_err(|error| error.to_string())?;
+            conform::batch(&batch, &read, Purpose::ReadParquet).map_err(|it| it.to_string())
+        })))
+    }
+
+    pub(super) fn create(&self, file: File, schema: &SchemaRef) -> Result<Box<Writer>> {
+        check(schema)?;
+        let schema: SchemaRef = Arc::new(Schema::new(stored(schema.fields(), self.unit)));
+        let properties = self.properties.as_ref().clone();
+        let rows = ArrowWriter::try_new(file, Arc::clone(&schema), Some(properties))
+            .map_err(|error| failed("parquet", error))?;
+        Ok(Box::new(Writer {
+            schema,
+            rows,
+            block_bytes: self.block_bytes,
+            is_local: self.is_utc == Some(false),
+        }))
+    }
+}
+
+fn size(bytes: u64) -> usize {
+    usize::try_from(bytes.max(1)).unwrap_or(usize::MAX)
+}
+
+/// The options that Flink passes on to Hadoop's Parquet writer.
+fn properties(options: &OptionReader<'_>, prefix: &str) -> Result<WriterProperties> {
+    let key = |name: &str| format!("{prefix}{name}");
+    let mut properties = WriterProperties::builder()
+        .set_compression(compression(options, &key("compression"))?)
+        .set_dictionary_enabled(options.boolean(&key("enable.dictionary"))?.unwrap_or(true));
+    if let Some(bytes) = options.memory(&key("page.size"))? {
+        properties = properties.set_data_page_size_limit(size(bytes));
+    }
+    if let Some(bytes) = options.memory(&key("dictionary.page.size"))? {
+        properties = properties.set_dictionary_page_size_limit(size(bytes));
+    }
+    let versions = &["v1", "v2", "PARQUET_1_0", "PARQUET_2_0"];
+    if let Some("v2" | "PARQUET_2_0") = options.choice(&key("writer.version"), versions)? {
+        properties = properties.set_writer_version(WriterVersion::PARQUET_2_0);
+    }
+    // Padding aligns row groups with HDFS blocks, and rows always match the schema.
+    options.memory(&key("writer.max-padding"))?;
+    options.boolean(&key("validation"))?;
+    Ok(properties.build())
+}
+
+fn compression(options: &OptionReader<'_>, key: &str) -> Result<Compression> {
+    const CODECS: &[&str] = &[
+        "SNAPPY",
+        "UNCOMPRESSED",
+        "GZIP",
+        "ZSTD",
+        "LZ4_RAW",
+        "LZ4",
+        "BROTLI",
+        "LZO",
+    ];
+    Ok(match options.choice(key, CODECS)? {
+        None | Some("SNAPPY") => Compression::SNAPPY,
+        Some("UNCOMPRESSED") => Compression::UNCOMPRESSED,
+        Some("GZIP") => Compression::GZIP(GzipLevel::default()),
+        Some("ZSTD") => Compression::ZSTD(ZstdLevel::default()),
+        Some("LZ4_RAW") => Compression::LZ4_RAW,
+        Some("LZ4") => Compression::LZ4,
+        Some("BROTLI") => Compression::BROTLI(BrotliLevel::default()),
+        Some(other) => {
+            return Err(Error::Config(format!(
+                "option '{key}' = '{other}' is not supported yet; supported values: {}",
+                weir_connectors_api::options::quoted(
+                    CODECS.iter().copied().filter(|codec| *codec != other)
+                )
+            )));
+        }
+    })
+}
+
+fn refuse_lzo(metadata: &ArrowReaderMetadata) -> std::result::Result<(), String> {
+    let groups = metadata.metadata().row_groups().iter();
+    let mut chunks = groups.flat_map(|group| group.columns());
+    match chunks.any(|chunk| chunk.compression() == Compression::LZO) {
+        true => {
+            Err("LZO compression is not supported; write the file with another codec".to_owned())
+        }
+        false => Ok(()),
+    }
+}
+
+/// The indexes of the file's columns that are read.
+fn roots(file: &Schema, read: &Schema) -> std::result::Result<Vec<usize>, String> {
+    let names: Vec<&str> = file.fields().iter().map(|it| it.name().as_str()).collect();
+    let found = read.fields().iter().filter_map(|column| {
+        let found = conform::find(&names, column.name(), read.fields());
+        let found = found.map_err(|misfit| misfit.in_field(column.name()).to_string());
+        found.transpose()
+    });
+    found.collect()
+}
+
+/// Whether Parquet can hold the columns.
+pub(super) fn check(schema: &SchemaRef) -> Result<()> {
+    for field in schema.fields() {
+        let found = LogicalField::from_field(field);
+        if let Some(
+            LogicalType::IntervalYearMonth | LogicalType::IntervalDayTime | LogicalType::Null,
+        ) = found.as_ref().map(|found| &found.logical_type)
+        {
+            return Err(Error::Config(format!(
+                "format 'parquet' does not support column '{}' of type {}",
+                field.name(),
+                found.map_or_else(String::new, |found| found.to_string())
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The fields as they are written: without Weir's metadata, and with timestamps in `unit`.
+fn stored(fields: &Fields, unit: Option<TimeUnit>) -> Fields {
+    fields.iter().map(|it| stored_field(it, unit)).collect()
+}
+
+fn stored_field(field: &FieldRef, unit: Option<TimeUnit>) -> FieldRef {
+    let inner = match field.data_type() {
+        DataType::List(element) => DataType::List(stored_field(element, unit)),
+        DataType::Map(entries, sorted) => DataType::Map(stored_field(entries, unit), *sorted),
+        DataType::Struct(fields) => DataType::Struct(stored(fields, unit)),
+        DataType::Timestamp(own, zone) => DataType::Timestamp(unit.unwrap_or(*own), zone.clone()),
+        other => other.clone(),
+    };
+    Arc::new(Field::new(field.name(), inner, field.is_nullable()))
+}
+
+pub(crate) struct Writer {
+    schema: SchemaRef,
+    rows: ArrowWriter<File>,
+    block_bytes: usize,
+    is_local: bool,
+}
+
+impl Writer {
+    pub(super) fn write(&mut self, rows: &RecordBatch) -> Result<()> {
+        let unfit =
+            |reason: String| Error::Data(format!("cannot write a row in Parquet: {reason}"));
+        let mut rows = conform::batch(rows, &self.schema, Purpose::Write)
+            .map_err(|misfit| unfit(misfit.to_string()))?;
+        if self.is_local {
+            rows = sql_timestamp::encode(&rows, &Local).map_err(|it| unfit(it.to_string()))?;
+        }
+        let mut written = self.rows.write(&rows);
+        if written.is_ok() && self.rows.in_progress_size() >= self.block_bytes {
+            written = self.rows.flush();
+        }
+        written.map_err(|error| failed("parquet", error))
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        (self.rows.bytes_written() + self.rows.in_progress_size()) as u64
+    }
+
+    pub(super) fn finish(self) -> Result<()> {
+        let closed = self.rows.close();
+        closed.map(|_| ()).map_err(|error| failed("parquet", error))
+    }
+}

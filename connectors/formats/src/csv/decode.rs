@@ -1,0 +1,268 @@
+//! CSV to columns.
+
+use arrow::datatypes::{FieldRef, SchemaRef, TimeUnit};
+use weir_dataflow::{Error, Result};
+
+use super::options::{CsvOptions, check_type};
+use super::split::{Fields, is_line_end, next_line};
+use crate::charset::{unicode_text, utf8_text};
+use crate::column::{Column, Values};
+use crate::json::Origins;
+use crate::parse::{TimestampStandard, java_trim, out_of_range};
+use crate::scalar::{self, OtherTimestamp, Scalar, ScalarRules};
+use crate::{DecodeError, Decoded, Decoder};
+
+const RULES: ScalarRules = ScalarRules {
+    timestamps: TimestampStandard::Sql,
+    lenient_dates: true,
+};
+
+/// Why a line cannot be read.
+enum Fault {
+    Malformed(String),
+    /// The line is valid but a column cannot hold its value, so `ignore-parse-errors` does not apply.
+    OutOfRange(String),
+}
+
+/// Reads lines of one table. Fields are matched by position.
+pub(crate) struct CsvDecoder {
+    schema: SchemaRef,
+    columns: Vec<Column>,
+    /// Position in the line of each of `columns`.
+    positions: Vec<usize>,
+    /// Fields of a line.
+    width: usize,
+    /// Whether an empty line is a row: the table has one column, and that column can take an empty field.
+    has_empty_rows: bool,
+    options: CsvOptions,
+    fields: Fields,
+    rows: usize,
+}
+
+impl CsvDecoder {
+    pub(crate) fn new(read: SchemaRef, table: &SchemaRef, options: CsvOptions) -> Result<Self> {
+        for field in table.fields() {
+            check_type(field)?;
+        }
+        let positions = read.fields().iter().map(|field| {
+            table.index_of(field.name()).map_err(|_| {
+                Error::Internal(format!("column '{}' is not in the table", field.name()))
+            })
+        });
+        let takes_empty = |field: &FieldRef| {
+            let of = field.data_type();
+            of.is_string()
+                || of.is_binary()
+                || of.is_nested()
+                || options.null_literal.as_deref() == Some("")
+        };
+        Ok(Self {
+            has_empty_rows: !options.allow_comments
+                && matches!(&table.fields()[..], [only] if takes_empty(only)),
+            positions: positions.collect::<Result<_>>()?,
+            columns: read
+                .fields()
+                .iter()
+                .map(Column::new)
+                .collect::<Result<_>>()?,
+            width: table.fields().len(),
+            schema: read,
+            options,
+            fields: Fields::default(),
+            rows: 0,
+        })
+    }
+
+    /// Appends a row for each line of a record, and returns the number of malformed lines that it skipped.
+    fn read_record(
+        &mut self,
+        record: &[u8],
+        buffer: &mut String,
+    ) -> std::result::Result<u64, String> {
+        // With NUL as the delimiter, short fields look like UTF-16.
+        let text = match self.options.delimiter == "\0" {
+            true => utf8_text(record),
+            false => unicode_text(record, buffer),
+        };
+        let mut rest = match text {
+            Err(_) if self.options.ignore_parse_errors => return Ok(1),
+            text => text?,
+        };
+        let mut skipped = 0;
+        loop {
+            let before = self.rows;
+            match self.read_line(&mut rest) {
+                Ok(()) => {}
+                Err(Fault::Malformed(_)) if self.options.ignore_parse_errors => {
+                    self.truncate(before);
+                    skipped += 1;
+                }
+                Err(Fault::Malformed(reason) | Fault::OutOfRange(reason)) => return Err(reason),
+            }
+            if rest.is_empty() {
+                return Ok(skipped);
+            }
+        }
+    }
+
+    /// Takes the first line of `rest` and appends its row, unless it is a comment or a blank line.
+    fn read_line(&mut self, rest: &mut &str) -> std::result::Result<(), Fault> {
+        let mut text = std::mem::take(rest);
+        let has_comments = self.options.allow_comments;
+        if has_comments && self.options.delimiter != " " {
+            // Jackson drops the indentation of every line when it looks for a comment.
+            text = text.trim_start_matches(' ');
+        }
+        let is_padding = |it| matches!(it, ' ' | '\t') && !self.options.delimiter.starts_with(it);
+        let is_blank = match self.width {
+            1 => is_line_end(text) && !self.has_empty_rows,
+            _ => is_line_end(text.trim_start_matches(is_padding)),
+        };
+        if is_blank || (has_comments && text.starts_with('#')) {
+            *rest = next_line(text);
+            return Ok(());
+        }
+        *rest = self.fields.split(text, &self.options).map_err(|reason| {
+            Fault::Malformed(format!("{reason}; {}", self.options.quote_hint(text)))
+        })?;
+        let text = &text[..text.len() - rest.len()];
+        let expected = self.width;
+        let found = match self.fields.get(expected) {
+            // A delimiter may stand behind the last field, too.
+            Some(rest) if self.fields.len() == expected + 1 && java_trim(rest).is_empty() => {
+                expected
+            }
+            _ => self.fields.len(),
+        };
+        if found > expected || (found < expected && !self.options.ignore_parse_errors) {
+            let hint = self.options.field_count_hint(text, expected);
+            return Err(Fault::Malformed(format!(
+                "{expected} fields expected, found {found}; {hint}"
+            )));
+        }
+        for (column, position) in self.columns.iter_mut().zip(&self.positions) {
+            append(column, self.fields.get(*position), &self.options)?;
+        }
+        self.rows += 1;
+        Ok(())
+    }
+
+    fn truncate(&mut self, rows: usize) {
+        self.columns
+            .iter_mut()
+            .for_each(|column| column.truncate(rows));
+        self.rows = rows;
+    }
+}
+
+/// One value; with `ignore-parse-errors` a bad one is NULL.
+fn append(
+    column: &mut Column,
+    text: Option<&str>,
+    options: &CsvOptions,
+) -> std::result::Result<(), Fault> {
+    let before = column.len();
+    let is_null = |text: &&str| {
+        options.null_literal.as_deref() == Some(*text)
+            || (text.is_empty() && matches!(column.values, Values::Row(_)))
+    };
+    let Some(text) = text.filter(|text| !is_null(text)) else {
+        if column.is_nullable() {
+            column.append_null();
+            return Ok(());
+        }
+        return Err(Fault::Malformed(format!(
+            "field '{}': NULL for a NOT NULL column",
+            column.name()
+        )));
+    };
+    let appended = match &mut column.values {
+        Values::List(offsets, element) => {
+            let appended =
+                elements(text, options).try_for_each(|text| append(element, Some(text), options));
+            offsets.push(element.len() as i32);
+            column.set_valid();
+            appended
+        }
+        Values::Row(fields) => {
+            let mut elements = elements(text, options);
+            let appended = fields
+                .iter_mut()
+                .try_for_each(|field| append(field, elements.next(), options));
+            column.set_valid();
+            appended
+        }
+        _ => scalar::append(column, Scalar::Text(text), RULES)
+            .map_err(|_| mismatch(column, text, options)),
+    };
+    if matches!(appended, Err(Fault::Malformed(_)))
+        && options.ignore_parse_errors
+        && column.is_nullable()
+    {
+        column.truncate(before);
+        column.append_null();
+        return Ok(());
+    }
+    appended
+}
+
+#[cold]
+fn mismatch(column: &Column, text: &str, options: &CsvOptions) -> Fault {
+    let (name, of) = (column.name(), column.type_name());
+    let hint = match OtherTimestamp::of(column, text, RULES) {
+        Some(OtherTimestamp::OutOfRange) => {
+            let reason = out_of_range(&of, TimeUnit::Nanosecond);
+            return Fault::OutOfRange(format!("field '{name}': {reason}"));
+        }
+        Some(OtherTimestamp::Form(TimestampStandard::Sql, has_zone)) => {
+            scalar::zone_hint(column, has_zone).map(str::to_owned)
+        }
+        Some(OtherTimestamp::Form(TimestampStandard::Iso8601, _)) => Some(
+            "for ISO-8601, declare the column as STRING and convert it with TO_TIMESTAMP"
+                .to_owned(),
+        ),
+        None => None,
+    };
+    let hint = hint.unwrap_or_else(|| options.value_hint(text));
+    Fault::Malformed(format!("field '{name}': not a valid {of}; {hint}"))
+}
+
+fn elements<'a>(text: &'a str, options: &'a CsvOptions) -> impl Iterator<Item = &'a str> {
+    let delimiter = options.array_delimiter.as_str();
+    let limit = match (text.is_empty(), delimiter.is_empty()) {
+        (true, _) => 0,
+        (false, true) => 1,
+        (false, false) => usize::MAX,
+    };
+    text.splitn(limit, delimiter)
+}
+
+impl Decoder for CsvDecoder {
+    fn decode(&mut self, records: &[&[u8]]) -> std::result::Result<Decoded, DecodeError> {
+        let mut origins = Origins::default();
+        let mut skipped = 0;
+        let mut transcoded = String::new();
+        self.rows = 0;
+        for (index, record) in records.iter().enumerate() {
+            let before = self.rows;
+            skipped += self
+                .read_record(record, &mut transcoded)
+                .map_err(|reason| {
+                    self.truncate(0);
+                    let record = index;
+                    DecodeError { record, reason }
+                })?;
+            origins.add(index, before, self.rows);
+        }
+        let arrays = self.columns.iter_mut().map(Column::finish);
+        let arrays = arrays.collect::<Result<_>>().map_err(|error| DecodeError {
+            record: 0,
+            reason: error.to_string(),
+        })?;
+        Ok(Decoded {
+            record_of_row: origins.into_inner(),
+            skipped,
+            ..crate::decoded(&self.schema, arrays, self.rows)?
+        })
+    }
+}

@@ -1,0 +1,359 @@
+//! Texts to values, as Java reads them: the numbers, dates and times that Flink's text formats accept. All functions give `None` for what is not one.
+
+use arrow::datatypes::TimeUnit;
+use weir_common::calendar;
+
+/// How a TIMESTAMP is written in a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum TimestampStandard {
+    /// `2026-03-31 18:40:01.3`
+    #[default]
+    Sql,
+    /// `2026-03-31T18:40:01.3`
+    Iso8601,
+}
+
+/// `String.trim()`: blanks and control characters at both ends.
+pub(crate) fn java_trim(text: &str) -> &str {
+    text.trim_matches(|character| character <= ' ')
+}
+
+/// `Double.parseDouble` or `Float.parseFloat` of a trimmed text, without hexadecimal ones.
+pub(crate) fn java_float<T: std::str::FromStr>(text: &str) -> Option<T> {
+    let text = java_trim(text);
+    if matches!(text.trim_start_matches(['+', '-']), "NaN" | "Infinity") {
+        return text
+            .strip_prefix('-')
+            .filter(|it| *it == "NaN")
+            .unwrap_or(text)
+            .parse()
+            .ok();
+    }
+    let number = text.strip_suffix(['d', 'D', 'f', 'F']).unwrap_or(text);
+    let is_number = number
+        .bytes()
+        .all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-'));
+    if is_number { number.parse().ok() } else { None }
+}
+
+/// A BigDecimal's text, rounded half up to `scale`. `Some(None)`: a number that DECIMAL(precision, scale) can't hold, which is NULL in Flink.
+pub fn decimal(text: &str, precision: u8, scale: i8) -> Option<Option<i128>> {
+    rounded_decimal(text, precision, scale).map(|(value, _)| value)
+}
+
+/// A BigDecimal's text, if DECIMAL(precision, scale) holds it without rounding.
+pub(crate) fn exact_decimal(text: &str, precision: u8, scale: i8) -> Option<i128> {
+    let (value, is_exact) = rounded_decimal(text, precision, scale)?;
+    value.filter(|_| is_exact)
+}
+
+/// The result of [`decimal`], and whether only zeros were rounded away.
+fn rounded_decimal(text: &str, precision: u8, scale: i8) -> Option<(Option<i128>, bool)> {
+    let (mantissa, exponent) = match text.find(['e', 'E']) {
+        Some(at) => (&text[..at], text[at + 1..].parse::<i32>().ok()?),
+        None => (text, 0),
+    };
+    let (negative, unsigned) = match mantissa.as_bytes().first()? {
+        b'-' => (true, &mantissa[1..]),
+        b'+' => (false, &mantissa[1..]),
+        _ => (false, mantissa),
+    };
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    let is_digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
+    if whole.len() + fraction.len() == 0 || !is_digits(whole) || !is_digits(fraction) {
+        return None;
+    }
+    let digits = whole.bytes().chain(fraction.bytes());
+    let zeros = digits.clone().take_while(|digit| *digit == b'0').count();
+    let length = whole.len() + fraction.len() - zeros;
+    let mut significant = digits.skip(zeros).map(|digit| digit - b'0');
+    // The value is `significant` * 10^(exponent - fraction.len()); wanted is a multiple of 10^-scale.
+    let shift = i64::from(exponent) - fraction.len() as i64 + i64::from(scale);
+    let kept = length as i64 + shift;
+    if length == 0 || kept < 0 {
+        return Some((Some(0), length == 0));
+    }
+    if kept > i64::from(precision) {
+        return Some((None, false));
+    }
+    let mut value: i128 = 0;
+    for _ in 0..kept {
+        value = value * 10 + i128::from(significant.next().unwrap_or(0));
+    }
+    let next = significant.next().unwrap_or(0);
+    value += i128::from(next >= 5);
+    let limit = 10i128.checked_pow(u32::from(precision));
+    let fits = value < limit.unwrap_or(i128::MAX);
+    let is_exact = next == 0 && significant.all(|digit| digit == 0);
+    let value = if negative { -value } else { value };
+    Some((fits.then_some(value), is_exact))
+}
+
+fn two_digits(bytes: &[u8], at: usize) -> Option<u32> {
+    let (tens, ones) = (
+        bytes.get(at)?.wrapping_sub(b'0'),
+        bytes.get(at + 1)?.wrapping_sub(b'0'),
+    );
+    (tens < 10 && ones < 10).then(|| u32::from(tens) * 10 + u32::from(ones))
+}
+
+fn number(bytes: &[u8]) -> Option<i64> {
+    if bytes.is_empty() || bytes.len() > 9 {
+        return None;
+    }
+    bytes.iter().try_fold(0i64, |value, byte| {
+        byte.is_ascii_digit()
+            .then(|| value * 10 + i64::from(byte - b'0'))
+    })
+}
+
+/// ISO_LOCAL_DATE at the beginning of `bytes`: days, and how many bytes it took. `clamp`: a day up to 31 that the month doesn't have is its last,
+/// as Java's SMART resolving has it.
+fn date_prefix(bytes: &[u8], clamp: bool) -> Option<(i64, usize)> {
+    let signed = matches!(bytes.first(), Some(b'+' | b'-'));
+    let start = usize::from(signed);
+    let digits = bytes[start..]
+        .iter()
+        .take_while(|byte| byte.is_ascii_digit())
+        .count();
+    let length_is_right = if bytes.first() == Some(&b'+') {
+        digits > 4
+    } else {
+        digits == 4 || (signed && digits > 4)
+    };
+    if !length_is_right {
+        return None;
+    }
+    let end = start + digits;
+    let mut year = number(&bytes[start..end])?;
+    if bytes.first() == Some(&b'-') {
+        year = -year;
+    }
+    let month = two_digits(bytes, end + 1)?;
+    let day = two_digits(bytes, end + 4)?;
+    let dashes = bytes.get(end) == Some(&b'-') && bytes.get(end + 3) == Some(&b'-');
+    if !dashes || !(1..=12).contains(&month) || !(1..=31).contains(&day) {
+        return None;
+    }
+    let last = calendar::days_in_month(year, month);
+    if day > last && !clamp {
+        return None;
+    }
+    Some((calendar::days(year, month, day.min(last)), end + 6))
+}
+
+/// `HH:mm:ss[.f{0,9}]` up to the end: seconds of the day and nanoseconds. `short`: the seconds may be missing, as in ISO_LOCAL_TIME.
+fn time_of_day(bytes: &[u8], short: bool) -> Option<(u32, u32)> {
+    let hour = two_digits(bytes, 0).filter(|hour| *hour < 24)?;
+    let minute = two_digits(bytes, 3).filter(|minute| *minute < 60)?;
+    if bytes.get(2) != Some(&b':') {
+        return None;
+    }
+    let minutes = (hour * 60 + minute) * 60;
+    if bytes.len() == 5 {
+        return short.then_some((minutes, 0));
+    }
+    let second = two_digits(bytes, 6).filter(|second| *second < 60)?;
+    if bytes.get(5) != Some(&b':') {
+        return None;
+    }
+    let nanos = match bytes.get(8..)? {
+        [] => 0,
+        [b'.', fraction @ ..] if fraction.len() <= 9 => {
+            let value = if fraction.is_empty() {
+                0
+            } else {
+                number(fraction)?
+            };
+            (value * 10i64.pow(9 - fraction.len() as u32)) as u32
+        }
+        _ => return None,
+    };
+    Some((minutes + second, nanos))
+}
+
+/// `24:00:00`, which Java's SMART resolving takes for the start of the next day.
+fn is_end_of_day(bytes: &[u8], short: bool) -> bool {
+    let behind = bytes.strip_prefix(b"24");
+    behind.is_some_and(|behind| {
+        time_of_day(&[b"00".as_slice(), behind].concat(), short) == Some((0, 0))
+    })
+}
+
+/// ISO_LOCAL_DATE: days since 1970.
+pub fn date(text: &str) -> Option<i32> {
+    let (days, length) = date_prefix(text.as_bytes(), false)?;
+    i32::try_from(days).ok().filter(|_| length == text.len())
+}
+
+/// java.sql.Date.valueOf: month and day may have one digit, and the 30th of February is in March.
+pub(crate) fn lenient_date(text: &str) -> Option<i32> {
+    let mut parts = text.splitn(3, '-');
+    let (year, month, day) = (parts.next()?, parts.next()?, parts.next()?);
+    if year.len() != 4 || month.len() > 2 || day.len() > 2 {
+        return None;
+    }
+    let year = number(year.as_bytes())?;
+    let month = number(month.as_bytes()).filter(|month| (1..=12).contains(month))?;
+    let day = number(day.as_bytes()).filter(|day| (1..=31).contains(day))?;
+    i32::try_from(calendar::days(year, month as u32, day as u32)).ok()
+}
+
+/// Milliseconds of the day; what is finer is cut off.
+pub fn time_ms(text: &str, short: bool) -> Option<i32> {
+    let (seconds, nanos) = time_of_day(text.as_bytes(), short)?;
+    Some((seconds * 1000 + nanos / 1_000_000) as i32)
+}
+
+/// A TIMESTAMP, or a TIMESTAMP_LTZ (`zoned`), which ends in `Z`, in `unit` since 1970; what is finer is cut off.
+pub fn timestamp(
+    text: &str,
+    standard: TimestampStandard,
+    zoned: bool,
+    unit: TimeUnit,
+) -> Option<i64> {
+    let bytes = text.as_bytes();
+    let iso = standard == TimestampStandard::Iso8601;
+    let bytes = match (zoned, bytes.split_last()) {
+        (true, Some((b'Z', rest))) => rest,
+        (true, Some((b'z', rest))) if iso => rest,
+        (true, _) => return None,
+        (false, _) => bytes,
+    };
+    let smart = !iso || zoned;
+    let (days, length) = date_prefix(bytes, smart)?;
+    match bytes.get(length)? {
+        b' ' if !iso => {}
+        b'T' | b't' if iso => {}
+        _ => return None,
+    }
+    let time = &bytes[length + 1..];
+    let (seconds, nanos) = match time_of_day(time, iso) {
+        None if smart && is_end_of_day(time, iso) => (86_400, 0),
+        read => read?,
+    };
+    let seconds = days * 86_400 + i64::from(seconds);
+    let nanos = i64::from(nanos);
+    match unit {
+        TimeUnit::Second => Some(seconds),
+        TimeUnit::Millisecond => seconds.checked_mul(1000)?.checked_add(nanos / 1_000_000),
+        TimeUnit::Microsecond => seconds.checked_mul(1_000_000)?.checked_add(nanos / 1000),
+        TimeUnit::Nanosecond => seconds.checked_mul(1_000_000_000)?.checked_add(nanos),
+    }
+}
+
+/// The error for a valid timestamp that the type `name`, which is stored in `unit`, cannot hold.
+pub fn out_of_range(name: &str, unit: TimeUnit) -> String {
+    match unit {
+        TimeUnit::Nanosecond => format!(
+            "the timestamp is outside the range of {name}, 1677-09-21 to 2262-04-11; use a \
+             precision of 6 or less"
+        ),
+        _ => format!("the timestamp is outside the range of {name}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timestamps_follow_the_standard() {
+        use TimestampStandard::{Iso8601, Sql};
+        let ms = |text, standard, zoned| timestamp(text, standard, zoned, TimeUnit::Millisecond);
+        let cases = [
+            ("1970-01-01 00:00:01.5", Sql, false, Some(1500)),
+            ("1970-01-01 00:00:01", Sql, false, Some(1000)),
+            ("1969-12-31 23:59:59.999999", Sql, false, Some(-1)),
+            ("2021-02-30 00:00:00", Sql, false, Some(1_614_470_400_000)),
+            ("2021-02-30T00:00:00", Iso8601, false, None),
+            ("1970-01-01T00:00:01.123456789", Iso8601, false, Some(1123)),
+            ("1970-01-01T00:01", Iso8601, false, Some(60_000)),
+            ("1970-01-01 00:01", Sql, false, None),
+            ("1970-01-01T00:00:00", Sql, false, None),
+            ("1970-01-01 00:00:00", Iso8601, false, None),
+            ("1970-01-01 00:00:02Z", Sql, true, Some(2000)),
+            ("1970-01-01T00:00:02Z", Iso8601, true, Some(2000)),
+            ("1970-01-01 00:00:02", Sql, true, None),
+            ("1970-01-01 24:00:00", Sql, false, Some(86_400_000)),
+            ("1970-01-01 24:00:01", Sql, false, None),
+            ("1970-01-01T24:00:00", Iso8601, false, None),
+            ("1970-13-01 00:00:00", Sql, false, None),
+            ("1970-01-01 00:00:00.1234567890", Sql, false, None),
+            ("", Sql, false, None),
+        ];
+        for (text, standard, zoned, expected) in cases {
+            assert_eq!(ms(text, standard, zoned), expected, "{text}");
+        }
+        let far = timestamp("9999-12-31 00:00:00", Sql, false, TimeUnit::Nanosecond);
+        assert_eq!(far, None);
+    }
+
+    #[test]
+    fn dates_and_times() {
+        assert_eq!(date("2000-02-29"), Some(11_016));
+        assert_eq!(date("1969-12-31"), Some(-1));
+        assert_eq!(date("-0001-01-01"), Some(-719_893));
+        for bad in [
+            "2001-02-29",
+            "2000-2-29",
+            "2000-02-29 ",
+            "00-02-29",
+            "+2000-01-01",
+        ] {
+            assert_eq!(date(bad), None, "{bad}");
+        }
+        assert_eq!(lenient_date("2000-2-9"), date("2000-02-09"));
+        assert_eq!(lenient_date("2001-02-30"), date("2001-03-02"));
+        assert_eq!(lenient_date("2001-13-01"), None);
+        assert_eq!(time_ms("23:59:59.9999", false), Some(86_399_999));
+        assert_eq!(time_ms("23:59", true), Some(86_340_000));
+        assert_eq!(time_ms("23:59", false), None);
+        assert_eq!(time_ms("9:00:00", false), None);
+    }
+
+    #[test]
+    fn decimals_round_half_up_and_overflow_to_null() {
+        let cases = [
+            ("12.345", 5, 2, Some(Some(1235))),
+            ("-12.345", 5, 2, Some(Some(-1235))),
+            ("12.3449", 5, 2, Some(Some(1234))),
+            ("1E+2", 5, 2, Some(Some(10_000))),
+            ("1e-9", 5, 2, Some(Some(0))),
+            ("0.005", 5, 2, Some(Some(1))),
+            ("999.995", 5, 2, Some(None)),
+            ("1000", 5, 2, Some(None)),
+            ("000001.5", 2, 1, Some(Some(15))),
+            ("0e999999999", 5, 2, Some(Some(0))),
+            (
+                "99999999999999999999999999999999999999",
+                38,
+                0,
+                Some(Some(10i128.pow(38) - 1)),
+            ),
+            (".5", 2, 1, Some(Some(5))),
+            ("", 5, 2, None),
+            ("-", 5, 2, None),
+            ("1,5", 5, 2, None),
+            ("1.2.3", 5, 2, None),
+        ];
+        for (text, precision, scale, expected) in cases {
+            assert_eq!(decimal(text, precision, scale), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn doubles_are_javas() {
+        assert_eq!(java_float::<f64>(" 1.5f "), Some(1.5));
+        assert_eq!(java_float::<f64>("-Infinity"), Some(f64::NEG_INFINITY));
+        assert!(java_float::<f64>("NaN").is_some_and(f64::is_nan));
+        assert_eq!(java_float::<f64>("nan"), None);
+        assert_eq!(java_float::<f64>("inf"), None);
+        assert_eq!(java_float::<f64>(""), None);
+        // Rounding to a double first would give the next float.
+        assert_eq!(
+            java_float("1.00000017881393432617187499"),
+            Some(1.000_000_1_f32)
+        );
+    }
+}

@@ -1,0 +1,139 @@
+//! Avro records that name their schema by an ID in a registry: the common part of `avro-confluent` and `avro-glue`.
+//!
+//! Decoders and encoders run on the slot thread and never call the registry. Connectors call [`Registry`] where they do I/O, before a record
+//! is decoded or the first row is encoded, and the decoders and encoders use what it has cached.
+
+mod decode;
+mod encode;
+mod registration;
+mod schema;
+mod wire;
+
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
+
+pub(super) use decode::RegistryDecoder;
+pub(super) use encode::RegistryEncoder;
+use parking_lot::Mutex;
+pub use registration::Registration;
+pub(super) use schema::WriterSchema;
+use tokio::runtime::Handle;
+use weir_dataflow::{Error, Result};
+pub(super) use wire::Wire;
+
+use super::confluent::ConfluentClient;
+use super::glue::GlueClient;
+
+/// The name of the external system in errors.
+pub(super) const SYSTEM: &str = "schema registry";
+
+/// Confluent's 32-bit schema ID, or the UUID of a Glue schema version.
+pub(super) type SchemaId = u128;
+
+#[derive(Debug)]
+pub(super) enum Service {
+    Confluent(Box<ConfluentClient>),
+    Glue(Box<GlueClient>),
+}
+
+/// A schema that the registry has accepted for writing.
+#[derive(Debug)]
+pub(super) struct Registered {
+    pub(super) id: SchemaId,
+    pub(super) schema: String,
+}
+
+/// The registry of one format of one table, with its cache.
+#[derive(Debug)]
+pub struct Registry {
+    service: Service,
+    /// Never evicted: an ID always denotes the same schema, and records that need it may still be queued.
+    schemas: Mutex<HashMap<SchemaId, Arc<WriterSchema>>>,
+    /// Equivalent forms of the sink's schema, in order of preference.
+    candidates: OnceLock<Vec<String>>,
+    registered: OnceLock<Registered>,
+}
+
+impl Registry {
+    pub(super) fn new(service: Service) -> Arc<Self> {
+        Arc::new(Self {
+            service,
+            schemas: Mutex::default(),
+            candidates: OnceLock::new(),
+            registered: OnceLock::new(),
+        })
+    }
+
+    fn wire(&self) -> Wire {
+        match &self.service {
+            Service::Confluent(_) => Wire::Confluent,
+            Service::Glue(client) => client.wire(),
+        }
+    }
+
+    /// The ID of a record's schema if it is not cached. An invalid header is left to the decoder.
+    fn missing_schema(&self, record: &[u8]) -> Option<SchemaId> {
+        let id = self.wire().parse(record).ok()?.id;
+        (!self.schemas.lock().contains_key(&id)).then_some(id)
+    }
+
+    async fn fetch(&self, id: SchemaId) -> Result<()> {
+        let (text, references) = match &self.service {
+            Service::Confluent(client) => client.schema(id).await?,
+            Service::Glue(client) => (client.schema(id).await?, Vec::new()),
+        };
+        let schema = WriterSchema::parse(&text, &references).map_err(|reason| {
+            let id = self.wire().display(id);
+            Error::Data(format!("{SYSTEM}: schema {id} is invalid: {reason}"))
+        })?;
+        self.schemas.lock().insert(id, Arc::new(schema));
+        Ok(())
+    }
+
+    /// Caches the schema of a record, so that the record can be decoded.
+    ///
+    /// # Errors
+    /// If the registry stays unavailable or does not know the schema.
+    pub async fn prefetch(&self, record: &[u8]) -> Result<()> {
+        match self.missing_schema(record) {
+            Some(id) => Box::pin(self.fetch(id)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Blocks until the schema of a record is cached. Must not be called on a slot thread.
+    ///
+    /// # Errors
+    /// If the registry stays unavailable or does not know the schema.
+    pub fn look_up(&self, runtime: &Handle, record: &[u8]) -> Result<()> {
+        match self.missing_schema(record) {
+            Some(id) => runtime.block_on(Box::pin(self.fetch(id))),
+            None => Ok(()),
+        }
+    }
+
+    async fn register_schema(&self) -> Result<()> {
+        let Some(candidates) = self.candidates.get().filter(|_| !self.is_registered()) else {
+            return Ok(());
+        };
+        let registered = match &self.service {
+            Service::Confluent(client) => client.register(candidates).await?,
+            Service::Glue(client) => client.register(candidates).await?,
+        };
+        self.registered.get_or_init(|| registered);
+        Ok(())
+    }
+
+    /// Blocks until the encoder's schema has an ID. Must not be called on a slot thread.
+    ///
+    /// # Errors
+    /// If the registry stays unavailable or rejects the schema.
+    pub fn register(&self, runtime: &Handle) -> Result<()> {
+        runtime.block_on(Box::pin(self.register_schema()))
+    }
+
+    /// Whether rows can be encoded.
+    pub fn is_registered(&self) -> bool {
+        self.candidates.get().is_none() || self.registered.get().is_some()
+    }
+}

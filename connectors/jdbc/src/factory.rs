@@ -1,0 +1,104 @@
+//! The factory of 'jdbc'.
+
+use std::sync::Arc;
+
+use arrow::datatypes::Schema;
+use weir_connectors_api::{
+    ConnectorFactory, Factories, LocalPath, LookupContext, LookupFactory, LookupOptions,
+    OptionReader, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
+    SourceDescription, SourceFactory,
+};
+use weir_dataflow::{LookupTable, Result, SinkWriter, SourceReader};
+use weir_proto::v1;
+
+/// The connectors of this crate.
+pub const FACTORIES: Factories = &[&Jdbc];
+
+struct Jdbc;
+
+impl ConnectorFactory for Jdbc {
+    fn name(&self) -> &'static str {
+        "jdbc"
+    }
+
+    fn source(&self) -> Option<&dyn SourceFactory> {
+        Some(self)
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn lookup(&self) -> Option<&dyn LookupFactory> {
+        Some(self)
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        crate::SECRETS.to_vec()
+    }
+
+    fn local_paths(&self, key: &str, value: &str) -> Vec<LocalPath> {
+        if key != "url" {
+            return Vec::new();
+        }
+        crate::tls::ca_files(value)
+            .into_iter()
+            .map(LocalPath::File)
+            .collect()
+    }
+}
+
+impl SourceFactory for Jdbc {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        _: &[u32],
+    ) -> Result<SourceDescription> {
+        crate::describe_source(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>> {
+        crate::open_source(options, spec, context)
+    }
+}
+
+impl SinkFactory for Jdbc {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        primary_key: &[u32],
+    ) -> Result<SinkDescription> {
+        crate::describe_sink(options, schema, primary_key)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        crate::open_sink(options, spec, context)
+    }
+}
+
+impl LookupFactory for Jdbc {
+    fn describe(&self, options: OptionReader<'_>, schema: &Schema, _: &[usize]) -> Result<()> {
+        crate::describe_lookup(options, schema)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Source,
+        context: &LookupContext,
+    ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
+        crate::open_lookup(options, spec, context)
+    }
+}

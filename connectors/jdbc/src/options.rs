@@ -1,0 +1,224 @@
+//! Options of a table, with the names of Flink's connector.
+
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use weir_common::config::Secret;
+use weir_connectors_api::{CacheKind, LookupOptions, OptionReader, PartialCache};
+use weir_dataflow::{Error, Result};
+
+use super::server::Server;
+
+/// Rows that wait in memory, whatever a table says.
+const MOST_ROWS: i64 = 100_000;
+
+/// Which database speaks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Dialect {
+    PostgreSql,
+    MySql,
+}
+
+/// Of a table.
+pub(super) struct JdbcOptions {
+    pub server: Server,
+    pub table: String,
+    pub partitions: Option<Partitions>,
+    /// Rows that wait for a statement at most.
+    pub flush_rows: usize,
+    /// How long a row waits at most.
+    pub flush_interval: Duration,
+    /// Of one statement, after connections that broke.
+    pub retries: u32,
+    pub lookup: LookupOptions,
+}
+
+/// Ranges of a numeric column that are read side by side. Both bounds belong to what is read, as in Flink; what is outside is not read.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Partitions {
+    pub column: String,
+    pub number: u32,
+    pub lower: i64,
+    pub upper: i64,
+}
+
+impl Partitions {
+    /// First and last value of each range.
+    pub(super) fn ranges(&self) -> Vec<(i64, i64)> {
+        let (lower, upper) = (i128::from(self.lower), i128::from(self.upper));
+        let values = upper - lower + 1;
+        let number = i128::from(self.number).clamp(1, values);
+        let start = |index: i128| lower + index * values / number;
+        let ranges = (0..number).map(|index| (start(index) as i64, (start(index + 1) - 1) as i64));
+        ranges.collect()
+    }
+}
+
+impl JdbcOptions {
+    pub(super) fn read(options: OptionReader<'_>) -> Result<Self> {
+        let mut server = Server::read(&options)?;
+        if let Some(user) = options.text("username") {
+            server.user = Some(user.to_owned());
+        }
+        if let Some(password) = options.raw_text("password") {
+            server.password = Some(Secret(password.to_owned()));
+        }
+        // The URL says which database it is; its driver is built in.
+        options.text("driver");
+        let read = Self {
+            server,
+            table: options.required("table-name")?.to_owned(),
+            partitions: partitions(&options)?,
+            // 0 stands for no limit, in both.
+            flush_rows: match options.integer("sink.buffer-flush.max-rows", 0..=i64::MAX)? {
+                None => 1000,
+                Some(0) => MOST_ROWS as usize,
+                Some(rows) => rows.min(MOST_ROWS) as usize,
+            },
+            flush_interval: match options.duration("sink.buffer-flush.interval")? {
+                None => Duration::from_secs(1),
+                Some(interval) if interval.is_zero() => Duration::MAX,
+                Some(interval) => interval,
+            },
+            retries: options.integer("sink.max-retries", 0..=100)?.unwrap_or(3) as u32,
+            lookup: lookup(&options)?,
+        };
+        // Rows are streamed from the server, in a transaction of their own: there is nothing to tune.
+        options.integer("scan.fetch-size", 0..=i64::MAX)?;
+        options.boolean("scan.auto-commit")?;
+        options.duration("connection.max-retry-timeout")?;
+        options.choice("filter.handling.policy", &["always", "never"])?;
+        options.parallelism("sink.parallelism")?;
+        options.finish()?;
+        Ok(read)
+    }
+}
+
+/// With the cache's older options, which count if both of them are more than 0.
+fn lookup(options: &OptionReader<'_>) -> Result<LookupOptions> {
+    let mut lookup = LookupOptions::read(options)?;
+    let rows = options.integer("lookup.cache.max-rows", -1..=i64::MAX)?;
+    let rows = rows.and_then(|rows| NonZeroUsize::new(usize::try_from(rows).unwrap_or(0)));
+    let ttl = options.duration("lookup.cache.ttl")?;
+    let missing_keys = options.boolean("lookup.cache.caching-missing-key")?;
+    if let (Some(rows), Some(ttl)) = (rows, ttl.filter(|ttl| !ttl.is_zero())) {
+        lookup.cache = CacheKind::Partial(PartialCache {
+            expire_after_access: None,
+            expire_after_write: Some(ttl),
+            max_rows: Some(rows),
+            missing_keys: missing_keys.unwrap_or(true),
+        });
+    }
+    Ok(lookup)
+}
+
+fn partitions(options: &OptionReader<'_>) -> Result<Option<Partitions>> {
+    const KEYS: [&str; 4] = [
+        "scan.partition.column",
+        "scan.partition.num",
+        "scan.partition.lower-bound",
+        "scan.partition.upper-bound",
+    ];
+    let column = options.text(KEYS[0]);
+    let number = options.integer(KEYS[1], 1..=10_000)?;
+    let bounds = [KEYS[2], KEYS[3]].map(|key| options.integer(key, i64::MIN..=i64::MAX));
+    match (column, number, bounds) {
+        (None, None, [Ok(None), Ok(None)]) => Ok(None),
+        (Some(column), Some(number), [Ok(Some(lower)), Ok(Some(upper))]) if lower <= upper => {
+            Ok(Some(Partitions {
+                column: column.to_owned(),
+                number: number as u32,
+                lower,
+                upper,
+            }))
+        }
+        (Some(_), Some(_), [Ok(Some(lower)), Ok(Some(upper))]) => {
+            let expected = format!("at most the upper bound, {upper}");
+            Err(options.invalid(KEYS[2], &lower.to_string(), &expected))
+        }
+        (_, _, [lower, upper]) => {
+            lower.and(upper)?;
+            let keys = weir_connectors_api::options::quoted(KEYS.into_iter());
+            Err(Error::Config(format!(
+                "connector 'jdbc': set all of {keys}, or none of them"
+            )))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weir_connectors_api::testing::options;
+
+    use super::*;
+
+    fn read(pairs: &[(&str, &str)]) -> Result<JdbcOptions> {
+        let options = options(pairs);
+        JdbcOptions::read(OptionReader::new("jdbc", &options))
+    }
+
+    #[test]
+    fn limits_of_0_are_none() {
+        let flush = |rows: &str, interval: &str| {
+            let read = read(&[
+                ("url", "jdbc:mysql://db/x"),
+                ("table-name", "t"),
+                ("sink.buffer-flush.max-rows", rows),
+                ("sink.buffer-flush.interval", interval),
+            ]);
+            let read = read.unwrap();
+            (read.flush_rows, read.flush_interval)
+        };
+        assert_eq!(flush("0", "0"), (MOST_ROWS as usize, Duration::MAX));
+        assert_eq!(flush("5", "2s"), (5, Duration::from_secs(2)));
+    }
+
+    #[test]
+    fn the_older_options_of_the_cache_are_read() {
+        let cache = |more: &[(&str, &str)]| {
+            let all = [&[("url", "jdbc:mysql://db/x"), ("table-name", "t")], more].concat();
+            read(&all).unwrap().lookup.cache
+        };
+        let (rows, ttl) = (
+            ("lookup.cache.max-rows", "5"),
+            ("lookup.cache.ttl", "1 min"),
+        );
+        let expected = PartialCache {
+            expire_after_access: None,
+            expire_after_write: Some(Duration::from_secs(60)),
+            max_rows: NonZeroUsize::new(5),
+            missing_keys: true,
+        };
+        assert_eq!(cache(&[rows, ttl]), CacheKind::Partial(expected));
+        assert_eq!(cache(&[rows]), CacheKind::None);
+        assert_eq!(
+            cache(&[("lookup.cache.max-rows", "-1"), ttl]),
+            CacheKind::None
+        );
+    }
+
+    #[test]
+    fn ranges_cover_all_values_once() {
+        let partitions = |number, lower, upper| Partitions {
+            column: "id".to_owned(),
+            number,
+            lower,
+            upper,
+        };
+        assert_eq!(partitions(3, 0, 9).ranges(), [(0, 2), (3, 5), (6, 9)]);
+        assert_eq!(partitions(5, 1, 2).ranges(), [(1, 1), (2, 2)]);
+        let all = partitions(2, i64::MIN, i64::MAX).ranges();
+        assert_eq!(all, [(i64::MIN, -1), (0, i64::MAX)]);
+    }
+
+    #[test]
+    fn half_of_the_partition_options_are_refused() {
+        let error = read(&[
+            ("url", "jdbc:mysql://db/x"),
+            ("table-name", "t"),
+            ("scan.partition.column", "id"),
+        ]);
+        let error = error.err().unwrap().to_string();
+        assert!(error.contains("'scan.partition.num'"), "{error}");
+    }
+}

@@ -1,0 +1,170 @@
+//! Opens a PostgreSQL connection: chooses a host and negotiates TLS.
+
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
+use tokio_postgres::config::{SslMode, TargetSessionAttrs};
+use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, Config};
+use tokio_postgres_rustls::MakeRustlsConnect;
+use tokio_util::task::AbortOnDropHandle;
+use weir_connectors_support::key_stores::PemTexts;
+
+use super::database::{CONNECT_TIMEOUT, Failure, KEEPALIVE, Outcome, within};
+use super::server::{Host, Role, Server};
+use super::tls::{Encryption, Tls, Verification};
+
+/// A client and the task that moves bytes between it and the socket.
+pub(super) type Connected = (Client, AbortOnDropHandle<()>);
+
+/// Connects to the first host that has the wanted role.
+pub(super) async fn connect(server: &Server) -> Outcome<Connected> {
+    let tls = MakeRustlsConnect::new(tls_client(&server.tls)?);
+    let mut failures = Vec::new();
+    for role in server.roles {
+        failures.clear();
+        for host in &server.hosts {
+            let config = config(server, host, *role);
+            let attempt = negotiate(config, server.tls.encryption, &tls);
+            match within(CONNECT_TIMEOUT, attempt).await {
+                Ok(connected) => return Ok(connected),
+                Err(failure) => failures.push(failure.connecting(server, host)),
+            }
+        }
+    }
+    Err(Failure::of_all(failures))
+}
+
+fn config(server: &Server, host: &Host, role: Role) -> Config {
+    let mut config = Config::new();
+    config
+        .host(&host.name)
+        .port(host.port)
+        .dbname(&server.database)
+        .application_name("weir")
+        .target_session_attrs(match role {
+            Role::Any => TargetSessionAttrs::Any,
+            Role::Primary => TargetSessionAttrs::ReadWrite,
+            Role::Secondary => TargetSessionAttrs::ReadOnly,
+        })
+        .connect_timeout(CONNECT_TIMEOUT)
+        .keepalives_idle(KEEPALIVE)
+        .keepalives_interval(KEEPALIVE)
+        .keepalives_retries(3);
+    if let Some(user) = &server.user {
+        config.user(user);
+    }
+    if let Some(password) = &server.password {
+        config.password(&password.0);
+    }
+    config
+}
+
+async fn negotiate(
+    mut config: Config,
+    encryption: Encryption,
+    tls: &MakeRustlsConnect,
+) -> Outcome<Connected> {
+    let (first, fallback) = match encryption {
+        Encryption::Disabled => (SslMode::Disable, None),
+        Encryption::Allowed => (SslMode::Disable, Some(SslMode::Require)),
+        Encryption::Preferred => (SslMode::Prefer, Some(SslMode::Disable)),
+        Encryption::Required => (SslMode::Require, None),
+    };
+    let attempt = config.ssl_mode(first).connect(tls.clone()).await;
+    let (client, connection) = match (attempt, fallback) {
+        (Err(error), Some(mode)) if depends_on_tls(&error) => {
+            let attempt = config.ssl_mode(mode).connect(tls.clone()).await;
+            attempt.map_err(|second| {
+                if depends_on_tls(&second) {
+                    error
+                } else {
+                    second
+                }
+            })?
+        }
+        (attempt, _) => attempt?,
+    };
+    let driver = tokio::spawn(async {
+        if let Err(error) = connection.await {
+            tracing::debug!(%error, "PostgreSQL connection closed");
+        }
+    });
+    Ok((client, AbortOnDropHandle::new(driver)))
+}
+
+/// Whether the handshake failed or pg_hba.conf has no entry for this kind of connection.
+fn depends_on_tls(error: &tokio_postgres::Error) -> bool {
+    // The kind of an error is not public.
+    error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
+        || error.to_string().contains("TLS handshake")
+}
+
+fn tls_client(tls: &Tls) -> Outcome<ClientConfig> {
+    let unusable = |error: &dyn std::fmt::Display| Failure::config(format!("TLS: {error}"));
+    if tls.verification == Verification::None {
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let schemes = provider
+            .signature_verification_algorithms
+            .supported_schemes();
+        let builder = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(|error| unusable(&error))?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(AnyCertificate(schemes)));
+        return Ok(builder.with_no_client_auth());
+    }
+    let read = |path: &String| {
+        std::fs::read_to_string(path)
+            .map_err(|error| Failure::config(format!("'sslrootcert' {path}: {error}")))
+    };
+    let trusted = tls.ca_file.as_ref().map(read).transpose()?;
+    let checks_host = tls.verification == Verification::CaAndHost;
+    let client =
+        weir_connectors_support::tls::client(&PemTexts { trusted, own: None }, checks_host);
+    Ok(Arc::unwrap_or_clone(
+        client.map_err(|error| unusable(&error))?,
+    ))
+}
+
+/// Encryption without authentication, for `sslmode=prefer` and `require`. A signature proves nothing if any certificate is accepted, and checking
+/// it would reject the X.509 v1 certificates that many servers have.
+#[derive(Debug)]
+struct AnyCertificate(Vec<SignatureScheme>);
+
+impl ServerCertVerifier for AnyCertificate {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.clone()
+    }
+}

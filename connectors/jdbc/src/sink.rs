@@ -1,0 +1,171 @@
+//! Writes rows on a thread, in statements of many rows. Each barrier waits until the database has them: at least once, and as good as once in a table with
+//! a key, whose rows are written over.
+
+use std::time::Instant;
+
+use arrow::datatypes::SchemaRef;
+use bytes::Bytes;
+use crossbeam_channel::{Sender, bounded};
+use tokio::runtime::Handle;
+use weir_connectors_api::retry::Retry;
+use weir_connectors_api::{Established, SinkContext};
+use weir_connectors_support::io_thread::{Work, Worker, answer};
+use weir_dataflow::{Batch, Deferred, Error, Result, SinkWriter};
+
+use super::changes::Changes;
+use super::database::Database;
+use super::options::JdbcOptions;
+use super::table::Table;
+
+/// Batches that wait for the thread.
+const QUEUE: usize = 8;
+
+/// The writer of one subtask.
+pub(super) struct JdbcSink(Worker<Command>);
+
+enum Command {
+    /// Find the table, so that a wrong setting shows before there are rows.
+    Connect,
+    Write(Batch),
+    /// Write what waits, and say so.
+    Barrier(Sender<Result<Vec<Bytes>>>),
+}
+
+impl JdbcSink {
+    pub(super) fn open(
+        options: JdbcOptions,
+        keys: Vec<usize>,
+        context: SinkContext,
+    ) -> Result<Self> {
+        let rows = Rows {
+            established: Established::new(&context.info),
+            changes: Changes::new(context.schema.fields().len()),
+            schema: context.schema,
+            runtime: context.runtime,
+            options,
+            keys,
+            open: None,
+            waiting_since: Instant::now(),
+        };
+        let worker = Worker::spawn("weir-jdbc", QUEUE, context.waker, rows)?;
+        worker.submit(Command::Connect)?;
+        Ok(Self(worker))
+    }
+}
+
+impl SinkWriter for JdbcSink {
+    fn ready(&mut self) -> Result<bool> {
+        self.0.ready()
+    }
+
+    fn write(&mut self, batch: &Batch) -> Result<()> {
+        self.0.submit(Command::Write(batch.clone()))
+    }
+
+    fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {
+        let (sender, written) = bounded(1);
+        self.0.submit(Command::Barrier(sender))?;
+        Ok(Box::new(move || answer("jdbc", &written)))
+    }
+
+    fn close(&mut self) {
+        self.0.close();
+    }
+}
+
+/// The work of the thread.
+struct Rows {
+    options: JdbcOptions,
+    schema: SchemaRef,
+    keys: Vec<usize>,
+    runtime: Handle,
+    open: Option<(Database, Table)>,
+    established: Established,
+    changes: Changes,
+    /// When the first of `changes` came.
+    waiting_since: Instant,
+}
+
+impl Work<Command> for Rows {
+    fn run(&mut self, command: Command) -> Result<()> {
+        match command {
+            Command::Connect => self.retrying(|_| Ok(())),
+            Command::Write(batch) => {
+                if self.changes.len() == 0 {
+                    self.waiting_since = Instant::now();
+                }
+                self.changes.append(&batch)?;
+                match self.changes.len() >= self.options.flush_rows {
+                    true => self.flush(),
+                    false => self.idle(),
+                }
+            }
+            Command::Barrier(reply) => {
+                let flushed = self.flush();
+                let answer = match &flushed {
+                    Ok(()) => Ok(Vec::new()),
+                    Err(error) => Err(Error::External {
+                        system: "flush",
+                        message: error.to_string(),
+                    }),
+                };
+                // A closed reply means that the barrier was given up.
+                let _ = reply.send(answer);
+                // A failed checkpoint would only restart the job, even if the database has rejected a row.
+                flushed
+            }
+        }
+    }
+
+    fn idle(&mut self) -> Result<()> {
+        match self.waiting_since.elapsed() >= self.options.flush_interval {
+            true => self.flush(),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Rows {
+    fn flush(&mut self) -> Result<()> {
+        if self.changes.len() == 0 {
+            return Ok(());
+        }
+        self.retrying(|rows| match &mut rows.open {
+            Some((database, table)) => {
+                let write = database.write(table, &rows.changes);
+                Ok(rows.runtime.block_on(write)?)
+            }
+            None => Ok(()),
+        })?;
+        self.established.confirm();
+        self.changes.clear();
+        Ok(())
+    }
+
+    /// Does something with the open table. After a trouble that may pass it connects anew and tries again.
+    fn retrying(&mut self, act: impl Fn(&mut Self) -> Result<()>) -> Result<()> {
+        let retry = Retry::CALLS.max_retries(self.options.retries);
+        let attempt = || {
+            let done = self.connect().and_then(|()| act(self));
+            done.map_err(|error| {
+                self.open = None;
+                self.established.classify("jdbc", error)
+            })
+        };
+        retry.run_blocking(attempt, |error| {
+            let is_transient = matches!(error, Error::External { .. });
+            if is_transient {
+                tracing::warn!(%error, "database write failed");
+            }
+            is_transient
+        })
+    }
+
+    fn connect(&mut self) -> Result<()> {
+        if self.open.is_none() {
+            let open = Database::open(&self.options, &self.schema, self.keys.clone());
+            self.open = Some(self.runtime.block_on(open)?);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,293 @@
+//! Rows to records with keys.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use arrow::array::{Array, AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::buffer::NullBuffer;
+use arrow::datatypes::{Schema, SchemaRef, TimestampMillisecondType};
+use weir_connectors_formats::{EncodedRecords, Encoder, Format};
+use weir_dataflow::{Batch, Error, Result, RowKind};
+
+use super::metadata;
+use super::record::{Part, RecordFormat};
+use super::topics::Topics;
+
+/// One part of each record.
+struct PartEncoder {
+    part: Part,
+    encoder: Box<dyn Encoder>,
+    /// NULL is no key or value at all, other than an empty text.
+    is_raw: bool,
+}
+
+/// Name and value of a record's header.
+pub type Header = (String, Option<Vec<u8>>);
+
+/// Encodes batches.
+pub struct RecordEncoder {
+    key: Option<PartEncoder>,
+    value: PartEncoder,
+    is_upsert: bool,
+    addresses: Addresses,
+}
+
+/// Records that wait to be sent.
+#[derive(Default)]
+pub struct Records {
+    /// Of each record, if rows name them.
+    topics: Vec<Arc<str>>,
+    timestamps_ms: Vec<Option<i64>>,
+    headers: Vec<Vec<Header>>,
+    keys: Option<EncodedRecords>,
+    values: EncodedRecords,
+    /// Whether a record has a key, if keys are written; empty: all have.
+    has_key: Vec<bool>,
+    /// Whether a record has a value; empty: all have.
+    has_value: Vec<bool>,
+}
+
+impl PartEncoder {
+    fn new(format: &Format, part: Part) -> Result<Self> {
+        Ok(Self {
+            encoder: format.encoder(&part.schema)?,
+            part,
+            is_raw: format.name() == "raw",
+        })
+    }
+
+    fn encode(&mut self, batch: &Batch, out: &mut EncodedRecords) -> Result<()> {
+        let columns = self.part.columns.iter();
+        let columns = columns.map(|index| Arc::clone(batch.data().column(*index)));
+        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+        // The rows' own fields: what they say of NULLs is of no interest to an encoder.
+        let schema = nullable(&self.part.schema);
+        let data = RecordBatch::try_new_with_options(schema, columns.collect(), &options)?;
+        self.encoder.encode(&batch.with_data(data)?, out)
+    }
+
+    /// Set if some rows do not have this part.
+    fn missing<'b>(&self, batch: &'b Batch) -> Option<&'b NullBuffer> {
+        match self.part.columns.as_slice() {
+            [column] if self.is_raw => batch.data().column(*column).nulls(),
+            _ => None,
+        }
+    }
+}
+
+/// Appends to `marks`, which stays empty as long as all records have the part.
+fn mark(marks: &mut Vec<bool>, before: usize, rows: usize, has: Option<impl Fn(usize) -> bool>) {
+    if has.is_some() || !marks.is_empty() {
+        marks.resize(before, true);
+        marks.extend((0..rows).map(|row| has.as_ref().is_none_or(|has| has(row))));
+    }
+}
+
+fn nullable(schema: &SchemaRef) -> SchemaRef {
+    let fields = schema.fields().iter();
+    let fields = fields.map(|field| field.as_ref().clone().with_nullable(true));
+    Arc::new(Schema::new(fields.collect::<Vec<_>>()))
+}
+
+impl RecordEncoder {
+    /// For rows of `schema`, which are written to `topics`.
+    pub fn new(format: &RecordFormat, topics: &Topics, schema: &SchemaRef) -> Result<Self> {
+        let key = format.key.as_ref().map(|key| {
+            let part = format.key_part(schema);
+            PartEncoder::new(key, part)
+        });
+        Ok(Self {
+            key: key.transpose()?,
+            value: PartEncoder::new(&format.value, format.value_part(schema))?,
+            is_upsert: format.is_upsert,
+            addresses: Addresses::new(topics, schema)?,
+        })
+    }
+
+    /// Appends one record a row. Of upserts, those that take a row away have no value; a `-U` before the `+U` of its key is left out.
+    pub fn encode(&mut self, batch: &Batch, out: &mut Records) -> Result<()> {
+        let mut keys = EncodedRecords::default();
+        if let Some(key) = &mut self.key {
+            key.encode(batch, &mut keys)?;
+        }
+        let left = match batch.kinds() {
+            Some(kinds) if self.is_upsert => Some(without_replaced(kinds, &keys)),
+            _ => None,
+        };
+        let Some(left) = left.filter(|left| left.len() < batch.num_rows()) else {
+            return self.append(batch, keys.iter(), out);
+        };
+        let rows = batch.take(&UInt32Array::from(left.clone()))?;
+        let keys = left.iter().filter_map(|row| keys.get(*row as usize));
+        self.append(&rows, keys, out)
+    }
+
+    fn append<'k>(
+        &mut self,
+        batch: &Batch,
+        keys: impl Iterator<Item = &'k [u8]>,
+        out: &mut Records,
+    ) -> Result<()> {
+        let before = out.values.ends.len();
+        let rows = batch.num_rows();
+        if let Some(key) = &self.key {
+            let missing = key.missing(batch);
+            let has = missing.map(|nulls| move |row| nulls.is_valid(row));
+            mark(&mut out.has_key, before, rows, has);
+            let all = out.keys.get_or_insert_default();
+            for key in keys {
+                all.bytes.extend_from_slice(key);
+                all.ends.push(all.bytes.len());
+            }
+        }
+        self.value.encode(batch, &mut out.values)?;
+        self.addresses.append(batch, out)?;
+        let deletes = self.is_upsert && batch.kinds().is_some();
+        let missing = self.value.missing(batch);
+        let has = (deletes || missing.is_some()).then_some(|row| {
+            !(deletes && batch.kind(row).is_retraction())
+                && missing.is_none_or(|nulls| nulls.is_valid(row))
+        });
+        mark(&mut out.has_value, before, rows, has);
+        Ok(())
+    }
+}
+
+/// The rows but for each `-U` that a `+U` with the same key follows at once.
+fn without_replaced(kinds: &[RowKind], keys: &EncodedRecords) -> Vec<u32> {
+    let is_replaced = |row: usize| {
+        kinds.get(row) == Some(&RowKind::UpdateBefore)
+            && kinds.get(row + 1) == Some(&RowKind::UpdateAfter)
+            && keys.get(row) == keys.get(row + 1)
+    };
+    let rows = (0..kinds.len()).filter(|row| !is_replaced(*row));
+    rows.map(|row| row as u32).collect()
+}
+
+impl Records {
+    /// Number of records.
+    pub fn len(&self) -> usize {
+        self.values.ends.len()
+    }
+
+    /// The topic that a row names, if rows do.
+    pub fn topic(&self, index: usize) -> Option<&Arc<str>> {
+        self.topics.get(index)
+    }
+
+    /// The time that a row names, in milliseconds.
+    pub fn timestamp_ms(&self, index: usize) -> Option<i64> {
+        self.timestamps_ms.get(index).copied().flatten()
+    }
+
+    /// Whether the table has a metadata column for the timestamp or the headers.
+    pub fn has_timestamps_or_headers(&self) -> bool {
+        !self.timestamps_ms.is_empty() || !self.headers.is_empty()
+    }
+
+    /// What stands beside key and value.
+    pub fn headers(&self, index: usize) -> &[Header] {
+        self.headers
+            .get(index)
+            .map(Vec::as_slice)
+            .unwrap_or_default()
+    }
+
+    /// Key and value of a record; `None`: it has none.
+    pub fn record(&self, index: usize) -> (Option<&[u8]>, Option<&[u8]>) {
+        let has = |marks: &[bool]| marks.get(index).copied().unwrap_or(true);
+        let keys = self.keys.as_ref().filter(|_| has(&self.has_key));
+        let key = keys.and_then(|keys| keys.get(index));
+        let value = has(&self.has_value).then(|| self.values.get(index));
+        (key, value.flatten())
+    }
+
+    /// Empties it and keeps the memory.
+    pub fn clear(&mut self) {
+        if let Some(keys) = &mut self.keys {
+            keys.clear();
+        }
+        self.values.clear();
+        self.has_key.clear();
+        self.has_value.clear();
+        self.topics.clear();
+        self.timestamps_ms.clear();
+        self.headers.clear();
+    }
+}
+
+/// What rows say of their records besides key and value: the metadata columns.
+struct Addresses {
+    allowed: Topics,
+    schema: SchemaRef,
+    has_metadata: bool,
+    /// Topics that were allowed before.
+    known: HashMap<String, Arc<str>>,
+}
+
+impl Addresses {
+    fn new(topics: &Topics, schema: &SchemaRef) -> Result<Self> {
+        let names_topic = schema
+            .fields()
+            .iter()
+            .any(|field| metadata::key(field) == Some("topic"));
+        if topics.single().is_none() && !names_topic {
+            return Err(Error::Config(
+                "connector 'kafka' needs the target topic of each row to write to several topics: \
+                 declare a column STRING METADATA FROM 'topic'"
+                    .to_owned(),
+            ));
+        }
+        Ok(Self {
+            allowed: topics.clone(),
+            schema: Arc::clone(schema),
+            has_metadata: schema
+                .fields()
+                .iter()
+                .any(|field| metadata::key(field).is_some()),
+            known: HashMap::new(),
+        })
+    }
+
+    fn append(&mut self, batch: &Batch, out: &mut Records) -> Result<()> {
+        if !self.has_metadata {
+            return Ok(());
+        }
+        let columns = batch.data().columns();
+        if let Some(topics) = metadata::written(&self.schema, columns, "topic")? {
+            for topic in topics.as_string::<i32>() {
+                out.topics.push(self.topic(topic)?);
+            }
+        }
+        if let Some(times) = metadata::written(&self.schema, columns, "timestamp")? {
+            let times = times.as_primitive::<TimestampMillisecondType>();
+            out.timestamps_ms.extend(times.iter());
+        }
+        if let Some(headers) = metadata::written(&self.schema, columns, "headers")? {
+            let rows = (0..headers.len()).map(|row| metadata::headers_of(&headers, row));
+            out.headers.extend(rows);
+        }
+        Ok(())
+    }
+
+    fn topic(&mut self, topic: Option<&str>) -> Result<Arc<str>> {
+        let Some(topic) = topic.or_else(|| self.allowed.single()) else {
+            return Err(Error::Data(
+                "connector 'kafka': a row has no target topic: its metadata column 'topic' is NULL"
+                    .to_owned(),
+            ));
+        };
+        if let Some(known) = self.known.get(topic) {
+            return Ok(Arc::clone(known));
+        }
+        if !self.allowed.contains(topic) {
+            return Err(Error::Data(format!(
+                "connector 'kafka': a row's target topic '{topic}' does not match the table's \
+                 'topic' or 'topic-pattern'"
+            )));
+        }
+        let known: Arc<str> = topic.into();
+        self.known.insert(topic.to_owned(), Arc::clone(&known));
+        Ok(known)
+    }
+}

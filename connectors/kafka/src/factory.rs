@@ -1,0 +1,94 @@
+//! The factories of 'kafka' and 'upsert-kafka'.
+
+use arrow::datatypes::Schema;
+use weir_connectors_api::{
+    ConnectorFactory, Factories, LocalPath, OptionReader, Options, SecretOption, SinkContext,
+    SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
+};
+use weir_connectors_support::aws;
+use weir_dataflow::{Result, SinkWriter, SourceReader};
+use weir_proto::v1;
+
+use crate::source::KafkaSource;
+use crate::{SECRETS, describe_sink, describe_source, properties, record, security, sink};
+
+/// The connectors of this crate.
+pub const FACTORIES: Factories = &[
+    &Kafka { name: "kafka" },
+    &Kafka {
+        name: record::UPSERT,
+    },
+];
+
+struct Kafka {
+    name: &'static str,
+}
+
+impl ConnectorFactory for Kafka {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn source(&self) -> Option<&dyn SourceFactory> {
+        Some(self)
+    }
+
+    fn sink(&self) -> Option<&dyn SinkFactory> {
+        Some(self)
+    }
+
+    fn secrets(&self) -> Vec<SecretOption> {
+        [aws::SECRETS, SECRETS].concat()
+    }
+
+    fn local_paths(&self, key: &str, value: &str) -> Vec<LocalPath> {
+        if key != "properties.sasl.jaas.config" {
+            return Vec::new();
+        }
+        Vec::from_iter(security::key_tab(value).map(LocalPath::File))
+    }
+
+    fn warnings(&self, options: &Options) -> Vec<String> {
+        properties::warnings(options.keys().map(String::as_str))
+    }
+}
+
+impl SourceFactory for Kafka {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        primary_key: &[u32],
+    ) -> Result<SourceDescription> {
+        describe_source(options, schema, primary_key)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Box<dyn SourceReader>> {
+        Ok(Box::new(KafkaSource::open(options, spec, context)?))
+    }
+}
+
+impl SinkFactory for Kafka {
+    fn describe(
+        &self,
+        options: OptionReader<'_>,
+        schema: &Schema,
+        primary_key: &[u32],
+    ) -> Result<SinkDescription> {
+        describe_sink(options, schema, primary_key)
+    }
+
+    fn open(
+        &self,
+        options: OptionReader<'_>,
+        spec: &v1::Sink,
+        context: SinkContext,
+    ) -> Result<Box<dyn SinkWriter>> {
+        sink::open(options, spec, context)
+    }
+}

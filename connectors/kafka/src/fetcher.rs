@@ -1,0 +1,435 @@
+//! The thread that drives the consumer and passes records to the reader through a bounded queue.
+//!
+//! It never waits for a broker. Requests run on threads of their own, so an unresponsive broker does not delay the records of the others.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use crossbeam_channel::{
+    Receiver, RecvTimeoutError, SendTimeoutError, Sender, TryRecvError, bounded,
+};
+use parking_lot::Mutex;
+use rdkafka::Offset;
+use weir_connectors_api::{Established, SourceContext};
+use weir_connectors_support::start_positions::Resolver;
+use weir_dataflow::{Error, Result, SlotWaker};
+
+use super::consumer::{Consumer, Partition, Position};
+use super::discovery::{Discovery, Found, TOPIC_TIMEOUT};
+use super::lag::Lag;
+use super::options::Stop;
+use super::partitions::{Fetched, Partitions};
+use super::split::Split;
+use super::{external, offsets};
+
+/// Parts that wait for the reader.
+const QUEUE: usize = 8;
+/// Messages per call to librdkafka. This many stay in the CPU cache until they are freed.
+const MESSAGES: usize = 512;
+/// The interval of the periodic work. Records never wait for it.
+const TICK: Duration = Duration::from_millis(50);
+/// How often the end offsets are looked up under backpressure. The autoscaler derives the input rate from them.
+const ENDS_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the brokers are asked about partitions that are not being fetched because of errors.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long closing waits for the last commit and the connections.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+struct Shared {
+    is_stopped: AtomicBool,
+    /// The offsets to commit to the group. Newer ones replace them.
+    commit: Mutex<Option<Vec<Split>>>,
+}
+
+/// The reader's handle of the thread.
+pub struct Fetcher {
+    parts: Receiver<Result<Fetched>>,
+    shared: Arc<Shared>,
+    thread: Option<Task<()>>,
+}
+
+impl Fetcher {
+    pub fn start(
+        discovery: Discovery,
+        partitions: Partitions,
+        lag: Lag,
+        resolver: Resolver<Vec<Split>>,
+        context: &SourceContext,
+    ) -> Result<Self> {
+        let (sender, parts) = bounded(QUEUE);
+        let shared = Arc::<Shared>::default();
+        let now = Instant::now();
+        let worker = Worker {
+            discovery: Arc::new(discovery),
+            partitions,
+            lag,
+            parts: sender,
+            shared: Arc::clone(&shared),
+            waker: context.waker.clone(),
+            established: Established::new(&context.info),
+            discovering: None,
+            measuring: None,
+            committing: None,
+            discovered_at: Some(now),
+            listed_at: now,
+            served_at: now,
+            is_stall_logged: false,
+            ends_at: now,
+            committed_at: now,
+            missing_since: None,
+        };
+        let name = format!("kafka-fetch-{}", context.info.subtask);
+        let thread = Some(Task::spawn(&name, move || worker.run(resolver))?);
+        Ok(Self {
+            parts,
+            shared,
+            thread,
+        })
+    }
+
+    /// The next part, if there is one.
+    pub fn try_next(&mut self) -> Result<Option<Fetched>> {
+        match self.parts.try_recv() {
+            Ok(part) => part.map(Some),
+            Err(TryRecvError::Empty) => Ok(None),
+            Err(TryRecvError::Disconnected) => Err(thread_failed()),
+        }
+    }
+
+    /// Commits these offsets to the group in the background.
+    pub fn commit(&self, splits: Vec<Split>) {
+        *self.shared.commit.lock() = Some(splits);
+    }
+
+    /// Ends the thread and waits for it, because the process may exit next.
+    pub fn stop(&mut self) {
+        self.shared.is_stopped.store(true, Ordering::Release);
+        Task::finish(&mut self.thread);
+    }
+
+    /// Ends the thread without waiting for it.
+    pub fn detach(&mut self) {
+        self.thread = None;
+        self.stop();
+    }
+}
+
+impl Drop for Fetcher {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// Work on a thread of its own.
+struct Task<T>(Receiver<T>);
+
+impl<T: Send + 'static> Task<T> {
+    fn spawn(name: &str, work: impl FnOnce() -> T + Send + 'static) -> Result<Self> {
+        let (sender, result) = bounded(1);
+        let thread = std::thread::Builder::new().name(name.to_owned());
+        let span = tracing::Span::current();
+        let spawned = thread.spawn(move || drop(sender.send(span.in_scope(work))));
+        spawned.map_err(|error| Error::io("cannot start a Kafka thread", error))?;
+        Ok(Self(result))
+    }
+
+    /// Removes the task and returns its result if it ends within `wait`.
+    fn poll(task: &mut Option<Self>, wait: Duration) -> Result<Option<T>> {
+        match task.as_ref().map(|task| task.0.recv_timeout(wait)) {
+            None | Some(Err(RecvTimeoutError::Timeout)) => Ok(None),
+            Some(result) => {
+                *task = None;
+                result.map(Some).map_err(|_| thread_failed())
+            }
+        }
+    }
+
+    fn finish(task: &mut Option<Self>) {
+        drop(Self::poll(&mut task.take(), CLOSE_TIMEOUT));
+    }
+}
+
+fn thread_failed() -> Error {
+    external("a thread of the source stopped unexpectedly")
+}
+
+type Ends = Vec<(Partition, Position)>;
+
+struct Worker {
+    discovery: Arc<Discovery>,
+    partitions: Partitions,
+    lag: Lag,
+    parts: Sender<Result<Fetched>>,
+    shared: Arc<Shared>,
+    waker: SlotWaker,
+    established: Established,
+    discovering: Option<Task<Result<Found>>>,
+    measuring: Option<Task<Result<Ends>>>,
+    committing: Option<Task<()>>,
+    /// When new partitions were last looked for. `None` makes that due.
+    discovered_at: Option<Instant>,
+    /// When the topics were last listed for any reason.
+    listed_at: Instant,
+    /// When all partitions were last served, or backpressure explained why not.
+    served_at: Instant,
+    is_stall_logged: bool,
+    /// When the ends of the partitions were last known to be current.
+    ends_at: Instant,
+    committed_at: Instant,
+    missing_since: Option<Instant>,
+}
+
+impl Worker {
+    fn run(mut self, resolver: Resolver<Vec<Split>>) {
+        let mut resolver = Some(resolver);
+        // librdkafka cannot read a recreated topic whose leader epochs are lower than the old ones, so that takes a new consumer.
+        while !self.is_stopped() {
+            let consumer = match Consumer::open(&self.discovery.options) {
+                Ok(consumer) => Arc::new(consumer),
+                Err(error) => return self.fail(error),
+            };
+            let result = match resolver.take() {
+                Some(resolver) => self.begin(&consumer, resolver),
+                None => Ok(()),
+            };
+            let result = result.and_then(|()| self.fetch(&consumer));
+            let has_failed = result.map_err(|error| self.fail(error)).is_err();
+            self.close(&consumer);
+            if has_failed {
+                return;
+            }
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.shared.is_stopped.load(Ordering::Acquire)
+    }
+
+    fn fail(&self, error: Error) {
+        if self.partitions.is_established {
+            self.established.confirm();
+        }
+        let mut part = Err(self.established.classify("kafka", error));
+        while let Err(SendTimeoutError::Timeout(unsent)) = self.parts.send_timeout(part, TICK)
+            && !self.is_stopped()
+        {
+            part = unsent;
+        }
+        self.waker.wake();
+    }
+
+    fn close(&mut self, consumer: &Consumer) {
+        consumer.cancel();
+        Task::finish(&mut self.committing);
+        // A job ends right after its last checkpoint.
+        if let Some(splits) = self.next_commit(true) {
+            consumer.commit(&splits);
+        }
+        Task::finish(&mut self.discovering);
+        Task::finish(&mut self.measuring);
+    }
+
+    fn is_discovery_periodic(&self) -> bool {
+        let options = &self.discovery.options;
+        !options.discovery_interval.is_zero() && options.stop == Stop::Never
+    }
+
+    /// Resolves the initial splits.
+    fn begin(&mut self, consumer: &Arc<Consumer>, resolver: Resolver<Vec<Split>>) -> Result<()> {
+        let (discovery, client) = (Arc::clone(&self.discovery), Arc::clone(consumer));
+        self.discovering = Some(Task::spawn("kafka-discover", move || {
+            discovery.at_start(&client)
+        })?);
+        let mut topic_ids = HashMap::new();
+        while !self.is_stopped() {
+            topic_ids.extend(consumer.serve_events()?);
+            if let Some(found) = Task::poll(&mut self.discovering, TICK)? {
+                let splits = found?.splits;
+                resolver.resolve(splits.clone());
+                self.identify(topic_ids)?;
+                self.partitions.add(splits, &self.discovery.restored)?;
+                if !self.is_discovery_periodic() {
+                    self.partitions.outbox.push_back(Fetched::NoMoreSplits);
+                }
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a topic was recreated.
+    fn identify(&mut self, topic_ids: impl IntoIterator<Item = (String, String)>) -> Result<bool> {
+        let mut is_recreated = false;
+        for (topic, id) in topic_ids {
+            is_recreated |= self.partitions.identify(topic, id)?;
+        }
+        Ok(is_recreated)
+    }
+
+    /// Runs until the reader stops or the consumer has to be replaced.
+    fn fetch(&mut self, consumer: &Arc<Consumer>) -> Result<()> {
+        let mut next_tick = Instant::now();
+        self.served_at = next_tick;
+        let mut is_drained = true;
+        while !self.is_stopped() {
+            if Instant::now() >= next_tick {
+                self.tick(consumer)?;
+                next_tick = Instant::now() + TICK;
+            }
+            // The last part stays open only while more messages are at hand.
+            let mut messages = Vec::new();
+            if self.partitions.outbox.len() > usize::from(!is_drained) {
+                self.send();
+            } else {
+                messages = consumer
+                    .records
+                    .take(MESSAGES, if is_drained { TICK } else { Duration::ZERO });
+                is_drained = messages.len() < MESSAGES;
+                match is_drained {
+                    true => self.ends_at = Instant::now(),
+                    false => self.served_at = Instant::now(),
+                }
+            }
+            // A new topic ID is reported before the first record of that topic, so the events are served after the messages are taken.
+            if self.identify(consumer.serve_events()?)? {
+                // The new topic may have more partitions.
+                self.discovered_at = None;
+                break;
+            }
+            self.partitions.take(&messages, consumer)?;
+            // A split may have caught up.
+            if !messages.is_empty() && self.partitions.outbox.is_empty() {
+                self.waker.wake();
+            }
+        }
+        Ok(())
+    }
+
+    fn send(&mut self) {
+        let Some(part) = self.partitions.outbox.pop_front() else {
+            return;
+        };
+        match self.parts.send_timeout(Ok(part), TICK) {
+            Err(SendTimeoutError::Timeout(Ok(unsent))) => {
+                self.partitions.outbox.push_front(unsent);
+                self.served_at = Instant::now();
+            }
+            _ => self.waker.wake(),
+        }
+    }
+
+    fn tick(&mut self, consumer: &Arc<Consumer>) -> Result<()> {
+        self.discover(consumer)?;
+        self.measure(consumer)?;
+        self.partitions.apply(consumer)?;
+        match self.partitions.update_ends(consumer) {
+            None => (self.served_at, self.is_stall_logged) = (Instant::now(), false),
+            Some(Split {
+                topic, partition, ..
+            }) if self.served_at.elapsed() >= TOPIC_TIMEOUT && !self.is_stall_logged => {
+                tracing::warn!(
+                    topic,
+                    partition,
+                    "kafka: no broker serves the partition; retrying"
+                );
+                self.is_stall_logged = true;
+            }
+            Some(_) => {}
+        }
+        Task::poll(&mut self.committing, Duration::ZERO)?;
+        if self.committing.is_none()
+            && let Some(splits) = self.next_commit(false)
+        {
+            let client = Arc::clone(consumer);
+            self.committing = Some(Task::spawn("kafka-commit", move || client.commit(&splits))?);
+        }
+        Ok(())
+    }
+
+    /// The offsets of a completed checkpoint, or the reader's positions if an automatic commit is due.
+    fn next_commit(&mut self, is_closing: bool) -> Option<Vec<Split>> {
+        let interval = self.discovery.options.auto_commit;
+        let mut splits = self.shared.commit.lock().take();
+        if interval.is_some_and(|interval| is_closing || self.committed_at.elapsed() >= interval) {
+            self.committed_at = Instant::now();
+            splits = Some(self.lag.positions());
+        }
+        splits.filter(|splits| !splits.is_empty())
+    }
+
+    /// Looks for new partitions, and for the reason why a partition is not served.
+    fn discover(&mut self, consumer: &Arc<Consumer>) -> Result<()> {
+        match Task::poll(&mut self.discovering, Duration::ZERO)? {
+            Some(Ok(found)) => self.take_found(found)?,
+            Some(Err(error)) if consumer.is_login_refused() => return Err(error),
+            // The brokers may be away for any length of time.
+            Some(Err(error)) => tracing::warn!(%error, "kafka: partition discovery failed"),
+            None => {}
+        }
+        let interval = self.discovery.options.discovery_interval;
+        let is_due = self.is_discovery_periodic()
+            && self.discovered_at.is_none_or(|at| at.elapsed() >= interval);
+        let is_stalled = self.served_at.elapsed() >= CHECK_INTERVAL
+            || self.missing_since.is_some()
+            || consumer.is_login_refused();
+        if self.discovering.is_some()
+            || !(is_due || is_stalled && self.listed_at.elapsed() >= CHECK_INTERVAL)
+        {
+            return Ok(());
+        }
+        self.listed_at = Instant::now();
+        if is_due {
+            self.discovered_at = Some(self.listed_at);
+        }
+        let known = is_due.then(|| self.partitions.splits().map(Split::key).collect());
+        let (discovery, client) = (Arc::clone(&self.discovery), Arc::clone(consumer));
+        let again = move || discovery.again(&client, known.as_ref());
+        self.discovering = Some(Task::spawn("kafka-discover", again)?);
+        Ok(())
+    }
+
+    fn take_found(&mut self, found: Found) -> Result<()> {
+        match self.partitions.listed(&found.topics) {
+            Some(topic) if self.discovery.options.needs_all_topics() => {
+                if self
+                    .missing_since
+                    .get_or_insert_with(Instant::now)
+                    .elapsed()
+                    >= TOPIC_TIMEOUT
+                {
+                    return Err(self.discovery.missing(topic));
+                }
+            }
+            _ => self.missing_since = None,
+        }
+        match found.splits.is_empty() {
+            true => Ok(()),
+            false => self.partitions.add(found.splits, &self.discovery.restored),
+        }
+    }
+
+    /// Keeps the lag current under backpressure. After an error it stays as it is.
+    fn measure(&mut self, consumer: &Arc<Consumer>) -> Result<()> {
+        let ends = Task::poll(&mut self.measuring, Duration::ZERO)?;
+        for (partition, (end, _)) in ends.and_then(Result::ok).unwrap_or_default() {
+            self.partitions.set_end(&partition, end);
+        }
+        if self.measuring.is_none() && self.ends_at.elapsed() >= ENDS_INTERVAL {
+            self.ends_at = Instant::now();
+            let open = self
+                .partitions
+                .splits()
+                .filter(|split| !split.is_finished());
+            let (open, client): (Vec<_>, _) =
+                (open.map(Split::key).collect(), Arc::clone(consumer));
+            self.measuring = Some(Task::spawn("kafka-offsets", move || {
+                let ends = offsets::at(&client, &open, Offset::End)?;
+                Ok(open.into_iter().zip(ends).collect())
+            })?);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,456 @@
+//! Translates 'properties.*', which have the names of Kafka's Java client, into librdkafka's settings.
+//!
+//! Only the properties listed here are translated. librdkafka has settings that load libraries and run commands, so nothing is passed through.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use weir_connectors_api::OptionReader;
+use weir_connectors_api::options::nearest;
+use weir_dataflow::Result;
+
+use super::security::{self, Security};
+
+/// librdkafka's settings, by its own names.
+pub type Native = BTreeMap<&'static str, String>;
+
+/// How to connect to the brokers.
+#[derive(Debug, Clone)]
+pub struct ClientSettings {
+    /// `HOST:PORT`
+    pub brokers: Vec<String>,
+    pub security: Security,
+    pub id: String,
+    /// The limit of a blocking call, such as a metadata lookup.
+    pub answer_timeout: Duration,
+    /// For consumers and producers. Holds no secrets.
+    pub native: Native,
+}
+
+/// How to write records.
+#[derive(Debug, Clone)]
+pub struct SendSettings {
+    pub linger: Duration,
+    /// Per partition, before compression.
+    pub batch_bytes: usize,
+    /// 'acks' is 'all'.
+    pub waits_for_replicas: bool,
+    pub delivery_timeout: Duration,
+    pub producer: Native,
+}
+
+/// The client properties of a table, which may be both read and written.
+#[derive(Debug, Clone)]
+pub struct Properties {
+    pub client: ClientSettings,
+    pub consumer: Native,
+    pub only_committed: bool,
+    pub send: SendSettings,
+}
+
+/// A numeric property: Java's name, librdkafka's name, Java's default, and librdkafka's range, to which the value is clamped.
+struct Number(&'static str, &'static str, i64, [i64; 2]);
+
+const INT_MAX: i64 = i32::MAX as i64;
+const HOUR: i64 = 3_600_000;
+
+#[rustfmt::skip]
+const CONNECTION: &[Number] = &[
+    Number("connections.max.idle.ms", "connections.max.idle.ms", 540_000, [0, INT_MAX]),
+    Number("metadata.max.age.ms", "topic.metadata.refresh.interval.ms", 300_000, [100, HOUR]),
+    // Unlike in Java, the operating system sizes the buffers by default.
+    Number("receive.buffer.bytes", "socket.receive.buffer.bytes", 0, [0, 100_000_000]),
+    Number("send.buffer.bytes", "socket.send.buffer.bytes", 0, [0, 100_000_000]),
+    Number("reconnect.backoff.ms", "reconnect.backoff.ms", 50, [1, HOUR]),
+    Number("reconnect.backoff.max.ms", "reconnect.backoff.max.ms", 1000, [1, HOUR]),
+    Number("request.timeout.ms", "socket.timeout.ms", 30_000, [1000, 300_000]),
+    Number("retry.backoff.ms", "retry.backoff.ms", 100, [1, 300_000]),
+    Number("retry.backoff.max.ms", "retry.backoff.max.ms", 1000, [1, 300_000]),
+    Number("socket.connection.setup.timeout.ms", "socket.connection.setup.timeout.ms", 10_000, [1000, INT_MAX]),
+];
+
+#[rustfmt::skip]
+const FETCH: &[Number] = &[
+    Number("fetch.max.bytes", "fetch.max.bytes", 50 << 20, [1000, 1 << 30]),
+    Number("fetch.max.wait.ms", "fetch.wait.max.ms", 500, [1, 300_000]),
+    Number("fetch.min.bytes", "fetch.min.bytes", 1, [1, 100_000_000]),
+    Number("max.partition.fetch.bytes", "max.partition.fetch.bytes", 1 << 20, [1, 1_000_000_000]),
+];
+
+/// The other properties that have an effect, apart from those of security.
+const USED: &[&str] = &[
+    "acks",
+    "allow.auto.create.topics",
+    "auto.commit.interval.ms",
+    "auto.offset.reset",
+    "batch.size",
+    "bootstrap.servers",
+    "check.crcs",
+    "client.dns.lookup",
+    "client.id",
+    "client.id.prefix",
+    "client.rack",
+    "commit.offsets.on.checkpoint",
+    "compression.gzip.level",
+    "compression.type",
+    "compression.zstd.level",
+    "delivery.timeout.ms",
+    "enable.auto.commit",
+    "enable.idempotence",
+    "group.id",
+    "isolation.level",
+    "linger.ms",
+    "max.request.size",
+    "partitioner.ignore.keys",
+    "transaction.timeout.ms",
+];
+
+/// Ignoring these would change which records are written, or where.
+const REFUSED: &[(&str, &str)] = &[
+    ("interceptor.classes", "Java classes cannot be loaded"),
+    ("partitioner.class", "use 'sink.partitioner'"),
+    ("transactional.id", "use 'sink.transactional-id-prefix'"),
+];
+const DEFAULT_PARTITIONER: &str = "org.apache.kafka.clients.producer.internals.DefaultPartitioner";
+
+const ACKS: &[&str] = &["all", "-1", "0", "1"];
+const COMPRESSION: &[&str] = &["none", "gzip", "snappy", "lz4", "zstd"];
+const ISOLATION: &[&str] = &["read_uncommitted", "read_committed"];
+
+/// Fits the brokers' default limit. With one batch in flight, Java's default of 16 KiB would limit the throughput.
+const BATCH_BYTES: i64 = 1_000_000;
+/// Smaller than the length that a TLS alert has when it is read as a Kafka response.
+const RESPONSE_BYTES: i64 = 320 << 20;
+
+impl Properties {
+    /// Does no I/O.
+    ///
+    /// # Errors
+    /// For invalid values, and for properties that cannot be ignored.
+    pub fn read(reader: &OptionReader<'_>) -> Result<Self> {
+        for (key, value) in reader.with_prefix("properties.") {
+            let refused = REFUSED.iter().find(|(refused, _)| *refused == key);
+            let is_default = ["", "false", DEFAULT_PARTITIONER].contains(&value.trim());
+            if let Some((_, why)) = refused.filter(|_| !is_default) {
+                let expected = format!("the option to be unset: {why}");
+                return Err(reader.invalid(&format!("properties.{key}"), value, &expected));
+            }
+        }
+        let isolation = reader.choice("properties.isolation.level", ISOLATION)?;
+        let isolation = isolation.unwrap_or("read_uncommitted");
+        let client = client_settings(reader)?;
+        Ok(Self {
+            consumer: consumer_settings(reader, isolation)?,
+            only_committed: isolation == "read_committed",
+            send: send_settings(reader, &client)?,
+            client,
+        })
+    }
+}
+
+/// One warning for each property in `keys` that has no effect.
+pub fn warnings<'a>(keys: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let known = || {
+        let numbers = CONNECTION.iter().chain(FETCH).map(|number| number.0);
+        numbers.chain(USED.iter().chain(security::OPTIONS).copied())
+    };
+    keys.filter_map(|key| key.strip_prefix("properties."))
+        .filter(|name| !known().any(|known| known == *name))
+        .map(|name| {
+            let near = nearest(name, known());
+            let hint = near.map(|near| format!("; did you mean 'properties.{near}'?"));
+            format!(
+                "'properties.{name}' has no effect{}",
+                hint.unwrap_or_default()
+            )
+        })
+        .collect()
+}
+
+fn integer(reader: &OptionReader<'_>, name: &str, least: i64) -> Result<Option<i64>> {
+    reader.integer(&format!("properties.{name}"), least..=i64::MAX)
+}
+
+fn flag(reader: &OptionReader<'_>, name: &str) -> Result<bool> {
+    Ok(reader.boolean(&format!("properties.{name}"))? != Some(false))
+}
+
+fn numbers(reader: &OptionReader<'_>, table: &[Number]) -> Result<BTreeMap<&'static str, i64>> {
+    let read = |Number(name, native, default, [least, most]): &Number| {
+        // Java's -1 disables a limit, like librdkafka's 0.
+        let value = integer(reader, name, -1)?.unwrap_or(*default);
+        Ok((*native, value.clamp(*least, *most)))
+    };
+    table.iter().map(read).collect()
+}
+
+fn texts(numbers: BTreeMap<&'static str, i64>) -> Native {
+    let numbers = numbers.into_iter();
+    numbers
+        .map(|(key, value)| (key, value.to_string()))
+        .collect()
+}
+
+fn millis(value: i64) -> Duration {
+    Duration::from_millis(value.unsigned_abs())
+}
+
+/// Java ignores a prefix such as `PLAINTEXT://`, whereas librdkafka compares it with the security protocol.
+fn brokers(reader: &OptionReader<'_>) -> Result<Vec<String>> {
+    let key = "properties.bootstrap.servers";
+    let text = reader.required(key)?;
+    let brokers: Vec<String> = text
+        .split(',')
+        .map(|broker| broker.split_once("://").map_or(broker, |(_, rest)| rest))
+        .map(|broker| broker.trim().trim_end_matches('/').to_owned())
+        .filter(|broker| !broker.is_empty())
+        .collect();
+    match brokers.is_empty() {
+        true => Err(reader.invalid(key, text, "addresses such as 'host1:9092,host2:9092'")),
+        false => Ok(brokers),
+    }
+}
+
+fn client_settings(reader: &OptionReader<'_>) -> Result<ClientSettings> {
+    let brokers = brokers(reader)?;
+    let security = Security::read(reader)?;
+    // The prefix is Flink's option.
+    let names = ["properties.client.id", "properties.client.id.prefix"];
+    let mut ids = names.into_iter().filter_map(|name| reader.text(name));
+    let id = ids.find(|id| !id.is_empty()).unwrap_or("weir").to_owned();
+    let mut numbers = numbers(reader, CONNECTION)?;
+    for (first, longest) in [
+        ("reconnect.backoff.ms", "reconnect.backoff.max.ms"),
+        ("retry.backoff.ms", "retry.backoff.max.ms"),
+    ] {
+        numbers.insert(longest, numbers[first].max(numbers[longest]));
+    }
+    let mut native = texts(numbers);
+    native.extend([
+        ("bootstrap.servers", brokers.join(",")),
+        ("client.id", id.clone()),
+        ("enable.metrics.push", "false".to_owned()),
+        ("security.protocol", security.protocol().to_owned()),
+        ("socket.keepalive.enable", "true".to_owned()),
+    ]);
+    let canonical = "resolve_canonical_bootstrap_servers_only";
+    let lookup = reader.text("properties.client.dns.lookup");
+    if lookup.is_some_and(|lookup| lookup.eq_ignore_ascii_case(canonical)) {
+        native.insert("client.dns.lookup", canonical.to_owned());
+    }
+    let answer_timeout = integer(reader, "request.timeout.ms", 0)?.unwrap_or(10_000);
+    Ok(ClientSettings {
+        brokers,
+        security,
+        id,
+        answer_timeout: millis(answer_timeout.clamp(1000, 60_000)),
+        native,
+    })
+}
+
+fn consumer_settings(reader: &OptionReader<'_>, isolation: &str) -> Result<Native> {
+    let mut numbers = numbers(reader, FETCH)?;
+    // librdkafka requires these two limits to be below and above the fetch size.
+    let fetch_bytes = numbers["fetch.max.bytes"];
+    numbers.extend([
+        ("message.max.bytes", fetch_bytes.min(BATCH_BYTES)),
+        (
+            "receive.message.max.bytes",
+            RESPONSE_BYTES.max(fetch_bytes + 512),
+        ),
+    ]);
+    let mut native = texts(numbers);
+    let rack = reader.text("properties.client.rack").unwrap_or_default();
+    native.extend([
+        ("allow.auto.create.topics", "false".to_owned()),
+        ("auto.offset.reset", "error".to_owned()),
+        ("check.crcs", flag(reader, "check.crcs")?.to_string()),
+        ("client.rack", rack.to_owned()),
+        ("enable.auto.commit", "false".to_owned()),
+        ("enable.auto.offset.store", "false".to_owned()),
+        ("isolation.level", isolation.to_owned()),
+    ]);
+    Ok(native)
+}
+
+fn send_settings(reader: &OptionReader<'_>, client: &ClientSettings) -> Result<SendSettings> {
+    let codec = reader.choice("properties.compression.type", COMPRESSION)?;
+    let codec = codec.unwrap_or("none");
+    // librdkafka's levels end at 12, and its -1 is the codec's default.
+    let level = match codec {
+        "gzip" => integer(reader, "compression.gzip.level", -1)?.map(|level| level.min(9)),
+        "zstd" => integer(reader, "compression.zstd.level", i64::from(i32::MIN))?
+            .map(|level| level.clamp(1, 12)),
+        _ => None,
+    };
+    // '0' counts as '1', because a checkpoint needs the broker's response.
+    let waits_for_replicas = !matches!(reader.choice("properties.acks", ACKS)?, Some("0" | "1"));
+    let is_idempotent = flag(reader, "enable.idempotence")? && waits_for_replicas;
+    let request_bytes = integer(reader, "max.request.size", 1)?.unwrap_or(BATCH_BYTES);
+    let batch_bytes = integer(reader, "batch.size", 0)?.unwrap_or(BATCH_BYTES);
+    let batch_bytes = batch_bytes.min(request_bytes).clamp(1, INT_MAX);
+    let linger = integer(reader, "linger.ms", 0)?.unwrap_or(5).min(900_000);
+    let delivery_timeout = integer(reader, "delivery.timeout.ms", 0)?.unwrap_or(120_000);
+    let delivery_timeout = delivery_timeout.clamp(linger + 1000, INT_MAX);
+    let socket_timeout = client.native.get("socket.timeout.ms");
+    let socket_timeout = socket_timeout.and_then(|text| text.parse().ok());
+    let mut producer = texts(BTreeMap::from([
+        ("acks", if waits_for_replicas { -1 } else { 1 }),
+        ("compression.level", level.unwrap_or(-1)),
+        ("delivery.timeout.ms", delivery_timeout),
+        // Only the broker limits the size of a record.
+        ("message.max.bytes", 1_000_000_000),
+        // The broker's wait for its replicas must end before the client's wait for the broker.
+        (
+            "request.timeout.ms",
+            socket_timeout.unwrap_or(30_000) / 5 * 4,
+        ),
+    ]));
+    let creates_topics = flag(reader, "allow.auto.create.topics")?;
+    producer.extend([
+        ("allow.auto.create.topics", creates_topics.to_string()),
+        ("compression.type", codec.to_owned()),
+        ("enable.idempotence", is_idempotent.to_string()),
+        ("partitioner", "murmur2_random".to_owned()),
+    ]);
+    Ok(SendSettings {
+        linger: millis(linger),
+        batch_bytes: usize::try_from(batch_bytes).unwrap_or(usize::MAX),
+        waits_for_replicas,
+        delivery_timeout: millis(delivery_timeout),
+        producer,
+    })
+}
+
+#[cfg(test)]
+pub mod tests {
+    use rdkafka::ClientConfig;
+    use rdkafka::consumer::BaseConsumer;
+    use rdkafka::producer::BaseProducer;
+
+    use super::*;
+
+    /// The keys are given without 'properties.'.
+    pub fn read(pairs: &[(&str, &str)]) -> Result<Properties> {
+        let pairs = [("bootstrap.servers", "localhost:9092")]
+            .iter()
+            .chain(pairs);
+        let options = pairs.map(|(key, value)| (format!("properties.{key}"), (*value).to_owned()));
+        Properties::read(&OptionReader::new("kafka", &options.collect()))
+    }
+
+    #[test]
+    fn java_names_and_defaults_are_translated() {
+        let properties = read(&[
+            ("acks", "0"),
+            ("batch.size", "16384"),
+            ("compression.type", "ZSTD"),
+            ("client.id.prefix", "billing"),
+            ("fetch.max.wait.ms", "200"),
+            ("request.timeout.ms", "20000"),
+        ])
+        .unwrap();
+        let Properties {
+            client,
+            consumer,
+            send,
+            ..
+        } = &properties;
+        for (settings, key, expected) in [
+            (&client.native, "client.id", "billing"),
+            (&client.native, "socket.timeout.ms", "20000"),
+            (consumer, "fetch.wait.max.ms", "200"),
+            (consumer, "isolation.level", "read_uncommitted"),
+            (consumer, "check.crcs", "true"),
+            (&send.producer, "acks", "1"),
+            (&send.producer, "compression.type", "zstd"),
+            (&send.producer, "enable.idempotence", "false"),
+            (&send.producer, "request.timeout.ms", "16000"),
+        ] {
+            assert_eq!(settings[key], expected, "{key}");
+        }
+        assert_eq!(send.batch_bytes, 16384);
+    }
+
+    #[test]
+    fn librdkafka_accepts_the_extremes_of_every_number() {
+        let sizes = [
+            "batch.size",
+            "delivery.timeout.ms",
+            "linger.ms",
+            "compression.zstd.level",
+        ];
+        let names = CONNECTION.iter().chain(FETCH).map(|number| number.0);
+        for name in names.chain(sizes) {
+            for value in ["0", "2147483647"] {
+                let properties = read(&[(name, value), ("compression.type", "zstd")]).unwrap();
+                let config = |own: &Native| {
+                    let all = properties.client.native.iter().chain(own);
+                    let all = all.filter(|(key, _)| **key != "bootstrap.servers");
+                    ClientConfig::from_iter(all.map(|(key, value)| ((*key).into(), value.clone())))
+                };
+                let consumer = config(&properties.consumer).create::<BaseConsumer>();
+                assert_eq!(consumer.err(), None, "{name} = {value}");
+                let producer = config(&properties.send.producer).create::<BaseProducer>();
+                assert_eq!(producer.err(), None, "{name} = {value}");
+            }
+        }
+    }
+
+    #[test]
+    fn listener_prefixes_are_removed_from_broker_addresses() {
+        let servers = "PLAINTEXT://a:1, SASL_SSL://[::1]:2/,b:3,";
+        let client = read(&[("bootstrap.servers", servers)]).unwrap().client;
+        assert_eq!(client.brokers, ["a:1", "[::1]:2", "b:3"]);
+        assert!(read(&[("bootstrap.servers", ",")]).is_err());
+    }
+
+    #[test]
+    fn settings_of_librdkafka_cannot_be_reached() {
+        let default = format!("{:?}", read(&[]).unwrap());
+        for key in [
+            "plugin.library.paths",
+            "sasl.kerberos.kinit.cmd",
+            "ssl.engine.location",
+            "ssl.providers",
+            "enable.ssl.certificate.verification",
+            "debug",
+        ] {
+            assert_eq!(format!("{:?}", read(&[(key, "x")]).unwrap()), default);
+            let key = format!("properties.{key}");
+            assert_eq!(warnings([key.as_str()].into_iter()).len(), 1, "{key}");
+        }
+    }
+
+    #[test]
+    fn property_without_effect_gets_a_warning() {
+        let keys = [
+            "topic",
+            "properties.linger.ms",
+            "properties.sasl.mechanism",
+            "properties.flink.partition",
+            "properties.isolation.levl",
+        ];
+        assert_eq!(
+            warnings(keys.into_iter()),
+            [
+                "'properties.flink.partition' has no effect",
+                "'properties.isolation.levl' has no effect; did you mean 'properties.isolation.level'?"
+            ]
+        );
+    }
+
+    #[test]
+    fn invalid_values_and_java_plugins_are_refused() {
+        for (key, value, expected) in [
+            ("transactional.id", "x", "sink.transactional-id-prefix"),
+            ("partitioner.class", "a.B", "sink.partitioner"),
+            ("acks", "some", "'all'"),
+            ("linger.ms", "-1", "0 or more"),
+        ] {
+            let error = read(&[(key, value)]).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+        read(&[("partitioner.class", DEFAULT_PARTITIONER)]).unwrap();
+    }
+}

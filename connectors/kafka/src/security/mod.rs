@@ -1,0 +1,283 @@
+//! TLS and SASL, configured with the property names of Kafka's Java client.
+
+mod iam;
+mod jaas;
+mod kerberos;
+mod oidc;
+mod sasl;
+mod scram;
+mod tls;
+mod token;
+
+use rdkafka::ClientConfig;
+use tempfile::NamedTempFile;
+use weir_connectors_api::OptionReader;
+use weir_dataflow::{Error, Result};
+
+use jaas::LoginModule;
+pub use jaas::key_tab;
+use kerberos::Kerberos;
+pub use sasl::authenticate;
+use scram::Hash;
+use tls::Tls;
+pub use tls::TlsConnector;
+use token::Tokens;
+
+/// The properties that this module reads, without 'properties.'.
+pub const OPTIONS: &[&str] = &[
+    "sasl.client.callback.handler.class",
+    "sasl.jaas.config",
+    "sasl.kerberos.service.name",
+    "sasl.login.callback.handler.class",
+    "sasl.mechanism",
+    "sasl.oauthbearer.client.credentials.client.id",
+    "sasl.oauthbearer.client.credentials.client.secret",
+    "sasl.oauthbearer.header.urlencode",
+    "sasl.oauthbearer.scope",
+    "sasl.oauthbearer.token.endpoint.url",
+    "security.protocol",
+    "ssl.enabled.protocols",
+    "ssl.endpoint.identification.algorithm",
+    "ssl.key.password",
+    "ssl.keystore.certificate.chain",
+    "ssl.keystore.key",
+    "ssl.keystore.location",
+    "ssl.keystore.password",
+    "ssl.keystore.type",
+    "ssl.truststore.certificates",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    "ssl.truststore.type",
+];
+const PROTOCOLS: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
+const MECHANISMS: &[&str] = &[
+    "PLAIN",
+    "SCRAM-SHA-256",
+    "SCRAM-SHA-512",
+    "OAUTHBEARER",
+    "AWS_MSK_IAM",
+    "GSSAPI",
+];
+/// Properties that name a Java class.
+const PLUGINS: &[&str] = &[
+    "properties.sasl.client.callback.handler.class",
+    "properties.sasl.login.callback.handler.class",
+    "properties.sasl.login.class",
+    "properties.sasl.oauthbearer.jwt.retriever.class",
+    "properties.ssl.engine.factory.class",
+];
+/// Classes of the Java client whose behavior is built in. Flink's connector shades their packages.
+const BUILT_IN: &[&str] = &[
+    ".ClientCredentialsJwtRetriever",
+    ".DefaultJwtRetriever",
+    ".DefaultSslEngineFactory",
+    ".OAuthBearerLoginCallbackHandler",
+    ".OAuthBearerUnsecuredLoginCallbackHandler",
+];
+const MSK_PACKAGE: &str = "software.amazon.msk.auth.iam.";
+
+/// How connections are encrypted and authenticated.
+#[derive(Debug, Clone)]
+pub struct Security {
+    protocol: &'static str,
+    tls: Option<Tls>,
+    sasl: Option<Sasl>,
+}
+
+/// A SASL mechanism with its credentials.
+#[derive(Clone)]
+pub enum Sasl {
+    Plain {
+        user: String,
+        password: String,
+    },
+    Scram {
+        hash: Hash,
+        user: String,
+        password: String,
+    },
+    Bearer(Tokens),
+    Kerberos(Kerberos),
+}
+
+impl Sasl {
+    /// Its name in the protocol.
+    pub fn mechanism(&self) -> &'static str {
+        match self {
+            Self::Plain { .. } => "PLAIN",
+            Self::Scram {
+                hash: Hash::Sha256, ..
+            } => "SCRAM-SHA-256",
+            Self::Scram {
+                hash: Hash::Sha512, ..
+            } => "SCRAM-SHA-512",
+            Self::Bearer(_) => "OAUTHBEARER",
+            Self::Kerberos(_) => "GSSAPI",
+        }
+    }
+
+    fn read(reader: &OptionReader<'_>) -> Result<Self> {
+        let mechanism = reader.choice("properties.sasl.mechanism", MECHANISMS)?;
+        let module = LoginModule::read(reader);
+        let mechanism = match (mechanism, &module) {
+            (Some(mechanism), _) => mechanism,
+            (None, Ok(module)) if module.class == kerberos::MODULE => "GSSAPI",
+            (None, _) => {
+                return Err(Error::Config(format!(
+                    "connector '{}' needs 'properties.sasl.mechanism': one of {}",
+                    reader.connector(),
+                    MECHANISMS.join(", ")
+                )));
+            }
+        };
+        let module = module?;
+        let login = |class: &str| -> Result<(String, String)> {
+            module.expect_class(class, mechanism)?;
+            let option = |name| module.required(name).map(str::to_owned);
+            Ok((option("username")?, option("password")?))
+        };
+        let scram = |hash| {
+            login("ScramLoginModule").map(|(user, password)| Self::Scram {
+                hash,
+                user,
+                password,
+            })
+        };
+        match mechanism {
+            "PLAIN" => {
+                login("PlainLoginModule").map(|(user, password)| Self::Plain { user, password })
+            }
+            "SCRAM-SHA-256" => scram(Hash::Sha256),
+            "SCRAM-SHA-512" => scram(Hash::Sha512),
+            "GSSAPI" => Kerberos::read(reader, &module).map(Self::Kerberos),
+            _ => {
+                let mut classes = PLUGINS.iter().filter_map(|key| reader.text(key));
+                let is_iam = mechanism == "AWS_MSK_IAM"
+                    || module.class == "IAMLoginModule"
+                    || classes.any(|class| class.contains(MSK_PACKAGE));
+                Tokens::read(reader, &module, is_iam).map(Self::Bearer)
+            }
+        }
+    }
+
+    fn configure(&self, config: &mut ClientConfig) -> Result<()> {
+        config.set("sasl.mechanism", self.mechanism());
+        match self {
+            Self::Plain { user, password } | Self::Scram { user, password, .. } => {
+                config.set("sasl.username", user);
+                config.set("sasl.password", password);
+            }
+            // The client's context supplies the tokens.
+            Self::Bearer(_) => {}
+            Self::Kerberos(kerberos) => kerberos.configure(config)?,
+        }
+        Ok(())
+    }
+}
+
+/// Omits the credentials.
+impl std::fmt::Debug for Sasl {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(self.mechanism())
+    }
+}
+
+impl Security {
+    /// Does no I/O.
+    ///
+    /// # Errors
+    /// For options that are missing, contradictory or not supported.
+    pub fn read(reader: &OptionReader<'_>) -> Result<Self> {
+        let protocol = reader.choice("properties.security.protocol", PROTOCOLS)?;
+        let protocol = protocol.unwrap_or("PLAINTEXT");
+        if protocol != "PLAINTEXT" {
+            refuse_plugins(reader)?;
+        }
+        let tls = Tls::read(reader)?;
+        let sasl = protocol.starts_with("SASL").then(|| Sasl::read(reader));
+        Ok(Self {
+            protocol,
+            tls: protocol.ends_with("SSL").then_some(tls),
+            sasl: sasl.transpose()?,
+        })
+    }
+
+    /// The value of 'security.protocol'.
+    pub fn protocol(&self) -> &'static str {
+        self.protocol
+    }
+
+    /// Adds the key stores and credentials to `config`. The returned file must exist until the client has been created.
+    ///
+    /// # Errors
+    /// For stores that cannot be read, and for a mechanism that this build lacks.
+    pub fn configure(&self, config: &mut ClientConfig) -> Result<Option<NamedTempFile>> {
+        if let Some(sasl) = &self.sasl {
+            sasl.configure(config)?;
+        }
+        self.tls
+            .as_ref()
+            .map_or(Ok(None), |tls| tls.configure(config))
+    }
+
+    /// For connections outside librdkafka; `None` without TLS. Reads files.
+    ///
+    /// # Errors
+    /// For stores that cannot be read.
+    pub fn tls_connector(&self) -> Result<Option<TlsConnector>> {
+        self.tls.as_ref().map(Tls::connector).transpose()
+    }
+
+    pub fn sasl(&self) -> Option<&Sasl> {
+        self.sasl.as_ref()
+    }
+}
+
+fn refuse_plugins(reader: &OptionReader<'_>) -> Result<()> {
+    for key in PLUGINS {
+        if let Some(class) = reader.text(key)
+            && !class.contains(MSK_PACKAGE)
+            && !BUILT_IN.iter().any(|name| class.ends_with(name))
+        {
+            let expected = "a class of Kafka's OAUTHBEARER login or of MSK IAM, because other \
+                Java classes cannot be loaded";
+            return Err(reader.invalid(key, class, expected));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::properties::tests::read;
+
+    #[test]
+    fn credentials_do_not_appear_in_debug_output_or_errors() {
+        let login = |jaas: &str| {
+            read(&[
+                ("security.protocol", "sasl_ssl"),
+                ("sasl.mechanism", "plain"),
+                ("sasl.jaas.config", jaas),
+                ("ssl.keystore.certificate.chain", "certificate"),
+                ("ssl.keystore.key", "hunter2"),
+                ("ssl.key.password", "hunter2"),
+            ])
+        };
+        for (jaas, is_valid) in [
+            (
+                "a.PlainLoginModule required username=u password=hunter2;",
+                true,
+            ),
+            ("a.PlainLoginModule required password=hunter2;", false),
+            (
+                "a.ScramLoginModule required username=u password=hunter2;",
+                false,
+            ),
+            ("a.PlainLoginModule required password=\"hunter2;", false),
+        ] {
+            let result = login(jaas);
+            assert_eq!(result.is_ok(), is_valid, "{jaas}");
+            assert!(!format!("{result:?}").contains("hunter2"), "{result:?}");
+        }
+    }
+}

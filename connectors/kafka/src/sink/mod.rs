@@ -1,0 +1,172 @@
+//! The writer of a Kafka table. It encodes rows on the slot's thread, and [`sender`] writes them.
+//!
+//! [`transactions`] explains how exactly-once writes work.
+
+mod batch_limit;
+mod committable;
+mod committer;
+mod ids;
+mod jobs;
+mod leftovers;
+mod pool;
+mod producer;
+mod sender;
+mod transactions;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use bytes::Bytes;
+use crossbeam_channel::{Receiver, bounded};
+use parking_lot::Mutex;
+use weir_connectors_api::{Established, OptionReader, SinkContext};
+use weir_connectors_support::io_thread::{Worker, answer};
+use weir_dataflow::{Batch, Committer, Deferred, Error, Result, SinkWriter};
+use weir_proto::v1;
+
+use self::committer::KafkaCommitter;
+use self::ids::Ids;
+use self::jobs::Jobs;
+use self::leftovers::Cleaner;
+use self::producer::Shared;
+use self::sender::{Command, Sender};
+use self::transactions::Transactions;
+use super::coordinator::Coordinators;
+use super::encode::{RecordEncoder, Records};
+use super::options::{Guarantee, SinkOptions};
+use super::record::{RecordFormat, Schemas};
+
+/// Batches of rows that wait to be sent.
+const QUEUE: usize = 8;
+
+/// Writes the rows of one subtask.
+pub struct KafkaSink {
+    encoder: RecordEncoder,
+    schemas: Schemas,
+    worker: Worker<Command>,
+    /// Emptied records, whose memory is used again.
+    spares: Receiver<Records>,
+    committer: Option<Arc<KafkaCommitter>>,
+    /// Nobody waits for what the thread does any more.
+    stop: Arc<AtomicBool>,
+}
+
+/// Opens a writer.
+pub fn open(
+    reader: OptionReader<'_>,
+    spec: &v1::Sink,
+    context: SinkContext,
+) -> Result<Box<dyn SinkWriter>> {
+    let options = SinkOptions::read(&reader)?;
+    let format = RecordFormat::read(&reader, &context.schema, &spec.primary_key)?;
+    let runtime = context.runtime.clone();
+    let encoder = RecordEncoder::new(&format, &options.topics, &context.schema)?;
+    let stop = Arc::new(AtomicBool::new(false));
+    let established = Established::new(&context.info);
+    let shared = Arc::new(Shared {
+        options,
+        stop: Arc::clone(&stop),
+    });
+    let committer = match shared.options.guarantee {
+        Guarantee::ExactlyOnce => Some(Arc::new(committer(&shared, &context, &established)?)),
+        Guarantee::AtLeastOnce | Guarantee::None => None,
+    };
+    let (spare, spares) = bounded(QUEUE);
+    let sender = Sender {
+        shared,
+        transactions: committer.as_ref().map(|it| Arc::clone(&it.transactions)),
+        schemas: format.schemas(&runtime),
+        subtask: context.info.subtask,
+        established,
+        spares: spare,
+        producer: None,
+        targets: Vec::new(),
+        round: None,
+    };
+    let worker = Worker::spawn("kafka-send", QUEUE, context.waker, sender)?;
+    worker.submit(Command::Begin)?;
+    Ok(Box::new(KafkaSink {
+        encoder,
+        schemas: format.schemas(&runtime),
+        worker,
+        spares,
+        committer,
+        stop,
+    }))
+}
+
+fn committer(
+    shared: &Arc<Shared>,
+    context: &SinkContext,
+    established: &Established,
+) -> Result<KafkaCommitter> {
+    let options = &shared.options;
+    check_interval(options, context)?;
+    let ids = Ids::new(&options.transactional_id_prefix, &context.info);
+    let coordinators = Coordinators::new(options.client.clone(), established.clone());
+    Ok(KafkaCommitter {
+        transactions: Arc::new(Transactions {
+            shared: Arc::clone(shared),
+            ids: ids.clone(),
+            coordinators: coordinators.until(Arc::clone(&shared.stop)),
+            pool: Mutex::default(),
+            next_id: AtomicU64::new(0),
+        }),
+        cleaner: Cleaner {
+            coordinators: coordinators.clone(),
+            ids,
+            topics: options.topics.clone(),
+            jobs: Jobs {
+                managers: context.job_managers.clone(),
+                runtime: context.runtime.clone(),
+            },
+        },
+        coordinators,
+        ignores_losses: options.ignores_losses,
+        predecessors: Mutex::default(),
+        committing: Mutex::default(),
+    })
+}
+
+/// A transaction is open from one checkpoint to the next: none would ever be committed.
+fn check_interval(options: &SinkOptions, context: &SinkContext) -> Result<()> {
+    const INTERVAL: &str = "execution.checkpointing.interval";
+    let interval = OptionReader::new("kafka", &context.job_options).duration(INTERVAL)?;
+    let timeout = options.transaction_timeout;
+    match interval.filter(|interval| *interval >= timeout) {
+        None => Ok(()),
+        Some(interval) => Err(Error::Config(format!(
+            "connector 'kafka': '{INTERVAL}' is {interval:?}, but transactions time out after \
+             {timeout:?}: set 'properties.transaction.timeout.ms' to more than the checkpoint \
+             interval plus the longest expected outage"
+        ))),
+    }
+}
+
+impl SinkWriter for KafkaSink {
+    fn ready(&mut self) -> Result<bool> {
+        Ok(self.worker.ready()? && self.schemas.are_registered())
+    }
+
+    fn write(&mut self, batch: &Batch) -> Result<()> {
+        let mut records = self.spares.try_recv().unwrap_or_default();
+        self.encoder.encode(batch, &mut records)?;
+        self.worker.submit(Command::Write(records))
+    }
+
+    fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {
+        let (reply, written) = bounded(1);
+        self.worker.submit(Command::Barrier(reply))?;
+        Ok(Box::new(move || answer("kafka", &written)))
+    }
+
+    fn committer(&self) -> Option<Arc<dyn Committer>> {
+        let committer = self.committer.clone();
+        committer.map(|committer| committer as Arc<dyn Committer>)
+    }
+
+    fn close(&mut self) {
+        self.stop.store(true, Ordering::Release);
+        self.worker.close();
+    }
+}

@@ -1,0 +1,363 @@
+//! A librdkafka producer, configured so that the sink decides when batches are sent.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use rdkafka::ClientConfig;
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
+use rdkafka::message::{DeliveryResult, Header, Message, OwnedHeaders};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, ProducerContext, PurgeConfig};
+use weir_connectors_api::retry::Retry;
+use weir_dataflow::{Error, Result};
+
+use crate::client::{ClientEvents, delegate_client_context, producer_config};
+use crate::encode::Records;
+use crate::external;
+use crate::ffi::produce::{Topic, flush};
+use crate::options::SinkOptions;
+use crate::topics::Topics;
+
+/// How often a blocked call serves events and checks whether the sink was closed.
+const STEP: Duration = Duration::from_millis(100);
+/// Covers the failover of a coordinator.
+const INIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// An abort is a courtesy: the next attempt aborts the transaction too.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A topic that was just created may be unknown to a broker for a moment.
+const TOPIC_RETRY: Retry = Retry::CALLS.timeout(Duration::from_secs(10));
+
+/// Records of one topic that the brokers did not accept.
+#[derive(Debug)]
+pub struct Rejected {
+    pub code: Code,
+    pub topic: String,
+    /// Key and value of the largest record.
+    pub bytes: usize,
+}
+
+struct Deliveries {
+    events: ClientEvents,
+    rejected: Mutex<Option<Rejected>>,
+}
+
+delegate_client_context!(Deliveries, events);
+
+/// Whether a record failed only because another one did.
+fn is_side_effect(code: Code) -> bool {
+    use Code::{InvalidDifferentRecord, PurgeInflight, PurgeQueue};
+    matches!(code, PurgeQueue | PurgeInflight | InvalidDifferentRecord)
+}
+
+impl ProducerContext for Deliveries {
+    type DeliveryOpaque = ();
+
+    fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
+        let Err((error, record)) = result else {
+            return;
+        };
+        let code = error.rdkafka_error_code().unwrap_or(Code::Fail);
+        let mut first = self.rejected.lock();
+        first.take_if(|it| is_side_effect(it.code) && !is_side_effect(code));
+        let first = first.get_or_insert_with(|| Rejected {
+            code,
+            topic: record.topic().to_owned(),
+            bytes: 0,
+        });
+        if first.code == code && first.topic == record.topic() {
+            first.bytes = first.bytes.max(record.key_len() + record.payload_len());
+        }
+    }
+}
+
+/// What the producers of a subtask share.
+pub struct Shared {
+    pub options: SinkOptions,
+    /// Set when the sink is closed.
+    pub stop: Arc<AtomicBool>,
+}
+
+fn config(options: &SinkOptions, transactional_id: Option<&str>) -> Result<ClientConfig> {
+    let millis = |duration: Duration| duration.as_millis().to_string();
+    let mut delivery_timeout = options.send.delivery_timeout;
+    let mut config = producer_config(options)?;
+    if let Some(id) = transactional_id {
+        // librdkafka requires at least a second, and no longer timeout for anything else.
+        let timeout = options.transaction_timeout.max(Duration::from_secs(1));
+        delivery_timeout = delivery_timeout.min(timeout);
+        let socket_ms = config
+            .get("socket.timeout.ms")
+            .and_then(|it| it.parse().ok());
+        let socket_timeout = socket_ms.map_or(timeout, Duration::from_millis);
+        config
+            .set("transactional.id", id)
+            .set("enable.idempotence", "true")
+            .set("transaction.timeout.ms", millis(timeout))
+            .set("delivery.timeout.ms", millis(delivery_timeout))
+            .set("socket.timeout.ms", millis(socket_timeout.min(timeout)));
+    }
+    // librdkafka spins while a partition has one batch in flight and another one ready. So the
+    // sink bounds batches and memory itself, and nothing is ready before it flushes.
+    let linger = (delivery_timeout / 2).min(Duration::from_secs(60));
+    let batch_bytes = (options.send.batch_bytes + 1024).min(i32::MAX as usize);
+    config
+        .set("linger.ms", millis(linger))
+        .set("batch.size", batch_bytes.to_string())
+        .set("batch.num.messages", "1000000")
+        .set("max.in.flight", "5")
+        .set("queue.buffering.max.messages", "0")
+        .set("queue.buffering.max.kbytes", i32::MAX.to_string())
+        .set("delivery.report.only.error", "true");
+    Ok(config)
+}
+
+/// Dropping it discards unsent records and leaves its transaction open.
+pub struct Producer {
+    client: Arc<BaseProducer<Deliveries>>,
+    events: ClientEvents,
+    /// Each with the number of partitions that this producer knows.
+    topics: HashMap<String, (Topic<Deliveries>, usize)>,
+    id: Option<String>,
+    /// The start time of its latest prepared transaction.
+    pub prepared_ms: Option<i64>,
+    shared: Arc<Shared>,
+}
+
+impl Producer {
+    /// Connects, and checks that the table's topics exist.
+    pub fn connect(shared: &Arc<Shared>, id: Option<String>) -> Result<Self> {
+        let options = &shared.options;
+        let events = ClientEvents::new(&options.client);
+        let context = Deliveries {
+            events: events.clone(),
+            rejected: Mutex::default(),
+        };
+        let mut producer = Self {
+            client: Arc::new(events.create(&config(options, id.as_deref())?, context)?),
+            events,
+            topics: HashMap::new(),
+            id,
+            prepared_ms: None,
+            shared: Arc::clone(shared),
+        };
+        if let Topics::Named(names) = &options.topics {
+            for name in names {
+                producer.count_partitions(name)?;
+            }
+        } else {
+            producer.metadata(None)?;
+        }
+        if producer.id.is_some() {
+            producer.init_transactions()?;
+        }
+        Ok(producer)
+    }
+
+    /// The transactional ID, or an empty text.
+    pub fn id(&self) -> &str {
+        self.id.as_deref().unwrap_or_default()
+    }
+
+    /// Serves log messages, token requests and the reports of failed records.
+    pub fn poll(&self) {
+        // The count includes waiting events, and each call serves one.
+        for _ in 0..self.client.in_flight_count().clamp(1, 100) {
+            self.client.poll(Duration::ZERO);
+        }
+    }
+
+    fn metadata(&self, topic: Option<&str>) -> Result<rdkafka::metadata::Metadata> {
+        self.events
+            .metadata(self.client.client(), topic, || self.poll())
+    }
+
+    /// Asks the brokers how many partitions a topic has. They may create it.
+    pub fn count_partitions(&mut self, topic: &str) -> Result<usize> {
+        if !self.topics.contains_key(topic) {
+            let handle = Topic::new(&self.client, topic).map_err(|it| self.failed(topic, &it))?;
+            self.topics.insert(topic.to_owned(), (handle, 0));
+        }
+        let mut backoff = TOPIC_RETRY.backoff();
+        let count = loop {
+            let metadata = self.metadata(Some(topic))?;
+            let found = metadata.topics().first();
+            match found.map(|it| (it.partitions().len(), it.error().map(Code::from))) {
+                Some((count @ 1.., _)) => break count,
+                Some((_, Some(Code::TopicAuthorizationFailed))) => {
+                    return Err(Error::Config(format!(
+                        "kafka: not authorized to access topic '{topic}'; check the ACLs"
+                    )));
+                }
+                _ => {}
+            }
+            // A busy broker learns of a new topic late, so the restart strategy applies.
+            let Some(delay) = backoff.next().filter(|_| !self.is_stopped()) else {
+                return Err(external(format!(
+                    "topic '{topic}' does not exist at '{}'; create it first",
+                    self.shared.options.client.brokers.join(",")
+                )));
+            };
+            std::thread::sleep(delay);
+        };
+        if let Some((_, known)) = self.topics.get_mut(topic) {
+            *known = count;
+        }
+        Ok(count)
+    }
+
+    /// The topic's 'max.message.bytes', if the client may read it. Follows [`Self::count_partitions`].
+    pub fn max_batch_bytes(&self, topic: &str) -> Option<usize> {
+        let (handle, _) = self.topics.get(topic)?;
+        handle
+            .setting(c"max.message.bytes", self.timeout())?
+            .parse()
+            .ok()
+    }
+
+    /// Queues the records at `indexes` for a partition.
+    pub fn produce(
+        &mut self,
+        topic: &str,
+        partition: usize,
+        records: &Records,
+        indexes: &[usize],
+    ) -> Result<()> {
+        if self.topics.get(topic).is_none_or(|it| it.1 <= partition) {
+            self.count_partitions(topic)?;
+        }
+        let partition = i32::try_from(partition).unwrap_or(i32::MAX);
+        let mut indexes = indexes.iter().copied();
+        let queued = match self.topics.get_mut(topic) {
+            Some((handle, _)) if !records.has_timestamps_or_headers() => {
+                handle.produce(partition, indexes.map(|index| records.record(index)))
+            }
+            // The batch call has neither timestamps nor headers.
+            _ => indexes.try_for_each(|index| self.produce_one(topic, partition, records, index)),
+        };
+        queued.map_err(|error| self.failed(topic, &error))
+    }
+
+    fn produce_one(
+        &self,
+        topic: &str,
+        partition: i32,
+        records: &Records,
+        index: usize,
+    ) -> KafkaResult<()> {
+        let mut record = BaseRecord::to(topic).partition(partition);
+        (record.key, record.payload) = records.record(index);
+        record.timestamp = records.timestamp_ms(index).map(nonzero_timestamp);
+        for (key, value) in records.headers(index) {
+            let value = value.as_deref();
+            let headers = record.headers.take().unwrap_or_else(OwnedHeaders::new);
+            record.headers = Some(headers.insert(Header { key, value }));
+        }
+        self.client.send(record).map_err(|(error, _)| error)
+    }
+
+    /// Sends the queued records and waits for the brokers. Returns what they rejected.
+    pub fn flush(&self) -> Result<Option<Rejected>> {
+        // librdkafka fails each record after the delivery timeout, which ends the loop.
+        loop {
+            let is_done = flush(&self.client, STEP);
+            self.poll();
+            let mut rejected = self.client.context().rejected.lock();
+            match rejected.take_if(|it| is_done || !is_side_effect(it.code)) {
+                Some(rejected) => return Ok(Some(rejected)),
+                None if is_done => return Ok(None),
+                None if self.is_stopped() => return Err(external("the sink was closed")),
+                None => {}
+            }
+        }
+    }
+
+    /// Describes a failed write. The cause is often in the producer's state, not in `error`.
+    pub fn failed(&self, topic: &str, error: &KafkaError) -> Error {
+        let action = format!("failed to write to topic '{topic}'");
+        match (
+            self.client.client().fatal_error(),
+            error.rdkafka_error_code(),
+        ) {
+            (Some((Code::ClusterAuthorizationFailed, _)), _) => Error::Config(format!(
+                "kafka: {action}: not authorized to write idempotently; allow IdempotentWrite on \
+                 the cluster, or set 'properties.enable.idempotence' = 'false'"
+            )),
+            (Some((Code::Fenced, _)), _) => external(format!(
+                "{action}: transaction '{}' was aborted; if it timed out, increase \
+                 'properties.transaction.timeout.ms'",
+                self.id()
+            )),
+            (Some((_, reason)), _) => external(format!("{action}: {reason}")),
+            (None, Some(Code::MessageTimedOut)) => external(format!(
+                "{action}: record delivery timed out ('properties.delivery.timeout.ms'): {}",
+                self.events.last_failure().unwrap_or(error.to_string())
+            )),
+            // In a failed transaction, this call changes nothing and returns the reason.
+            (None, Some(Code::PurgeQueue | Code::State)) if self.id.is_some() => {
+                let reason = self.client.begin_transaction().err();
+                self.events
+                    .describe(&action, reason.as_ref().unwrap_or(error))
+            }
+            (None, _) => self.events.describe(&action, error),
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.shared.stop.load(Ordering::Acquire)
+    }
+
+    fn timeout(&self) -> Duration {
+        self.shared.options.client.answer_timeout
+    }
+
+    fn init_transactions(&self) -> Result<()> {
+        let deadline = Instant::now() + INIT_TIMEOUT;
+        loop {
+            self.poll();
+            // A call that timed out is resumed by the next one.
+            match self.client.init_transactions(STEP) {
+                Ok(()) => return Ok(()),
+                Err(KafkaError::Transaction(error))
+                    if error.is_retriable() && Instant::now() < deadline && !self.is_stopped() => {}
+                Err(error) => return Err(self.transaction_failed("initialize", &error)),
+            }
+        }
+    }
+
+    pub fn begin(&self) -> Result<()> {
+        let begun = self.client.begin_transaction();
+        begun.map_err(|error| self.transaction_failed("begin", &error))
+    }
+
+    /// After an error, the outcome is unknown.
+    pub fn commit(&self) -> Result<()> {
+        let committed = self.client.commit_transaction(self.timeout());
+        committed.map_err(|error| self.transaction_failed("commit", &error))
+    }
+
+    /// Aborts the current transaction, which must not be prepared.
+    pub fn abort(self) {
+        self.client.purge(PurgeConfig::default().queue());
+        self.poll();
+        if let Err(error) = self.client.abort_transaction(ABORT_TIMEOUT) {
+            tracing::debug!(%error, transactional_id = self.id(), "failed to abort a transaction");
+        }
+    }
+
+    fn transaction_failed(&self, verb: &str, error: &KafkaError) -> Error {
+        let action = format!("failed to {verb} transaction '{}'", self.id());
+        self.events.describe(&action, error)
+    }
+}
+
+/// librdkafka replaces a timestamp of 0 with the current time. The next millisecond is closer.
+fn nonzero_timestamp(timestamp_ms: i64) -> i64 {
+    static WARNING: std::sync::Once = std::sync::Once::new();
+    if timestamp_ms != 0 {
+        return timestamp_ms;
+    }
+    WARNING.call_once(|| tracing::warn!("a Kafka record timestamp of 0 is written as 1 ms"));
+    1
+}

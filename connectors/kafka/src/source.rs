@@ -1,0 +1,294 @@
+//! The reader of a Kafka table: takes raw records from the fetcher's thread and decodes them on the slot's.
+
+use std::collections::VecDeque;
+
+use arrow::array::UInt32Array;
+use bytes::Bytes;
+use weir_common::metric_names;
+use weir_connectors_api::{OptionReader, SourceContext};
+use weir_connectors_formats::{Decoded, Layout};
+use weir_connectors_support::start_positions::{self, StartPositions};
+use weir_dataflow::schema::decode_schema;
+use weir_dataflow::{Batch, Deferred, Error, Result, SourceEvent, SourceReader};
+use weir_proto::v1;
+
+use super::decode::RecordDecoder;
+use super::discovery::Discovery;
+use super::fetcher::Fetcher;
+use super::lag::Lag;
+use super::metadata;
+use super::options::SourceOptions;
+use super::partitions::{Fetched, Partitions};
+use super::raw_records::{RawRecords, Wanted};
+use super::record::RecordFormat;
+use super::restored::Restored;
+use super::split::Split;
+
+/// Reads the partitions of one subtask.
+pub struct KafkaSource {
+    table: String,
+    layout: Layout,
+    decoder: RecordDecoder,
+    fetcher: Fetcher,
+    restored: Restored,
+    start_positions: StartPositions<Vec<Split>>,
+    /// By the number that events carry; finished ones stay, so that their state is kept.
+    splits: Vec<Split>,
+    backlogged: Vec<u32>,
+    events: VecDeque<SourceEvent>,
+    is_discovered: bool,
+    no_more_splits: bool,
+    commits_offsets: bool,
+    /// Offsets as of each snapshot, until its checkpoint is complete.
+    snapshots: VecDeque<(u64, Vec<Split>)>,
+    decode_errors: metrics::Counter,
+    lag: Lag,
+}
+
+impl KafkaSource {
+    /// Starts the fetcher; what the broker says comes by [`SourceReader::poll`].
+    pub fn open(
+        reader: OptionReader<'_>,
+        spec: &v1::Source,
+        context: SourceContext,
+    ) -> Result<Self> {
+        let options = SourceOptions::read(&reader)?;
+        options.check_group(&spec.connector)?;
+        let layout = Layout::with_metadata_of_values(&context.schema);
+        let table = decode_schema(&spec.table_schema)?;
+        let format = RecordFormat::read(&reader, &table, &spec.primary_key)?;
+        let decoder = RecordDecoder::new(&format, layout.physical(), &table)?;
+        let wanted = Wanted {
+            keys: decoder.reads_keys(),
+            ..metadata::wanted(&context.schema)
+        };
+        let lag = Lag::new(&context.info, &spec.table);
+        let schemas = format.schemas(&context.runtime);
+        let restored = Restored::read(&context.restored, &context.info)?;
+        let commits_offsets = options.commits_offsets;
+        let decode_errors = metrics::counter!(
+            metric_names::DECODE_ERRORS,
+            "job" => context.info.job.to_string(), "table" => spec.table.clone(), "subtask" => context.info.subtask.to_string()
+        );
+        let (resolver, start_positions) = start_positions::channel();
+        let partitions = Partitions::new(&options, wanted, schemas, lag.clone());
+        let discovery = Discovery {
+            options,
+            restored: restored.clone(),
+            subtask: context.info.subtask,
+            parallelism: context.info.parallelism,
+            restarted_job_ms: context
+                .job_start_ms()
+                .filter(|_| context.info.attempt.0 > 1),
+        };
+        Ok(Self {
+            table: spec.table.clone(),
+            lag: lag.clone(),
+            layout,
+            fetcher: Fetcher::start(discovery, partitions, lag, resolver, &context)?,
+            start_positions,
+            restored,
+            decoder,
+            splits: Vec::new(),
+            backlogged: Vec::new(),
+            events: VecDeque::new(),
+            is_discovered: false,
+            no_more_splits: false,
+            commits_offsets,
+            snapshots: VecDeque::new(),
+            decode_errors,
+        })
+    }
+
+    fn take(&mut self, fetched: Fetched) -> Result<()> {
+        match fetched {
+            Fetched::Splits(splits) => {
+                self.is_discovered = true;
+                self.events.extend(starts(self.splits.len(), &splits));
+                self.splits.extend(splits);
+            }
+            Fetched::NoMoreSplits => self.no_more_splits = true,
+            Fetched::Records(records) => self.decode(*records)?,
+            Fetched::Moved(number, split) => {
+                // A partition is not idle while the reader passes aborted or compacted records.
+                self.events.push_back(match split.is_finished() {
+                    true => SourceEvent::SplitFinished(number),
+                    false => SourceEvent::SplitStarted(number),
+                });
+                if let Some(state) = self.splits.get_mut(number as usize) {
+                    *state = split;
+                }
+            }
+        }
+        self.lag.set_positions(&self.splits);
+        self.lag.backlogged(&mut self.backlogged);
+        Ok(())
+    }
+
+    fn decode(&mut self, records: RawRecords) -> Result<()> {
+        let Some(split) = self.splits.get(records.split as usize) else {
+            return Err(Error::Internal(
+                "records of an unknown Kafka split".to_owned(),
+            ));
+        };
+        let decoded = self.decoder.decode(&records).map_err(|error| {
+            let offset = records.offsets.get(error.record).copied().unwrap_or(-1);
+            error.at(
+                &self.table,
+                &format!(
+                    "topic '{}', partition {}, offset {offset}",
+                    split.topic, split.partition
+                ),
+            )
+        })?;
+        self.decode_errors.increment(decoded.skipped);
+        let batch = self.assemble(split, &records, decoded)?;
+        let number = records.split;
+        if let Some(state) = self.splits.get_mut(number as usize) {
+            state.next_offset = records.next_offset;
+            state.leader_epoch = records.leader_epoch;
+        }
+        if batch.num_rows() > 0 {
+            self.events.push_back(SourceEvent::Batch {
+                split: number,
+                batch,
+            });
+        }
+        Ok(())
+    }
+
+    /// Puts the metadata columns between the decoded ones.
+    fn assemble(&self, split: &Split, records: &RawRecords, decoded: Decoded) -> Result<Batch> {
+        let rows = decoded.columns.num_rows() as u32;
+        let mut records_of_rows = UInt32Array::from(Vec::<u32>::new());
+        if self.layout.has_metadata() {
+            let every_one = || (0..rows).collect();
+            let of_rows: Vec<u32> = decoded.record_of_row.clone().unwrap_or_else(every_one);
+            records_of_rows = of_rows.into();
+        }
+        self.layout.assemble(decoded, |key, field| {
+            let column = metadata::column(key, split, records, &records_of_rows)?;
+            match column.data_type() == field.data_type() {
+                true => Ok(column),
+                false => Ok(arrow::compute::cast(&column, field.data_type())?),
+            }
+        })
+    }
+}
+
+/// Names the splits with records to read, the first of them having this number. One that a restored state has finished is not started, to be
+/// finished at once: before the next one is named the reader would seem to have none, and the watermark would pass the rows of that.
+fn starts(first: usize, splits: &[Split]) -> impl Iterator<Item = SourceEvent> {
+    let numbered = (first as u32..).zip(splits);
+    numbered
+        .filter(|(_, split)| !split.is_finished())
+        .map(|(number, _)| SourceEvent::SplitStarted(number))
+}
+
+impl SourceReader for KafkaSource {
+    fn poll(&mut self) -> Result<SourceEvent> {
+        loop {
+            if let Some(event) = self.events.pop_front() {
+                return Ok(event);
+            }
+            if self.no_more_splits && self.splits.iter().all(Split::is_finished) {
+                return Ok(SourceEvent::EndOfData);
+            }
+            match self.fetcher.try_next()? {
+                Some(fetched) => self.take(fetched)?,
+                None => {
+                    self.lag.backlogged(&mut self.backlogged);
+                    return Ok(SourceEvent::Pending);
+                }
+            }
+        }
+    }
+
+    fn snapshot(&mut self, checkpoint_id: u64) -> Result<Vec<Bytes>> {
+        let splits = self.restored.with(self.splits.clone());
+        if self.commits_offsets {
+            self.snapshots.push_back((checkpoint_id, splits.clone()));
+        }
+        Ok(self.restored.items(&splits, self.is_discovered))
+    }
+
+    fn start_positions(&mut self) -> Option<Deferred<Vec<Bytes>>> {
+        if self.is_discovered || self.restored.is_resolved() {
+            return None;
+        }
+        let (restored, positions) = (self.restored.clone(), self.start_positions.clone());
+        Some(Box::new(move || {
+            let found = positions.wait();
+            let has_begun = found.is_some();
+            Ok(restored.items(&restored.with(found.unwrap_or_default()), has_begun))
+        }))
+    }
+
+    fn checkpoint_completed(&mut self, checkpoint_id: u64) -> Result<()> {
+        // Those before it have failed, or are covered by it; the one after it may be under way.
+        let settled = self
+            .snapshots
+            .partition_point(|(id, _)| *id <= checkpoint_id);
+        if let Some((_, splits)) = self.snapshots.drain(..settled).next_back() {
+            self.fetcher.commit(splits);
+        }
+        Ok(())
+    }
+
+    fn is_discovering(&self) -> bool {
+        !self.is_discovered
+    }
+
+    fn split_name(&self, split: u32) -> Option<String> {
+        let split = self.splits.get(split as usize)?;
+        Some(format!(
+            "topic '{}', partition {}",
+            split.topic, split.partition
+        ))
+    }
+
+    fn split_count(&self) -> Option<usize> {
+        let open = self.splits.iter().filter(|split| !split.is_finished());
+        self.is_discovered.then(|| open.count())
+    }
+
+    fn pending_records(&self) -> Option<u64> {
+        self.lag.pending()
+    }
+
+    fn backlogged_splits(&self) -> &[u32] {
+        &self.backlogged
+    }
+
+    fn close(&mut self) {
+        self.fetcher.stop();
+    }
+
+    fn hand_over(&mut self) {
+        self.fetcher.detach();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reader_never_seems_to_have_no_split_while_it_names_them() {
+        let split = |partition, next_offset| Split {
+            topic: "orders".into(),
+            partition,
+            next_offset,
+            stop_offset: 10,
+            ..Split::default()
+        };
+        let splits = [split(0, 10), split(3, 4), split(6, 10), split(9, 0)];
+        let named: Vec<_> = starts(2, &splits)
+            .map(|event| match event {
+                SourceEvent::SplitStarted(number) => number,
+                other => panic!("{other:?}"),
+            })
+            .collect();
+        assert_eq!(named, [3, 5]);
+    }
+}

@@ -1,0 +1,15 @@
+//! Building blocks that several connectors use: I/O threads, AWS credentials, TLS, key stores and split state.
+//!
+//! Must never know: a particular connector or format.
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
+pub mod aws;
+pub mod io_thread;
+pub mod key_stores;
+pub mod lag_gauge;
+pub mod pace;
+pub mod part_source;
+pub mod split_state;
+pub mod start_positions;
+pub mod tls;
+pub mod whole_table;

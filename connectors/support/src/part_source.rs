@@ -1,0 +1,262 @@
+//! Tables that end and come in numbered parts, each of which gives its rows in the same order whenever it is read: the databases of a savepoint, the
+//! ranges of a table. One part is one split; its state is the number of rows that were read of it.
+
+use std::collections::BTreeMap;
+
+use arrow::array::RecordBatch;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use weir_connectors_api::SourceContext;
+use weir_dataflow::{Batch, Result, SourceEvent, SourceReader};
+
+use crate::io_thread::{Outlet, Produced, Producer};
+use crate::split_state;
+
+/// Batches that wait for the slot.
+const QUEUE: usize = 4;
+
+/// The order of a part's rows, for a connector that has changed it since a release. A row count is a position only in the same order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RowOrder {
+    Original,
+    Revised,
+}
+
+/// State of one split.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct PartState {
+    part: u32,
+    #[serde(flatten)]
+    read: RowsRead,
+    finished: bool,
+}
+
+/// Each order has its own field name, so that an earlier release refuses a position that it would misread.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+enum RowsRead {
+    #[serde(rename = "rows")]
+    Original(u64),
+    #[serde(rename = "rows_in_revised_order")]
+    Revised(u64),
+}
+
+impl RowsRead {
+    fn new(order: RowOrder, rows: u64) -> Self {
+        match order {
+            RowOrder::Original => Self::Original(rows),
+            RowOrder::Revised => Self::Revised(rows),
+        }
+    }
+
+    fn get(self) -> (RowOrder, u64) {
+        match self {
+            Self::Original(rows) => (RowOrder::Original, rows),
+            Self::Revised(rows) => (RowOrder::Revised, rows),
+        }
+    }
+}
+
+enum Event {
+    /// The part, and whether this subtask has more to read after it.
+    Started(u32, bool),
+    Batch(u32, RowOrder, RecordBatch),
+    Finished(u32),
+}
+
+/// The reader of one subtask. It owns the parts p with p % parallelism = its number.
+pub struct PartSource {
+    producer: Producer<Event>,
+    parts: BTreeMap<u32, PartState>,
+    /// Nothing came from the thread yet.
+    discovering: bool,
+    has_queued: bool,
+}
+
+impl PartSource {
+    /// `read` runs on a thread of its own, and offers all parts in order.
+    pub fn open(
+        connector: &'static str,
+        context: &SourceContext,
+        read: impl FnOnce(&Parts<'_>) -> Result<()> + Send + 'static,
+    ) -> Result<Self> {
+        let (subtask, parallelism) = (context.info.subtask, context.info.parallelism.max(1));
+        let mut parts = BTreeMap::new();
+        for item in &context.restored {
+            let state: PartState = split_state::decode(connector, item)?;
+            if state.part % parallelism == subtask {
+                parts.insert(state.part, state);
+            }
+        }
+        let restored = parts.clone();
+        let run = move |outlet: &Outlet<Event>| {
+            read(&Parts {
+                outlet,
+                restored,
+                subtask,
+                parallelism,
+            })
+        };
+        let name = format!("weir-{connector}");
+        Ok(Self {
+            producer: Producer::spawn(&name, QUEUE, context.waker.clone(), run)?,
+            parts,
+            discovering: true,
+            has_queued: false,
+        })
+    }
+
+    fn part(&mut self, part: u32) -> &mut PartState {
+        self.parts.entry(part).or_insert(PartState {
+            part,
+            read: RowsRead::Original(0),
+            finished: false,
+        })
+    }
+}
+
+impl SourceReader for PartSource {
+    fn poll(&mut self) -> Result<SourceEvent> {
+        Ok(match self.producer.poll()? {
+            Produced::Nothing => SourceEvent::Pending,
+            Produced::End => {
+                self.discovering = false;
+                SourceEvent::EndOfData
+            }
+            Produced::Item(Event::Started(split, has_queued)) => {
+                self.has_queued = has_queued;
+                self.part(split);
+                SourceEvent::SplitStarted(split)
+            }
+            Produced::Item(Event::Batch(split, order, data)) => {
+                let read = &mut self.part(split).read;
+                *read = RowsRead::new(order, read.get().1 + data.num_rows() as u64);
+                let batch = Batch::inserts(data);
+                SourceEvent::Batch { split, batch }
+            }
+            Produced::Item(Event::Finished(split)) => {
+                let part = self.part(split);
+                part.finished = true;
+                // The order no longer matters.
+                part.read = RowsRead::Original(part.read.get().1);
+                SourceEvent::SplitFinished(split)
+            }
+        })
+    }
+
+    fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {
+        self.parts.values().map(split_state::encode).collect()
+    }
+
+    fn is_discovering(&self) -> bool {
+        self.discovering
+    }
+
+    fn has_queued_splits(&self) -> bool {
+        self.has_queued
+    }
+
+    fn close(&mut self) {
+        self.producer.close();
+    }
+}
+
+/// Takes the parts from the thread that reads them.
+pub struct Parts<'a> {
+    outlet: &'a Outlet<Event>,
+    restored: BTreeMap<u32, PartState>,
+    subtask: u32,
+    parallelism: u32,
+}
+
+impl Parts<'_> {
+    /// Has one of `total` parts read by `read`, unless it is another subtask's or was read before. False: the reader was closed, and the thread is to end.
+    pub fn offer(
+        &self,
+        part: u32,
+        total: usize,
+        read: impl FnOnce(&mut PartRows<'_>) -> Result<()>,
+    ) -> Result<bool> {
+        self.offer_in(RowOrder::Original, part, total, read)
+    }
+
+    /// Like [`Self::offer`]. A part that was restored halfway keeps its order, so `read` must follow [`PartRows::order`].
+    pub fn offer_in(
+        &self,
+        order: RowOrder,
+        part: u32,
+        total: usize,
+        read: impl FnOnce(&mut PartRows<'_>) -> Result<()>,
+    ) -> Result<bool> {
+        if part % self.parallelism != self.subtask {
+            return Ok(true);
+        }
+        let (order, skip) = match self.restored.get(&part) {
+            Some(state) if state.finished => return Ok(true),
+            Some(state) if state.read.get().1 > 0 => state.read.get(),
+            _ => (order, 0),
+        };
+        let mut later = (part..total as u32)
+            .step_by(self.parallelism as usize)
+            .skip(1);
+        let has_queued = later.any(|part| !self.restored.get(&part).is_some_and(|s| s.finished));
+        if self.outlet.send(Event::Started(part, has_queued)).is_err() {
+            return Ok(false);
+        }
+        let mut rows = PartRows {
+            outlet: self.outlet,
+            part,
+            order,
+            skip,
+            open: true,
+        };
+        read(&mut rows)?;
+        Ok(rows.open && self.outlet.send(Event::Finished(part)).is_ok())
+    }
+}
+
+/// Takes the rows of one part, from its first on.
+pub struct PartRows<'a> {
+    outlet: &'a Outlet<Event>,
+    part: u32,
+    order: RowOrder,
+    skip: u64,
+    open: bool,
+}
+
+impl PartRows<'_> {
+    /// The order in which the rows must be sent.
+    pub fn order(&self) -> RowOrder {
+        self.order
+    }
+
+    /// Waits for room. Rows that were read before the restore are left out. False: the reader was closed, and no more rows are wanted.
+    pub fn send(&mut self, rows: RecordBatch) -> bool {
+        let skipped = self.skip.min(rows.num_rows() as u64);
+        self.skip -= skipped;
+        let left = rows.num_rows() - skipped as usize;
+        if left > 0 && self.open {
+            let rows = rows.slice(skipped as usize, left);
+            let batch = Event::Batch(self.part, self.order, rows);
+            self.open = self.outlet.send(batch).is_ok();
+        }
+        self.open
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn position_keeps_its_order_and_the_released_encoding() {
+        let released = br#"{"part":2,"rows":7,"finished":false}"#;
+        let mut state: PartState = serde_json::from_slice(released).unwrap();
+        assert_eq!(state.read.get(), (RowOrder::Original, 7));
+        assert_eq!(serde_json::to_vec(&state).unwrap(), released);
+        state.read = RowsRead::Revised(9);
+        let revised = serde_json::to_value(state).unwrap();
+        assert_eq!(revised.get("rows"), None);
+        let state: PartState = serde_json::from_value(revised).unwrap();
+        assert_eq!(state.read.get(), (RowOrder::Revised, 9));
+    }
+}

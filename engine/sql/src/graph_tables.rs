@@ -1,0 +1,63 @@
+//! Checks the options of the tables that a job graph reads and writes.
+
+use std::collections::BTreeSet;
+
+use weir_common::local_paths::LocalPaths;
+use weir_connectors_api::{ConnectorRegistry, Options};
+use weir_proto::v1::JobGraph;
+use weir_proto::v1::operator::Kind;
+
+use crate::error::{Result, SqlError};
+
+struct UsedTable<'a> {
+    name: &'a str,
+    connector: &'a str,
+    options: &'a Options,
+}
+
+fn tables(graph: &JobGraph) -> impl Iterator<Item = UsedTable<'_>> {
+    let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+    operators.filter_map(|operator| {
+        let (name, connector, options) = match operator.kind.as_ref()? {
+            Kind::Source(source) => (&source.table, &source.connector, &source.options),
+            Kind::Sink(sink) => (&sink.table, &sink.connector, &sink.options),
+            Kind::LookupJoin(join) => {
+                let source = join.table.as_ref()?;
+                (&source.table, &source.connector, &source.options)
+            }
+            _ => return None,
+        };
+        Some(UsedTable {
+            name,
+            connector,
+            options,
+        })
+    })
+}
+
+/// Works on the graph, so that it also covers compiled plans and submitted graphs. Blocks.
+///
+/// # Errors
+/// The first path that is not allowed, with its table and option.
+pub fn check_table_paths(
+    graph: &JobGraph,
+    connectors: ConnectorRegistry,
+    paths: &LocalPaths,
+) -> Result<()> {
+    tables(graph).try_for_each(|table| {
+        connectors
+            .check_table_paths(table.connector, table.options, paths)
+            .map_err(|error| SqlError::new(format!("table '{}': {error}", table.name)))
+    })
+}
+
+/// One warning for each table option that has no effect.
+pub(crate) fn warnings(graph: &JobGraph, connectors: ConnectorRegistry) -> BTreeSet<String> {
+    let warnings = tables(graph).flat_map(|table| {
+        let warnings = connectors
+            .warnings(table.connector, table.options)
+            .into_iter();
+        warnings.map(move |warning| format!("table '{}': {warning}", table.name))
+    });
+    warnings.collect()
+}

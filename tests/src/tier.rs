@@ -1,0 +1,40 @@
+//! What differs between `make test` and `make test-full`, and between commits.
+
+/// Whether the run is part of `make test-full`, which adds the slow variations of a test.
+pub fn is_full() -> bool {
+    std::env::var_os("WEIR_TEST_FULL").is_some()
+}
+
+/// The seeds of random faults, from `WEIR_SEEDS`, which `make` derives from the commit. Each is
+/// printed when it is taken.
+///
+/// # Panics
+/// If the variable is not a list of numbers.
+pub fn seeds() -> impl Iterator<Item = u64> {
+    let list = std::env::var("WEIR_SEEDS").unwrap_or_else(|_| "1".to_owned());
+    let seeds = parse_seeds(&list);
+    let seeds =
+        seeds.unwrap_or_else(|| panic!("WEIR_SEEDS is '{list}': expected numbers, such as 1,2,3"));
+    seeds
+        .into_iter()
+        .inspect(|seed| println!("to repeat this run, set WEIR_SEEDS={seed}"))
+}
+
+fn parse_seeds(list: &str) -> Option<Vec<u64>> {
+    let items = list.split([',', ' ']).filter(|item| !item.is_empty());
+    let seeds: Vec<u64> = items.map(|item| item.parse().ok()).collect::<Option<_>>()?;
+    (!seeds.is_empty()).then_some(seeds)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_that_would_run_nothing_is_refused() {
+        assert_eq!(parse_seeds("1, 2 3"), Some(vec![1, 2, 3]));
+        for list in ["", " ", "one", "1,x", "1;2"] {
+            assert_eq!(parse_seeds(list), None, "{list}");
+        }
+    }
+}

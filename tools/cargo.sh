@@ -1,0 +1,32 @@
+#!/usr/bin/env bash
+# Runs Cargo on a copy of the checkout in $WEIR_CACHE/source, which is updated by content.
+# Cargo decides by modification times. With the copy, a fresh clone or a rebase recompiles only what differs,
+# and checkouts that share the target directory never get each other's code.
+# With WEIR_BLESS set, files that the tests write are copied back.
+set -euo pipefail
+checkout=$(realpath "$(dirname "$0")/..")
+export WEIR_CACHE=${WEIR_CACHE:-$HOME/.cache/weir}
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$WEIR_CACHE/target}
+source=$WEIR_CACHE/source
+mkdir -p "$source"
+flock "$source.lock" rsync --recursive --links --perms --checksum --delete-after --force \
+  --exclude=/.git --filter=':- .gitignore' "$checkout/" "$source/"
+
+# The copy has no repository in which `weir --version` could find its commit.
+if [ -z "${WEIR_COMMIT:-}" ] && [ -e "$checkout/.git" ]; then
+  WEIR_COMMIT=$(git -C "$checkout" rev-parse --short=12 HEAD 2>/dev/null) || true
+fi
+export WEIR_COMMIT=${WEIR_COMMIT:-unknown}
+# RocksDB takes long to compile: tools/cxx makes that shorter, and ccache once.
+export PATH=$source/tools/cxx:/usr/lib/ccache:$WEIR_CACHE/tools/bin:$PATH
+export CCACHE_DIR=${CCACHE_DIR:-$WEIR_CACHE/ccache} CCACHE_MAXSIZE=${CCACHE_MAXSIZE:-3G}
+
+cd "$source"
+[ -n "${WEIR_BLESS:-}" ] || exec cargo "$@"
+started=$(mktemp)
+copy_back() {
+  find . -path ./target -prune -o -type f -newer "$started" -print0 | rsync --perms --from0 --files-from=- . "$checkout/"
+  rm "$started"
+}
+trap copy_back EXIT
+cargo "$@"

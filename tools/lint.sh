@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Runs the formatters' checks and the linters, the quickest first. Run it through `make lint`.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+phase=tools/phase.sh
+$phase "lint: install" tools/setup.sh lint
+$phase "lint: rustfmt" cargo fmt --check
+cargo machete
+ruff check
+ruff format --check
+$phase "lint: dependency rules" tools/dependency-rules.sh
+$phase "lint: cargo-deny" cargo deny check bans licenses sources
+$phase "lint: dashboard" tools/dashboard.sh lint
+$phase "lint: mypy" tools/python-lint.sh
+$phase "lint: Java" tools/java-lint.sh
+$phase "lint: clippy" tools/cargo.sh clippy --locked --workspace --all-targets -- -D warnings
