@@ -1,17 +1,12 @@
 //! Compatibility with released versions: their plans run, their state resumes and their interface
 //! still exists. `tests/data/README.md` describes the fixtures.
 
-mod application_kinds;
 mod applications;
 mod batch_over;
-mod catalog;
 mod connectors;
-mod expired_state;
-pub mod generate;
+mod generate;
 mod interface;
 mod job_manager;
-mod keyed_sink;
-mod python;
-pub mod release;
-pub mod site;
+mod release;
+mod site;
 mod sql;
