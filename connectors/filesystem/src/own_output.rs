@@ -5,9 +5,8 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use weir_connectors_api::SourceContext;
+use weir_connectors_api::{SourceContext, paths_overlap};
 
-use super::location::paths_overlap;
 use super::part::PartName;
 
 /// The sinks, as in the names of part files, whose files a source skips.

@@ -178,6 +178,10 @@ impl Column {
         )
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
     pub fn len(&self) -> usize {
         self.nulls.len()
     }

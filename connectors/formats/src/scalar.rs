@@ -62,7 +62,7 @@ pub struct ScalarRules {
 
 /// The scalar is not of the column's type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Mismatch;
+pub struct Mismatch;
 
 fn push<T>(values: &mut Vec<T>, value: Option<T>) -> Result<(), Mismatch> {
     values.push(value.ok_or(Mismatch)?);

@@ -134,7 +134,8 @@ mod tests {
         let mut spec = source("kafka", &options);
         spec.table_schema = encode_schema(&columns);
         let context = source_context(columns, subtask, parallelism, items);
-        let mut reader = KafkaSource::open(&spec, context).unwrap();
+        let options = weir_connectors_api::OptionReader::new(&spec.connector, &spec.options);
+        let mut reader = KafkaSource::open(options, &spec, context).unwrap();
         reader.snapshot(1).unwrap()
     }
 

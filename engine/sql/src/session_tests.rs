@@ -203,6 +203,7 @@ fn secrets_in_hints_are_hidden() {
     let shown = rows(&mut session, "SHOW CREATE VIEW v").concat();
     assert!(shown.contains(&masked), "{shown}");
     let misplaced = crate::parse_script(&format!("SELECT a {hint} FROM t")).unwrap_err();
+    let masked = masked.replace("it''s", "******");
     assert!(misplaced.message.contains(&masked), "{misplaced}");
 }
 

@@ -16,7 +16,6 @@ use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::submit_job_request::Program;
 use weir_snapshot::Store;
-use weir_sql::budget::Cancellation;
 use weir_sql::java::needs_flink;
 use weir_sql::{Environment, SessionDefaults, guarantee};
 

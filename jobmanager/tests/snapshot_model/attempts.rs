@@ -98,7 +98,7 @@ impl World {
             match self.store.whole(&base, &path) {
                 Ok(mut manifest) => {
                     if let Next::LookAt(point) = search.next()
-                        && let Err(reason) = search.accept(point)
+                        && let Err(reason) = search.accept(point, crate::testing::CONNECTORS)
                     {
                         if !self.known.damaged {
                             return Err(Violation(reason));

@@ -26,10 +26,7 @@ enum Source {
 
 /// The token that is valid only for sending query results, derived from a cluster token.
 pub fn results_token(cluster_token: &str) -> String {
-    format!(
-        "{:x}",
-        Sha256::digest(format!("weir-results:{cluster_token}"))
-    )
+    hex::encode(Sha256::digest(format!("weir-results:{cluster_token}")))
 }
 
 impl Token {

@@ -49,7 +49,9 @@ fn kill_at_random(
             // Four subtasks on three task managers with two slots each can leave one idle.
             let victim = random.random_range(0..cluster.task_managers.len());
             let victim = match task_managers {
-                0 => eventually("a subtask runs", Duration::from_secs(60), || cluster.busy_task_manager(job).ok())?,
+                0 => eventually("a subtask runs", Duration::from_secs(60), || {
+                    cluster.busy_task_manager(job).ok()
+                })?,
                 _ => victim,
             };
             cluster.kill_task_manager(victim);

@@ -232,16 +232,16 @@ mod tests {
         let mut states = Vec::new();
         let mut seen = Vec::new();
         for subtask in 0..2 {
-            let mut reader =
-                super::super::open(&spec(), source_context(schema.clone(), subtask, 2, &[]))
-                    .unwrap();
+            let mut reader = crate::factory::CONNECTORS
+                .open_source(&spec(), source_context(schema.clone(), subtask, 2, &[]))
+                .unwrap();
             seen.extend(numbers(reader.as_mut(), 1000));
             states.extend(reader.snapshot(1).unwrap());
         }
         for subtask in 0..3 {
-            let mut reader =
-                super::super::open(&spec(), source_context(schema.clone(), subtask, 3, &states))
-                    .unwrap();
+            let mut reader = crate::factory::CONNECTORS
+                .open_source(&spec(), source_context(schema.clone(), subtask, 3, &states))
+                .unwrap();
             seen.extend(numbers(reader.as_mut(), usize::MAX));
         }
         assert_eq!(seen.len(), 5000);
@@ -257,7 +257,9 @@ mod tests {
         let mut spec = spec();
         spec.table_schema = weir_dataflow::schema::encode_schema(&table);
         let read = schema(&[("name", DataType::Utf8)]);
-        let mut reader = super::super::open(&spec, source_context(read, 0, 1, &[])).unwrap();
+        let mut reader = crate::factory::CONNECTORS
+            .open_source(&spec, source_context(read, 0, 1, &[]))
+            .unwrap();
         let mut rows = 0;
         loop {
             match reader.poll().unwrap() {
@@ -278,7 +280,9 @@ mod tests {
             ("fields.a.length", "1000000"),
         ];
         let context = source_context(schema, 0, 1, &[]);
-        let mut reader = super::super::open(&source("datagen", &options), context).unwrap();
+        let mut reader = crate::factory::CONNECTORS
+            .open_source(&source("datagen", &options), context)
+            .unwrap();
         let mut batches = Vec::new();
         loop {
             match reader.poll().unwrap() {

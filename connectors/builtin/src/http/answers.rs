@@ -89,7 +89,7 @@ mod tests {
 
     /// Of customers with the number 7; `id` is the PRIMARY KEY.
     fn rows(answer: &str) -> Result<RecordBatch> {
-        let options = test_util::options(&[("url", "http://u:hush@h/c"), ("format", "json")]);
+        let options = testing::options(&[("url", "http://u:hush@h/c"), ("format", "json")]);
         let options = HttpOptions::read(OptionReader::new("http", &options))?;
         let answers = Answers::new(&options, &customers(), &[1])?;
         let key = batch(&schema(&[("customer", DataType::Int64)]), "7").unwrap();

@@ -183,7 +183,7 @@ mod tests {
             ("id", DataType::Int64),
         ]);
         let pairs = [("url", url), ("lookup-method", method), ("format", "json")];
-        let options = test_util::options(&pairs);
+        let options = testing::options(&pairs);
         let options = HttpOptions::read(OptionReader::new("http", &options))?;
         Template::new(&options, &schema, &[1, 2])
     }

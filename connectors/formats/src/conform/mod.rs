@@ -36,7 +36,7 @@ pub enum Purpose {
 
 /// Why a column cannot be converted. Never holds a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Misfit {
+pub struct Misfit {
     /// Field names, the innermost first.
     path: Vec<String>,
     reason: String,

@@ -18,7 +18,7 @@ use super::{Rows, failed};
 
 /// The options `avro.*` as far as they are about files.
 #[derive(Debug, Clone)]
-pub(crate) struct AvroFiles(pub(crate) AvroOptions);
+pub struct AvroFiles(pub(crate) AvroOptions);
 
 impl AvroFiles {
     pub(super) fn check(&self, schema: &SchemaRef) -> Result<()> {
@@ -133,7 +133,7 @@ impl Reader {
     }
 }
 
-pub(crate) struct Writer {
+pub struct Writer {
     schema: SchemaRef,
     rows: RowWriter<Counted, AvroOcfFormat>,
     /// Of `rows`, which lets nobody look at what it writes to.

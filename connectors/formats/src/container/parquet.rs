@@ -25,7 +25,7 @@ const FLINK_SCHEMA: &str = "flink_schema";
 
 /// The options `parquet.*`.
 #[derive(Debug, Clone)]
-pub(crate) struct ParquetFiles {
+pub struct ParquetFiles {
     properties: Arc<WriterProperties>,
     block_bytes: usize,
     batch_rows: usize,
@@ -219,7 +219,7 @@ fn stored_field(field: &FieldRef, unit: Option<TimeUnit>) -> FieldRef {
     Arc::new(Field::new(field.name(), inner, field.is_nullable()))
 }
 
-pub(crate) struct Writer {
+pub struct Writer {
     schema: SchemaRef,
     rows: ArrowWriter<File>,
     block_bytes: usize,

@@ -33,7 +33,7 @@ struct Reader {
 
 /// Which record each row came from, kept only once a record did not give exactly one row.
 #[derive(Default)]
-pub(crate) struct Origins(Option<Vec<u32>>);
+pub struct Origins(Option<Vec<u32>>);
 
 impl Origins {
     /// `record` gave the rows `before..after`.

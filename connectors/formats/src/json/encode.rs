@@ -109,7 +109,7 @@ pub fn columns_of(batch: &Batch) -> Result<Vec<Column<'_>>> {
 }
 
 /// Appends a row as an object.
-pub(crate) fn write_row(
+pub fn write_row(
     out: &mut Vec<u8>,
     columns: &[Column<'_>],
     names: &Names,

@@ -8,7 +8,7 @@ use crate::scalar::ScalarRules;
 
 /// What to do with a map's NULL key when writing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) enum NullKey {
+pub enum NullKey {
     #[default]
     Fail,
     Drop,

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use sqlparser::ast::ObjectName;
-use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::{self, CatalogEntryKind};
 
 use super::overlay::{Overlay, is_built_in};
@@ -112,7 +111,6 @@ impl Catalog {
 
     /// Called after the statement has succeeded. It changes all of its targets or none.
     pub(crate) fn record(&mut self, targets: Vec<Target>) -> Effect {
-        let connectors = self.connectors;
         let (mut effect, mut is_local) = (Effect::default(), false);
         for target in targets {
             let is_drop = matches!(target.action, Action::Drop | Action::DropEmpty);
@@ -124,7 +122,7 @@ impl Catalog {
             let Some(overlay) = self.overlay.as_mut().map(Arc::make_mut) else {
                 break;
             };
-            match overlay.decide(&target, definition.as_ref(), is_storable, connectors) {
+            match overlay.decide(&target, definition.as_ref(), is_storable) {
                 Decision::Share(changes) => {
                     let ignored = overlay.read_only_warning(&changes);
                     effect.warning = effect.warning.or(ignored);
@@ -165,7 +163,6 @@ impl Overlay {
         Target { name, action }: &Target,
         definition: Option<&v1::CatalogEntry>,
         is_storable: bool,
-        connectors: ConnectorRegistry,
     ) -> Decision {
         let shared = self.shared.get(name).map(|stored| &stored.entry);
         let visible = shared.filter(|_| !self.is_hidden(name) || definition.is_none());
@@ -176,7 +173,7 @@ impl Overlay {
         let Some(definition) = definition else {
             return self.decide_drop(name, *action);
         };
-        if self.shared.contains(definition, connectors) {
+        if self.shared.contains(definition, self.connectors) {
             return Decision::Share(Vec::new());
         }
         if *action == Action::Create && shared.is_some() {

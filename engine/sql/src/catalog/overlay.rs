@@ -7,14 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::{self, CatalogEntryKind};
 
 use super::shared::{Name, SharedCatalog, Stored};
 use super::{Catalog, IN_MEMORY, NamedCatalog, entry};
 use crate::statement::{CATALOG, DATABASE};
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(super) struct Overlay {
+    /// They tell which options a redacted shared catalog has masked.
+    pub connectors: ConnectorRegistry,
     pub shared: SharedCatalog,
     /// The session's definitions, as they would be stored.
     pub own: BTreeMap<Name, Arc<v1::CatalogEntry>>,
@@ -32,7 +35,7 @@ impl Overlay {
     /// Whether the session's definition is not the shared one.
     pub fn is_private(&self, name: &[String]) -> bool {
         let own = self.own.get(name);
-        own.is_some_and(|own| !self.shared.contains(own))
+        own.is_some_and(|own| !self.shared.contains(own, self.connectors))
     }
 
     fn has_own_under(&self, prefix: &[String]) -> bool {
@@ -49,7 +52,16 @@ pub(super) fn is_built_in(name: &[String]) -> bool {
 impl Catalog {
     /// Uses another revision of the shared catalog.
     pub(crate) fn rebase(&mut self, shared: SharedCatalog) {
-        let overlay = Arc::make_mut(self.overlay.get_or_insert_default());
+        let empty = || {
+            Arc::new(Overlay {
+                connectors: self.connectors,
+                shared: SharedCatalog::default(),
+                own: BTreeMap::new(),
+                created: BTreeSet::new(),
+                hidden: BTreeSet::new(),
+            })
+        };
+        let overlay = Arc::make_mut(self.overlay.get_or_insert_with(empty));
         let is_shared = |name: &Name| shared.under(name.clone()).next().is_some();
         (overlay.hidden).retain(|name| is_built_in(name) || is_shared(name));
         overlay.shared = shared;

@@ -60,6 +60,7 @@ fn a_jar_needs_flink_only_if_the_native_planner_fails() {
 fn settings_from_outside_name_jars_and_the_planner() {
     let with = |key: &str, value: &str, text: &str| {
         let defaults = SessionDefaults {
+            connectors: CONNECTORS,
             default_parallelism: 0,
             options: BTreeMap::from([(key.to_owned(), value.to_owned())]),
         };

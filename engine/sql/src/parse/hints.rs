@@ -117,7 +117,7 @@ impl Pending {
         {
             Some((place, text)) => Err(SqlError::new(format!(
                 "misplaced hint /*+{}*/: a hint must follow a table name or the SELECT keyword",
-                redacted_hint(text)
+                without_values(text)
             ))
             .at_location(*place)),
             None => Ok(()),
@@ -304,22 +304,29 @@ fn substituted(text: &str, properties: &Properties) -> Result<String> {
 
 /// SQL text with the secret option values in its hints masked.
 pub(crate) fn redacted(sql: &str, connectors: ConnectorRegistry) -> String {
+    let redact = |key: &str, value: &str| connectors.redact_option(key, value);
     let mut parts = sql.split("/*+");
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         text.push_str("/*+");
         match part.split_once("*/") {
-            Some((hint, rest)) => {
-                text.extend([redacted_hint(hint, connectors).as_str(), "*/", rest])
-            }
+            Some((hint, rest)) => text.extend([redacted_hint(hint, redact).as_str(), "*/", rest]),
             None => text.push_str(part),
         }
     }
     text
 }
 
+/// For the parser's errors. It does not know which options are secret, so it masks all their values.
+fn without_values(hint: &str) -> String {
+    redacted_hint(hint, |key, value| match key {
+        "" => ConnectorRegistry::EMPTY.redact_option(key, value),
+        _ => "******".to_owned(),
+    })
+}
+
 /// Works on tokens, because hints that do not parse are shown too.
-fn redacted_hint(hint: &str, connectors: ConnectorRegistry) -> String {
+fn redacted_hint(hint: &str, redact: impl Fn(&str, &str) -> String) -> String {
     let tokenizer = Tokenizer::new(&FlinkDialect, hint);
     let Ok(tokens) = tokenizer.with_unescape(false).tokenize() else {
         return " ... ".to_owned();
@@ -328,7 +335,7 @@ fn redacted_hint(hint: &str, connectors: ConnectorRegistry) -> String {
     for token in tokens {
         match token {
             Token::SingleQuotedString(value) => {
-                let shown = connectors.redact_option(&key, &value);
+                let shown = redact(&key, &value);
                 text.push_str(&format!("'{shown}'"));
                 key = if key.is_empty() { value } else { String::new() };
                 continue;
@@ -371,7 +378,7 @@ fn parse(text: &str) -> Result<Vec<Hint>> {
         error.position = None;
         error.message = format!(
             "invalid hint /*+{}*/: {}",
-            redacted_hint(text),
+            without_values(text),
             error.message
         );
         error

@@ -406,7 +406,7 @@ fn hints_that_there_are_not_are_refused_at_their_place() {
         ),
         (
             "SELECT 1 FROM t AS a /*+ OPTIONS('a'='b') */",
-            "line 1, column 22: misplaced hint /*+ OPTIONS('a'='b') */: a hint must follow a table name or the SELECT keyword",
+            "line 1, column 22: misplaced hint /*+ OPTIONS('a'='******') */: a hint must follow a table name or the SELECT keyword",
         ),
         (
             "SELECT 1 FROM t /*+ OPTIONS('a') */",
