@@ -209,7 +209,8 @@ fn the_version_names_the_commit() {
         .output();
     let head = head.ok().filter(|output| output.status.success());
     let head = head.map(|output| String::from_utf8(output.stdout).unwrap());
-    let given = option_env!("WEIR_COMMIT").filter(|commit| !commit.is_empty());
+    let given = std::env::var("WEIR_COMMIT").ok();
+    let given = given.as_deref().filter(|commit| !commit.is_empty());
     assert_eq!(
         commit,
         given.or(head.as_deref()).unwrap_or("unknown").trim()
