@@ -31,10 +31,11 @@ mod tests {
     use super::*;
 
     /// Kubernetes warns about unsigned formats, and a resource has no path to be relative to.
-    fn for_kubernetes(yaml: &str) -> String {
-        yaml.replace("format: uint32", "format: int32")
-            .replace("format: uint64", "format: int64")
-            .replace(", or a path relative to the application file", "")
+    fn for_kubernetes(json: &str) -> String {
+        let json = json
+            .replace(r#""format":"uint"#, r#""format":"int"#)
+            .replace(", or a path relative to the application file", "");
+        serde_saphyr::to_string(&serde_json::from_str::<serde_json::Value>(&json).unwrap()).unwrap()
     }
 
     #[test]
@@ -45,7 +46,7 @@ mod tests {
             let path = directory.join(format!("{}.yaml", definition.spec.names.plural));
             let expected = format!(
                 "# Generated from service/kubernetes/src/resources. Do not edit.\n{}",
-                for_kubernetes(&serde_saphyr::to_string(&definition).unwrap())
+                for_kubernetes(&serde_json::to_string(&definition).unwrap())
             );
             if std::env::var_os("WEIR_BLESS").is_some() {
                 std::fs::create_dir_all(&directory).unwrap();
