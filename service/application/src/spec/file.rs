@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use weir_common::limits::PARALLELISM_MAX;
 use weir_common::units::parse_duration_ms;
 use weir_proto::v1;
@@ -45,6 +45,7 @@ pub struct ApplicationFile {
     pub flink_version: Option<String>,
     /// Runtime properties by group. SQL reads them as ${group.key} in option values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "groups_or_empty")]
     pub properties: BTreeMap<String, BTreeMap<String, String>>,
     /// Parallelism of the job. With autoscaling, the parallelism that it starts with.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,6 +62,7 @@ pub struct ApplicationFile {
     pub snapshots: Option<Snapshots>,
     /// Job settings, as for the SET statement.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "or_empty")]
     pub settings: BTreeMap<String, String>,
     /// 'dedicated' gives the application task managers of its own. Default: 'shared'.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -123,6 +125,25 @@ pub struct Snapshots {
 pub enum Isolation {
     Shared,
     Dedicated,
+}
+
+/// In YAML, a key without a value is null.
+fn or_empty<'de, D, V>(deserializer: D) -> Result<BTreeMap<String, V>, D::Error>
+where
+    D: Deserializer<'de>,
+    V: Deserialize<'de>,
+{
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
+}
+
+fn groups_or_empty<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<BTreeMap<String, BTreeMap<String, String>>, D::Error> {
+    let groups: BTreeMap<String, Option<BTreeMap<String, String>>> = or_empty(deserializer)?;
+    let groups = groups.into_iter();
+    Ok(groups
+        .map(|(name, group)| (name, group.unwrap_or_default()))
+        .collect())
 }
 
 impl ApplicationFile {

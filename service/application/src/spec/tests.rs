@@ -29,6 +29,7 @@ fn absent_fields_have_defaults() {
         assert!(spec.snapshot_schedule().is_none());
         assert!(spec.rolls_back_automatically() && !spec.is_dedicated());
     }
+    assert!(with("properties:\n  input:\n").flat_properties().is_empty());
     let spec = with("autoscaling: {min: 20}");
     let policy = spec.autoscaling_policy().unwrap();
     assert_eq!((policy.min, policy.max), (20, 20));
