@@ -6,7 +6,7 @@ use super::*;
 
 fn sample(name: &str) -> String {
     format!(
-        "{}/../tests/samples/key-stores/{name}",
+        "{}/../../tests/samples/key-stores/{name}",
         env!("CARGO_MANIFEST_DIR")
     )
 }
