@@ -5,11 +5,8 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::compatibility::release::{fixtures, write, write_lines};
-use crate::compatibility::site::{ALREADY_READ, OUTPUT, Site};
+use crate::compatibility::site::{ALREADY_READ, OUTPUT, RECORDING_HOST, STORAGE, Site};
 
-/// No test listens on this address; see `job_manager.rs`.
-const RECORDING_HOST: &str = "127.0.20.1";
-const STORAGE: &str = "applications: {storage: /proc/self/cwd/storage}";
 /// Enough log entries for a Raft snapshot. The operations after them are only in the log.
 const CHECKPOINTS: u64 = 1020;
 
@@ -64,10 +61,7 @@ pub fn record(fixture: &Path) {
     site.wait("the new version is submitted", || {
         (query(&site, "status")[0]["version"] == 3).then_some(())
     });
-    site.kill();
-    // RocksDB's diagnostic log describes the machine and is never read again.
-    std::fs::remove_file(site.path("jobmanager/LOG")).unwrap();
-    site.save(&["jobmanager", "storage", "output"], fixture);
+    site.kill_and_save(&["storage", "output"], fixture);
 }
 
 pub fn resume(fixture: &Path) {

@@ -6,15 +6,11 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::compatibility::release::{fixtures, write, write_lines};
-use crate::compatibility::site::{ALREADY_READ, OUTPUT, Site};
+use crate::compatibility::site::{ALREADY_READ, OUTPUT, RECORDING_HOST, Site};
 
 /// Each fixture with the number of checkpoints before the kill. A checkpoint adds two entries to
 /// the Raft log, which is compacted into a snapshot after 2000 entries.
 pub const FIXTURES: [(&str, u64); 2] = [("log", 3), ("snapshot", 1020)];
-
-/// The log stores addresses. No test listens on this one, so a resumed job manager that calls its
-/// former task manager cannot reach a process of another test.
-const RECORDING_HOST: &str = "127.0.20.1";
 
 /// One order per second. The kill interrupts the window from second 20 to second 30.
 const ORDERS_BEFORE: u64 = 25;
@@ -91,10 +87,7 @@ pub fn record(fixture: &Path, checkpoints: u64) {
             newest_checkpoint(status) >= step
         });
     }
-    site.kill();
-    // RocksDB's diagnostic log describes the machine and is never read again.
-    std::fs::remove_file(site.path("jobmanager/LOG")).unwrap();
-    site.save(&["jobmanager", "checkpoints", "output"], fixture);
+    site.kill_and_save(&["checkpoints", "output"], fixture);
 }
 
 pub fn resume(fixture: &Path) {

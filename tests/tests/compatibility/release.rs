@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
+
 pub fn data() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("data")
 }
@@ -17,6 +19,13 @@ pub fn releases() -> Vec<PathBuf> {
     releases.retain(|path| name(path).starts_with("release-"));
     assert!(!releases.is_empty(), "no release has fixtures");
     releases
+}
+
+/// The first of several paths that a source tree has, because its layout differs between releases.
+pub fn first_existing(source: &Path, paths: &[&str]) -> PathBuf {
+    let mut candidates = paths.iter().map(|path| source.join(path));
+    let found = candidates.find(|path| path.exists());
+    found.unwrap_or_else(|| panic!("{} has none of {paths:?}", source.display()))
 }
 
 /// One fixture, from every release and every `format-VERSION` directory that has it.
@@ -39,6 +48,18 @@ pub fn entries(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
+/// The files at any depth of a directory.
+pub fn files(directory: &Path) -> Vec<PathBuf> {
+    let below = |path: PathBuf| {
+        if path.is_dir() {
+            files(&path)
+        } else {
+            vec![path]
+        }
+    };
+    entries(directory).into_iter().flat_map(below).collect()
+}
+
 pub fn name(path: &Path) -> &str {
     path.file_name().unwrap().to_str().unwrap()
 }
@@ -49,6 +70,12 @@ pub fn read(path: &Path) -> String {
 
 pub fn lines(path: &Path) -> Vec<String> {
     read(path).lines().map(str::to_owned).collect()
+}
+
+/// JSON values in the order in which they are written.
+pub fn json_values(text: &str) -> Vec<Value> {
+    let values = serde_json::Deserializer::from_str(text).into_iter();
+    values.map(Result::unwrap).collect()
 }
 
 /// Writes a file and creates its parent directories.

@@ -14,12 +14,19 @@ use weir_tests::process::{Process, weir};
 use weir_tests::rows::read_lines;
 use weir_tests::said::{Said, said};
 
-use crate::compatibility::release::{copy, write};
+use crate::compatibility::release::{copy, entries, name, write};
 
 pub const WAIT: Duration = Duration::from_secs(120);
 
 /// The `output` directory of the site in which a process runs.
 pub const OUTPUT: &str = "/proc/self/cwd/output";
+
+/// Configures the storage of applications.
+pub const STORAGE: &str = "applications: {storage: /proc/self/cwd/storage}";
+
+/// The Raft log stores addresses. No test listens on this one, so a resumed job manager that calls
+/// its former task manager cannot reach a process of another test.
+pub const RECORDING_HOST: &str = "127.0.20.1";
 
 /// Replaces input that a snapshot marks as read. A job that reads it again fails.
 pub const ALREADY_READ: &str = "already read before the snapshot";
@@ -32,6 +39,8 @@ pub struct Site {
     pub address: String,
     /// Of the job manager and the task manager.
     pub metrics_addresses: [String; 2],
+    /// Further variables of every process.
+    pub environment: Vec<(String, String)>,
 }
 
 impl Site {
@@ -42,6 +51,7 @@ impl Site {
             directory: tempfile::tempdir().unwrap(),
             address: String::new(),
             metrics_addresses: Default::default(),
+            environment: Vec::new(),
         }
     }
 
@@ -97,8 +107,21 @@ impl Site {
         self.processes.clear();
     }
 
-    fn command(&self) -> Command {
+    /// Kills the cluster, and saves the job manager's data directory with these other directories.
+    pub fn kill_and_save(&mut self, names: &[&str], fixture: &Path) {
+        self.kill();
+        // RocksDB's diagnostic logs describe the machine and are never read again.
+        for path in entries(&self.path("jobmanager")) {
+            if name(&path).starts_with("LOG") {
+                std::fs::remove_file(path).unwrap();
+            }
+        }
+        self.save(&[&["jobmanager"], names].concat(), fixture);
+    }
+
+    pub fn command(&self) -> Command {
         let mut command = weir();
+        command.envs(self.environment.iter().cloned());
         command.current_dir(self.directory.path());
         if !self.address.is_empty() {
             command

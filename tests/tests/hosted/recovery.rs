@@ -11,6 +11,9 @@ use weir_tests::rows::read_lines;
 use weir_tests::said::Said;
 use weir_tests::savepoints;
 
+use crate::compatibility::release::fixtures;
+use crate::compatibility::site::{OUTPUT, Site};
+
 const PROGRAM: &str = "tests/programs/recovery";
 const NUMBERS: u64 = 20_000;
 const KEYS: u64 = 50;
@@ -192,7 +195,8 @@ fn fixture(line: &str) -> PathBuf {
 }
 
 #[test]
-fn stored_savepoints_resume() {
+#[ignore = "long: make test-full"]
+fn stored_savepoints_resume_without_their_sink() {
     for line in LINES {
         let copy = tempfile::tempdir().unwrap();
         savepoints::copy(&fixture(line).join("savepoint"), copy.path()).unwrap();
@@ -208,8 +212,89 @@ fn stored_savepoints_resume() {
     }
 }
 
+/// The fixture's last output files are not yet committed, and only the sink's state names them.
+fn resume_with_sink(fixture: &Path, line: &str) {
+    let site = Site::new();
+    site.load(fixture);
+    let mut command = local(line, 3);
+    command.current_dir(site.path(""));
+    command.arg("--from-savepoint").arg(site.path("savepoint"));
+    run_to_files(&mut command, "FAST", Path::new(OUTPUT)).fine();
+    assert_exact(site.output());
+}
+
+fn stored_savepoints_resume_with_their_sink(line: &str) {
+    for fixture in fixtures(&format!("hosted/file_sink-{line}")) {
+        resume_with_sink(&fixture, line);
+    }
+}
+
+#[test]
+fn stored_savepoints_resume_with_their_sink_on_flink_1_20() {
+    stored_savepoints_resume_with_their_sink("1.20");
+}
+
+#[test]
+fn stored_savepoints_resume_with_their_sink_on_flink_2_3() {
+    stored_savepoints_resume_with_their_sink("2.3");
+}
+
 mod generate {
     use super::*;
+    use crate::compatibility::generate::store;
+    use crate::compatibility::release::{self, files};
+    use crate::compatibility::site::STORAGE;
+
+    /// Undoes the savepoint's commit, as if the job had crashed right before it.
+    fn uncommit(fixture: &Path) {
+        const UUID_LENGTH: usize = 36;
+        std::fs::remove_file(fixture.join("savepoint/_committed")).unwrap();
+        let state = files(&fixture.join("savepoint")).into_iter();
+        let state: Vec<u8> = state
+            .flat_map(|file| std::fs::read(file).unwrap())
+            .collect();
+        let state = String::from_utf8_lossy(&state);
+        let committed = read_lines(&fixture.join("output")).unwrap().len();
+        for part in files(&fixture.join("output")) {
+            let prefix = format!(".{}.inprogress.", release::name(&part));
+            if let Some(start) = state.find(&prefix) {
+                let pending = &state[start..start + prefix.len() + UUID_LENGTH];
+                std::fs::rename(&part, part.with_file_name(pending)).unwrap();
+            }
+        }
+        let remaining = read_lines(&fixture.join("output")).unwrap().len();
+        assert!(remaining < committed, "the sink has no pending file");
+    }
+
+    fn record_with_sink(fixture: &Path, line: &str) {
+        let jar = hosted::jar(PROGRAM, line);
+        let mut site = Site::new();
+        site.environment = hosted::environment();
+        site.start("127.0.0.1", STORAGE);
+        let mut command = site.command();
+        command.arg("run").arg(jar);
+        command.args(["--flink", line, "--parallelism", "2"]);
+        let submitted = run_to_files(&mut command, "SLOW", Path::new(OUTPUT));
+        site.wait("rows are committed", || {
+            (site.output().len() as u64 > 2 * KEYS).then_some(())
+        });
+        let savepoint = site.stop(submitted.fine().trim());
+        release::copy(&savepoint, &fixture.join("savepoint"));
+        site.save(&["output"], fixture);
+        uncommit(fixture);
+    }
+
+    #[test]
+    #[ignore = "writes fixtures"]
+    fn savepoints_with_sink() {
+        for line in LINES {
+            store(
+                &format!("hosted/file_sink-{line}"),
+                |fixture| record_with_sink(fixture, line),
+                |fixture| resume_with_sink(fixture, line),
+            );
+        }
+    }
 
     #[test]
     #[ignore = "writes fixtures"]

@@ -9,8 +9,11 @@ use std::path::{Path, PathBuf};
 
 use weir_tests::said::weir_says;
 
-use crate::compatibility::release::{copy, data};
-use crate::compatibility::{applications, connectors, interface, job_manager};
+use crate::compatibility::application_kinds::{self, Kind, Scope};
+use crate::compatibility::release::{copy, data, files, write};
+use crate::compatibility::{
+    applications, catalog, connectors, expired_state, interface, job_manager, keyed_sink,
+};
 
 fn variable(name: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| panic!("set {name}; see tests/data/README.md"))
@@ -33,8 +36,18 @@ fn release() -> PathBuf {
     data().join(format!("release-{version}"))
 }
 
+/// A fixture with a lasting path of the recording machine might work only there.
+fn assert_relocatable(file: &Path, content: &[u8]) {
+    let text = String::from_utf8_lossy(content);
+    let home = std::env::home_dir().unwrap().join("");
+    for path in [home, released_source()] {
+        let path = path.to_str().unwrap();
+        assert!(!text.contains(path), "{} contains {path}", file.display());
+    }
+}
+
 /// Stores what `record` writes into a directory, if `verify` accepts it.
-fn store(name: &str, record: impl FnOnce(&Path), verify: impl FnOnce(&Path)) {
+pub fn store(name: &str, record: impl FnOnce(&Path), verify: impl FnOnce(&Path)) {
     let target = release().join(name);
     if target.exists() {
         eprintln!("{name}: exists, not overwritten");
@@ -42,8 +55,16 @@ fn store(name: &str, record: impl FnOnce(&Path), verify: impl FnOnce(&Path)) {
     }
     let staging = tempfile::tempdir().unwrap();
     record(staging.path());
-    verify(staging.path());
-    copy(staging.path(), &target);
+    // Git keeps no empty directories, so the fixture must work without them.
+    let fixture = tempfile::tempdir().unwrap();
+    for file in files(staging.path()) {
+        let relative = file.strip_prefix(staging.path()).unwrap();
+        let content = std::fs::read(&file).unwrap();
+        assert_relocatable(relative, &content);
+        write(&fixture.path().join(relative), content);
+    }
+    verify(fixture.path());
+    copy(fixture.path(), &target);
     eprintln!("{name}: written");
 }
 
@@ -68,6 +89,41 @@ fn job_managers() {
 #[ignore = "writes fixtures"]
 fn application_records() {
     store("applications", applications::record, applications::resume);
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn applications_of_each_kind() {
+    let source = released_source();
+    for kind in Kind::ALL {
+        store(
+            kind.fixture(),
+            |fixture| application_kinds::record(kind, fixture, &source),
+            |fixture| application_kinds::resume(kind, Scope::ChangeVersions, fixture, &source),
+        );
+    }
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn shared_catalog() {
+    store("catalog", catalog::record, catalog::resume);
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn state_that_has_expired() {
+    store(
+        "expired_state",
+        expired_state::record,
+        expired_state::resume,
+    );
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn join_into_a_keyed_sink() {
+    store("keyed_sink", keyed_sink::record, keyed_sink::resume);
 }
 
 #[test]

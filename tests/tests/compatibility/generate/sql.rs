@@ -82,6 +82,18 @@ const STATEFUL: &[(&str, &str)] = &[
     ),
 ];
 
+/// Cases with a TTL for each way of storing it. Their fixtures form the group `ttl`.
+const WITH_TTL: &[(&str, &str)] = &[
+    ("changelog_modes", "ttl+ttl ttl_over+ttl ttl_ranks+ttl"),
+    ("changelog_normalize", "repeated+ttl"),
+    (
+        "hints",
+        "state_ttl_group+long_hints state_ttl_join+long_hints",
+    ),
+    ("joins", "inner+staggered+ttl"),
+    ("multi_joins", "three+staggered+ttl"),
+];
+
 /// Settings that change the stored bytes but not the rows.
 const VARIANTS: &[(&str, &str)] = &[
     // The state must outlive the fixture.
@@ -99,8 +111,12 @@ const VARIANTS: &[(&str, &str)] = &[
 ];
 
 /// `staggered` takes the savepoint after all rows of the first table and before any other row. It
-/// is for cases whose two halves are independent.
+/// is for cases whose two halves are independent. `long_hints` is `ttl` for STATE_TTL hints.
 fn apply_variant(text: String, variant: &str) -> String {
+    if variant == "long_hints" {
+        let text = text.replace("= '1 d'", "= '36500 d'");
+        return text.replace("= '2 h'", "= '40000 d'");
+    }
     if variant != "staggered" {
         let (_, settings) = VARIANTS.iter().find(|(name, _)| *name == variant).unwrap();
         return format!("{text}== set\n{settings}\n");
@@ -121,6 +137,12 @@ fn cases(listed: &[(&str, &str)], own_group: &str) -> Vec<(String, String)> {
         let name = path.file_stem().unwrap().display();
         cases.push((format!("sql/{own_group}/{name}"), read(&path)));
     }
+    cases.extend(released_cases(listed));
+    cases
+}
+
+fn released_cases(listed: &[(&str, &str)]) -> Vec<(String, String)> {
+    let mut cases = Vec::new();
     for (group, names) in listed {
         for name in names.split_whitespace() {
             let mut parts = name.split('+');
@@ -160,6 +182,16 @@ fn plans() {
 fn savepoints() {
     store_savepoints(cases(STATEFUL, "state"));
     store_savepoints(cases(&[], "replanned"));
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn ttl_savepoints() {
+    let mut cases = released_cases(WITH_TTL);
+    for (name, _) in &mut cases {
+        *name = format!("sql/ttl/{}", name["sql/".len()..].replace('/', "-"));
+    }
+    store_savepoints(cases);
 }
 
 fn store_savepoints(cases: Vec<(String, String)>) {

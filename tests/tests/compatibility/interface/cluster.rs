@@ -8,9 +8,9 @@ use weir_tests::resume::parsed_text;
 
 use super::Items;
 use crate::compatibility::release::write;
-use crate::compatibility::site::{Site, WAIT};
+use crate::compatibility::site::{STORAGE, Site, WAIT};
 
-const SCRIPT: &str = "
+pub const SCRIPT: &str = "
     SET 'execution.checkpointing.dir' = '/proc/self/cwd/checkpoints';
     SET 'execution.checkpointing.interval' = '200 ms';
     SET 'execution.checkpointing.externalized-checkpoint-retention' = 'RETAIN_ON_CANCELLATION';
@@ -20,7 +20,7 @@ const SCRIPT: &str = "
     CREATE TABLE o (k INT, n BIGINT) WITH ('connector' = 'blackhole');
     INSERT INTO o SELECT k, COUNT(*) FROM t GROUP BY k;";
 
-fn wait_for_state_and_checkpoint(site: &Site, job: &str) {
+pub fn wait_for_state_and_checkpoint(site: &Site, job: &str) {
     site.wait_until_read(job, "t", 10);
     site.wait_for_status(job, "a checkpoint completes", |status| {
         !status["checkpoints"].as_array().unwrap().is_empty()
@@ -83,6 +83,43 @@ pub fn json_output(_: &Path) -> Items {
     call("plan", &["job.sql", "--diff", &savepoint]);
     call("sql --result table", &["-e", "SELECT 1 AS n"]);
     call("sql --result changelog", &["-e", "SELECT 1 AS n"]);
+    items
+}
+
+/// The keys that `weir app` prints. A running application is listed with values that come and go,
+/// so it is stopped first.
+pub fn application_output(_: &Path) -> Items {
+    let mut site = Site::new();
+    site.start("127.0.0.1", STORAGE);
+    write(&site.path("job.sql"), SCRIPT);
+    let mut items = Items::new();
+    for command_line in [
+        "deploy job.sql",
+        "snapshot job mine",
+        "snapshot job kept --standalone",
+        "tag job team=data",
+        "rescale job --parallelism 2",
+        "deploy job.sql --set table.exec.state.ttl=1d",
+        "rollback job",
+        "stop job",
+        "list",
+        "status job",
+        "history job",
+        "snapshots job",
+        "standalone-snapshots",
+        "logs job",
+        "delete-snapshot job mine",
+        "start job",
+        "delete job",
+    ] {
+        let words: Vec<&str> = command_line.split(' ').collect();
+        let output = site.call(&[&["app"], &words[..], &["--format", "json"]].concat());
+        for line in parsed_text(&output) {
+            add_shape(&mut items, &format!("weir app {}: ", words[0]), &line);
+        }
+    }
+    // `json_output` has the keys of a job.
+    items.retain(|item| !item.contains(" .job."));
     items
 }
 

@@ -4,11 +4,13 @@
 mod cli;
 mod cluster;
 mod grpc;
+mod http;
 mod options;
+mod resources;
 mod source;
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::compatibility::release::{checkout, fixtures, lines, write_lines};
 
@@ -30,10 +32,8 @@ macro_rules! lists {
             &[$((stringify!($name), $list, lists!(@missing $list $(, $missing)?)),)*];
 
         $(#[test] fn $name() {
-            for fixture in fixtures("interface") {
-                let missing: Missing = lists!(@missing $list $(, $missing)?);
-                check(&fixture, stringify!($name), missing, &checkout());
-            }
+            let files = fixtures(concat!("interface/", stringify!($name), ".txt"));
+            check(&files, lists!(@missing $list $(, $missing)?), &checkout());
         })*
     };
     (@missing $list:path) => { |released, source| unlisted($list, released, source) };
@@ -41,24 +41,33 @@ macro_rules! lists {
 }
 
 lists! {
+    application_file: resources::application_file;
+    application_output: cluster::application_output;
     cli: cli::list, cli::rejected;
     configuration: options::configuration, options::rejected_configuration;
     connector_options: options::connector_options;
     functions: options::functions;
     grpc: grpc::list;
     helm_values: source::helm_values;
+    http_routes: http::list, http::missing;
     json_output: cluster::json_output;
+    kubernetes_resources: resources::kubernetes;
     metric_names: source::metric_names;
     metric_series: cluster::metric_series, cluster::missing_metric_series;
+    python_names: source::python_names;
     settings: options::settings, options::rejected_settings;
 }
 
-fn check(fixture: &Path, name: &str, missing: Missing, source: &Path) {
-    let path = fixture.join(format!("{name}.txt"));
-    let released: Items = lines(&path).into_iter().collect();
-    assert!(!released.is_empty(), "{} is empty", path.display());
+/// Checks the lists of several releases at once, because most of their items are the same.
+fn check(files: &[PathBuf], missing: Missing, source: &Path) {
+    let mut released = Items::new();
+    for file in files {
+        let items = lines(file);
+        assert!(!items.is_empty(), "{} is empty", file.display());
+        released.extend(items);
+    }
     let missing = missing(&released, source);
-    assert!(missing.is_empty(), "{}: lost {missing:#?}", path.display());
+    assert!(missing.is_empty(), "lost {missing:#?} of {files:#?}");
 }
 
 pub fn record(fixture: &Path, source: &Path) {
@@ -69,6 +78,6 @@ pub fn record(fixture: &Path, source: &Path) {
 
 pub fn verify(fixture: &Path, source: &Path) {
     for (name, _, missing) in LISTS {
-        check(fixture, name, *missing, source);
+        check(&[fixture.join(format!("{name}.txt"))], *missing, source);
     }
 }

@@ -8,13 +8,37 @@ use weir_tests::resume::parsed_text;
 
 use super::Items;
 use super::source::{leaves, literals};
+use crate::compatibility::release::{first_existing, write};
 use crate::compatibility::site::Site;
 
-/// Values for the keys that have no default.
-const CONFIGURATION_SAMPLES: [&str; 15] = [
+/// Values for the keys that have no default, and for the keys in the elements of lists.
+const CONFIGURATION_SAMPLES: &[&str] = &[
+    "applications.storage=storage",
+    "auth.access_keys=[{name=k,role=operator,key_id=test,secret_file=token,applications=[a]}]",
+    "auth.certificates=[{subject=s,role=admin,applications=[a]},{san=s,role=member}]",
+    "auth.cluster_token_file=token",
+    "auth.oidc.audience=weir",
+    "auth.oidc.ca=ca.pem",
+    "auth.oidc.issuer=https://127.0.0.1:1",
+    "auth.oidc.roles=[{claim=groups,value=data,role=viewer,applications=[a]}]",
+    "auth.token_file=token",
+    "auth.tokens=[{name=t,role=viewer,file=token,applications=[a]},{name=u,role=admin,sha256=\
+     aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa}]",
+    "gateway.bind=127.0.0.1:8081",
+    "gateway.certificate=cert.pem",
+    "gateway.enabled=true",
+    "gateway.key=key.pem",
+    "gateway.public_url=https://localhost",
+    "java.home=java",
+    "java.library_dir=flink",
+    "java.repository=http://127.0.0.1:1",
     "job_defaults.parallelism.default=2",
     "jobmanager.advertise=127.0.0.1:6123",
+    "local_paths.allowed=[/]",
     "metrics_address=127.0.0.1:9249",
+    "provisioner.kubernetes.namespace=weir",
+    "provisioner.kubernetes.pod_template=weir",
+    "python.executable=python3",
     "s3.access_key_id=test",
     "s3.encryption_algorithm=SSE-KMS",
     "s3.encryption_bucket_key=true",
@@ -22,7 +46,10 @@ const CONFIGURATION_SAMPLES: [&str; 15] = [
     "s3.endpoint=http://127.0.0.1:1",
     "s3.region=us-east-1",
     "s3.secret_access_key=test",
+    "secrets.env_prefix=WEIR_SECRET_",
     "taskmanager.advertise=127.0.0.1",
+    "taskmanager.instance=first",
+    "taskmanager.pool=orders",
     "tls.ca=ca.pem",
     "tls.certificate=cert.pem",
     "tls.key=key.pem",
@@ -43,13 +70,20 @@ fn loads<'a>(site: &Site, items: impl IntoIterator<Item = &'a str>) -> Result<()
 fn configuration_site() -> Site {
     let site = Site::new();
     weir_tests::tls::write_certificates(&site.path("")).unwrap();
+    write(
+        &site.path("token"),
+        "a-token-that-is-long-enough-for-a-test",
+    );
     site
 }
 
 /// `KEY=VALUE` for every key of this checkout that the binary knows.
 pub fn configuration(_: &Path) -> Items {
     let site = configuration_site();
-    let mut items: Items = CONFIGURATION_SAMPLES.map(str::to_owned).into();
+    let mut items: Items = CONFIGURATION_SAMPLES
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     let defaults = serde_json::to_value(Config::default()).unwrap();
     for (key, default) in leaves(&defaults) {
         let item = match default {
@@ -83,7 +117,8 @@ pub fn settings(source: &Path) -> Items {
     const SAMPLES: [&str; 6] = ["true", "false", "1", "10 s", "UTC", ""];
     let site = Site::new();
     let accepts = |statement: &String| rejection(&site, statement).is_none();
-    let files = ["keys.rs", "tuning.rs"].map(|it| source.join("engine/sql/src/options").join(it));
+    let tables = first_existing(source, &["engine/sql/src/options", "sql/src/options"]);
+    let files = ["keys.rs", "tuning.rs"].map(|file| tables.join(file));
     let mut literals: Vec<String> = files.iter().flat_map(|file| literals(file)).collect();
     literals.retain(|text| !text.contains([' ', '{', '\'']));
     let is_key =
@@ -148,6 +183,53 @@ const TABLES: &[(&str, &str, &[&str])] = &[
         "source sink",
         &[KAFKA, "properties.group.id=g format=debezium-json"],
     ),
+    (
+        "kafka",
+        "source sink",
+        &[KAFKA, "properties.group.id=g format=canal-json"],
+    ),
+    (
+        "kafka",
+        "source sink",
+        &[KAFKA, "properties.group.id=g format=maxwell-json"],
+    ),
+    (
+        "kafka",
+        "source sink",
+        &[
+            KAFKA,
+            "properties.group.id=g format=avro-confluent",
+            "avro-confluent.url=http://127.0.0.1:1",
+        ],
+    ),
+    (
+        "kafka",
+        "source sink",
+        &[
+            KAFKA,
+            "properties.group.id=g format=debezium-avro-confluent",
+            "debezium-avro-confluent.url=http://127.0.0.1:1",
+        ],
+    ),
+    (
+        "kafka",
+        "source sink",
+        &[
+            KAFKA,
+            "properties.group.id=g format=avro-glue avro-glue.aws.region=us-east-1",
+            "avro-glue.aws.endpoint=http://127.0.0.1:1",
+            "avro-glue.registry.name=r avro-glue.schema.name=s",
+        ],
+    ),
+    (
+        "kafka",
+        "source sink",
+        &[
+            KAFKA,
+            "properties.group.id=g format=protobuf protobuf.message-class-name=M",
+            "protobuf.schema=message\tM{optional\tint32\tevent_type=1;}",
+        ],
+    ),
     ("kinesis", "source sink", &[AWS, "stream=t format=raw"]),
     ("lambda", "sink", &[AWS, "function-name=t format=json"]),
     ("nexmark", "source", &[]),
@@ -167,7 +249,7 @@ pub fn connector_options(_: &Path) -> Items {
     let mut items = Items::new();
     for (connector, uses, options) in TABLES {
         let options = options.iter().flat_map(|text| text.split(' '));
-        let options = options.map(|option| format!(", '{}'", option.replace('=', "' = '")));
+        let options = options.map(|option| format!(", '{}'", option.replacen('=', "' = '", 1)));
         let options: Vec<String> = options.collect();
         let key = match *connector {
             "upsert-kafka" | "dynamodb" => " PRIMARY KEY NOT ENFORCED",

@@ -1,10 +1,13 @@
 //! Lists that are read from the source tree.
 
 use std::path::Path;
+use std::process::Command;
 
 use serde_json::Value;
+use weir_tests::said::said;
 
 use super::Items;
+use crate::compatibility::python;
 use crate::compatibility::release::read;
 
 /// The dotted path and value of every leaf. Lists and empty maps are leaves.
@@ -43,6 +46,13 @@ pub fn helm_values(source: &Path) -> Items {
         paths.insert(path);
     }
     paths
+}
+
+pub fn python_names(source: &Path) -> Items {
+    let mut command = Command::new(python::interpreter());
+    command.env("PYTHONPATH", python::package(source));
+    let printed = said(command.args(["-c", include_str!("python_names.py")]));
+    printed.fine().lines().map(str::to_owned).collect()
 }
 
 pub fn metric_names(source: &Path) -> Items {

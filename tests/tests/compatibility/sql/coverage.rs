@@ -1,4 +1,4 @@
-//! Checks that the SQL fixtures of a release cover all of its operators and functions.
+//! Checks that the SQL fixtures cover all operators and functions of every release.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use serde_json::Value;
 use weir_proto::v1::OperatorSnapshot;
 
 use super::GROUPS;
-use crate::compatibility::release::{entries, lines, name, read, releases};
+use crate::compatibility::release::{entries, fixtures, lines, name, read, releases};
 
 const STATELESS: [&str; 5] = [
     "calc",
@@ -17,9 +17,13 @@ const STATELESS: [&str; 5] = [
     "window_assign",
 ];
 
-fn sql_fixtures(release: &Path) -> Vec<PathBuf> {
-    let groups = entries(&release.join("sql"));
-    groups.iter().flat_map(|group| entries(group)).collect()
+/// The stored plans in `application_kinds` have these.
+const IN_APPLICATIONS: [&str; 3] = ["hosted", "python_calc", "python_correlate"];
+
+/// Of all releases, because a release does not repeat the fixtures of earlier ones.
+fn sql_fixtures() -> Vec<PathBuf> {
+    let groups = fixtures("sql").into_iter().flat_map(|sql| entries(&sql));
+    groups.flat_map(|group| entries(&group)).collect()
 }
 
 /// The fields of `Operator.kind` in the release's descriptors.
@@ -65,9 +69,10 @@ fn operators_with_state(fixture: &Path) -> Vec<Value> {
 }
 
 fn missing_kinds(release: &Path, of: fn(&Path) -> Vec<Value>) -> Vec<String> {
-    let operators: Vec<Value> = sql_fixtures(release).iter().flat_map(|it| of(it)).collect();
+    let operators: Vec<Value> = sql_fixtures().iter().flat_map(|it| of(it)).collect();
     let is_missing = |kind: &String| operators.iter().all(|it| it.get(kind).is_none());
     let kinds = operator_kinds(release).into_iter();
+    let kinds = kinds.filter(|kind| !IN_APPLICATIONS.contains(&kind.as_str()));
     kinds.filter(is_missing).collect()
 }
 
@@ -88,7 +93,7 @@ fn every_stateful_operator_kind_has_state_in_a_savepoint() {
 #[test]
 fn every_function_is_in_a_compiled_query() {
     for release in releases() {
-        let scripts = sql_fixtures(&release).into_iter();
+        let scripts = sql_fixtures().into_iter();
         let text: String = scripts.map(|it| read(&it.join("job.sql"))).collect();
         let text = text.to_lowercase();
         let words: BTreeSet<&str> = text
