@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use figment::providers::{Format, Yaml};
 use serde_json::{Value, json};
+use weir_common::yaml;
 
 use super::Items;
 use crate::compatibility::release::{entries, read, write};
@@ -62,7 +62,7 @@ pub fn kubernetes(source: &Path) -> Items {
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let mut items = Items::new();
     for file in entries(&source.join("deploy/helm/weir/files/crds")) {
-        let definition: Value = Yaml::from_str(&read(&file)).unwrap();
+        let definition: Value = yaml::from_str(&read(&file)).unwrap();
         let (spec, names) = (&definition["spec"], &definition["spec"]["names"]);
         let (group, kind) = (text(&spec["group"]), text(&names["kind"]));
         let aliases = elements(&names["shortNames"]).chain(elements(&names["categories"]));
