@@ -33,7 +33,7 @@ pub fn list(_: &Path) -> Items {
         let names = names.filter(|name| *name != "help");
         commands.extend(names.map(|name| format!("{command} {name}")));
         for declaration in declarations(&text) {
-            let words = declaration.split([' ', ',']);
+            let words = declaration.split([' ', ',', ']']);
             for flag in words.filter(|word| word.starts_with('-')) {
                 let line = format!("{command} {flag}");
                 if !declaration.contains('<') {
@@ -44,13 +44,14 @@ pub fn list(_: &Path) -> Items {
                     let lines = values.iter().map(|value| format!("{line} {value}"));
                     lines.filter(|line| help(line).is_some()).collect()
                 };
-                // A flag that rejects a number takes one of the values that the help lists.
-                let mut accepted = lines(vec!["1"]);
-                if accepted.is_empty() {
-                    accepted = lines(possible_values(&text));
-                }
-                assert!(!accepted.is_empty(), "found no value for {line}");
-                items.extend(accepted);
+                // A flag that rejects a number takes a value that the help lists, or one of another form.
+                let forms = vec!["1s", "1GiB", "a=b", "127.0.0.1:1", "http://127.0.0.1:1"];
+                let candidates = [vec!["1"], possible_values(&text), forms];
+                let accepted = candidates
+                    .into_iter()
+                    .map(lines)
+                    .find(|lines| !lines.is_empty());
+                items.extend(accepted.unwrap_or_else(|| panic!("found no value for {line}")));
             }
         }
         items.insert(command);

@@ -83,6 +83,8 @@ pub fn json_output(_: &Path) -> Items {
     call("plan", &["job.sql", "--diff", &savepoint]);
     call("sql --result table", &["-e", "SELECT 1 AS n"]);
     call("sql --result changelog", &["-e", "SELECT 1 AS n"]);
+    // Only there if a checkpoint happens to be in progress.
+    items.retain(|item| !item.contains(" .pending_checkpoint"));
     items
 }
 

@@ -22,8 +22,16 @@ type List = fn(&Path) -> Items;
 /// Returns those of the released items that no longer work.
 type Missing = fn(&Items, &Path) -> Items;
 
+/// Lists up to three times, because some keys of a running job come and go.
 fn unlisted(list: List, released: &Items, source: &Path) -> Items {
-    released.difference(&list(source)).cloned().collect()
+    let mut missing = released.clone();
+    for _ in 0..3 {
+        missing = &missing - &list(source);
+        if missing.is_empty() {
+            break;
+        }
+    }
+    missing
 }
 
 macro_rules! lists {

@@ -141,8 +141,14 @@ pub fn settings(source: &Path) -> Items {
 pub fn rejected_settings(released: &Items, _: &Path) -> Items {
     let site = Site::new();
     assert!(rejection(&site, "SET 'no.such.key' = '1';").is_some());
-    let script: Vec<String> = released.iter().map(|set| format!("{set} RESET;")).collect();
-    rejection(&site, &script.join("\n")).into_iter().collect()
+    // Choosing the planner affects the whole script, so it gets one of its own.
+    let (planners, others): (Vec<_>, Vec<_>) =
+        (released.iter()).partition(|set| set.contains("'table.exec.planner'"));
+    let others: Vec<String> = others.iter().map(|set| format!("{set} RESET;")).collect();
+    let scripts = planners.into_iter().cloned().chain([others.join("\n")]);
+    scripts
+        .filter_map(|script| rejection(&site, &script))
+        .collect()
 }
 
 /// The error for a SET statement, or the warning that its key is unknown.
