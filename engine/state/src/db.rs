@@ -206,3 +206,22 @@ impl Drop for Db {
         self.rocks.cancel_all_background_work(false);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn closing_writes_no_table_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let db = Db::open(folder.path(), &StateMemory::new(0, 0).unwrap()).unwrap();
+        let mut writes = StateWrites::default();
+        writes.put(StateTable(0), 0, vec![1], vec![2]);
+        db.write(writes).unwrap();
+        drop(db);
+        for entry in std::fs::read_dir(folder.path()).unwrap() {
+            let path = entry.unwrap().path();
+            assert_ne!(path.extension(), Some("sst".as_ref()), "{path:?}");
+        }
+    }
+}

@@ -41,8 +41,10 @@ const CACHE_SHARD_BITS: i32 = 3;
 /// - Writes arrive sorted, so an insert continues its search where the last one of its key group and table ended.
 /// - Cached blocks of deleted files are dropped until fewer than 10 % are found. Otherwise they stay until the cache is full, and state
 ///   that is replaced all the time takes all of it.
-const TEXT_OPTIONS: &str =
-    "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.3;uncache_aggressiveness=230";
+/// - Closing does not flush: a closed database is never opened again. Its directory may also be gone by then, and a failed flush blocks
+///   the flush thread of all databases for a second.
+const TEXT_OPTIONS: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.3;uncache_aggressiveness=230;\
+    avoid_flush_during_shutdown=true";
 /// Least budget with which RocksDB still works well.
 const LEAST_BYTES: usize = 8 * MIB;
 
