@@ -77,7 +77,13 @@ fn read(folder: &Path, path: &Path) -> anyhow::Result<Case> {
         .with_extension("")
         .display()
         .to_string();
-    parse(&name, &text).with_context(|| path.display().to_string())
+    let case = parse(&name, &text).with_context(|| path.display().to_string())?;
+    let description = text.split("\n==").next().unwrap_or_default();
+    anyhow::ensure!(
+        description.contains("Flink") || matches!(case.expected, Expected::Error(_)),
+        "{name}: check the rows with ask-flink and add 'Expected: Flink 2.3.' to the description, or say why Flink is not their source"
+    );
+    Ok(case)
 }
 
 /// Reads the text of a case.
