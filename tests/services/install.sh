@@ -2,8 +2,11 @@
 # Installs the servers and clients of the end-to-end tests into $WEIR_CACHE. Usage: install.sh short|full WEIR-BINARY
 set -euo pipefail
 cd "$(dirname "$0")"
-for service in kafka s3 kinesis dynamodb glue ministack postgres kerberos kube flink-sql-clients; do "./$service.sh" install; done
-for tool in helm promtool powertools aws-clients kubernetes-validate; do "./$tool.sh"; done
+for service in kafka s3 kinesis dynamodb glue ministack postgres; do "./$service.sh" install; done
+for tool in helm promtool aws-clients kubernetes-validate; do "./$tool.sh"; done
 "$2" flink install
+../../tools/python-env.sh
+[ "$1" = full ] || exit 0
+for service in kerberos kube flink-sql-clients; do "./$service.sh" install; done
+for tool in powertools opentofu; do "./$tool.sh"; done
 "$2" flink install 2.3 --python
-[ "$1" = short ] || ./opentofu.sh

@@ -20,6 +20,17 @@ pub fn seeds() -> impl Iterator<Item = u64> {
         .inspect(|seed| println!("to repeat this run, set WEIR_SEEDS={seed}"))
 }
 
+/// Every `step`th item, starting at one that the seed chooses. `make test-full` takes all of them.
+pub fn sample<T>(items: impl IntoIterator<Item = T>, step: usize) -> Vec<T> {
+    let items: Vec<T> = items.into_iter().collect();
+    if is_full() || items.is_empty() {
+        return items;
+    }
+    let step = step.min(items.len());
+    let first = seeds().next().unwrap_or_default() as usize % step;
+    items.into_iter().skip(first).step_by(step).collect()
+}
+
 fn parse_seeds(list: &str) -> Option<Vec<u64>> {
     let items = list.split([',', ' ']).filter(|item| !item.is_empty());
     let seeds: Vec<u64> = items.map(|item| item.parse().ok()).collect::<Option<_>>()?;

@@ -183,6 +183,7 @@ fn the_attempt_fails_at_any_time_and_a_task_manager_may_go_on() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn one_subtask_fails_at_any_time_and_the_other_runs_on() {
     for (failures, cut_offs, damages) in [(0, 1, 0), (1, 0, 0), (0, 0, 1)] {
         let submission = Submission {
@@ -225,6 +226,7 @@ fn a_leader_is_deposed_while_a_subtask_runs_on() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn rows_of_a_checkpoint_that_was_given_up_come_with_the_next_one() {
     let budget = Budget {
         checkpoints: 2,

@@ -56,6 +56,7 @@ fn wait_until_attempt_runs(cluster: &Cluster, job: &str, least: u64) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn sinks_without_transactions_get_no_row_twice_by_rescales_and_drains() {
     let kafka = SharedKafka::connect().unwrap();
     let stream = stream(&kafka, "handover-once", 150_000, 1000);

@@ -53,6 +53,7 @@ fn of_an_aggregation() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn of_a_join() {
     stays_within_memory(&format!(
         "SELECT b.k, a.v FROM (SELECT * FROM {WINDOW}) a JOIN (SELECT * FROM {WINDOW}) b
@@ -61,6 +62,7 @@ fn of_a_join() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn of_a_rank() {
     stays_within_memory(&format!(
         "SELECT k, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY window_start, window_end, k ORDER BY v) AS n FROM {WINDOW}) WHERE n <= 2"

@@ -76,6 +76,7 @@ fn copies_of_a_job_that_runs_elsewhere_are_deleted_when_space_is_short() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn checkpoints_of_a_job_that_ends_during_an_s3_outage_are_deleted_afterwards() {
     let s3 = S3::start("owed");
     let cluster = s3.cluster(options(1, 1));

@@ -142,6 +142,7 @@ fn kinesis() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn firehose() {
     let service = Service::ministack("conformance-firehose").unwrap();
     let bucket = Bucket::new(&service.endpoint()).unwrap();

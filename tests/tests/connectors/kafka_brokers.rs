@@ -73,6 +73,7 @@ fn file(folder: &Path, extension: &str) -> PathBuf {
 
 /// A broker that loses the end of its logs in a crash comes back with a new leader epoch, as after an unclean election.
 #[test]
+#[ignore = "long: make test-full"]
 fn a_truncated_log_is_read_from_where_it_diverges() {
     let mut broker = Broker::start(1, free_port(), "");
     let topics = Topics::on(broker.address.clone());

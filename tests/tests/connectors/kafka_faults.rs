@@ -107,6 +107,7 @@ fn a_broker_that_dies_five_times_changes_no_result() {
 
 /// The transaction is prepared at the barrier and aborted by the broker before the checkpoint is complete, which a slow neighbour holds up.
 #[test]
+#[ignore = "long: make test-full"]
 fn a_loss_by_time_out_ends_the_job_and_is_named() {
     let kafka = Service::kafka_with("timeout", IMPATIENT).unwrap();
     let brokers = kafka.address();
@@ -147,6 +148,7 @@ fn a_loss_by_time_out_ends_the_job_and_is_named() {
 
 /// The brokers forget a producer that has written nothing for long; the job goes on with another.
 #[test]
+#[ignore = "long: make test-full"]
 fn forgotten_producers_lose_nothing() {
     let expiring = format!(
         "{IMPATIENT}\ntransactional.id.expiration.ms=1500\nproducer.id.expiration.ms=1500\nproducer.id.expiration.check.interval.ms=500"

@@ -228,6 +228,7 @@ fn job_survives_expired_tokens_and_refused_logins() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn kerberos_logs_in_with_a_keytab() {
     let folder = tempfile::tempdir().unwrap();
     let _kdc = Service::kerberos("kafka", folder.path()).unwrap();

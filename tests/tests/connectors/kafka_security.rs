@@ -76,6 +76,7 @@ pub(super) fn writes_and_reads(plain: &str, brokers: &str, topic: &str, security
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn every_way_in_is_good_for_exactly_once_and_wrong_ones_are_named() {
     let folder = tempfile::tempdir().unwrap();
     let tls = folder.path();

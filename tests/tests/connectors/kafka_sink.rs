@@ -78,6 +78,7 @@ fn produced(kafka: &ProxiedKafka) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn batches_follow_the_properties_and_the_limits_of_the_topic() {
     let kafka = ProxiedKafka::start("batches");
     let brokers = &kafka.brokers;
@@ -164,6 +165,7 @@ fn keys_can_be_ignored_and_are_required_by_compacted_topics() {
 
 /// Like Kafka 2.8, librdkafka's mock broker can neither list nor describe transactions.
 #[test]
+#[ignore = "long: make test-full"]
 fn exactly_once_names_the_broker_version_that_it_needs() {
     let kafka = MockCluster::new(1).unwrap();
     kafka.create_topic("old", 1, 1).unwrap();

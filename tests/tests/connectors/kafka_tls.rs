@@ -23,6 +23,7 @@ fn key_store(file: &str, key_password: &str) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn java_stores_and_unusual_certificates_are_accepted() {
     let [mutual, version1, self_signed] = [(); 3].map(|()| format!("localhost:{}", free_port()));
     let listeners = format!("MUTUAL://{mutual},OLD://{version1},SELF://{self_signed}");

@@ -116,6 +116,7 @@ fn partitioners_are_flinks() {
 
 /// Records that are written to a new partition before the job knows of it are read, too. A topic of a pattern may go.
 #[test]
+#[ignore = "long: make test-full"]
 fn partitions_and_topics_that_appear_are_read_from_their_beginning() {
     let kafka = Service::kafka("discovery").unwrap();
     let brokers = kafka.address();

@@ -137,6 +137,7 @@ fn abandon(cluster: &mut Cluster, job: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn ids_and_connections_are_reused_and_an_old_snapshot_commits_no_later_transaction() {
     let kafka = ProxiedKafka::start("pool");
     let copy = Copier::new(&kafka.brokers);

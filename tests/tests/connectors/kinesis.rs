@@ -85,6 +85,7 @@ fn read_all(caller: &Caller, stream: &str) -> Vec<(String, Value)> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_documented_pipeline_loses_nothing_over_kill_9() {
     let service = Service::kinesis("pipeline").unwrap();
     let target = format!("http://{}", service.address());

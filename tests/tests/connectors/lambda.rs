@@ -180,6 +180,7 @@ for event in json.loads(sys.argv[1]):
 "#;
 
 #[test]
+#[ignore = "long: make test-full"]
 fn powertools_accepts_the_payload_as_an_sqs_event() {
     let events = Arc::new(Mutex::new(Vec::new()));
     let seen = Arc::clone(&events);

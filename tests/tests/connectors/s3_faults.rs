@@ -110,6 +110,7 @@ fn script(rows: u64) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn files_are_exact_over_errors_broken_connections_and_a_service_that_is_away() {
     let s3 = Faulty::start("faults");
     let mut cluster = s3.cluster();

@@ -259,6 +259,7 @@ fn a_jar_is_updated_and_rescaled_exactly_on_flink_2_3() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_bad_update_is_refused_or_rolled_back() {
     let counts = Counts::start("2.3", &[("applications.rollback_window_ms", "60 s")]);
     let properties = json!([{"PropertyGroupId": "job", "PropertyMap": {"tag": "v1"}}]);

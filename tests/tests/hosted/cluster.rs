@@ -77,6 +77,7 @@ fn worker_directories(cluster: &Cluster, task_manager: usize) -> usize {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_jar_runs_across_secured_task_managers_beside_a_native_job() {
     let (directory, line) = (tempfile::tempdir().unwrap(), "1.20");
     let jar = hosted::jar(PROGRAMS, line);
@@ -107,6 +108,7 @@ fn a_jar_runs_across_secured_task_managers_beside_a_native_job() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_failing_worker_restarts_only_its_job_and_names_the_cause() {
     let (directory, line) = (tempfile::tempdir().unwrap(), "2.3");
     let mut options = secured(directory.path(), options(directory.path(), 1, 2, 2));
@@ -307,6 +309,7 @@ fn a_task_manager_without_java_says_so() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_failing_main_refuses_the_deployment_and_leaves_nothing_behind() {
     let (directory, line) = (tempfile::tempdir().unwrap(), "1.20");
     let jar = hosted::jar(PROGRAMS, line);

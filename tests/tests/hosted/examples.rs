@@ -49,11 +49,13 @@ fn sensor_windows(line: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn java_fraud_detector() {
     fraud_detector("1.20");
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn scala_windows() {
     sensor_windows("2.3");
 }

@@ -117,6 +117,7 @@ impl Repository {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn concurrent_installations_download_a_missing_jar_once_and_retry_a_server_error() {
     let library = Incomplete::new();
     assert_eq!(library.states()[LINE], "INCOMPLETE");
@@ -146,6 +147,7 @@ fn concurrent_installations_download_a_missing_jar_once_and_retry_a_server_error
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_wrong_or_missing_jar_is_refused_and_leaves_nothing_behind() {
     let library = Incomplete::new();
     let mut altered = genuine_jar();
@@ -234,6 +236,7 @@ fn a_missing_or_old_java_and_an_unknown_flink_version_are_named() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_program_uses_its_own_scala_and_writes_to_s3_with_weirs_settings() {
     let scratch = tempfile::tempdir().unwrap();
     let program = scratch.path().join("program.jar");

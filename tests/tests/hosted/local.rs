@@ -165,6 +165,7 @@ fn a_wrong_file_or_flag_is_refused_before_a_jvm_starts() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_wrong_main_class_is_explained() {
     let built = jar("tests/programs/client", NEWEST);
     finish(&mut local(&built, NEWEST)).refuses(&["program.jar has no main class", "--class"]);
@@ -188,6 +189,7 @@ fn a_wrong_main_class_is_explained() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_missing_class_is_traced_to_its_likely_cause() {
     mistake(&[
         "load",
@@ -220,6 +222,7 @@ fn an_exception_in_main_or_in_a_job_is_shown_with_its_stack_trace() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn system_exit_is_an_error_unless_the_jobs_have_ended() {
     mistake(&["exit"]).refuses(&[
         "System.exit() at Mistakes.main(",
@@ -238,6 +241,7 @@ fn system_exit_is_an_error_unless_the_jobs_have_ended() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_program_cannot_start_or_reach_a_flink_cluster() {
     mistake(&["local"]).refuses(&[
         "its own local execution environment",
@@ -275,6 +279,7 @@ fn a_sql_script_runs_locally_too() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn planning_an_application_takes_one_job_and_refuses_a_second() {
     let dir = tempfile::tempdir().unwrap();
     let content = fs::read(jar("tests/programs/client", NEWEST)).unwrap();

@@ -72,6 +72,7 @@ fn example(line: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_example_prints_what_its_readme_says() {
     example("2.3");
 }
@@ -83,6 +84,7 @@ fn the_example_also_runs_on_flink_1_20() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn mistakes_are_reported_with_their_cause() {
     install("2.3");
     let directory = tempfile::tempdir().unwrap();

@@ -135,6 +135,7 @@ fn a_stopped_job_resumes_at_another_parallelism_on_flink_1_20() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_stopped_job_resumes_at_another_parallelism_on_flink_2_3() {
     resumes_at_another_parallelism("2.3");
 }

@@ -68,6 +68,7 @@ fn the_example_prints_what_its_readme_says() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn statements_run_in_order_until_a_mistake() {
     let script = "SET 'execution.runtime-mode' = 'batch'; SET table.local-time-zone = Asia/Tokyo;
 CREATE TABLE t (e STRING) WITH ('connector' = 'filesystem', 'path' = 'DIRECTORY/t', 'format' = 'csv');

@@ -153,6 +153,7 @@ fn rescales(service: &Service, name: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn task_managers_follow_a_load_that_rises_fourfold_and_falls_again() {
     let fields = "autoscaling: {enabled: true, max: 4, max_lag: 6s}";
     let pipeline = Pipeline::start(&SHORT_WINDOWS, fields);

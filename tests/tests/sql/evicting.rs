@@ -13,14 +13,8 @@ fn check(group: &str) {
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "test"));
     paths.sort();
     assert!(!paths.is_empty(), "{group} has no cases");
-    let step = if tier::is_full() {
-        1
-    } else {
-        paths.len().min(4)
-    };
-    let first = tier::seeds().next().unwrap() as usize % step;
     let mut failures = String::new();
-    for path in paths.iter().skip(first).step_by(step) {
+    for path in tier::sample(paths, 4) {
         let name = format!("{group}/{}", path.file_stem().unwrap().display());
         let case = read_named(&name).unwrap();
         failures.extend(runner.check(&case, modes(&case).pop().unwrap()).err());

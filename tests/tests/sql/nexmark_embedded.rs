@@ -1,18 +1,20 @@
 //! Each of Nexmark's queries as a job of its own, on the fixed events in the embedded cluster, gives Flink's rows. `nexmark_cluster` runs all of them
-//! at every parallelism.
+//! at every parallelism. `make test` runs every fourth query.
 
 use std::time::Duration;
 
 use serde_json::Value;
 use weir_tests::nexmark::{manifest, prelude, unpack_events};
 use weir_tests::process::{run, weir};
+use weir_tests::tier;
 
 #[test]
 fn each_query_alone_gives_flinks_rows() {
     let folder = tempfile::tempdir().unwrap();
     let events = unpack_events(folder.path()).unwrap();
     let mut failures = Vec::new();
-    for ((name, query), parallelism) in manifest().queries.iter().zip([1, 2, 4].iter().cycle()) {
+    let queries = manifest().queries.iter().zip([1, 2, 4].iter().cycle());
+    for ((name, query), parallelism) in tier::sample(queries, 4) {
         let script = format!(
             "{}{}SELECT * FROM answer;",
             prelude(&events),

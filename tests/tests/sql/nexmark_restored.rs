@@ -82,6 +82,7 @@ fn newest_checkpoint(folder: &Path) -> Option<(u64, PathBuf)> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_killed_job_goes_on_at_another_parallelism() {
     let place = Place::new();
     let script = place.path("script.sql");

@@ -290,6 +290,7 @@ fn metrics_address(process: &Option<Process>) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn series_follow_a_job_to_another_task_manager_and_leader() {
     let cluster = Cluster::start(ClusterOptions {
         job_managers: 3,

@@ -265,6 +265,7 @@ fn a_jar_changes_versions() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn sql_with_java_functions_resumes() {
     check(Kind::JavaFunctions, Scope::Resume);
 }

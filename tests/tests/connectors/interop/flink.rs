@@ -27,6 +27,7 @@ fn flink_rows_file(case: &Case) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn samples_give_the_rows_that_flink_reads() {
     let (topics, registry) = (Topics::new(), SchemaRegistry::start().unwrap());
     let cases = cases::all(&topics, &registry);

@@ -65,6 +65,7 @@ fn lists_saves_stops_and_cancels(line: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn flink_2_3_lists_saves_stops_and_cancels() {
     lists_saves_stops_and_cancels("2.3");
 }

@@ -22,6 +22,7 @@ fn run(gateway: &Gateway, client: &str, arguments: &[&str]) -> Said {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn flinks_sql_client_runs_ddl_queries_and_statement_sets() {
     let gateway = Gateway::secured().unwrap();
     gateway.write(
@@ -54,6 +55,7 @@ fn flinks_sql_client_runs_ddl_queries_and_statement_sets() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn flinks_jdbc_driver_runs_ddl_and_queries() {
     let gateway = Gateway::secured().unwrap();
     let said = run(

@@ -269,6 +269,7 @@ fn upgrade_boxes(kryo_in: &str, from_flink: bool) -> Said {
 const KRYO_REFUSAL: [&str; 2] = ["'boxes", "Flink 1 serialized with Kryo"];
 
 #[test]
+#[ignore = "long: make test-full"]
 fn flink_2_refuses_keyed_kryo_state_of_flink_1() {
     upgrade_boxes("keyed", false).refuses(&KRYO_REFUSAL);
 }

@@ -73,6 +73,7 @@ fn passes(line: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn all_pass_on_flink_1_20() {
     passes("1.20");
 }

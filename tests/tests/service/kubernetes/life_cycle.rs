@@ -19,6 +19,7 @@ struct Scene {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_application_is_created_upgraded_and_deleted_with_kubectl() {
     let mut release = Release::prepare();
     release.secure();

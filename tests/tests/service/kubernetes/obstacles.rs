@@ -11,6 +11,7 @@ use super::release::{Id, Release, application};
 const ORDERS: Id = Id("weirapplications", NAMESPACE, "orders");
 
 #[test]
+#[ignore = "long: make test-full"]
 fn obstacles_are_reported_and_overcome() {
     let mut release = Release::prepare();
     release
