@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 commit=$1
-compilers=$PWD/tools/cxx:/usr/lib/ccache
+tools=$PWD/tools
 export CCACHE_DIR=${CCACHE_DIR:-${WEIR_CACHE:-$HOME/.cache/weir}/ccache} WEIR_COMMIT=$commit
 directory=${WEIR_CACHE:-$HOME/.cache/weir}/released/$commit
 [ ! -x "$directory/weir" ] || exit 0
@@ -14,7 +14,11 @@ if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
 fi
 mkdir -p "$directory/source"
 git archive "$commit" | tar -x -C "$directory/source"
+cd "$directory/source"
+. "$tools/rocksdb.sh"
+use_prebuilt_rocksdb
 # A target directory of its own: a shared one would replace the current binary.
-(cd "$directory/source" && PATH=$compilers:$PATH cargo build --locked --package weir --target-dir target)
-mv "$directory/source/target/debug/weir" "$directory/weir"
+PATH=$tools/cxx:/usr/lib/ccache:$PATH CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_LTO=off CARGO_PROFILE_DEV_DEBUG=false \
+  cargo build --locked --package weir --target-dir target
+mv target/debug/weir "$directory/weir"
 rm -rf "$directory/source"

@@ -22,6 +22,9 @@ export PATH=$source/tools/cxx:/usr/lib/ccache:$WEIR_CACHE/tools/bin:$PATH
 export CCACHE_DIR=${CCACHE_DIR:-$WEIR_CACHE/ccache} CCACHE_MAXSIZE=${CCACHE_MAXSIZE:-3G}
 
 cd "$source"
+# Optimized builds leave this machine, so they always contain RocksDB.
+. tools/rocksdb.sh
+[[ " $* " == *" --release "* || " $* " =~ \ --profile[\ =](release|dist)\  ]] || use_prebuilt_rocksdb
 [ -n "${WEIR_BLESS:-}" ] || exec cargo "$@"
 started=$(mktemp)
 copy_back() {

@@ -76,6 +76,7 @@ if ! command -v cargo >/dev/null 2>&1; then
   exit 1
 fi
 [[ ! "${1:-build}" =~ ^(dashboard|lint|test)$ ]] || "$(dirname "$0")/setup-node.sh"
+[[ ! "${1:-build}" =~ ^(workspace|lint|unit|test)$ ]] || (cd "$(dirname "$0")/.." && . tools/rocksdb.sh && install_prebuilt_rocksdb)
 
 cargo_tool() { # cargo_tool CRATE VERSION
   local tools=${WEIR_CACHE:-$HOME/.cache/weir}/tools

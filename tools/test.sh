@@ -30,6 +30,7 @@ prepare_rust() { # prepare_rust short|full
 
 # A failure does not stop the other suites.
 suite() { $phase "test: $1" "${@:2}" || failed+=("$1"); }
+report() { [ ${#failed[@]} = 0 ] || { echo "failed: ${failed[*]}" >&2 && exit 1; }; }
 
 rust() { # rust NAME ARGUMENT...
   suite "$1" tools/with-kafka.sh "${nextest[@]}" "${@:2}"
@@ -64,9 +65,12 @@ case "${1:-}" in
   short)
     build
     prepare_rust short
+    # These two suites mostly wait, so they run beside the Rust tests.
+    log=$WEIR_CACHE/clients.log
+    (browser --grep-invert @long && python -m "not long" && report) >"$log" 2>&1 &
     rust Rust
-    browser --grep-invert @long
-    python -m "not long"
+    wait $! || failed+=("browser or Python")
+    cat "$log"
     ;;
   full) full "${@:2}" ;;
   crate)
@@ -81,4 +85,4 @@ case "${1:-}" in
     exit 2
     ;;
 esac
-[ ${#failed[@]} = 0 ] || { echo "failed: ${failed[*]}" >&2 && exit 1; }
+report
