@@ -266,13 +266,7 @@ fn a_jar_changes_versions() {
 
 #[test]
 #[ignore = "long: make test-full"]
-fn sql_with_java_functions_resumes() {
-    check(Kind::JavaFunctions, Scope::Resume);
-}
-
-#[test]
-#[ignore = "long: make test-full"]
-fn sql_with_java_functions_changes_versions() {
+fn sql_with_java_functions_resumes_and_changes_versions() {
     check(Kind::JavaFunctions, Scope::ChangeVersions);
 }
 
