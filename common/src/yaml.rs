@@ -1,5 +1,7 @@
 //! Reads YAML in the one dialect of configuration and application files.
 
+mod compatibility;
+
 use serde::de::DeserializeOwned;
 use serde_saphyr::{
     DuplicateKeyPolicy, MergeKeyPolicy, NonFiniteFloatPolicy, Options, UserMessageFormatter,
@@ -55,7 +57,10 @@ fn options() -> Options {
 /// # Errors
 /// If the text is not YAML or does not have the form of `T`.
 pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
-    Ok(serde_saphyr::from_str_with_options(text, options())?)
+    Ok(serde_saphyr::from_str_with_options(
+        &compatibility::adapted(text),
+        options(),
+    )?)
 }
 
 /// Reads all documents that are not empty.
@@ -63,5 +68,8 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, YamlError> {
 /// # Errors
 /// As [`from_str`].
 pub fn documents<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, YamlError> {
-    Ok(serde_saphyr::from_multiple_with_options(text, options())?)
+    Ok(serde_saphyr::from_multiple_with_options(
+        &compatibility::adapted(text),
+        options(),
+    )?)
 }
