@@ -7,10 +7,10 @@ use std::path::Path;
 
 use walkdir::WalkDir;
 
-use crate::local::is_staged;
+use crate::local::is_being_written;
 use crate::store::{Level, Listed};
 
-/// The files and directories below `directory`, down to `max_depth`, with paths relative to `root`.
+/// The files below `directory` down to `max_depth`, and the directories at that depth, with paths relative to `root`.
 /// What is deleted meanwhile is left out, and a missing directory is empty.
 pub(crate) fn walk(root: &Path, directory: &Path, max_depth: usize) -> io::Result<Level> {
     let mut level = Level::default();
@@ -25,10 +25,10 @@ pub(crate) fn walk(root: &Path, directory: &Path, max_depth: usize) -> io::Resul
             Err(error) if error.io_error().is_some_and(is_missing) => continue,
             Err(error) => return Err(error.into()),
         };
-        let path = relative(root, entry.path())?;
-        if metadata.is_dir() {
-            level.folders.push(path + "/");
-        } else if metadata.is_file() && !is_staged(entry.file_name()) {
+        if metadata.is_dir() && entry.depth() == max_depth {
+            level.folders.push(relative(root, entry.path())? + "/");
+        } else if metadata.is_file() && !is_being_written(entry.file_name()) {
+            let path = relative(root, entry.path())?;
             level.files.push(listed(path, &metadata));
         }
     }
@@ -93,15 +93,16 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path();
         fs::create_dir(root.join("a")).unwrap();
-        for name in ["a/x y%20", "a/x#17", "a/x#b"] {
+        for name in ["a/x y%20", "a/x#17", "a/x#1#12345678901234567890"] {
             fs::write(root.join(name), "12").unwrap();
         }
         symlink("a", root.join("b")).unwrap();
         symlink("missing", root.join("dangling")).unwrap();
+        fs::create_dir(root.join("a/no\tfiles")).unwrap();
         let files = walk(root, root, usize::MAX).unwrap().files;
         let mut paths: Vec<&str> = files.iter().map(|file| file.path.as_str()).collect();
         paths.sort_unstable();
-        assert_eq!(paths, ["a/x y%20", "a/x#b", "b/x y%20", "b/x#b"]);
+        assert_eq!(paths, ["a/x y%20", "a/x#17", "b/x y%20", "b/x#17"]);
         assert!(files.iter().all(|file| file.size_bytes == 2));
         let level = walk(root, root, 1).unwrap();
         assert_eq!((level.files.len(), level.folders.len()), (0, 2));

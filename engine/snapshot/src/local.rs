@@ -85,15 +85,24 @@ pub(crate) fn link_over(from: &Path, to: &Path) -> io::Result<()> {
 
 fn staged_name(to: &Path) -> PathBuf {
     let mut name = to.as_os_str().to_owned();
-    name.push(format!("#{}", rand::random::<u64>()));
+    name.push(format!("#{:020}", rand::random::<u64>()));
     name.into()
 }
 
-/// Whether a file with this name is unfinished.
-pub(crate) fn is_staged(name: &OsStr) -> bool {
+/// The number of digits after the last `#`, if a name ends with them.
+fn staging_digits(name: &OsStr) -> usize {
     let name = name.to_string_lossy();
     let number = name.rsplit_once('#').map_or("", |(_, number)| number);
-    !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
+    if number.bytes().all(|byte| byte.is_ascii_digit()) {
+        number.len()
+    } else {
+        0
+    }
+}
+
+/// Whether Weir has not finished this file. A user's `report#1` is not taken for one.
+pub(crate) fn is_being_written(name: &OsStr) -> bool {
+    (15..=20).contains(&staging_digits(name))
 }
 
 fn create_staged(to: &Path) -> io::Result<(File, PathBuf)> {
@@ -162,7 +171,7 @@ pub(crate) fn sweep_staged(folder: &Path, age: Duration) -> io::Result<usize> {
             swept += sweep_staged(&path, age)?;
             continue;
         }
-        let staged = is_staged(&entry.file_name());
+        let staged = staging_digits(&entry.file_name()) > 0;
         let old = || {
             let modified = entry.metadata().and_then(|meta| meta.modified()).ok()?;
             SystemTime::now().duration_since(modified).ok()
