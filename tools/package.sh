@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Writes weir-VERSION-ARCH.tar.gz, the Helm chart weir-VERSION.tgz and the Python wheel.
 # Usage, from the top of the checkout: tools/package.sh BINARY OUTPUT-DIRECTORY
+# WEIR_IMAGE names the image repository that the chart uses by default.
 set -euo pipefail
 binary=$1 output=$2
 read -r _ version _ < <("$binary" --version)
@@ -20,5 +21,7 @@ git ls-files -z LICENSE '*.md' docs examples deploy proto/weir | xargs -0 cp --p
 archive() { tar --sort=name --owner=0 --group=0 --numeric-owner -czf "$@" && echo "$1"; }
 archive "$output/$name.tar.gz" -C "$stage" "$name"
 chart_version=$(sed -n 's/^version: //p' deploy/helm/weir/Chart.yaml)
-archive "$output/weir-$chart_version.tgz" -C deploy/helm --exclude=weir/ci weir
+cp -rL deploy/helm/weir "$stage/weir"
+[ -z "${WEIR_IMAGE:-}" ] || sed -i "s|^  repository: weir\$|  repository: ${WEIR_IMAGE,,}|" "$stage/weir/values.yaml"
+archive "$output/weir-$chart_version.tgz" -C "$stage" --exclude=weir/ci weir
 tools/python-wheel.sh "$binary" "$output"

@@ -26,6 +26,8 @@ jobs:
         with:
           cache: package
       - run: make package
+        env:
+          WEIR_IMAGE: ${{ env.REGISTRY }}/${{ github.repository }}
       - name: Deploy the example from the archive and the wheel
         run: tools/try-packages.sh dist
       - uses: actions/upload-artifact@v4
