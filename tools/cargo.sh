@@ -5,11 +5,17 @@
 # With WEIR_BLESS set, files that the tests write are copied back.
 set -euo pipefail
 checkout=$(realpath "$(dirname "$0")/..")
-export WEIR_CACHE=${WEIR_CACHE:-$HOME/.cache/weir}
-export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$WEIR_CACHE/target}
+WEIR_CACHE=$(realpath -m "${WEIR_CACHE:-$HOME/.cache/weir}")
+CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-$WEIR_CACHE/target}")
+export WEIR_CACHE CARGO_TARGET_DIR
 source=$WEIR_CACHE/source
 mkdir -p "$source"
-flock "$source.lock" rsync --recursive --links --perms --checksum --delete-after --force \
+# The copy must not change until Cargo has ended. With --close, servers that a test leaves behind do not keep the lock.
+if [ "${WEIR_LOCKED_CHECKOUT:-}" != "$checkout" ]; then
+  flock --nonblock "$source.lock" true || echo "waiting for another build or test run that uses $WEIR_CACHE" >&2
+  WEIR_LOCKED_CHECKOUT=$checkout exec flock --close "$source.lock" "$0" "$@"
+fi
+rsync --recursive --links --perms --checksum --delete-after --force \
   --exclude=/.git --filter=':- .gitignore' "$checkout/" "$source/"
 
 # The copy has no repository in which `weir --version` could find its commit.

@@ -11,11 +11,10 @@ ruff format --check
 $phase "lint: dependency rules" tools/dependency-rules.sh
 $phase "lint: cargo-deny" cargo deny check bans licenses sources
 # Each of these three uses one core, and on a first run waits for downloads.
-(
-  $phase "lint: dashboard" tools/dashboard.sh lint
-  $phase "lint: mypy" tools/python-lint.sh
-  $phase "lint: Java" tools/java-lint.sh
-) &
+env --default-signal=INT bash -ec '
+  tools/phase.sh "lint: dashboard" tools/dashboard.sh lint
+  tools/phase.sh "lint: mypy" tools/python-lint.sh
+  tools/phase.sh "lint: Java" tools/java-lint.sh' &
 status=0
 $phase "lint: clippy" tools/cargo.sh clippy --locked --workspace --all-targets -- -D warnings || status=$?
 wait $! || status=$?

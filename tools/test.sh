@@ -11,6 +11,8 @@ export WEIR_SEEDS=${WEIR_SEEDS-$((16#$(git rev-parse --short=7 HEAD 2>/dev/null 
 phase=tools/phase.sh
 weir=$CARGO_TARGET_DIR/debug/weir
 nextest=(tools/cargo.sh nextest run --locked --workspace --exclude weir-fuzz --lib --bins --tests)
+# A background job would otherwise ignore Ctrl-C.
+interruptible=(env --default-signal=INT)
 failed=()
 
 build() {
@@ -21,7 +23,7 @@ build() {
 # Before the tests, so that a first run does not spend a test's time limit on downloads.
 prepare_rust() { # prepare_rust short|full
   local log=$WEIR_CACHE/install.log
-  $phase "test: install services" tests/services/install.sh "$1" "$weir" >"$log" 2>&1 &
+  "${interruptible[@]}" $phase "test: install services" tests/services/install.sh "$1" "$weir" >"$log" 2>&1 &
   $phase "build: tests" "${nextest[@]}" --no-run
   wait $! || { cat "$log" >&2 && exit 1; }
   # Otherwise the fsync calls of the first tests wait for gigabytes of build output.
@@ -67,7 +69,7 @@ case "${1:-}" in
     prepare_rust short
     # These two suites mostly wait, so they run beside the Rust tests.
     log=$WEIR_CACHE/clients.log
-    (browser --grep-invert @long && python -m "not long" && report) >"$log" 2>&1 &
+    "${interruptible[@]}" tools/test.sh clients >"$log" 2>&1 &
     rust Rust
     wait $! || failed+=("browser or Python")
     cat "$log"
@@ -78,8 +80,19 @@ case "${1:-}" in
     # Selecting the package alone would change the features of its dependencies, and compile them again.
     exec tools/cargo.sh nextest run --locked --workspace --exclude weir-fuzz --lib -E "package(=$2)" "${@:3}"
     ;;
-  rust) build && prepare_rust short && rust Rust "${@:2}" ;;
-  browser | python) build && "$@" ;;
+  clients)
+    browser --grep-invert @long
+    python -m "not long"
+    ;;
+  rust)
+    build
+    prepare_rust short
+    rust Rust "${@:2}"
+    ;;
+  browser | python)
+    build
+    "$@"
+    ;;
   *)
     sed -n 's/^# Usage: /usage: /p' "$0" >&2
     exit 2
