@@ -1,6 +1,6 @@
 package weir.nexmark;
 
-/** Random numbers that depend on the seed, the event and the field: the same function as in connectors/src/nexmark/draw.rs. */
+/** Random numbers that depend on the seed, the event and the field: the same function as in connectors/builtin/src/nexmark/draw.rs. */
 final class Draw {
     // The numbers of the fields are part of what a seed means.
     static final int HOT_AUCTION = 1, AUCTION = 2, HOT_BIDDER = 3, BIDDER = 4, PRICE = 5, CHANNEL = 6, BID_EXTRA = 7, HOT_SELLER = 8,

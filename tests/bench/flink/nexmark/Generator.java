@@ -6,7 +6,7 @@ import org.apache.flink.table.data.StringData;
 import org.apache.flink.table.data.TimestampData;
 import org.apache.flink.table.data.binary.BinaryStringData;
 
-/** Event n as a row of the wanted columns: the formulas of connectors/src/nexmark/model.rs and columns.rs with their default options. */
+/** Event n as a row of the wanted columns: the formulas of connectors/builtin/src/nexmark/model.rs and columns.rs with their default options. */
 final class Generator {
     static final int PERSON = 0, AUCTION = 1, BID = 2;
     /** Fields of person, auction and bid in the order of the table's columns. */

@@ -6,7 +6,7 @@ import java.nio.charset.StandardCharsets;
 import org.apache.flink.table.data.StringData;
 import org.apache.flink.table.data.binary.BinaryStringData;
 
-/** The texts of events: the same tables as in connectors/src/nexmark/text.rs. A long text is a view of a table, not a copy. */
+/** The texts of events: the same tables as in connectors/builtin/src/nexmark/text.rs. A long text is a view of a table, not a copy. */
 final class Texts {
     private static final int TEXT_BYTES = 1 << 20;
     private static final int CHANNELS = 10_000;
