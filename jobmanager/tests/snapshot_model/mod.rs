@@ -240,6 +240,7 @@ fn rows_of_a_checkpoint_that_was_given_up_come_with_the_next_one() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_manager_is_deposed_and_may_go_on() {
     for (checkpoints, failures, one_change) in [(2, 0, false), (1, 1, true)] {
         let budget = Budget {
@@ -294,6 +295,7 @@ fn nothing_is_left_of_a_job_that_has_ended() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn what_a_job_was_started_from_is_deleted_only_if_claimed_and_needed_no_longer() {
     for (name, from, store) in [
         ("checkpoint", "s3://b/other/chk-7", of_another_job()),
@@ -386,6 +388,7 @@ fn a_commit_marker_is_written_only_after_all_commits() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_savepoint_may_be_moved_as_soon_as_its_user_is_told() {
     for (checkpoints, failures, timeouts, elections) in [(1, 1, 0, 0), (0, 1, 1, 0), (0, 0, 0, 1)] {
         let budget = Budget {

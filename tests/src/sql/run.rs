@@ -50,13 +50,16 @@ pub fn modes(case: &Case) -> Vec<Mode> {
     if matches!(case.expected, Expected::Error(_)) {
         return vec![Mode::Plain(1)];
     }
+    let sum: usize = case.name.bytes().map(usize::from).sum();
+    let is_restored = case.no_restore.is_none() && !case.tables.is_empty();
     let mut modes: Vec<Mode> = match case.no_parallel {
         Some(_) => vec![Mode::Plain(1)],
         None if tier::is_full() => [1, 3, 4].map(Mode::Plain).into(),
+        // The parallelism that the restore below lacks, if it lacks one.
+        None if is_restored => vec![Mode::Plain([3, 1, 3][sum % 3])],
         None => [1, 3].map(Mode::Plain).into(),
     };
-    if case.no_restore.is_none() && !case.tables.is_empty() {
-        let sum: usize = case.name.bytes().map(usize::from).sum();
+    if is_restored {
         let (before, after) = match case.no_parallel {
             Some(_) => (1, 1),
             None => [(1, 2), (2, 3), (3, 1)][sum % 3],

@@ -68,6 +68,7 @@ fn check(cluster: Cluster, stream: &Stream) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_reactive_job_follows_the_task_managers_that_come_and_die() {
     let kafka = SharedKafka::connect().unwrap();
     let stream = stream(&kafka, "reactive", 90_000);

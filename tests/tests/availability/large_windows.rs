@@ -46,6 +46,7 @@ fn stays_within_memory(query: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn of_an_aggregation() {
     stays_within_memory(&format!(
         "SELECT k, MAX(v) AS v FROM {WINDOW} GROUP BY k, window_start, window_end"

@@ -55,6 +55,7 @@ fn a_leader_that_loses_one_task_manager_of_a_job_hands_over() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_leader_that_gets_heartbeats_but_cannot_connect_hands_over() {
     let cluster = Cluster::start(options(3, 1)).unwrap();
     let job = numbers::start(&cluster, "", 1);
@@ -66,6 +67,7 @@ fn a_leader_that_gets_heartbeats_but_cannot_connect_hands_over() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_leader_without_checkpoint_storage_hands_over() {
     let s3 = S3::start("refuses-leader");
     let cluster = s3.cluster(options(3, 1));

@@ -191,6 +191,7 @@ fn a_directory_can_be_the_repository_and_installing_repairs_a_damaged_jar() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_copied_library_needs_neither_the_network_nor_write_access() {
     let library = Incomplete::new();
     fs::write(library.dir.join(JAR), genuine_jar()).unwrap();

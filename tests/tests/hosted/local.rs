@@ -72,6 +72,7 @@ fn a_program_gets_its_flags_and_properties_and_runs_several_jobs() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_job_client_takes_a_savepoint_that_the_flag_restores() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = program("Control", NEWEST);
@@ -202,6 +203,7 @@ fn a_missing_class_is_traced_to_its_likely_cause() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn an_exception_in_main_or_in_a_job_is_shown_with_its_stack_trace() {
     let thrown = mistake(&["throw"]);
     thrown.refuses(&[

@@ -176,6 +176,7 @@ fn a_batch_job_commits_without_any_checkpoint() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_without_periodic_checkpoints_commits_at_its_end() {
     let output = tempfile::tempdir().unwrap();
     run_to_files(&mut local("2.3", 2), "UNCHECKPOINTED", output.path()).fine();

@@ -3,6 +3,7 @@
 use weir_tests::hosted::{self, LINES};
 
 #[test]
+#[ignore = "long: make test-full"]
 fn subtasks_exchange_end_and_restore_exactly() {
     let sum = |last: u64| last * (last + 1) / 2;
     let mut by_remainder: Vec<u64> = (0..3)

@@ -30,7 +30,7 @@ use tables::{Contents, Step};
 use value::Row;
 
 /// `make test-full` runs 10,000.
-const CASES: u64 = 2_000;
+const CASES: u64 = 1_000;
 /// After so many the test ends.
 const FAILURES: usize = 3;
 

@@ -141,6 +141,7 @@ fn scan_resumes(first: Option<&std::path::Path>) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn scan_resumes_from_a_savepoint() {
     scan_resumes(None);
 }
