@@ -5,6 +5,8 @@ WEIR_CACHE ?= $(HOME)/.cache/weir
 export WEIR_CACHE
 export CARGO_TARGET_DIR ?= $(WEIR_CACHE)/target
 export PATH := $(WEIR_CACHE)/tools/bin:$(PATH)
+# The tests' Python packages are installed without bytecode, and compiled on first use.
+unexport PYTHONDONTWRITEBYTECODE
 CARGO := tools/cargo.sh
 PHASE := tools/phase.sh
 # The dashboard is built once, and every Cargo profile embeds that bundle. Set the variable to embed your own.

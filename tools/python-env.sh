@@ -14,7 +14,7 @@ flock 9
 if [ "$(cat "$environment/installed" 2>/dev/null)" != "$wanted" ]; then
   echo "installing: Python packages into $environment" >&2
   [ -x "$environment/bin/pip" ] || python3 -m venv "$environment" >&2
-  "$environment/bin/pip" install -q --disable-pip-version-check -r "$pins/$kind.txt" -c "$pins/constraints.txt" >&2
+  "$environment/bin/pip" install -q --disable-pip-version-check --no-compile -r "$pins/$kind.txt" -c "$pins/constraints.txt" >&2
   if [ "$kind" = dev ]; then
     # The package's own dependencies, so that the test of the wheel needs no index.
     "$environment/bin/pip" download -q --disable-pip-version-check -d "$environment/wheels" -r "$pins/runtime.txt" -c "$pins/constraints.txt" >&2

@@ -14,7 +14,6 @@ use crate::testing::{
 const TTL_MS: u64 = 10_000;
 /// New keys come in each second, two rows of each.
 const KEYS: i64 = 60;
-const SECONDS: i64 = 300;
 
 fn group(retracts: bool) -> Kind {
     Kind::GroupAggregate(v1::GroupAggregate {
@@ -117,11 +116,21 @@ fn second(harness: &mut Harness, fixture: &Fixture, batch: &Batch, second: i64) 
 
 #[test]
 fn neither_state_nor_memory_grows_under_constant_load() {
+    assert_no_growth(80);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn neither_state_nor_memory_grows_for_thirty_lifetimes() {
+    assert_no_growth(300);
+}
+
+fn assert_no_growth(seconds: i64) {
     for (name, fixture) in operators() {
         for memory_bytes in [64 << 20, 20_000] {
             let mut harness = fixture.with_memory(memory_bytes).open();
             let (mut entries, mut memory) = (Vec::new(), Vec::new());
-            for now in 0..SECONDS {
+            for now in 0..seconds {
                 let keys = now * KEYS..(now + 1) * KEYS;
                 // The second row of a key comes a little later.
                 let earlier = keys.clone().map(|key| key - 2 * KEYS);
@@ -134,7 +143,7 @@ fn neither_state_nor_memory_grows_under_constant_load() {
                 memory.push(harness.memory_bytes());
             }
             assert_ne!(entries.iter().max(), Some(&0), "{name} keeps nothing");
-            let middle = SECONDS as usize / 2;
+            let middle = seconds as usize / 2;
             for (what, seen) in [("entries", entries), ("bytes in memory", memory)] {
                 let most = |seen: &[usize]| seen.iter().copied().max().unwrap_or_default();
                 let (before, behind) = (most(&seen[..middle]), most(&seen[middle..]));

@@ -127,6 +127,7 @@ fn savepoint() -> Store {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn checkpoints_share_files_and_old_ones_are_collected() {
     for retained in [1, 2] {
         let submission = Submission {
@@ -144,6 +145,7 @@ fn checkpoints_share_files_and_old_ones_are_collected() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn answers_are_lost_and_checkpoints_time_out() {
     let expected = [
         "quiet",
@@ -279,6 +281,7 @@ fn savepoints_stay_whatever_becomes_of_the_job() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn nothing_is_left_of_a_job_that_has_ended() {
     for (checkpoints, losses, elections) in [(2, 1, 0), (1, 0, 1)] {
         let budget = Budget {

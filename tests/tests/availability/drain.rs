@@ -25,6 +25,7 @@ fn task_manager_log(cluster: &Cluster, index: usize) -> String {
 
 /// Task manager after task manager is stopped by SIGTERM and started again, under load.
 #[test]
+#[ignore = "long: make test-full"]
 fn a_rolling_restart_of_all_task_managers_loses_nothing_and_counts_no_restart() {
     let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {

@@ -81,6 +81,7 @@ fn widths(cluster: &Cluster, job: &str) -> Vec<(String, u64)> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn one_operator_is_rescaled_alone_and_keeps_its_parallelism() {
     let kafka = SharedKafka::connect().unwrap();
     let stream = Stream {

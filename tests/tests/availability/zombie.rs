@@ -82,6 +82,7 @@ fn a_paused_task_manager_is_refused_when_it_comes_back() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_paused_leader_is_no_leader_when_it_comes_back() {
     let kafka = SharedKafka::connect().unwrap();
     let (stream, cluster, job) = start("oldleader", &kafka);

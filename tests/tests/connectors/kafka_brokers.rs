@@ -166,6 +166,7 @@ fn a_frozen_broker_and_an_unclean_election_cost_no_other_record() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn idle_partitions_are_not_polled() {
     const FETCH: i16 = 1;
     let kafka = ProxiedKafka::start("idle");

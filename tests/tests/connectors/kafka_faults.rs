@@ -206,6 +206,7 @@ fn time_outs_that_cannot_work_are_refused() {
 /// Three jobs with one prefix. The first dies with its transactions open; one that goes on from its savepoint, at a smaller parallelism, aborts
 /// these, and leaves those of the job beside it alone.
 #[test]
+#[ignore = "long: make test-full"]
 fn what_a_job_left_open_is_aborted_by_its_successor_only() {
     let kafka = Service::kafka("leftovers").unwrap();
     let brokers = kafka.address();

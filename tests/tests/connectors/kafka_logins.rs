@@ -150,6 +150,7 @@ impl Logins {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn oidc_and_both_forms_of_msk_iam_log_in() {
     let logins = Logins::start("logins");
     let plain = logins.kafka.address();

@@ -88,6 +88,7 @@ fn rows_choose_their_topic_and_carry_headers_and_time() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn partitioners_are_flinks() {
     let kafka = Service::kafka("partitioner").unwrap();
     let brokers = kafka.address();

@@ -182,6 +182,7 @@ fn ids_and_connections_are_reused_and_an_old_snapshot_commits_no_later_transacti
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_trial_copy_leaves_the_original_alone_and_a_rerun_ends_what_was_abandoned() {
     let kafka = SharedKafka::connect().unwrap();
     let copy = Copier::new(&kafka.address());

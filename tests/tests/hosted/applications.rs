@@ -248,6 +248,7 @@ fn a_jar_without_periodic_checkpoints_is_rescaled_and_stopped_exactly() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_jar_is_updated_and_rescaled_exactly_on_flink_1_20() {
     is_updated_and_rescaled_exactly("1.20");
 }

@@ -258,6 +258,7 @@ fn a_program_cannot_start_or_reach_a_flink_cluster() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_restart_strategy_object_applies_and_the_dataset_api_is_refused() {
     let said = finish(&mut program("Legacy", "1.20"));
     said.refuses(&["the DataSet API is not supported"]);

@@ -118,6 +118,7 @@ fn resumes_at_another_parallelism(line: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn output_is_exact_across_a_failure_on_flink_1_20() {
     survives_a_failure("1.20");
 }

@@ -59,6 +59,7 @@ pub fn service() -> Service {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn the_example_prints_what_its_readme_says() {
     let script = fs::read_to_string(repository().join(EXAMPLE).join("orders.sql")).unwrap();
     let said = run(&script, "2.3");

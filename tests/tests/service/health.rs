@@ -127,6 +127,7 @@ fn block_checkpoints(checkpoint: &Value) -> Vec<std::path::PathBuf> {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_slow_sink_and_an_empty_partition_are_named() {
     let kafka = SharedKafka::connect().unwrap();
     let brokers = kafka.address();

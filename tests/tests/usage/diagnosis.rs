@@ -346,6 +346,7 @@ fn a_monitored_directory_without_new_files_is_reported_as_stalled() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_stall_keeps_its_split_label_while_equal_splits_deliver_rows() {
     let site = Monitored::start(2);
     let table =

@@ -4,6 +4,7 @@ import os
 import subprocess
 import sys
 
+import pytest
 from support import REPOSITORY
 
 PROGRAM = """
@@ -27,6 +28,7 @@ def run(*command, **options):
     return done.stdout
 
 
+@pytest.mark.long
 def test_the_wheel_alone_runs_an_updating_query_and_a_function(tmp_path):
     run(REPOSITORY / "tools/python-wheel.sh", os.environ["WEIR_BIN"], tmp_path, env={**os.environ, "WEIR_BUILD_PYTHON": sys.executable})
     (wheel,) = tmp_path.glob("weir-*-py3-none-*linux_*.whl")

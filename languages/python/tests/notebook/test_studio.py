@@ -111,6 +111,7 @@ def save_screenshot(page, first, last):
         page.screenshot(path=path, clip={**top, "height": bottom["y"] + bottom["height"] - top["y"]})
 
 
+@pytest.mark.long
 def test_live_results_in_jupyterlab(tmp_path, page):
     kernel = {"kernelspec": {"name": "python3", "display_name": "Python 3"}}
     nbformat.write(nbformat.v4.new_notebook(cells=list(map(nbformat.v4.new_code_cell, CELLS)), metadata=kernel), tmp_path / "live.ipynb")

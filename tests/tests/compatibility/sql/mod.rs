@@ -3,6 +3,8 @@
 mod coverage;
 pub mod fixture;
 
+use weir_tests::tier;
+
 use crate::compatibility::release::{entries, fixtures};
 use fixture::{Fixture, Program};
 
@@ -23,6 +25,10 @@ fn check(fixtures: Vec<Fixture>, run: impl Fn(&Fixture) -> Result<(), String>) {
     assert!(failures.is_empty(), "{}", failures.concat());
 }
 
+fn run_plans(name: &str) {
+    check(tier::sample(group(name), 3), Fixture::run_plan);
+}
+
 fn with_savepoint(name: &str) -> Vec<Fixture> {
     let mut fixtures = group(name);
     fixtures.retain(Fixture::has_savepoint);
@@ -36,8 +42,8 @@ macro_rules! groups {
         /// `EXECUTE PLAN` of the released plan over the whole input.
         mod plans {
             use super::*;
-            $(#[test] fn $stateless() { check(group(stringify!($stateless)), Fixture::run_plan) })*
-            $(#[test] fn $stateful() { check(group(stringify!($stateful)), Fixture::run_plan) })*
+            $(#[test] fn $stateless() { run_plans(stringify!($stateless)) })*
+            $(#[test] fn $stateful() { run_plans(stringify!($stateful)) })*
         }
 
         /// The script is planned again and resumes from the released savepoint.

@@ -30,6 +30,7 @@ fn options(endpoint: &str, schema: &str, more: &[(&str, &str)]) -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn records_are_exchanged_with_the_python_library() {
     let (topics, glue) = (Topics::new(), Service::glue("interop").unwrap());
     let endpoint = glue.endpoint();
