@@ -93,7 +93,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path();
         fs::create_dir(root.join("a")).unwrap();
-        for name in ["a/x y%20", "a/x#17", "a/x#b", "a/x#1#12345678901234567890"] {
+        for name in ["a/x y%20", "a/x#1700000000000000", "a/.weir-unfinished-1f"] {
             fs::write(root.join(name), "12").unwrap();
         }
         symlink("a", root.join("b")).unwrap();
@@ -104,7 +104,7 @@ mod tests {
         paths.sort_unstable();
         assert_eq!(
             paths,
-            ["a/x y%20", "a/x#17", "a/x#b", "b/x y%20", "b/x#17", "b/x#b"]
+            ["a/x y%20", "a/x#1700000000000000", "b/x y%20", "b/x#1700000000000000"]
         );
         assert!(files.iter().all(|file| file.size_bytes == 2));
         let level = walk(root, root, 1).unwrap();

@@ -1,6 +1,6 @@
 //! Durable writes and deletes in a local folder.
 //!
-//! A file appears under its name only when all of it is on disk. Unfinished ones are named `NAME#NUMBER`, and are not listed.
+//! A file appears under its name only when all of it is on disk. Unfinished ones have a hidden name, and are not listed.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -12,6 +12,8 @@ use crate::FileInfo;
 use xxhash_rust::xxh3::Xxh3;
 
 const COPY_BUFFER: usize = 256 << 10;
+/// With the dot, Flink, Hive and Spark skip these files too.
+const STAGED_PREFIX: &str = ".weir-unfinished-";
 
 /// Whether an existing file is replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,25 +86,18 @@ pub(crate) fn link_over(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 fn staged_name(to: &Path) -> PathBuf {
-    let mut name = to.as_os_str().to_owned();
-    name.push(format!("#{:020}", rand::random::<u64>()));
-    name.into()
+    to.with_file_name(format!("{STAGED_PREFIX}{:016x}", rand::random::<u64>()))
 }
 
-/// The number of digits after the last `#`, if a name ends with them.
-fn staging_digits(name: &OsStr) -> usize {
-    let name = name.to_string_lossy();
-    let number = name.rsplit_once('#').map_or("", |(_, number)| number);
-    if number.bytes().all(|byte| byte.is_ascii_digit()) {
-        number.len()
-    } else {
-        0
-    }
-}
-
-/// Whether Weir has not finished this file. A user's `report#1` is not taken for one.
 pub(crate) fn is_being_written(name: &OsStr) -> bool {
-    (15..=20).contains(&staging_digits(name))
+    name.to_string_lossy().starts_with(STAGED_PREFIX)
+}
+
+/// Version 0.1 staged files as `NAME#NUMBER`. Users' files can have such names, so this holds for checkpoint directories only.
+fn is_staged_by_0_1(name: &OsStr) -> bool {
+    let name = name.to_string_lossy();
+    name.rsplit_once('#')
+        .is_some_and(|(_, number)| number.parse::<u64>().is_ok())
 }
 
 fn create_staged(to: &Path) -> io::Result<(File, PathBuf)> {
@@ -171,7 +166,8 @@ pub(crate) fn sweep_staged(folder: &Path, age: Duration) -> io::Result<usize> {
             swept += sweep_staged(&path, age)?;
             continue;
         }
-        let staged = staging_digits(&entry.file_name()) > 0;
+        let name = entry.file_name();
+        let staged = is_being_written(&name) || is_staged_by_0_1(&name);
         let old = || {
             let modified = entry.metadata().and_then(|meta| meta.modified()).ok()?;
             SystemTime::now().duration_since(modified).ok()
@@ -294,10 +290,11 @@ mod tests {
     #[test]
     fn only_unfinished_files_are_swept() {
         let dir = tempfile::tempdir().unwrap();
-        let unfinished = dir.path().join("sub/file#17");
+        let unfinished = staged_name(&dir.path().join("sub/file"));
         fs::create_dir_all(unfinished.parent().unwrap()).unwrap();
         for path in [
             &unfinished,
+            &dir.path().join("file#17"),
             &dir.path().join("file#a"),
             &dir.path().join("x"),
         ] {
@@ -307,7 +304,7 @@ mod tests {
             sweep_staged(dir.path(), Duration::from_secs(60)).unwrap(),
             0
         );
-        assert_eq!(sweep_staged(dir.path(), Duration::ZERO).unwrap(), 1);
+        assert_eq!(sweep_staged(dir.path(), Duration::ZERO).unwrap(), 2);
         assert!(!unfinished.exists() && dir.path().join("file#a").exists());
     }
 }
