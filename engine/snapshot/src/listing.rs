@@ -104,7 +104,12 @@ mod tests {
         paths.sort_unstable();
         assert_eq!(
             paths,
-            ["a/x y%20", "a/x#1700000000000000", "b/x y%20", "b/x#1700000000000000"]
+            [
+                "a/x y%20",
+                "a/x#1700000000000000",
+                "b/x y%20",
+                "b/x#1700000000000000"
+            ]
         );
         assert!(files.iter().all(|file| file.size_bytes == 2));
         let level = walk(root, root, 1).unwrap();
