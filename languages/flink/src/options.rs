@@ -6,9 +6,11 @@ use crate::error::{JavaError, LibraryError};
 use crate::java::Java;
 use crate::library::{self, Library};
 
-const FIXED: [&str; 7] = [
+const FIXED: [&str; 8] = [
     // Weir handles SIGINT and SIGTERM itself.
     "-Xrs",
+    // To create its statistics file, the JVM briefly changes the working directory of the whole process.
+    "-XX:+PerfDisableSharedMem",
     // Standard output belongs to the program and to the command's result.
     "-XX:+DisplayVMOutputToStderr",
     "-Xlog:disable",
