@@ -97,15 +97,21 @@ impl Member {
         let view = self.raft.view().read();
         view.members.get(&id).map(v1::JobManagerMember::role)
     }
+}
 
-    /// Takes steps of a change until nothing is left to do.
-    async fn change(&self, change: Change, until: impl Fn(&Self) -> bool) {
-        let deadline = Instant::now() + Duration::from_secs(30);
-        while !until(self) {
-            assert!(Instant::now() < deadline, "waited in vain for {change:?}");
-            let _ = self.raft.change(change.clone()).await;
-            tokio::time::sleep(Duration::from_millis(20)).await;
+/// Takes steps of a change until nothing is left to do. On a busy machine, the leader can change meanwhile.
+async fn change(members: &BTreeMap<u64, Member>, change: Change, until: impl Fn(&Member) -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    let mut outcome = None;
+    loop {
+        if let Some(leader) = members.values().find(|member| member.leads()) {
+            if until(leader) {
+                return;
+            }
+            outcome = Some(leader.raft.change(change.clone()).await);
         }
+        assert!(Instant::now() < deadline, "{change:?}: {outcome:?}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
@@ -217,13 +223,12 @@ async fn a_member_that_lost_its_disk_votes_only_after_it_was_let_in_anew() {
     assert!(incarnation > 0, "it took itself for a first member");
 
     // It asks by itself; the leader promotes it as `membership::keep` would.
-    members[&leader]
-        .change(Change::Promote(lost), |leader| {
-            let view = leader.raft.view().read();
-            let member = &view.members[&lost];
-            member.incarnation == incarnation && member.role() == v1::JobManagerRole::Voter
-        })
-        .await;
+    change(&members, Change::Promote(lost), |leader| {
+        let view = leader.raft.view().read();
+        let member = &view.members[&lost];
+        member.incarnation == incarnation && member.role() == v1::JobManagerRole::Voter
+    })
+    .await;
     until("the state comes back", || back.jobs() == 1).await;
     // And it counts: with one more member gone, it is needed.
     let third = *peers
@@ -246,7 +251,7 @@ async fn a_member_that_lost_its_disk_votes_only_after_it_was_let_in_anew() {
 #[tokio::test(flavor = "multi_thread")]
 async fn members_are_added_and_removed_one_at_a_time() {
     let folder = tempfile::tempdir().unwrap();
-    let (peers, mut members, leader, other) = three(folder.path()).await;
+    let (peers, mut members, leader, _) = three(folder.path()).await;
     let leads = &members[&leader];
     leads.raft.propose(submission("a")).await.unwrap();
     let address = self::peers()[&1].clone();
@@ -264,15 +269,19 @@ async fn members_are_added_and_removed_one_at_a_time() {
     let uninvited = uninvited.unwrap_err().to_string();
     assert!(uninvited.contains("weir jobmanager add 4="), "{uninvited}");
     leads.raft.change(Change::Add(new)).await.unwrap();
-    leads
-        .change(Change::Promote(4), |leader| {
-            leader.role(4) == Some(v1::JobManagerRole::Voter)
-        })
-        .await;
+    change(&members, Change::Promote(4), |leader| {
+        leader.role(4) == Some(v1::JobManagerRole::Voter)
+    })
+    .await;
     until("the fourth has the state", || fourth.jobs() == 1).await;
 
     let removed = |id| move |leader: &Member| leader.role(id) == Some(v1::JobManagerRole::Removed);
-    leads.change(Change::Remove(other), removed(other)).await;
+    let other = *members
+        .iter()
+        .find(|(_, member)| !member.leads())
+        .unwrap()
+        .0;
+    change(&members, Change::Remove(other), removed(other)).await;
     let gone = members.remove(&other).unwrap();
     // The others tell it, and its node ends.
     let mut status = gone.raft.status();
@@ -288,6 +297,7 @@ async fn members_are_added_and_removed_one_at_a_time() {
         .unwrap_err();
     assert!(why.contains("removed"), "{why}");
 
+    let leader = *members.iter().find(|(_, member)| member.leads()).unwrap().0;
     let own = members[&leader].raft.change(Change::Remove(leader)).await;
     assert!(matches!(own, Err(ProposeError::Membership(Refusal::Leads))));
     members[&leader]
