@@ -49,8 +49,8 @@ pub struct Shared {
     /// Log filter, for example "debug" or "warn,weir_jobmanager=debug".
     #[arg(long, value_name = "FILTER", global = true)]
     pub log: Option<String>,
-    /// Print an error as JSON, for the Python client.
-    #[arg(long, global = true, hide = true)]
+    /// Print errors as JSON, with their codes.
+    #[arg(long, global = true)]
     pub json_errors: bool,
 }
 

@@ -4,17 +4,15 @@ use std::io::{Write, stdout};
 
 use anyhow::Context;
 use weir_common::config::Config;
+use weir_common::problem::Problem;
 use weir_proto::v1;
+use weir_session::Cluster;
 
 use crate::args::{
     ClusterCommand, JobCommand, OutputFormat, RescaleCommand, SavepointCommand, StopCommand,
 };
-use crate::client::JobClient;
-use crate::job_lookup::resolve;
-use crate::jobs::{
-    SAVEPOINT_TIMEOUT, absolute, cancel_job, get_job, list_jobs, state_name, stop_job,
-    trigger_savepoint,
-};
+use crate::client::connect;
+use crate::jobs::{absolute, state_name};
 use crate::listing::{table, time};
 use crate::terminal::notice;
 
@@ -33,8 +31,8 @@ pub fn summary_json(job: &v1::JobSummary) -> serde_json::Value {
 }
 
 pub async fn list(config: &Config, command: ClusterCommand) -> anyhow::Result<()> {
-    let mut client = JobClient::new(config, &command.jobmanager)?;
-    let jobs = list_jobs(&mut client).await?;
+    let client = connect(config, &command.jobmanager)?;
+    let jobs = client.list_jobs().await?;
     if command.format == OutputFormat::Json {
         for job in &jobs {
             writeln!(stdout(), "{}", summary_json(job))?;
@@ -62,9 +60,9 @@ pub async fn list(config: &Config, command: ClusterCommand) -> anyhow::Result<()
 }
 
 pub async fn cancel(config: &Config, command: JobCommand) -> anyhow::Result<()> {
-    let mut client = JobClient::new(config, &command.cluster.jobmanager)?;
-    let job = find(&mut client, &command.job).await?;
-    let checkpoint = cancel_job(&mut client, &job.job_id).await?;
+    let client = connect(config, &command.cluster.jobmanager)?;
+    let job = find(&client, &command.job).await?;
+    let checkpoint = client.cancel(&job.job_id).await?;
     notice(&format!("Cancelled job {} ({}).", job.job_id, job.name));
     if !checkpoint.is_empty() {
         print_path(command.cluster.format, &checkpoint)?;
@@ -72,43 +70,42 @@ pub async fn cancel(config: &Config, command: JobCommand) -> anyhow::Result<()> 
     Ok(())
 }
 
-async fn find(client: &mut JobClient, wanted: &str) -> anyhow::Result<v1::JobSummary> {
-    let id = resolve(client, wanted).await?;
-    let job = get_job(client, &id).await?.job;
+async fn find(client: &Cluster, wanted: &str) -> anyhow::Result<v1::JobSummary> {
+    let id = client.resolve(wanted).await?;
+    let job = client.get_job(&id).await?.job;
     job.with_context(|| format!("the job manager returned no status for job {id}"))
 }
 
 pub async fn savepoint(config: &Config, command: SavepointCommand) -> anyhow::Result<()> {
-    let mut client = JobClient::new(config, &command.cluster.jobmanager)?;
-    let id = resolve(&mut client, &command.job).await?;
-    let path = trigger_savepoint(&mut client, id, absolute(command.directory)?).await?;
+    let client = connect(config, &command.cluster.jobmanager)?;
+    let id = client.resolve(&command.job).await?;
+    let path = client.savepoint(id, absolute(command.directory)?).await?;
     print_path(command.cluster.format, &path)?;
     Ok(())
 }
 
 pub async fn stop(config: &Config, command: StopCommand) -> anyhow::Result<()> {
-    let mut client = JobClient::new(config, &command.cluster.jobmanager)?;
+    let client = connect(config, &command.cluster.jobmanager)?;
     let directory = absolute(command.savepoint)?;
-    let id = resolve(&mut client, &command.job).await?;
-    let path = stop_job(&mut client, id, directory).await?;
+    let id = client.resolve(&command.job).await?;
+    let path = client.stop(id, directory).await?;
     print_path(command.cluster.format, &path)?;
     Ok(())
 }
 
 pub async fn rescale(config: &Config, command: RescaleCommand) -> anyhow::Result<()> {
-    let mut client = JobClient::new(config, &command.cluster.jobmanager)?;
-    let job = find(&mut client, &command.job).await?;
+    let client = connect(config, &command.cluster.jobmanager)?;
+    let job = find(&client, &command.job).await?;
     let request = v1::RescaleJobRequest {
         job_id: job.job_id.clone(),
         parallelism: command.parallelism,
         operators: command.operators,
     };
-    let rescaled = client
-        .call(SAVEPOINT_TIMEOUT, async |mut client| {
-            Ok(client.rescale_job(request.clone()).await?.into_inner())
-        })
-        .await?;
-    let why = rescaled.restarted_because;
+    let rescaled = client.client.jobs().rescale_job(request.clone()).await;
+    let why = rescaled
+        .map_err(Problem::from)?
+        .into_inner()
+        .restarted_because;
     if !why.is_empty() {
         notice(&format!(
             "warning: live rescaling failed, so the job was restarted from a checkpoint: {why}"

@@ -10,9 +10,9 @@ mod client;
 mod commands;
 mod completions;
 mod embedded;
+mod errors;
 mod flink;
 mod gateway;
-mod job_lookup;
 mod jobs;
 mod listing;
 mod members;
@@ -54,29 +54,20 @@ fn main() -> ExitCode {
     allocator::configure();
     flink::register_host();
     let cli = Cli::parse();
-    let json_errors = cli.shared.json_errors;
-    let code = report(run(cli), json_errors);
+    errors::print_as_json(cli.shared.json_errors);
+    let code = report(run(cli));
     program::exit_through_jvm(code);
     ExitCode::from(code)
 }
 
 /// Prints an error, and returns the exit status.
-fn report(result: anyhow::Result<()>, json_errors: bool) -> u8 {
+fn report(result: anyhow::Result<()>) -> u8 {
     match result {
         Ok(()) => 0,
         // `weir list | head`: who reads has what it wants.
         Err(error) if is_broken_pipe(&error) => BROKEN_PIPE,
-        Err(error) if json_errors => {
-            terminal::notice(&session::describe(&error).to_string());
-            FAILURE
-        }
-        Err(error) if error.is::<sql::Interrupted>() => {
-            eprintln!("{error:#}");
-            FAILURE
-        }
         Err(error) => {
-            let cause = error.chain().nth(1);
-            eprintln!("error: {}", client::with_causes(error.to_string(), cause));
+            errors::print(&error);
             FAILURE
         }
     }

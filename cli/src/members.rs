@@ -1,22 +1,16 @@
 //! Cluster membership: `weir jobmanager add | remove | list` and `weir taskmanager list`.
 
 use std::io::{Write, stdout};
-use std::time::Duration;
 
 use serde_json::json;
 use weir_common::config::Config;
+use weir_common::problem::Problem;
 use weir_proto::v1;
 
 use crate::args::{ClusterCommand, MembersCommand, OutputFormat};
-use crate::client::JobClient;
+use crate::client::connect;
 use crate::listing::table;
 use crate::terminal::notice;
-
-/// A new job manager has to come up and to catch up.
-const ADD_TIMEOUT: Duration = Duration::from_secs(45);
-/// A leader that is removed hands over first.
-const REMOVE_TIMEOUT: Duration = Duration::from_secs(15);
-const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub async fn run(config: &Config, command: MembersCommand) -> anyhow::Result<()> {
     match command {
@@ -24,24 +18,18 @@ pub async fn run(config: &Config, command: MembersCommand) -> anyhow::Result<()>
             member: (id, address),
             cluster,
         } => {
-            let mut client = JobClient::new(config, &cluster.jobmanager)?;
+            let client = connect(config, &cluster.jobmanager)?;
             let request = v1::AddJobManagerRequest { id, address };
-            client
-                .call(ADD_TIMEOUT, async |mut client| {
-                    client.add_job_manager(request.clone()).await.map(drop)
-                })
-                .await?;
+            let added = client.client.jobs().add_job_manager(request.clone()).await;
+            added.map_err(Problem::from)?;
             notice(&format!("Added job manager {id} at {}.", request.address));
             Ok(())
         }
         MembersCommand::Remove { id, cluster } => {
-            let mut client = JobClient::new(config, &cluster.jobmanager)?;
+            let client = connect(config, &cluster.jobmanager)?;
             let request = v1::RemoveJobManagerRequest { id };
-            client
-                .call(REMOVE_TIMEOUT, async |mut client| {
-                    client.remove_job_manager(request).await.map(drop)
-                })
-                .await?;
+            let removed = client.client.jobs().remove_job_manager(request).await;
+            removed.map_err(Problem::from)?;
             notice(&format!("Removed job manager {id}."));
             Ok(())
         }
@@ -50,13 +38,7 @@ pub async fn run(config: &Config, command: MembersCommand) -> anyhow::Result<()>
 }
 
 async fn describe(config: &Config, addresses: &[String]) -> anyhow::Result<v1::GetClusterResponse> {
-    let mut client = JobClient::new(config, addresses)?;
-    client
-        .call(LIST_TIMEOUT, async |mut client| {
-            let answer = client.get_cluster(v1::GetClusterRequest {}).await?;
-            Ok(answer.into_inner())
-        })
-        .await
+    Ok(connect(config, addresses)?.describe().await?)
 }
 
 async fn list_job_managers(config: &Config, command: ClusterCommand) -> anyhow::Result<()> {

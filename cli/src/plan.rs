@@ -4,17 +4,18 @@ use std::io::{Write, stdout};
 
 use anyhow::Context;
 use weir_common::config::Config;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_connectors::CONNECTORS;
 use weir_layout::{Fate, Verdict, fates, fit};
 use weir_proto::v1;
+use weir_session::CatalogCopy;
 use weir_sql::{Environment, SessionDefaults, plan_script_in};
 
 use crate::args::{OutputFormat, PlanCommand};
-use crate::client::CatalogClient;
+use crate::client::connect;
 use crate::listing::table;
 use crate::python::Packer;
 use crate::settings;
-use crate::sql::RemoteCatalog;
 
 /// The command. Fails if a job could not start from the savepoint.
 pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
@@ -34,8 +35,8 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
         ..Environment::default()
     };
     if !command.jobmanager.is_empty() {
-        let client = CatalogClient::new(&config, &command.jobmanager)?;
-        environment.catalog = RemoteCatalog::new(client).read().await?;
+        let client = connect(&config, &command.jobmanager)?;
+        environment.catalog = CatalogCopy::default().read(&client).await?;
     }
     let graphs =
         tokio::task::spawn_blocking(move || plan_script_in(&script, defaults, environment));
@@ -63,7 +64,10 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
             ));
         }
     }
-    anyhow::ensure!(refusals.is_empty(), refusals.join("\n"));
+    anyhow::ensure!(
+        refusals.is_empty(),
+        Problem::new(ErrorCode::IncompatibleState, refusals.join("\n"))
+    );
     Ok(())
 }
 

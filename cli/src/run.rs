@@ -1,21 +1,20 @@
 //! `weir run`: submits a SQL script, or passes a Flink program on.
 
 use std::io::{Write, stdout};
-use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use weir_common::config::Config;
 use weir_proto::v1;
+use weir_session::Cluster;
+use weir_session::running::JobWatch;
 
 use crate::args::{ClaimMode, OutputFormat, ResultMode, RunCommand, SqlCommand};
-use crate::client::JobClient;
-use crate::jobs::{absolute, get_job, has_ended, state_name, submit_job};
+use crate::client::connect;
+use crate::jobs::{absolute, has_ended, state_name};
 use crate::python::Packer;
 use crate::settings::{self, Preamble};
 use crate::terminal::notice;
 use crate::{program, sql};
-
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
     // --local does override a cluster that the environment names.
@@ -40,7 +39,7 @@ pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
     if command.local {
         return sql::run(config, as_sql_command(command)?).await;
     }
-    let client = JobClient::new(&config, &command.cluster.jobmanager)?;
+    let client = connect(&config, &command.cluster.jobmanager)?;
     let (files, settings) = ([command.file.as_path()], &command.settings);
     match sql::hosted::detect_for_command(&config, &script, &files, settings, Some(&client)).await?
     {
@@ -89,7 +88,7 @@ async fn submit_script(config: &Config, command: RunCommand, script: &str) -> an
     let packer = Packer::new(config, [command.file.as_path()]);
     let python = packer.bundle(&script, Default::default(), None);
     let python = python.map_err(|error| preamble.relocate(error))?;
-    let mut client = JobClient::new(config, &command.cluster.jobmanager)?;
+    let client = connect(config, &command.cluster.jobmanager)?;
     let may_be_retry = command.request_id.is_some();
     let request = v1::SubmitJobRequest {
         claim_mode: command.claim_mode().into(),
@@ -103,8 +102,8 @@ async fn submit_script(config: &Config, command: RunCommand, script: &str) -> an
         job_name: command.name.unwrap_or_default(),
         python,
     };
-    let answer = submit_job(&mut client, request).await;
-    let answer = answer.map_err(|error| preamble.relocate(error))?;
+    let answer = client.submit(request).await;
+    let answer = answer.map_err(|error| preamble.relocate(error.into()))?;
     for warning in &answer.warnings {
         notice(&format!("warning: {warning}"));
     }
@@ -116,17 +115,17 @@ async fn submit_script(config: &Config, command: RunCommand, script: &str) -> an
     }
     for job in &answer.job_ids {
         if command.wait {
-            wait_for_end(&mut client, job).await?;
+            wait_for_end(&client, job).await?;
         } else if may_be_retry {
-            warn_if_ended(&mut client, job).await;
+            warn_if_ended(&client, job).await;
         }
     }
     Ok(())
 }
 
 /// A repeated request returns its original job, which may have ended since.
-async fn warn_if_ended(client: &mut JobClient, job: &str) {
-    let summary = get_job(client, job).await.ok().and_then(|found| found.job);
+async fn warn_if_ended(client: &Cluster, job: &str) {
+    let summary = client.get_job(job).await.ok().and_then(|found| found.job);
     if let Some(summary) = summary.filter(has_ended) {
         notice(&format!(
             "warning: job {job} of this request ID is already {}; use a new request ID to run the \
@@ -137,25 +136,18 @@ async fn warn_if_ended(client: &mut JobClient, job: &str) {
 }
 
 /// Waits until a job is in a final state; an error if that is not FINISHED.
-async fn wait_for_end(client: &mut JobClient, job: &str) -> anyhow::Result<()> {
-    loop {
-        let answer = get_job(client, job).await?;
-        let summary = answer.job.unwrap_or_default();
-        match summary.state() {
-            v1::JobState::Finished => return Ok(()),
-            state @ (v1::JobState::Failed | v1::JobState::Canceled) => {
-                let reason = if summary.error.is_empty() {
-                    String::new()
-                } else {
-                    format!(": {}", summary.error)
-                };
-                anyhow::bail!(
-                    "job {job} ({}) is {}{reason}",
-                    summary.name,
-                    state_name(state)
-                );
-            }
-            _ => tokio::time::sleep(POLL_INTERVAL).await,
-        }
+async fn wait_for_end(client: &Cluster, job: &str) -> anyhow::Result<()> {
+    let summary = JobWatch::new(client, job).until_end(|_| {}).await?;
+    let Some(mut failure) = weir_session::jobs::failure(&summary) else {
+        return Ok(());
+    };
+    failure.message = format!(
+        "job {job} ({}) is {}",
+        summary.name,
+        state_name(summary.state())
+    );
+    if !summary.error.is_empty() {
+        failure.message += &format!(": {}", summary.error);
     }
+    Err(crate::errors::of_job(job, failure))
 }

@@ -13,7 +13,6 @@
 //! | `finish` | `end`, once the embedded cluster's INSERT jobs have committed their output |
 
 mod execute;
-mod failure;
 mod fetch;
 mod final_rows;
 mod output;
@@ -39,7 +38,6 @@ use crate::args::{ResultMode, RowFormat, SqlCommand, parallelism};
 use crate::embedded::EmbeddedCluster;
 use crate::roles::Interrupts;
 use crate::sql;
-pub use failure::describe;
 use state::State;
 use wire::{Peer, Request};
 
@@ -139,7 +137,7 @@ async fn serve(
     exiting: &watch::Sender<bool>,
 ) -> anyhow::Result<()> {
     let shell = sql::open_shell(config, command, true, embedded, Interrupts::catch()?).await?;
-    let state = Arc::new(State::new(shell, embedded)?);
+    let state = Arc::new(State::new(shell, embedded));
     loop {
         let connection = match listener.accept().await {
             Ok((connection, _)) => connection,
@@ -170,7 +168,7 @@ async fn answer(state: &State, connection: UnixStream, exiting: watch::Receiver<
         Ok(reply) => reply,
         // A reply may have been cut off in the middle, so nothing can follow it.
         Err(error) if error.is::<wire::Cancelled>() => return,
-        Err(error) => describe(&error),
+        Err(error) => crate::errors::to_json(&error),
     };
     peer.send(&last, &[]).await.ok();
 }
@@ -184,8 +182,7 @@ async fn dispatch(
     match request.text("type")? {
         "hello" => return Ok(json!({ "address": state.embedded_address() })),
         "wait" => {
-            let mut client = state.runner.client.for_service();
-            let ended = execute::wait_for_end(&mut client, request.text("job_id")?);
+            let ended = execute::wait_for_end(&state.cluster, request.text("job_id")?);
             return Ok(crate::commands::summary_json(
                 &peer.departure.guard(ended).await?,
             ));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use weir_common::problem::Place;
 use weir_sql::SessionOptions;
 use weir_sql::options::current_key;
 
@@ -49,15 +50,14 @@ impl Preamble {
 
     /// Makes the line number at the start of a planner error refer to the user's file again.
     pub fn relocate(&self, error: anyhow::Error) -> anyhow::Error {
-        let text = error.to_string();
-        let added = self.0.matches('\n').count();
-        let position = text.strip_prefix("line ").and_then(|rest| {
-            let (line, rest) = rest.split_once(", ")?;
-            Some((line.parse::<usize>().ok()?, rest))
-        });
-        match position {
-            Some((line, rest)) if line > added => anyhow::anyhow!("line {}, {rest}", line - added),
-            _ => error,
+        let added = self.0.matches('\n').count() as u64;
+        let Some(mut problem) = crate::errors::problem_of(&error) else {
+            return error;
+        };
+        match &mut problem.place {
+            Some(Place::Position { line, .. }) if *line > added => *line -= added,
+            _ => return error,
         }
+        problem.into()
     }
 }

@@ -12,15 +12,13 @@ use weir_common::config::Config;
 use weir_proto::v1;
 
 use crate::args::{JobCommand, OutputFormat};
-use crate::client::JobClient;
-use crate::job_lookup::resolve;
-use crate::jobs::get_job;
+use crate::client::connect;
 use crate::terminal::Stream;
 
 pub async fn run(config: &Config, command: JobCommand) -> anyhow::Result<()> {
-    let mut client = JobClient::new(config, &command.cluster.jobmanager)?;
-    let id = resolve(&mut client, &command.job).await?;
-    let answer = get_job(&mut client, &id).await?;
+    let client = connect(config, &command.cluster.jobmanager)?;
+    let id = client.resolve(&command.job).await?;
+    let answer = client.get_job(&id).await?;
     let text = match command.cluster.format == OutputFormat::Json {
         true => json::status(&answer).to_string(),
         false => text(&answer, Stream::Stdout.size().map(|size| size.columns)),

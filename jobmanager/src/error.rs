@@ -3,13 +3,9 @@
 use std::net::SocketAddr;
 
 use tonic::Status;
-use tonic::metadata::MetadataValue;
-use weir_access::relay::LeaderChange;
+use weir_client::{LeaderChange, name_leader};
 
 use crate::raft::ProposeError;
-
-/// Metadata key under which a follower names the leader (HOST:PORT).
-pub const LEADER_KEY: &str = "weir-leader";
 
 /// Why a job manager cannot start, or had to end.
 #[derive(Debug, thiserror::Error)]
@@ -73,14 +69,6 @@ pub fn not_leader(leader: Option<&str>) -> Status {
 /// The error of a call that a leader change has interrupted, perhaps after it took effect.
 fn interrupted(message: impl Into<String>) -> Status {
     LeaderChange::Interrupted.mark(Status::unavailable(message))
-}
-
-/// Adds the leader's address to the metadata of `status`.
-pub fn name_leader(mut status: Status, leader: &str) -> Status {
-    if let Ok(value) = MetadataValue::try_from(leader) {
-        status.metadata_mut().insert(LEADER_KEY, value);
-    }
-    status
 }
 
 /// A proposal's error for a caller who can repeat the call.

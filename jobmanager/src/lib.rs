@@ -18,6 +18,6 @@ mod start;
 #[cfg(test)]
 mod testing;
 
-pub use error::{JobManagerError, LEADER_KEY};
+pub use error::JobManagerError;
 pub use raft::meta;
 pub use start::{JobManager, JobManagerHandle};

@@ -62,6 +62,7 @@ pub fn tls_hint(reason: &str, tls_configured: bool) -> Option<&'static str> {
     let mentions = |parts: &[&str]| parts.iter().any(|part| reason.contains(part));
     let dropped = mentions(&[
         "h2 protocol error",
+        "http2 error",
         "connection closed",
         "connection reset",
         "broken pipe",

@@ -3,12 +3,13 @@
 //! Subtasks run on when the leader is lost, and the next leader adopts them; `presence.rs` limits how long. What a leader calls stale is torn
 //! down at once, before anything else is said to it.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::timeout;
 use tonic::Status;
+use weir_client::{Leaders, leader_of};
 use weir_common::backoff::Backoff;
 use weir_common::ids::LeaderTerm;
 use weir_common::job_logs;
@@ -22,8 +23,6 @@ use crate::leader::{Connection, PRESENCE_CALL_TIMEOUT, timed_within};
 use crate::memory::MemoryReporter;
 use crate::node::Node;
 
-/// Metadata key in which a follower names the leader.
-const LEADER_HINT: &str = "weir-leader";
 /// Bounds of what a leader may ask for.
 const INTERVAL_MS: std::ops::RangeInclusive<u64> = 10..=60_000;
 /// Keeps a heartbeat small enough to arrive in time.
@@ -42,13 +41,15 @@ pub async fn run(node: Arc<Node>) {
     let stop = node.shutdown.clone();
     let work = async {
         let mut failures = 0;
-        let mut hint = None;
+        let Some(mut leaders) = Leaders::new(&node.options.config.jobmanagers) else {
+            return tracing::error!("cannot register, because taskmanager.jobmanagers is empty");
+        };
         let mut unsent_logs = Vec::new();
         loop {
-            match register_somewhere(&node, hint.take()).await {
+            match register_somewhere(&node, &mut leaders).await {
                 Ok(registered) => {
                     failures = 0;
-                    hint = heartbeats(&node, registered, &mut unsent_logs).await;
+                    heartbeats(&node, registered, &mut leaders, &mut unsent_logs).await;
                 }
                 Err(answers) => {
                     failures += 1;
@@ -68,37 +69,28 @@ pub async fn run(node: Arc<Node>) {
     }
 }
 
-/// Asks the hinted job manager, then all configured ones; follows hints on the way. If none takes it: what each of them said.
-async fn register_somewhere(node: &Arc<Node>, hint: Option<String>) -> Result<Registered, String> {
-    let mut candidates: VecDeque<String> = hint.into_iter().collect();
-    candidates.extend(node.options.config.jobmanagers.iter().cloned());
-    let mut followed = 0;
-    let mut answers = Vec::new();
-    while let Some(address) = candidates.pop_front() {
-        match register(node, &address).await {
-            Ok(registered) => return Ok(registered),
-            Err(status) => {
-                let reason = describe(&status);
-                answers.push(match tls_hint(&reason, node.credentials.tls.is_some()) {
-                    Some(hint) => format!("{address}: {reason} ({hint})"),
-                    None => format!("{address}: {reason}"),
-                });
-                if let Some(leader) = hint_of(&status)
-                    && leader != address
-                    && followed < 3
-                {
-                    followed += 1;
-                    candidates.push_front(leader);
-                }
+/// Asks the job managers until the end of a round. If none accepts, returns what each of them said.
+async fn register_somewhere(node: &Arc<Node>, leaders: &mut Leaders) -> Result<Registered, String> {
+    let mut answers = BTreeMap::new();
+    loop {
+        let address = leaders.current().to_owned();
+        let status = match register(node, &address).await {
+            Ok(registered) => {
+                leaders.confirm();
+                return Ok(registered);
             }
+            Err(status) => status,
+        };
+        let reason = describe(&status);
+        let answer = match tls_hint(&reason, node.credentials.tls.is_some()) {
+            Some(hint) => format!("{address}: {reason} ({hint})"),
+            None => format!("{address}: {reason}"),
+        };
+        answers.insert(address, answer);
+        if leaders.advance(leader_of(&status)) {
+            return Err(Vec::from_iter(answers.into_values()).join("; "));
         }
     }
-    Err(answers.join("; "))
-}
-
-fn hint_of(status: &Status) -> Option<String> {
-    let value = status.metadata().get(LEADER_HINT)?.to_str().ok()?;
-    (!value.is_empty()).then(|| value.to_owned())
 }
 
 async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status> {
@@ -186,12 +178,13 @@ fn logs_to_send(node: &Node, unsent: &mut Vec<v1::LogLine>) -> Vec<v1::LogLine> 
     unsent.clone()
 }
 
-/// Until the leader is lost or wants a new registration; gives the address to try first.
+/// Until the leader is lost or wants a new registration.
 async fn heartbeats(
     node: &Arc<Node>,
     registered: Registered,
+    leaders: &mut Leaders,
     unsent_logs: &mut Vec<v1::LogLine>,
-) -> Option<String> {
+) {
     let Registered {
         connection,
         interval,
@@ -232,7 +225,8 @@ async fn heartbeats(
                 unsent_logs.clear();
                 if accept_term(node, LeaderTerm(response.leader_term)).is_err() {
                     node.leader.set(None);
-                    return None;
+                    leaders.advance(None);
+                    return;
                 }
                 node.leader.has_answered(patience);
                 if response.leader_term != connection.term.0 {
@@ -248,7 +242,7 @@ async fn heartbeats(
                     cannot_drain: response.cannot_drain,
                 });
                 if response.register_again {
-                    return Some(connection.address);
+                    return;
                 }
             }
             Err(status) => {
@@ -258,10 +252,11 @@ async fn heartbeats(
                     status = describe(&status),
                     "heartbeat failed"
                 );
-                let hint = hint_of(&status);
-                if hint.is_some() || failures >= 2 {
+                let named = leader_of(&status);
+                if named.is_some() || failures >= 2 {
                     node.leader.set(None);
-                    return hint;
+                    leaders.advance(named);
+                    return;
                 }
             }
         }

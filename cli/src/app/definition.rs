@@ -9,12 +9,14 @@ use weir_application::spec::{
 };
 use weir_common::config::Config;
 use weir_common::limits::SQL_SCRIPT_BYTES;
+use weir_common::problem::Place;
 use weir_common::text;
 use weir_proto::v1;
 use weir_sql::options::current_key;
 
 use super::args::Overrides;
 use super::notebook::{Notebook, is_notebook};
+use crate::errors::{problem_of, reported};
 use crate::program::{ProgramArgs, read_properties};
 use crate::python::Packer;
 use crate::settings;
@@ -194,23 +196,23 @@ impl Definition {
 
     /// Adds the file to a refusal of the service that begins with a position or a field.
     pub fn explain(&self, refusal: anyhow::Error) -> anyhow::Error {
-        let message = refusal.to_string();
-        if message.starts_with("line ") {
-            if let Some(notebook) = &self.notebook {
-                return notebook.relocate(&message);
+        let Some(problem) = problem_of(&refusal) else {
+            return refusal;
+        };
+        let located = match (&problem.place, &self.notebook, self.script_path()) {
+            (None, _, _) => return refusal,
+            (Some(Place::Field(keys)), _, _) => {
+                let keys = Vec::from_iter(keys.iter().map(String::as_str));
+                self.locate(SpecError::new(&keys, &problem.message))
+                    .to_string()
             }
-            return match self.script_path() {
-                Some(path) => anyhow!("{}: {message}", path.display()),
-                None => self.locate(SpecError::new(&["sql"], message)),
-            };
-        }
-        let fields = serde_json::to_value(&self.file).unwrap_or_default();
-        let error = message.split_once(": ").and_then(|(field, message)| {
-            let field: Vec<&str> = field.splitn(2, '.').collect();
-            fields.get(field.first()?)?;
-            Some(SpecError::new(&field, message))
-        });
-        error.map_or(refusal, |error| self.locate(error))
+            (_, Some(notebook), _) => return notebook.relocate(problem),
+            (_, None, Some(path)) => format!("{}: {problem}", path.display()),
+            (_, None, None) => self
+                .locate(SpecError::new(&["sql"], problem.to_string()))
+                .to_string(),
+        };
+        reported(located, problem)
     }
 
     /// `None` for inline SQL.
@@ -239,14 +241,15 @@ impl Definition {
                 None => return error.into(),
             },
         };
-        anyhow!("{flag}: {}", error.message)
+        reported(format!("{flag}: {}", error.message), error.into())
     }
 
     fn at_line(&self, error: &SpecError) -> anyhow::Error {
-        match error.line {
-            Some(line) => anyhow!("{}: line {line}: {error}", self.path.display()),
-            None => anyhow!("{}: {error}", self.path.display()),
-        }
+        let text = match error.line {
+            Some(line) => format!("{}: line {line}: {error}", self.path.display()),
+            None => format!("{}: {error}", self.path.display()),
+        };
+        reported(text, error.clone().into())
     }
 }
 

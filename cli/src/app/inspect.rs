@@ -84,8 +84,7 @@ pub async fn logs(config: &Config, args: LogsArgs) -> anyhow::Result<()> {
         request.cursor = response.cursor;
         request.tail = 0;
         request.wait_ms = LONG_POLL.as_secs() * 1000;
-        let call = async |api: &mut Api| api.read_logs(request.clone()).await;
-        response = api.through_outage(call).await?;
+        response = api.through_outage().read_logs(request.clone()).await?;
     }
 }
 

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use weir_application::spec::ApplicationFile;
+use weir_common::problem::Problem;
 use weir_proto::v1;
 
 pub fn status_name(status: v1::ApplicationStatus) -> &'static str {
@@ -104,6 +105,7 @@ pub fn operation(operation: &v1::ApplicationOperation) -> Value {
         "to_version": operation.to_version,
         "steps": steps.collect::<Value>(),
         "error": operation.error,
+        "error_code": Problem::of_operation(operation).map(|problem| problem.code.name()),
         "rolled_back": operation.rolled_back,
         "snapshot": operation.snapshot,
         "reason": operation.reason,

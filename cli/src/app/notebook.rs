@@ -3,9 +3,9 @@
 use std::io::{Write, stdout};
 use std::path::{Path, PathBuf};
 
-use anyhow::anyhow;
 use serde_json::{Value, json};
 use weir_common::config::Config;
+use weir_common::problem::{Place, Problem};
 
 use super::args::ImportArgs;
 use super::text::wrapped;
@@ -65,16 +65,17 @@ impl Notebook {
     }
 
     /// Replaces the script's line number at the start of a planner error with the cell and its line.
-    pub fn relocate(&self, message: &str) -> anyhow::Error {
-        let relocated = message.strip_prefix("line ").and_then(|rest| {
-            let (line, rest) = rest.split_at(rest.find(|ch: char| !ch.is_ascii_digit())?);
-            let origins = items(&self.converted["origins"]);
-            let index = line.parse::<usize>().ok()?.checked_sub(1)?;
-            let origin = origins.get(index).or(origins.last())?;
-            Some(format!("cell {}, line {}{rest}", origin[0], origin[1]))
-        });
-        let message = relocated.as_deref().unwrap_or(message);
-        anyhow!("{}: {message}", self.path.display())
+    pub fn relocate(&self, mut problem: Problem) -> anyhow::Error {
+        let origins = items(&self.converted["origins"]);
+        let mut cell = String::new();
+        if let Some(Place::Position { line, .. }) = &mut problem.place {
+            let index = usize::try_from(line.saturating_sub(1)).unwrap_or(usize::MAX);
+            if let Some(origin) = origins.get(index).or(origins.last()) {
+                cell = format!("cell {}, ", origin[0]);
+                *line = origin[1].as_u64().unwrap_or(*line);
+            }
+        }
+        crate::errors::reported(format!("{}: {cell}{problem}", self.path.display()), problem)
     }
 }
 

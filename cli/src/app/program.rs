@@ -2,19 +2,20 @@
 
 use std::path::Path;
 
-use anyhow::anyhow;
 use indicatif::HumanBytes;
+use weir_application::spec::SpecError;
 use weir_application::spec::program_kind;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_connectors::CONNECTORS;
 use weir_proto::v1;
-use weir_sql::{Environment, SessionDefaults};
+use weir_sql::SessionDefaults;
 
 use super::api::Api;
 use super::definition::{Definition, properties};
 use super::progress::Progress;
 use super::text;
 use crate::program::{self, LocalProgram, ProgramArgs};
-use crate::sql::{RemoteCatalog, hosted};
+use crate::sql::hosted;
 
 /// `None` for a native script, and for code that the job manager reads from S3.
 pub async fn find(
@@ -27,7 +28,13 @@ pub async fn find(
     }
     let load = |path: &Path| program::load(&ProgramArgs::default(), path);
     let loaded = definition.local_code().as_deref().map(load).transpose();
-    loaded.map_err(|error| definition.explain(anyhow!("code: {error:#}")))
+    loaded.map_err(|error| {
+        let problem = Problem {
+            code: ErrorCode::InvalidCode,
+            ..SpecError::new(&["code"], format!("{error:#}")).into()
+        };
+        definition.explain(problem.into())
+    })
 }
 
 async fn hosted_script(
@@ -43,32 +50,23 @@ async fn hosted_script(
     };
     let (files, properties) = (definition.files(), properties(spec));
     let files: Vec<&Path> = files.iter().map(AsRef::as_ref).collect();
-    let detect = |environment: &Environment| {
-        hosted::detect(&script, &files, &defaults, Some(&properties), environment)
-            .map_err(|error| definition.explain(error))
-    };
-    if script.is_empty() || detect(&Environment::default())?.is_none() {
-        return Ok(None);
-    }
-    // The native planner may only have lacked the tables of the shared catalog.
-    let environment = Environment {
-        catalog: RemoteCatalog::new(api.for_service()).read().await?,
-        ..Environment::default()
-    };
-    Ok(detect(&environment)?.map(|hosted| {
-        text::warn(&[hosted.warning]);
-        hosted.program
-    }))
+    let cluster = Some(&api.cluster);
+    let hosted = hosted::detect(&script, &files, &defaults, Some(&properties), cluster).await;
+    Ok(hosted
+        .map_err(|error| definition.explain(error))?
+        .map(|hosted| {
+            text::warn(&[hosted.warning]);
+            hosted.program
+        }))
 }
 
 /// Returns `DeployApplicationRequest.program`.
 pub async fn upload(api: &Api, local: LocalProgram) -> anyhow::Result<v1::Program> {
     let LocalProgram { program, files } = local;
-    let mut client = api.for_service();
     for artifact in program.code.iter().chain(&program.jars) {
         let (name, size) = (&artifact.name, HumanBytes(artifact.size_bytes));
         let _progress = Progress::of_step(&format!("Uploading {name} ({size})."));
-        program::upload(&mut client, &files, artifact).await?;
+        program::upload(&api.cluster.client, &files, artifact).await?;
     }
     Ok(v1::Program {
         code: program.code,

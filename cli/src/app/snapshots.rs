@@ -82,8 +82,7 @@ pub async fn export(config: &Config, args: ExportSnapshotArgs) -> anyhow::Result
         .unwrap_or_default();
     while export.status() == Status::InProgress {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let look = async |api: &mut Api| find(api, &name, &args.snapshot, standalone).await;
-        let snapshot = api.through_outage(look).await?;
+        let snapshot = find(&mut api.through_outage(), &name, &args.snapshot, standalone).await?;
         let mut operations = snapshot.into_iter().flat_map(|it| it.operations);
         let found = operations.find(|it| it.id == export.id);
         export = found.context("the snapshot was deleted before its export was confirmed")?;

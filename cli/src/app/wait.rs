@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow};
 use serde_json::{Value, json};
 use weir_common::config::Config;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status};
 
@@ -14,9 +15,8 @@ use super::args::{NameArgs, WaitArgs};
 use super::progress::Progress;
 use super::{json, text};
 use crate::args::OutputFormat;
-use crate::client::Failure;
+use crate::errors::{Interrupted, reported};
 use crate::roles::Interrupts;
-use crate::sql::Interrupted;
 use crate::status::units::duration;
 
 /// Keeps the loop from spinning if the service answers without waiting.
@@ -80,7 +80,7 @@ impl Command {
             ))),
             () = tokio::time::sleep(timeout) => {
                 let waited = duration(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
-                Err(anyhow!(Failure::TimedOut(format!("timed out after {waited}; {continues}"))))
+                Err(Problem::new(ErrorCode::Timeout, format!("timed out after {waited}; {continues}")).into())
             }
         }
     }
@@ -98,8 +98,7 @@ impl Command {
                 wait_ms: LONG_POLL.as_secs() * 1000,
                 known_steps: u32::try_from(operation.steps.len()).unwrap_or(u32::MAX),
             };
-            let call = async |api: &mut Api| api.get_operation(request.clone()).await;
-            let waiting_for = match self.api.through_outage(call).await {
+            let waiting_for = match self.api.through_outage().get_operation(request).await {
                 Ok(response) => {
                     operation = response.operation.context("the answer has no operation")?;
                     response.progress
@@ -157,8 +156,7 @@ impl Command {
             (_, Kind::Stop) if !snapshot.is_empty() => format!(", snapshot {snapshot}"),
             _ => String::new(),
         };
-        let call = async |api: &mut Api| api.application(name).await;
-        let response = self.api.through_outage(call).await?;
+        let response = self.api.through_outage().application(name).await?;
         let job = response.job.and_then(|it| it.job).unwrap_or_default();
         let is_new = has_succeeded(operation) && job.submitted_ms >= operation.started_ms;
         if is_new && job.state() == v1::JobState::Failed {
@@ -185,8 +183,9 @@ fn failure(name: &str, operation: &v1::ApplicationOperation) -> Option<anyhow::E
         Status::Failed => "failed".to_owned(),
     };
     let kind = text::kind(operation.kind());
-    Some(match operation.error.as_str() {
-        "" => anyhow!("the {kind} operation of {name} {outcome}"),
-        cause => anyhow!("the {kind} operation of {name} {outcome}: {cause}"),
+    let text = format!("the {kind} operation of {name} {outcome}");
+    Some(match Problem::of_operation(operation) {
+        None => Problem::new(ErrorCode::Cancelled, text).into(),
+        Some(cause) => reported(format!("{text}: {cause}"), cause),
     })
 }

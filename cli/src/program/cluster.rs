@@ -3,12 +3,12 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::io::{Write, stdout};
-use std::time::Duration;
 
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use serde_json::json;
 use weir_common::config::Config;
+use weir_common::problem::Problem;
 use weir_proto::v1::{self, JobState};
 
 use super::launch::{Launched, artifacts};
@@ -17,16 +17,13 @@ use super::session::Reply;
 use super::upload;
 use super::watch::{Job, Watcher, failure_report};
 use crate::args::OutputFormat;
-use crate::client::{JobClient, ProgramClient};
 use crate::embedded::EmbeddedCluster;
-use crate::jobs::{absolute, cancel_job, state_name, stop_job, submit_job, trigger_savepoint};
+use crate::jobs::{absolute, state_name};
 use crate::terminal::notice;
-
-const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The cluster that a program's jobs run on.
 pub struct Target<'a> {
-    pub client: JobClient,
+    pub client: weir_session::Cluster,
     /// Set if the cluster is in this process.
     pub embedded: Option<&'a EmbeddedCluster>,
 }
@@ -82,7 +79,7 @@ impl<'a> Cluster<'a> {
     }
 
     pub async fn answer(&self, request: Request, payloads: Vec<Bytes>) -> anyhow::Result<Reply> {
-        let mut client = self.jobs.client();
+        let client = &self.jobs.client;
         let header = match request {
             Request::Artifact { path } => return self.program.register(path).await,
             Request::Accumulators { job_id } => return self.accumulators(job_id).await,
@@ -97,16 +94,16 @@ impl<'a> Cluster<'a> {
             Request::Cancel { job_id } => {
                 self.jobs
                     .update(&job_id, |job| job.cancelled_by_program = true);
-                cancel_job(&mut client, &job_id).await?;
+                client.cancel(&job_id).await?;
                 json!({})
             }
             Request::Savepoint { job_id, directory } => {
                 let directory = absolute(Some(directory).filter(|it| !it.is_empty()))?;
-                json!({"path": trigger_savepoint(&mut client, job_id, directory).await?})
+                json!({"path": client.savepoint(job_id, directory).await?})
             }
             Request::Stop { job_id, directory } => {
                 let directory = absolute(Some(directory).filter(|it| !it.is_empty()))?;
-                json!({"path": stop_job(&mut client, job_id, directory).await?})
+                json!({"path": client.stop(job_id, directory).await?})
             }
             Request::Launch | Request::Ended { .. } | Request::Exit { .. } => {
                 bail!("unexpected request from the JVM: {request:?}")
@@ -152,7 +149,7 @@ impl<'a> Cluster<'a> {
             job_name: self.options.name.clone().unwrap_or_default(),
             ..Default::default()
         };
-        let answer = submit_job(&mut self.jobs.client(), request).await?;
+        let answer = self.jobs.client.submit(request).await?;
         let id = answer
             .job_ids
             .into_iter()
@@ -207,10 +204,9 @@ impl<'a> Cluster<'a> {
             hosted.location = format!("file://{}", location.display());
             return artifacts(hosted).try_for_each(|artifact| files.link(artifact, &location));
         }
-        let mut client: ProgramClient = self.jobs.client().for_service();
         for artifact in artifacts(hosted) {
             if !self.uploaded.borrow().contains(&artifact.sha256) {
-                upload(&mut client, &files, artifact).await?;
+                upload(&self.jobs.client.client, &files, artifact).await?;
                 self.uploaded.borrow_mut().insert(artifact.sha256.clone());
             }
         }
@@ -234,21 +230,18 @@ impl<'a> Cluster<'a> {
 
     async fn accumulators(&self, job_id: String) -> anyhow::Result<Reply> {
         let request = v1::GetProgramResultRequest { job_id };
-        let mut client: ProgramClient = self.jobs.client().for_service();
-        let answer = client.call(CALL_TIMEOUT, async |mut client| {
-            Ok(client
-                .get_program_result(request.clone())
-                .await?
-                .into_inner())
-        });
-        let parts = match answer.await {
-            Ok(answer) => answer.accumulators,
+        let mut programs = self.jobs.client.client.programs();
+        let parts = match programs.get_program_result(request).await {
+            Ok(answer) => answer.into_inner().accumulators,
             // The job has finished all the same, and most programs read no accumulators.
-            Err(error) if crate::client::code_of(&error) == Some(tonic::Code::NotFound) => {
-                self.warn(format!("the job's accumulators are lost: {error}"));
+            Err(status) if status.code() == tonic::Code::NotFound => {
+                self.warn(format!(
+                    "the job's accumulators are lost: {}",
+                    status.message()
+                ));
                 Vec::new()
             }
-            Err(error) => return Err(error),
+            Err(status) => return Err(Problem::from(status).into()),
         };
         Ok(Reply {
             header: json!({}),
@@ -258,27 +251,15 @@ impl<'a> Cluster<'a> {
 
     async fn call(&self, job_id: String, request: Vec<u8>) -> anyhow::Result<Reply> {
         let request = v1::CallProgramRequest { job_id, request };
-        let mut client: ProgramClient = self.jobs.client().for_service();
-        let answer = client.call(CALL_TIMEOUT, async |mut client| {
-            match client.call_program(request.clone()).await {
-                // The job is starting or restarting. The program decides whether to try again.
-                Err(status) if is_job_unavailable(&status) => Ok(Err(status)),
-                answer => answer.map(Ok),
-            }
-        });
-        match answer.await? {
-            Ok(answer) => Ok(Reply {
-                header: json!({}),
-                payloads: vec![answer.into_inner().response.into()],
-            }),
-            Err(status) => bail!("{}", status.message()),
-        }
+        // It fails while the job starts or restarts. The program decides whether to try again.
+        let mut programs = self.jobs.client.client.programs();
+        let answer = programs
+            .call_program(request)
+            .await
+            .map_err(Problem::from)?;
+        Ok(Reply {
+            header: json!({}),
+            payloads: vec![answer.into_inner().response.into()],
+        })
     }
-}
-
-fn is_job_unavailable(status: &tonic::Status) -> bool {
-    let is_answer = std::error::Error::source(status).is_none();
-    status.code() == tonic::Code::Unavailable
-        && is_answer
-        && !status.metadata().contains_key("weir-leader")
 }

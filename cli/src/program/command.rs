@@ -6,7 +6,7 @@ use weir_common::config::Config;
 use super::settings::{self, RESTORE_PATH};
 use super::{LocalProgram, RunOptions, Target, load, run};
 use crate::args::{OutputFormat, RunCommand, key_values};
-use crate::client::JobClient;
+use crate::client::connect;
 use crate::embedded::EmbeddedCluster;
 use crate::roles::Interrupts;
 use crate::terminal::notice;
@@ -52,7 +52,7 @@ pub async fn run_loaded(
     };
     let mut interrupts = Interrupts::catch()?;
     if !command.local {
-        let client = JobClient::new(config, &command.cluster.jobmanager)?;
+        let client = connect(config, &command.cluster.jobmanager)?;
         let target = Target {
             client,
             embedded: None,
@@ -68,7 +68,7 @@ pub async fn run_loaded(
         .max(options.parallelism.unwrap_or(1));
     let embedded = EmbeddedCluster::start(&config, slots).await;
     let embedded = embedded.context("cannot start the embedded cluster")?;
-    let client = JobClient::new(&config, &[embedded.address()])?;
+    let client = connect(&config, &[embedded.address()])?;
     let target = Target {
         client,
         embedded: Some(&embedded),

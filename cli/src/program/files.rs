@@ -5,19 +5,17 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
+use weir_client::Client;
+use weir_common::problem::Problem;
 use weir_proto::v1::{self, upload_artifact_request::Part};
 
-use crate::client::ProgramClient;
-
 const CHUNK_BYTES: usize = 1 << 20;
-const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Artifacts without content, and their files, by hash.
 #[derive(Debug, Clone, Default)]
@@ -120,17 +118,16 @@ pub fn describe(path: &Path) -> anyhow::Result<v1::Artifact> {
 }
 
 /// Streams an artifact to the cluster, which keeps it for the next submission.
-pub async fn upload(
-    client: &mut ProgramClient,
-    files: &Files,
-    artifact: &v1::Artifact,
-) -> anyhow::Result<()> {
+pub async fn upload(client: &Client, files: &Files, artifact: &v1::Artifact) -> anyhow::Result<()> {
     let path = files.path(artifact)?;
-    let uploaded = client.call(UPLOAD_TIMEOUT, async |mut client| {
+    let uploaded = client.repeating(|| async {
         let (parts, stream) = mpsc::channel(2);
         let (path, artifact) = (path.to_owned(), artifact.clone());
         let reader = tokio::task::spawn_blocking(move || send_parts(&path, artifact, &parts));
-        let answer = client.upload_artifact(ReceiverStream::new(stream)).await;
+        let answer = client
+            .programs()
+            .upload_artifact(ReceiverStream::new(stream))
+            .await;
         // The cluster would report a read error only as an incomplete upload.
         if answer.is_err()
             && reader.is_finished()
@@ -142,6 +139,7 @@ pub async fn upload(
     });
     uploaded
         .await
+        .map_err(Problem::from)
         .with_context(|| format!("cannot upload {}", path.display()))
 }
 

@@ -20,7 +20,7 @@ use super::messages::{JobDescription, Request};
 use super::session::{Call, Replier, Reply, Session};
 use super::{Files, LocalProgram, PlanProgramArgs};
 use crate::args::key_values;
-use crate::client::with_causes;
+use crate::errors;
 
 /// For all artifacts that are returned inside the graph.
 const INLINE_BYTES: u64 = 16 << 20;
@@ -34,7 +34,7 @@ pub async fn plan(config: &Config, args: PlanProgramArgs) -> anyhow::Result<()> 
         .with_context(|| format!("cannot create {}", args.output.display()))?;
     let planned = write_graph(config, &args).await;
     if let Err(error) = &planned {
-        let message = with_causes(error.to_string(), error.chain().nth(1));
+        let message = errors::message(error);
         std::fs::write(args.output.join("error.txt"), message)?;
     }
     planned

@@ -13,9 +13,8 @@ use super::messages::Request;
 use super::session::{Call, Reply, Session};
 use super::watch::headline;
 use super::{LocalProgram, settings};
-use crate::jobs::{cancel_job, job_defaults};
+use crate::errors::Interrupted;
 use crate::roles::Interrupts;
-use crate::sql::Interrupted;
 use crate::terminal::notice;
 
 /// Why the command stops answering the program.
@@ -59,7 +58,7 @@ async fn start(
 ) -> anyhow::Result<(Launched, Session)> {
     let defaults = match target.embedded {
         Some(_) => config.job_defaults.clone(),
-        None => job_defaults(&mut target.client).await?,
+        None => target.client.job_defaults().await?,
     };
     let parallelism = options
         .parallelism
@@ -201,7 +200,7 @@ async fn release_jobs(cluster: &Cluster<'_>, cancel: bool) -> anyhow::Result<usi
                 "Job {} ({}) keeps running on the cluster.",
                 job.id, job.name
             ));
-        } else if let Err(error) = cancel_job(&mut cluster.jobs.client(), &job.id).await {
+        } else if let Err(error) = cluster.jobs.client.cancel(&job.id).await {
             notice(&format!(
                 "warning: cannot cancel {}: {error:#}",
                 job.label()

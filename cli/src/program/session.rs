@@ -11,7 +11,7 @@ use weir_flink::Runtime;
 use weir_jvm::{Endpoint, Frame, Jvm, JvmError};
 
 use super::messages::{Launch, Request};
-use crate::client::with_causes;
+use crate::errors;
 
 const QUEUED_CALLS: usize = 64;
 static HAS_RUN_A_PROGRAM: AtomicBool = AtomicBool::new(false);
@@ -42,9 +42,8 @@ pub struct Replier(oneshot::Sender<Reply>);
 
 impl Replier {
     pub fn send(self, result: anyhow::Result<Reply>) {
-        let reply = result.unwrap_or_else(|error| {
-            json!({"refused": with_causes(error.to_string(), error.chain().nth(1))}).into()
-        });
+        let reply =
+            result.unwrap_or_else(|error| json!({"refused": errors::message(&error)}).into());
         // Java's thread waits until it has a reply.
         self.0.send(reply).ok();
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use weir_proto::v1;
-use weir_sql::options::{PARALLELISM, current_key, unknown_key};
+use weir_sql::options::{PARALLELISM, current_key, misspelled_key};
 
 pub type Settings = BTreeMap<String, String>;
 
@@ -21,11 +21,8 @@ pub fn merge(entries: impl IntoIterator<Item = (String, String)>) -> Settings {
 
 /// Warnings about keys that resemble one of Flink's. Any other unknown key may be the program's own.
 pub fn misspelled<'a>(keys: impl IntoIterator<Item = &'a String>) -> Vec<String> {
-    let unknown = keys.into_iter().filter_map(|key| unknown_key(key));
-    let messages = unknown.map(|error| error.to_string());
-    messages
-        .filter(|text| text.contains("did you mean"))
-        .collect()
+    let errors = keys.into_iter().filter_map(|key| misspelled_key(key));
+    errors.map(|error| error.to_string()).collect()
 }
 
 /// `attached`: `execute()` waits for the job.

@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use weir_proto::v1::{self, JobState};
+use weir_session::Cluster;
 
-use crate::client::JobClient;
-use crate::jobs::{get_job, has_ended};
+use crate::jobs::has_ended;
 use crate::terminal::notice;
 
 const POLL_MIN: Duration = Duration::from_millis(5);
@@ -69,25 +69,20 @@ impl Job {
 }
 
 pub struct Watcher {
-    client: RefCell<JobClient>,
+    pub client: Cluster,
     jobs: RefCell<Vec<Job>>,
     poll_max: Duration,
     quiet: bool,
 }
 
 impl Watcher {
-    pub fn new(client: JobClient, local: bool, quiet: bool) -> Self {
+    pub fn new(client: Cluster, local: bool, quiet: bool) -> Self {
         Self {
-            client: RefCell::new(client),
+            client,
             jobs: RefCell::default(),
             poll_max: if local { POLL_MAX_LOCAL } else { POLL_MAX },
             quiet,
         }
-    }
-
-    /// A client that starts at the last known leader.
-    pub fn client(&self) -> JobClient {
-        self.client.borrow().for_service()
     }
 
     pub fn add(&self, job: Job) {
@@ -108,9 +103,7 @@ impl Watcher {
     }
 
     pub async fn poll(&self, id: &str) -> anyhow::Result<v1::GetJobResponse> {
-        let mut client = self.client();
-        let answer = get_job(&mut client, id).await?;
-        self.client.replace(client);
+        let answer = self.client.get_job(id).await?;
         let news = self.update(id, |job| job.observe(&answer)).flatten();
         if let Some(news) = news.filter(|_| !self.quiet) {
             notice(&format!("warning: {news}"));

@@ -2,23 +2,17 @@
 
 use serde_json::{Value, json};
 use weir_proto::v1;
-use weir_session::jobs::{DML_SYNC, POLL_MAX, POLL_MIN};
-use weir_sql::{PlannedQuery, Spanned, StatementResult};
+use weir_session::executor::Outcome;
+use weir_session::running::JobWatch;
+use weir_session::{Cluster, SubmittedJob, jobs};
+use weir_sql::{PlannedQuery, Spanned};
 
-use super::failure::JobFailure;
 use super::output::Encoder;
 use super::parameters;
 use super::state::State;
 use super::wire::{Peer, Request};
-use crate::client::JobClient;
-use crate::jobs::{cancel_job, get_job, has_ended};
-
-struct Planned {
-    result: StatementResult,
-    warnings: Vec<String>,
-    /// 'table.dml-sync', if it is set.
-    synchronous: Option<bool>,
-}
+use crate::errors::of_job;
+use crate::sql::Job;
 
 /// Executes statements until one fails. Nothing runs if one of them cannot be parsed.
 pub async fn run(state: &State, request: &Request, peer: &mut Peer) -> anyhow::Result<()> {
@@ -45,30 +39,24 @@ async fn execute(
     statement: &Spanned,
     peer: &mut Peer,
 ) -> anyhow::Result<(Value, Vec<u8>)> {
-    let Planned {
-        result,
-        mut warnings,
-        synchronous,
-    } = peer.departure.guard(plan(state, statement)).await?;
+    let started = peer.departure.guard(async {
+        let mut shell = state.shell.lock().await;
+        let mut planned = shell.plan(statement).await?;
+        let (warnings, waits) = (std::mem::take(&mut planned.warnings), planned.waits_for_job);
+        Ok((shell.start(planned).await?, warnings, waits))
+    });
+    let (outcome, mut warnings, waits) = started.await?;
     let mut payload = Vec::new();
-    let mut reply = match result {
-        StatementResult::Ok(message) => json!({ "type": "ok", "message": message }),
-        StatementResult::Rows {
-            columns,
-            boolean,
-            rows,
-        } => {
-            json!({ "type": "rows", "columns": columns, "boolean": boolean, "rows": rows })
+    let mut reply = match outcome {
+        Outcome::Done(message) => json!({ "type": "ok", "message": message }),
+        Outcome::Table(table) => {
+            json!({ "type": "rows", "columns": table.columns, "boolean": table.boolean, "rows": table.rows })
         }
-        StatementResult::Jobs(statement) => {
-            let answer = async { state.shell.lock().await.about_jobs(statement).await };
-            let (columns, rows) = peer.departure.guard(answer).await?;
-            json!({ "type": "rows", "columns": columns, "boolean": null, "rows": rows })
+        Outcome::Insert(mut job) => {
+            warnings.append(&mut job.warnings);
+            insert(state, job, waits, peer).await?
         }
-        StatementResult::Job(job) => {
-            insert(state, job.graph, synchronous, &mut warnings, peer).await?
-        }
-        StatementResult::Query(query) => {
+        Outcome::Query(query) => {
             warnings.extend(query.graph.warnings.iter().cloned());
             payload = Encoder::new(&query).schema_only()?;
             let mut reply = describe_query(&query);
@@ -80,22 +68,8 @@ async fn execute(
     Ok((reply, payload))
 }
 
-async fn plan(state: &State, statement: &Spanned) -> anyhow::Result<Planned> {
-    let mut shell = state.shell.lock().await;
-    Ok(Planned {
-        result: shell.execute(statement).await?,
-        warnings: shell.session.take_warnings(),
-        synchronous: shell
-            .session
-            .options()
-            .get(DML_SYNC)
-            .map(|it| it != "false"),
-    })
-}
-
 fn describe_query(query: &PlannedQuery) -> Value {
-    let fields = query.schema.fields();
-    let visible = &fields[..fields.len() - query.order.hidden_columns];
+    let visible = query.visible_fields();
     let name = |column: usize| visible.get(column).map(|field| field.name());
     let key: Option<Vec<_>> = query
         .upsert_key
@@ -117,45 +91,40 @@ fn describe_query(query: &PlannedQuery) -> Value {
 
 async fn insert(
     state: &State,
-    graph: v1::JobGraph,
-    synchronous: Option<bool>,
-    warnings: &mut Vec<String>,
+    job: SubmittedJob,
+    waits: Option<bool>,
     peer: &mut Peer,
 ) -> anyhow::Result<Value> {
-    let mut runner = state.runner.fork()?;
-    // Not guarded: an abandoned submission could leave a job that nobody knows of.
-    let mut job = runner.submit(graph).await?;
-    warnings.append(&mut job.warnings);
+    let cluster = &state.cluster;
+    let job = Job::new(job, cluster);
     let reply = json!({ "type": "job", "job_id": job.id, "bounded": job.bounded });
-    let waits = synchronous.unwrap_or(job.bounded);
+    let waits = waits.unwrap_or(job.bounded);
     let ended = peer.departure.guard(async {
-        match waits {
-            true => wait_for_end(&mut runner.client, &job.id).await.map(Some),
-            false => Ok(None),
+        if !waits {
+            return Ok(None);
         }
+        wait_for_end(cluster, &job.id).await.map(Some)
     });
     match ended.await {
-        Ok(Some(summary)) => JobFailure::check(&summary)?,
-        Ok(None) if runner.is_embedded() => state.shell.lock().await.detached.add(job),
+        Ok(Some(summary)) => {
+            if let Some(failure) = jobs::failure(&summary) {
+                return Err(of_job(&job.id, failure));
+            }
+        }
+        Ok(None) if state.embedded_address().is_some() => {
+            state.shell.lock().await.detached.add(job)
+        }
         Ok(None) => {}
         Err(error) => {
-            // Refused if the job has ended in the meantime.
-            cancel_job(&mut runner.client, &job.id).await.ok();
+            cluster.abandon(&job.id).await;
             return Err(error);
         }
     }
     Ok(reply)
 }
 
-pub async fn wait_for_end(client: &mut JobClient, job: &str) -> anyhow::Result<v1::JobSummary> {
-    let mut pause = POLL_MIN;
-    loop {
-        if let Some(summary) = get_job(client, job).await?.job.filter(has_ended) {
-            return Ok(summary);
-        }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 3 / 2).min(POLL_MAX);
-    }
+pub async fn wait_for_end(cluster: &Cluster, job: &str) -> anyhow::Result<v1::JobSummary> {
+    Ok(JobWatch::new(cluster, job).until_end(|_| {}).await?)
 }
 
 /// The payload is the pickled function.

@@ -30,10 +30,6 @@ pub struct Output {
 impl Output {
     pub fn new(query: &PlannedQuery, is_final: bool, limit: Option<u64>) -> anyhow::Result<Self> {
         let bounded = query.graph.bounded;
-        let limit = limit
-            .into_iter()
-            .chain(query.row_limit.filter(|_| !bounded))
-            .min();
         let table = || FinalRows::new(query.schema.clone(), &query.upsert_key, &query.order.keys);
         Ok(Self {
             encoder: Encoder::new(query),
@@ -86,10 +82,7 @@ pub struct Encoder {
 
 impl Encoder {
     pub fn new(query: &PlannedQuery) -> Self {
-        let fields = query.schema.fields();
-        let visible = fields
-            .iter()
-            .take(fields.len() - query.order.hidden_columns);
+        let visible = query.visible_fields().iter();
         let fields =
             visible.map(|field| Field::new(field.name(), portable(field.data_type()), true));
         let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));

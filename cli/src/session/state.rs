@@ -6,16 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::Context;
 use tokio::sync::Mutex;
+use weir_session::Cluster;
 use weir_sql::PlannedQuery;
 
 use crate::embedded::EmbeddedCluster;
-use crate::sql::{self, JobRunner, SqlShell};
+use crate::sql::{self, SqlShell};
 
 pub struct State {
     /// Locked while a statement is planned, but not while its job runs.
     pub shell: Mutex<SqlShell>,
-    /// Each request that runs a job forks it.
-    pub runner: JobRunner,
+    pub cluster: Cluster,
     /// Planned queries that the client still refers to.
     queries: Mutex<HashMap<u64, Arc<PlannedQuery>>>,
     next_query: AtomicU64,
@@ -28,10 +28,10 @@ struct Embedded {
 }
 
 impl State {
-    pub fn new(mut shell: SqlShell, embedded: Option<&EmbeddedCluster>) -> anyhow::Result<Self> {
+    pub fn new(mut shell: SqlShell, embedded: Option<&EmbeddedCluster>) -> Self {
         shell.session.expose_result_order();
-        Ok(Self {
-            runner: shell.runner.fork()?,
+        Self {
+            cluster: shell.runner.client.clone(),
             shell: Mutex::new(shell),
             queries: Mutex::default(),
             next_query: AtomicU64::default(),
@@ -39,7 +39,7 @@ impl State {
                 address: cluster.address(),
                 savepoints: cluster.savepoint_directory(),
             }),
-        })
+        }
     }
 
     pub fn embedded_address(&self) -> Option<&str> {

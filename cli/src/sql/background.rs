@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use weir_proto::v1::JobState;
 use weir_session::jobs::POLL_MAX;
 
-use super::job::{Interrupted, Job, JobRunner};
-use crate::jobs::{cancel_job, get_job, has_ended, stop_job};
+use super::job::{Job, JobRunner};
+use crate::errors::Interrupted;
+use crate::jobs::has_ended;
 use crate::terminal::notice;
 
 /// An unreachable cluster must not delay the prompt for longer than this.
@@ -31,7 +32,7 @@ impl BackgroundJobs {
     /// Stops tracking the jobs that have finished or were cancelled, without a notice.
     pub async fn forget_completed(&mut self, runner: &mut JobRunner) {
         for at in (0..self.jobs.len()).rev() {
-            let answer = get_job(&mut runner.client, &self.jobs[at].id).await;
+            let answer = runner.client.get_job(&self.jobs[at].id).await;
             let state = answer.ok().and_then(|it| it.job).map(|job| job.state());
             if matches!(state, Some(JobState::Finished | JobState::Canceled)) {
                 self.jobs.remove(at);
@@ -43,7 +44,7 @@ impl BackgroundJobs {
     pub async fn wait(&mut self, runner: &mut JobRunner) -> anyhow::Result<()> {
         while self.jobs.len() > 1 {
             for at in (0..self.jobs.len()).rev() {
-                let answer = get_job(&mut runner.client, &self.jobs[at].id).await?;
+                let answer = runner.client.get_job(&self.jobs[at].id).await?;
                 if answer.job.as_ref().is_some_and(has_ended) {
                     runner.conclude(&self.jobs.remove(at), &answer)?;
                 }
@@ -62,7 +63,7 @@ impl BackgroundJobs {
     pub async fn cancel(&mut self, runner: &mut JobRunner) {
         for job in std::mem::take(&mut self.jobs) {
             // Refused if the job has ended in the meantime.
-            if cancel_job(&mut runner.client, &job.id).await.is_ok() {
+            if runner.client.cancel(&job.id).await.is_ok() {
                 notice(&format!("Cancelled job {} ({}).", job.id, job.name));
             }
         }
@@ -71,7 +72,7 @@ impl BackgroundJobs {
     /// Tells the user about jobs that have ended since the last call.
     pub async fn report_ended(&mut self, runner: &mut JobRunner) {
         for at in (0..self.jobs.len()).rev() {
-            let status = get_job(&mut runner.client, &self.jobs[at].id);
+            let status = runner.client.get_job(&self.jobs[at].id);
             let Ok(answer) = tokio::time::timeout(REPORT_TIMEOUT, status).await else {
                 return;
             };
@@ -136,18 +137,18 @@ impl BackgroundJobs {
 }
 
 async fn stop(runner: &mut JobRunner, job: &Job, directory: &str) -> anyhow::Result<String> {
-    let client = &mut runner.client;
+    let client = &runner.client;
     let stopped = async {
         // A job that was submitted a moment ago cannot take a savepoint yet.
         let deadline = Instant::now() + START_TIMEOUT;
         while Instant::now() < deadline {
-            let summary = get_job(client, &job.id).await?.job.unwrap_or_default();
+            let summary = client.get_job(&job.id).await?.job.unwrap_or_default();
             if !matches!(summary.state(), JobState::Created | JobState::Scheduling) {
                 break;
             }
             tokio::time::sleep(POLL_MAX).await;
         }
-        stop_job(client, job.id.clone(), directory.to_owned()).await
+        anyhow::Ok(client.stop(job.id.clone(), directory.to_owned()).await?)
     };
     tokio::select! {
         path = stopped => path,

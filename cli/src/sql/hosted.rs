@@ -8,15 +8,15 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use weir_common::config::Config;
+use weir_common::problem::Problem;
 use weir_connectors::CONNECTORS;
 use weir_jvm::Exported;
 use weir_proto::v1::{self, program::Kind};
-use weir_sql::java::{self, Jar};
-use weir_sql::{Environment, Properties, SessionDefaults};
+use weir_session::Cluster;
+use weir_sql::java::Jar;
+use weir_sql::{Properties, SessionDefaults};
 
-use super::catalog::RemoteCatalog;
 use crate::args::{SqlCommand, key_values};
-use crate::client::JobClient;
 use crate::embedded::EmbeddedCluster;
 use crate::program::{self, Files, LocalProgram, RunOptions, Target};
 use crate::roles::Interrupts;
@@ -31,15 +31,16 @@ pub struct Hosted {
 }
 
 /// `None` if the script is native. Relative jars are looked up beside `files`, and then in the
-/// working directory. Blocks.
-pub fn detect(
+/// working directory. `cluster` has the shared catalog, if there is one.
+pub async fn detect(
     script: &str,
     files: &[&Path],
     defaults: &SessionDefaults,
     properties: Option<&Properties>,
-    environment: &Environment,
+    cluster: Option<&Cluster>,
 ) -> anyhow::Result<Option<Hosted>> {
-    let Some(hosted) = java::needs_flink(script, defaults, properties, environment)? else {
+    let hosted = weir_session::hosted::detect(script, defaults, properties, cluster).await;
+    let Some(hosted) = hosted.map_err(Problem::from)? else {
         return Ok(None);
     };
     let mut known = Files::default();
@@ -68,13 +69,13 @@ pub fn detect(
     }))
 }
 
-/// [`detect`] for a command with `--set` flags. `cluster` has the shared catalog, if there is one.
+/// [`detect`] for a command with `--set` flags.
 pub async fn detect_for_command(
     config: &Config,
     script: &str,
     files: &[&Path],
     flags: &[String],
-    cluster: Option<&JobClient>,
+    cluster: Option<&Cluster>,
 ) -> anyhow::Result<Option<Hosted>> {
     let flags: BTreeMap<String, String> = key_values("--set", flags)?.into_iter().collect();
     let defaults = SessionDefaults {
@@ -87,15 +88,7 @@ pub async fn detect_for_command(
             .chain(flags.clone())
             .collect(),
     };
-    let mut environment = Environment::default();
-    // Most scripts name no jar, and need not wait for the catalog.
-    if java::needs_flink(script, &defaults, None, &environment)?.is_none() {
-        return Ok(None);
-    }
-    if let Some(client) = cluster {
-        environment.catalog = RemoteCatalog::new(client.for_service()).read().await?;
-    }
-    let mut hosted = detect(script, files, &defaults, None, &environment)?;
+    let mut hosted = detect(script, files, &defaults, None, cluster).await?;
     if let Some(hosted) = &mut hosted {
         // The job defaults are added when the program starts, below --parallelism.
         hosted.program.program.settings = flags.into_iter().collect();
@@ -111,7 +104,7 @@ pub(super) async fn run(
         program: mut local,
         warning,
     }: Hosted,
-    target: (JobClient, Option<&EmbeddedCluster>),
+    target: (Cluster, Option<&EmbeddedCluster>),
     mut interrupts: Interrupts,
 ) -> anyhow::Result<()> {
     if !command.quiet {

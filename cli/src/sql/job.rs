@@ -1,48 +1,29 @@
-//! Runs jobs: submits one, shows its rows and its progress, cancels it on Ctrl-C.
+//! Shows the rows and the progress of a job, and cancels it on Ctrl-C.
 
 use std::collections::BTreeMap;
 use std::os::fd::AsFd;
-use std::time::Instant;
 
-use anyhow::Context;
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
-use weir_dataflow::Batch;
 use weir_proto::v1;
-use weir_session::jobs::{self, POLL_MAX, POLL_MIN};
-use weir_session::results::ResultError;
+use weir_session::running::{Event, JobWatch, RunningQuery};
+use weir_session::{Cluster, SubmittedJob, jobs};
 use weir_sql::PlannedQuery;
 
 use super::progress::Progress;
 use super::render::{Display, Renderer};
-use super::results::ResultStream;
 use super::view::View;
-use crate::client::JobClient;
-use crate::jobs::{cancel_job, get_job, has_ended, job_defaults, submit_job};
+use crate::errors::{Interrupted, of_job};
+use crate::jobs::has_ended;
 use crate::roles::Interrupts;
 use crate::terminal::notice;
 
-/// Runs jobs on one cluster.
+/// Shows the jobs of one cluster.
 pub struct JobRunner {
-    pub client: JobClient,
+    pub client: Cluster,
     pub interrupts: Interrupts,
     pub quiet: bool,
-    /// For the embedded cluster: the checkpoint directory of jobs that set none. It is not a
-    /// session setting, because that would turn on checkpoints and restarts.
-    pub temporary_checkpoints: Option<String>,
 }
-
-/// The user pressed Ctrl-C. This ends a script, but is not reported as an error.
-#[derive(Debug)]
-pub struct Interrupted(pub &'static str);
-
-impl std::fmt::Display for Interrupted {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.0)
-    }
-}
-
-impl std::error::Error for Interrupted {}
 
 /// A submitted job.
 pub struct Job {
@@ -52,29 +33,28 @@ pub struct Job {
     /// It writes to the standard output of this process.
     pub prints: bool,
     pub progress: Progress,
-    pub warnings: Vec<String>,
 }
 
-/// The result of a query on its way to standard output.
-struct Output<'a> {
-    rows: &'a mut ResultStream,
-    renderer: &'a mut Renderer,
+impl Job {
+    pub fn new(job: SubmittedJob, cluster: &Cluster) -> Self {
+        let mut operators = job.graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let prints = operators.any(|operator| {
+            matches!(&operator.kind, Some(v1::operator::Kind::Sink(sink)) if sink.connector == "print")
+        });
+        Self {
+            prints: prints && cluster.temporary_checkpoints.is_some(),
+            progress: Progress::new(&job.graph),
+            bounded: job.graph.bounded,
+            name: job.graph.name,
+            id: job.id,
+        }
+    }
 }
 
 impl JobRunner {
-    /// Another runner on the same cluster, for jobs that run at the same time.
-    pub fn fork(&self) -> anyhow::Result<Self> {
-        Ok(Self {
-            client: self.client.for_service(),
-            interrupts: Interrupts::catch()?,
-            quiet: self.quiet,
-            temporary_checkpoints: self.temporary_checkpoints.clone(),
-        })
-    }
-
     /// The cluster runs in this process and ends with it.
     pub fn is_embedded(&self) -> bool {
-        self.temporary_checkpoints.is_some()
+        self.client.temporary_checkpoints.is_some()
     }
 
     /// The `job_defaults` of a remote cluster. The embedded one has the client's.
@@ -83,7 +63,7 @@ impl JobRunner {
             return Ok(BTreeMap::new());
         }
         tokio::select! {
-            defaults = job_defaults(&mut self.client) => defaults,
+            defaults = self.client.job_defaults() => Ok(defaults?),
             () = self.interrupts.next() => Err(Interrupted("interrupted while connecting").into()),
         }
     }
@@ -94,118 +74,83 @@ impl JobRunner {
         }
     }
 
-    pub async fn submit(&mut self, mut graph: v1::JobGraph) -> anyhow::Result<Job> {
-        if let (Some(checkpoint), Some(directory)) =
-            (&mut graph.checkpoint, &self.temporary_checkpoints)
-            && checkpoint.directory.is_empty()
-        {
-            checkpoint.directory.clone_from(directory);
-        }
-        let progress = Progress::new(&graph);
-        let (name, bounded) = (graph.name.clone(), graph.bounded);
-        let mut operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
-        let prints = operators.any(|operator| {
-            matches!(&operator.kind, Some(v1::operator::Kind::Sink(sink)) if sink.connector == "print")
-        });
-        let request = v1::SubmitJobRequest {
-            request_id: uuid::Uuid::new_v4().to_string(),
-            program: Some(v1::submit_job_request::Program::Graph(graph)),
-            ..v1::SubmitJobRequest::default()
-        };
-        let answer = tokio::select! {
-            answer = submit_job(&mut self.client, request) => answer?,
-            () = self.interrupts.next() => anyhow::bail!(Interrupted("interrupted while the job was being submitted")),
-        };
-        self.warn(&answer.warnings);
-        let id = answer.job_ids.into_iter().next();
-        Ok(Job {
-            id: id.context("the job manager returned no job ID")?,
-            name,
-            bounded,
-            prints: prints && self.is_embedded(),
-            progress,
-            warnings: answer.warnings,
-        })
-    }
-
     /// Waits for the end of an INSERT.
     pub async fn wait(&mut self, job: &mut Job) -> anyhow::Result<()> {
-        self.follow(job, None).await
+        let mut view = View::new(None, !self.quiet && !job.prints);
+        let mut watch = JobWatch::new(&self.client, &job.id);
+        loop {
+            let status = tokio::select! {
+                status = watch.next() => status?,
+                () = self.interrupts.next() => return self.interrupt(&job.id).await,
+            };
+            if status.job.as_ref().is_some_and(has_ended) {
+                drop(view);
+                return self.conclude(job, &status);
+            }
+            view.refresh(None, &mut job.progress, &status)?;
+        }
     }
 
     /// Runs a SELECT and prints its rows.
     pub async fn run_query(&mut self, query: PlannedQuery, display: Display) -> anyhow::Result<()> {
         let mut renderer = Renderer::new(&query.schema, display)?;
-        if renderer.is_complete() {
+        let started = tokio::select! {
+            started = RunningQuery::start(&self.client, query.graph, query.row_limit, "") => started?,
+            () = self.interrupts.next() => anyhow::bail!(Interrupted("interrupted while the job was being submitted")),
+        };
+        let Some(mut running) = started else {
             return renderer.finish();
-        }
-        let mut rows = tokio::select! {
-            rows = ResultStream::open(&mut self.client) => rows?,
-            () = self.interrupts.next() => anyhow::bail!(Interrupted("interrupted before the job was submitted")),
         };
-        let mut job = self.submit(rows.direct(query.graph)?).await?;
-        let output = Output {
-            rows: &mut rows,
-            renderer: &mut renderer,
-        };
-        let result = self.follow(&mut job, Some(output)).await;
-        if result.is_err() || renderer.is_complete() {
-            // Refused if the job has ended. If the cancellation is lost, the job fails as soon as
-            // its sink finds the result stream closed.
-            cancel_job(&mut self.client, &job.id).await.ok();
-        }
+        self.warn(&running.job.warnings);
+        let result = self.follow(&mut running, &mut renderer).await;
+        running.close().await;
         // An empty table after a failure would look like an empty result.
         if result.is_ok() || !renderer.is_empty() {
             renderer.finish()?;
         }
-        if rows.spans_attempts() {
-            // Also with --quiet, because the result can be wrong.
-            notice(&format!("warning: {}", ResultError::Restarted));
-        }
         result
     }
 
-    /// Returns when the job has ended or its result is complete.
-    async fn follow(&mut self, job: &mut Job, output: Option<Output<'_>>) -> anyhow::Result<()> {
-        let (mut rows, mut renderer) = output.map(|out| (out.rows, out.renderer)).unzip();
-        let mut view = View::new(renderer.as_deref(), !self.quiet && !job.prints);
-        // A query on a quiet stream would notice a closed pipe only with its next row.
-        let watch_pipe = renderer.is_some() && !job.bounded;
+    /// Returns when the result is complete.
+    async fn follow(
+        &mut self,
+        running: &mut RunningQuery,
+        renderer: &mut Renderer,
+    ) -> anyhow::Result<()> {
+        let (id, bounded) = (running.job.id.clone(), running.job.graph.bounded);
+        let mut progress = Progress::new(&running.job.graph);
+        let mut view = View::new(Some(renderer), !self.quiet);
         let mut closed = std::pin::pin!(stdout_closed());
-        let mut pause = POLL_MIN;
-        let mut next_poll = Instant::now() + pause;
-        let answer = loop {
-            tokio::select! {
-                Some(batches) = receive(rows.as_deref_mut()) => {
-                    let Some(renderer) = &mut renderer else { continue };
+        let mut last_status = None;
+        let ended = loop {
+            let event = tokio::select! {
+                event = running.next() => event,
+                // A query on a quiet stream would notice a closed pipe only with its next row.
+                error = &mut closed, if !bounded => return Err(error.into()),
+                () = self.interrupts.next() => return self.interrupt(&id).await,
+            };
+            match event {
+                Ok(Some(Event::Rows(rows))) => {
                     if renderer.streams() {
                         view.erase()?;
                     }
-                    renderer.add(&batches?)?;
-                    if renderer.is_complete() {
-                        return Ok(());
-                    }
+                    renderer.add(&rows.batches)?;
                 }
-                () = tokio::time::sleep_until(next_poll.into()) => {
-                    let answer = get_job(&mut self.client, &job.id).await?;
-                    if answer.job.as_ref().is_some_and(has_ended) {
-                        break answer;
-                    }
-                    view.refresh(renderer.as_deref(), &mut job.progress, &answer)?;
-                    pause = (pause * 3 / 2).min(POLL_MAX);
-                    next_poll = Instant::now() + pause;
+                Ok(Some(Event::Status(status))) if status.job.as_ref().is_some_and(has_ended) => {
+                    last_status = Some(status);
                 }
-                error = &mut closed, if watch_pipe => return Err(error.into()),
-                () = self.interrupts.next() => return self.interrupt(&job.id).await,
+                Ok(Some(Event::Status(status))) => {
+                    view.refresh(Some(renderer), &mut progress, &status)?;
+                }
+                Ok(None) => break Ok(()),
+                Err(problem) => break Err(of_job(&id, problem)),
             }
         };
         drop(view);
-        let shown = match (rows, renderer) {
-            (Some(rows), Some(renderer)) => show_rest(rows, renderer).await,
-            _ => Ok(()),
-        };
-        // Why a job failed says more than that rows are missing.
-        self.conclude(job, &answer).and(shown)
+        if let Some(status) = last_status.filter(|_| !self.quiet) {
+            progress.summarize(&status);
+        }
+        ended
     }
 
     /// Prints the summary of a job that has ended. An error unless it has finished.
@@ -214,11 +159,11 @@ impl JobRunner {
             job.progress.summarize(answer);
         }
         let summary = answer.job.clone().unwrap_or_default();
-        jobs::failure(&summary).map_or(Ok(()), |failure| Err(anyhow::anyhow!(failure)))
+        jobs::failure(&summary).map_or(Ok(()), |failure| Err(of_job(&job.id, failure)))
     }
 
     async fn interrupt(&mut self, job: &str) -> anyhow::Result<()> {
-        match cancel_job(&mut self.client, job).await {
+        match self.client.cancel(job).await {
             Ok(_) => anyhow::bail!(Interrupted("interrupted; the job was cancelled")),
             // It may have ended just now.
             Err(error) => anyhow::bail!("interrupted; {error:#}"),
@@ -237,16 +182,4 @@ async fn stdout_closed() -> std::io::Error {
         return std::io::ErrorKind::BrokenPipe.into();
     }
     std::future::pending().await
-}
-
-async fn receive(rows: Option<&mut ResultStream>) -> Option<anyhow::Result<Vec<Batch>>> {
-    Some(rows?.next().await)
-}
-
-/// The sinks have handed everything over before the job ended, but not all of it has come here.
-async fn show_rest(rows: &mut ResultStream, renderer: &mut Renderer) -> anyhow::Result<()> {
-    while let Some(batches) = rows.rest().await? {
-        renderer.add(&batches)?;
-    }
-    Ok(())
 }

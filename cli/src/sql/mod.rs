@@ -1,7 +1,6 @@
 //! `weir sql`: sets up the cluster and the session, then runs a script or the prompt.
 
 mod background;
-mod catalog;
 mod cells;
 mod completion;
 mod history;
@@ -12,7 +11,6 @@ mod progress;
 mod prompt;
 mod render;
 mod result_table;
-mod results;
 mod shell;
 mod view;
 
@@ -24,20 +22,20 @@ use anyhow::Context;
 use weir_common::config::Config;
 use weir_connectors::CONNECTORS;
 use weir_session::jobs::{DML_SYNC, SAVEPOINT_DIRECTORY};
+use weir_session::{CatalogCopy, Cluster};
 use weir_sql::options::PARALLELISM;
 use weir_sql::{Session, SessionDefaults};
 
 use crate::args::SqlCommand;
-use crate::client::JobClient;
+use crate::client;
 use crate::embedded::EmbeddedCluster;
+use crate::errors::Interrupted;
 use crate::python::{Packer, Resolver};
 use crate::roles::Interrupts;
 use crate::settings;
 use background::BackgroundJobs;
-pub use catalog::RemoteCatalog;
-pub use job::{Interrupted, JobRunner};
+pub use job::{Job, JobRunner};
 pub use render::{Display, Renderer};
-pub use results::ResultStream;
 pub use shell::SqlShell;
 
 /// The statements to run, read before anything starts.
@@ -106,13 +104,16 @@ fn connect(
     config: &mut Config,
     command: &SqlCommand,
     embedded: Option<&EmbeddedCluster>,
-) -> anyhow::Result<JobClient> {
+) -> anyhow::Result<Cluster> {
     let Some(cluster) = embedded else {
-        return JobClient::new(config, &command.jobmanager);
+        return client::connect(config, &command.jobmanager);
     };
     config.tls = None;
     config.auth = Default::default();
-    JobClient::new(config, &[cluster.address()])
+    Ok(Cluster {
+        temporary_checkpoints: Some(cluster.checkpoint_directory()),
+        ..client::connect(config, &[cluster.address()])?
+    })
 }
 
 /// Starts the embedded cluster, unless the command names job managers.
@@ -166,7 +167,6 @@ pub async fn open_shell(
         client: connect(&mut config, command, embedded)?,
         interrupts,
         quiet: command.quiet,
-        temporary_checkpoints: embedded.map(EmbeddedCluster::checkpoint_directory),
     };
     let scripts = command.file.iter().chain(&command.init);
     let packer = Packer::new(&config, scripts.map(|path| path.as_path()));
@@ -190,7 +190,7 @@ pub async fn open_shell(
     session.set_python_resolver(Arc::new(Resolver::new(packer)));
     Ok(SqlShell {
         session,
-        catalog: (embedded.is_none()).then(|| RemoteCatalog::new(runner.client.for_service())),
+        catalog: embedded.is_none().then(CatalogCopy::default),
         runner,
         format: command.format,
         result: command.result,

@@ -95,11 +95,11 @@ pub async fn run(shell: &mut SqlShell) -> anyhow::Result<()> {
             Some(ClientCommand::Format(None)) => {
                 notice("error: expected FORMAT text, vertical, csv or json");
             }
-            None => match shell.run_statements(&text).await {
-                Ok(()) => {}
-                Err(error) if error.is::<super::Interrupted>() => notice(&error.to_string()),
-                Err(error) => notice(&format!("error: {error:#}")),
-            },
+            None => {
+                if let Err(error) = shell.run_statements(&text).await {
+                    crate::errors::print(&error);
+                }
+            }
         }
     }
 }

@@ -6,6 +6,7 @@ use arrow::datatypes::SchemaRef;
 use serde_json::json;
 use weir_dataflow::{Batch, RowKind};
 use weir_expr::Zone;
+use weir_session::executor::Table;
 
 use super::cells::{Row, RowEncoder};
 use super::layout;
@@ -17,13 +18,9 @@ use crate::terminal::{Size, Stream};
 /// Lines of the live table that are not rows: three borders, the header and the footer.
 const TABLE_OVERHEAD: usize = 5;
 
-/// Prints the result of a statement such as SHOW; `boolean` is the column that is not a STRING.
-pub fn print_rows(
-    format: RowFormat,
-    columns: &[String],
-    boolean: Option<usize>,
-    rows: &[Row],
-) -> anyhow::Result<()> {
+/// Prints the result of a statement such as SHOW.
+pub fn print_rows(format: RowFormat, table: &Table) -> anyhow::Result<()> {
+    let (columns, boolean, rows) = (&table.columns, table.boolean, &table.rows);
     let rows: Vec<&Row> = rows.iter().collect();
     let text = match format {
         RowFormat::Json => {
@@ -84,8 +81,6 @@ pub struct Display {
     pub bounded: bool,
     /// Columns that identify a row of an updating result.
     pub key: Vec<usize>,
-    /// The result is complete after this many rows.
-    pub limit: Option<u64>,
     /// Rows of an append-only result that are kept for the final table.
     pub capacity: usize,
 }
@@ -100,7 +95,6 @@ impl Display {
             updating: false,
             bounded: true,
             key: Vec::new(),
-            limit: None,
             capacity: usize::MAX,
         }
     }
@@ -128,10 +122,6 @@ pub struct Renderer {
 
 impl Renderer {
     pub fn new(schema: &SchemaRef, display: Display) -> anyhow::Result<Self> {
-        assert!(
-            !(display.updating && display.limit.is_some()),
-            "an updating result has no row limit"
-        );
         let names = schema.fields().iter().map(|field| field.name().clone());
         Ok(Self {
             encoder: RowEncoder::new(schema, display.format, display.zone)?,
@@ -164,11 +154,6 @@ impl Renderer {
         !self.streams() && matches!(self.display.format, RowFormat::Text | RowFormat::Vertical)
     }
 
-    /// Whether the row limit is reached.
-    pub fn is_complete(&self) -> bool {
-        self.display.limit == Some(self.received)
-    }
-
     /// Whether there is no row left to print.
     pub fn is_empty(&self) -> bool {
         self.table.as_ref().is_none_or(|table| table.total() == 0)
@@ -185,12 +170,9 @@ impl Renderer {
     /// `kind` gives the kind of the row with an index.
     pub fn add_rows(
         &mut self,
-        mut rows: Vec<Row>,
+        rows: Vec<Row>,
         kind: &dyn Fn(usize) -> RowKind,
     ) -> anyhow::Result<()> {
-        if let Some(limit) = self.display.limit {
-            rows.truncate(usize::try_from(limit - self.received).unwrap_or(usize::MAX));
-        }
         let count = rows.len() as u64;
         match &mut self.table {
             Some(table) => {

@@ -2,19 +2,17 @@
 
 use std::io::Write;
 
+use weir_common::problem::Problem;
 use weir_expr::Zone;
-use weir_proto::v1;
-use weir_session::jobs::{self, DML_SYNC, SAVEPOINT_DIRECTORY};
-use weir_sql::{JobStatement, PlannedQuery, Session, Spanned, StatementResult};
+use weir_session::executor::{self, Outcome, Planned};
+use weir_session::{CatalogCopy, SubmittedJob};
+use weir_sql::{PlannedQuery, Session, Spanned};
 
 use super::background::BackgroundJobs;
-use super::catalog::RemoteCatalog;
-use super::cells::Row;
-use super::job::{Interrupted, JobRunner};
+use super::job::{Job, JobRunner};
 use super::render::{Display, print_rows};
 use crate::args::{ResultMode, RowFormat};
-use crate::job_lookup::resolve;
-use crate::jobs::{cancel_job, get_job, list_jobs, stop_job};
+use crate::errors::Interrupted;
 
 /// Default of 'sql-client.execution.max-table-result.rows'.
 const TABLE_ROWS: usize = 1000;
@@ -23,7 +21,7 @@ const TABLE_ROWS: usize = 1000;
 pub struct SqlShell {
     pub session: Session,
     /// Absent with an embedded cluster.
-    pub catalog: Option<RemoteCatalog>,
+    pub catalog: Option<CatalogCopy>,
     pub runner: JobRunner,
     pub format: RowFormat,
     pub result: ResultMode,
@@ -38,56 +36,72 @@ impl SqlShell {
     /// Runs statements until one fails. Nothing runs if one of them cannot be parsed.
     pub async fn run_statements(&mut self, script: &str) -> anyhow::Result<()> {
         for statement in weir_sql::parse_script(script)? {
-            let result = self.execute(&statement).await?;
-            self.runner.warn(&self.session.take_warnings());
-            match result {
-                StatementResult::Ok(_) => {}
-                StatementResult::Rows {
-                    columns,
-                    boolean,
-                    rows,
-                } => print_rows(self.format, &columns, boolean, &rows)?,
-                StatementResult::Job(job) => self.insert(job.graph).await?,
-                StatementResult::Query(query) => {
-                    let display = self.display(&query);
+            let planned = self.plan(&statement).await?;
+            self.runner.warn(&planned.warnings);
+            let (zone, waits) = (planned.zone, planned.waits_for_job);
+            match self.start(planned).await? {
+                Outcome::Done(_) => {}
+                Outcome::Table(table) => print_rows(self.format, &table)?,
+                Outcome::Insert(job) => self.insert(job, waits).await?,
+                Outcome::Query(query) => {
+                    let display = self.display(&query, zone);
                     self.runner.run_query(query, display).await?;
-                }
-                StatementResult::Jobs(statement) => {
-                    let (columns, rows) = self.about_jobs(statement).await?;
-                    let columns: Vec<_> = columns.iter().map(|name| (*name).to_owned()).collect();
-                    print_rows(self.format, &columns, None, &rows)?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Executes a statement, up to running its job.
-    pub async fn execute(&mut self, statement: &Spanned) -> anyhow::Result<StatementResult> {
-        let catalog = self.catalog.as_mut();
-        let Some(catalog) = catalog.filter(|_| statement.statement.uses_catalog()) else {
-            return Ok(self.session.execute(statement)?);
-        };
+    pub async fn plan(&mut self, statement: &Spanned) -> anyhow::Result<Planned> {
+        let (cluster, catalog) = (&self.runner.client, self.catalog.as_mut());
         tokio::select! {
-            result = catalog.execute(&mut self.session, statement) => result,
+            biased;
+            planned = executor::plan(&mut self.session, statement, cluster, catalog) => {
+                Ok(planned.map_err(Problem::from)?)
+            }
             () = self.runner.interrupts.next() => {
                 Err(Interrupted("interrupted while waiting for the shared catalog").into())
             }
         }
     }
 
+    pub async fn start(&mut self, planned: Planned) -> anyhow::Result<Outcome> {
+        let cluster = &self.runner.client;
+        let start = async {
+            let stopped = match planned.stopped_job() {
+                Some(wanted) => Some(cluster.resolve(wanted).await?),
+                None => None,
+            };
+            anyhow::Ok((planned.start(cluster).await?, stopped))
+        };
+        let (outcome, stopped) = tokio::select! {
+            biased;
+            started = start => started?,
+            () = self.runner.interrupts.next() => {
+                anyhow::bail!(Interrupted("interrupted while waiting for the job manager"))
+            }
+        };
+        if let Some(id) = stopped {
+            self.attached.forget(&id);
+            self.detached.forget(&id);
+        }
+        Ok(outcome)
+    }
+
     /// Makes the shared catalog's names available for completion before the first statement.
     pub async fn load_catalog(&mut self) -> anyhow::Result<()> {
         if let Some(catalog) = &mut self.catalog {
-            self.session.use_shared_catalog(catalog.read().await?);
+            self.session
+                .use_shared_catalog(catalog.read(&self.runner.client).await?);
         }
         Ok(())
     }
 
-    async fn insert(&mut self, graph: v1::JobGraph) -> anyhow::Result<()> {
-        let mut job = self.runner.submit(graph).await?;
-        let detach = match self.session.options().get(DML_SYNC) {
-            Some(sync) => sync == "false",
+    async fn insert(&mut self, job: SubmittedJob, waits: Option<bool>) -> anyhow::Result<()> {
+        self.runner.warn(&job.warnings);
+        let mut job = Job::new(job, &self.runner.client);
+        let detach = match waits {
+            Some(waits) => !waits,
             // Printed rows would bury the prompt.
             None => self.interactive && !job.bounded && !job.prints,
         };
@@ -110,12 +124,11 @@ impl SqlShell {
         Ok(writeln!(std::io::stdout(), "{line}")?)
     }
 
-    fn display(&self, query: &PlannedQuery) -> Display {
+    fn display(&self, query: &PlannedQuery, zone: Zone) -> Display {
         let options = self.session.options();
         let bounded = query.graph.bounded;
-        let limit = query.row_limit.filter(|_| !bounded);
         let capacity = match options.get("sql-client.execution.max-table-result.rows") {
-            _ if bounded || limit.is_some() => usize::MAX,
+            _ if bounded || query.row_limit.is_some() => usize::MAX,
             rows => rows
                 .and_then(|rows| rows.parse().ok())
                 .unwrap_or(TABLE_ROWS),
@@ -127,55 +140,11 @@ impl SqlShell {
                 _ => self.result,
             },
             format: self.format,
-            zone: options
-                .time_zone()
-                .and_then(Zone::parse)
-                .unwrap_or(Zone::Utc),
+            zone,
             updating: query.changelog,
             bounded,
             key: query.upsert_key.clone(),
-            limit,
             capacity,
         }
-    }
-
-    /// SHOW JOBS, DESCRIBE JOB and STOP JOB: the names of the columns, and the rows.
-    pub async fn about_jobs(
-        &mut self,
-        statement: JobStatement,
-    ) -> anyhow::Result<(&'static [&'static str], Vec<Row>)> {
-        let client = &mut self.runner.client;
-        let listed = match statement {
-            JobStatement::Show => list_jobs(client).await?,
-            JobStatement::Describe(wanted) => {
-                let id = resolve(client, &wanted).await?;
-                get_job(client, &id).await?.job.into_iter().collect()
-            }
-            JobStatement::Stop { id, savepoint } => return self.stop(&id, savepoint).await,
-        };
-        Ok((jobs::COLUMNS, listed.into_iter().map(jobs::row).collect()))
-    }
-
-    async fn stop(
-        &mut self,
-        wanted: &str,
-        savepoint: bool,
-    ) -> anyhow::Result<(&'static [&'static str], Vec<Row>)> {
-        let client = &mut self.runner.client;
-        let id = resolve(client, wanted).await?;
-        let (columns, cell): (&'static [&'static str], _) = if savepoint {
-            let directory = self.session.options().get(SAVEPOINT_DIRECTORY);
-            let directory = directory.unwrap_or_default().to_owned();
-            (
-                &["savepoint path"],
-                stop_job(client, id.clone(), directory).await?,
-            )
-        } else {
-            cancel_job(client, &id).await?;
-            (&["result"], "OK".to_owned())
-        };
-        self.attached.forget(&id);
-        self.detached.forget(&id);
-        Ok((columns, vec![vec![Some(cell)]]))
     }
 }

@@ -53,6 +53,7 @@ pub fn lines(answer: &v1::GetJobResponse) -> Vec<String> {
     lines.extend(answer.bottleneck.iter().map(bottleneck));
     lines.extend(answer.watermarks.iter().flat_map(watermark));
     lines.extend(checkpoints(answer));
+    lines.extend(answer.findings.iter().flat_map(finding));
     lines
 }
 
@@ -112,13 +113,15 @@ fn watermark(source: &v1::SourceWatermark) -> Vec<String> {
         (_, None) => format!("{} ({place}), no row with a timestamp yet", hold.split),
         (_, Some(_)) => format!("{} ({place}), last row {silent} ago", hold.split),
     };
-    let mut lines = vec![head, format!("  held back by {holder}")];
-    if source.stalled && hold.split_silent_ms >= hold.stalled_ms / 2 {
-        lines.push(
-            "  to ignore splits without rows, set 'table.exec.source.idle-timeout'".to_owned(),
-        );
-    }
-    lines
+    vec![head, format!("  held back by {holder}")]
+}
+
+/// The job manager's diagnosis.
+fn finding(finding: &v1::Finding) -> [String; 2] {
+    [
+        format!("finding: {}", finding.cause),
+        format!("  next step: {}", finding.next_step),
+    ]
 }
 
 fn checkpoints(answer: &v1::GetJobResponse) -> Vec<String> {

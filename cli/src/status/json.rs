@@ -17,6 +17,7 @@ pub fn status(answer: &v1::GetJobResponse) -> Value {
     json["last_fallback"] = answer.last_fallback.clone().into();
     json["waiting"] = answer.waiting.clone().into();
     json["failure"] = answer.failure.as_ref().map(failure).into();
+    json["findings"] = answer.findings.iter().map(finding).collect();
     json["bottleneck"] = answer.bottleneck.as_ref().map(bottleneck).into();
     json["watermarks"] = answer.watermarks.iter().map(watermark).collect();
     json["failed_checkpoints"] = answer.failed_checkpoints.into();
@@ -36,10 +37,15 @@ pub fn status(answer: &v1::GetJobResponse) -> Value {
     json
 }
 
+fn finding(finding: &v1::Finding) -> Value {
+    let kind = finding.kind().as_str_name().trim_start_matches("KIND_");
+    json!({ "kind": kind, "cause": finding.cause, "next_step": finding.next_step })
+}
+
 fn failure(failure: &v1::JobFailure) -> Value {
     json!({
         "message": failure.message, "operator": failure.operator, "subtask": failure.subtask,
-        "address": failure.address, "time_ms": failure.time_ms,
+        "address": failure.address, "time_ms": failure.time_ms, "code": failure.code,
     })
 }
 

@@ -88,6 +88,9 @@ pub trait SourceFactory {
         context: SourceContext,
     ) -> Result<Box<dyn SourceReader>>;
 
+    /// Changes the options so that reading leaves no trace in the external system, but gives the same rows.
+    fn disable_side_effects(&self, _options: &mut Options) {}
+
     /// The connector's own spelling of 'scan.watermark.idle-timeout'.
     fn idle_timeout_ms(&self, _options: &OptionReader<'_>) -> Result<Option<u64>> {
         Ok(None)

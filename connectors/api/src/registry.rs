@@ -137,6 +137,13 @@ impl ConnectorRegistry {
         self.source(&spec.connector)?.open(reader, spec, context)
     }
 
+    /// See [`SourceFactory::disable_side_effects`].
+    pub fn disable_side_effects(self, source: &mut v1::Source) {
+        if let Ok(factory) = self.source(&source.connector) {
+            factory.disable_side_effects(&mut source.options);
+        }
+    }
+
     /// A writer for one subtask.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::datatypes::Schema;
 use weir_connectors_api::{
     ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions, OptionReader,
-    Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
+    Options, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
     SourceDescription, SourceFactory,
 };
 use weir_connectors_support::aws;
@@ -171,6 +171,12 @@ impl SourceFactory for Kinesis {
         context: SourceContext,
     ) -> Result<Box<dyn SourceReader>> {
         kinesis::open_source(options, spec, &context)
+    }
+
+    /// A subscription to a consumer would also end that of the job which uses it.
+    fn disable_side_effects(&self, options: &mut Options) {
+        options.remove("scan.stream.recordpublisher");
+        options.insert("source.reader.type".to_owned(), "POLLING".to_owned());
     }
 
     fn idle_timeout_ms(&self, options: &OptionReader<'_>) -> Result<Option<u64>> {

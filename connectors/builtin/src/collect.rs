@@ -27,6 +27,7 @@ struct CollectOptions {
     /// Absent if there is one job manager only.
     address: Option<String>,
     token: String,
+    sink: u32,
 }
 
 fn read(options: OptionReader<'_>) -> Result<CollectOptions> {
@@ -35,8 +36,14 @@ fn read(options: OptionReader<'_>) -> Result<CollectOptions> {
         .filter(|address| !address.is_empty())
         .map(str::to_owned);
     let token = options.text("collect.token").unwrap_or_default().to_owned();
+    let sink = options.integer("collect.sink", 0..=i64::from(u32::MAX))?;
+    let sink = sink.and_then(|sink| u32::try_from(sink).ok()).unwrap_or(0);
     options.finish()?;
-    Ok(CollectOptions { address, token })
+    Ok(CollectOptions {
+        address,
+        token,
+        sink,
+    })
 }
 
 pub(crate) fn describe(options: OptionReader<'_>) -> Result<SinkDescription> {
@@ -76,6 +83,7 @@ pub(crate) fn open(
     let task = context.runtime.spawn(sender.run(receiver));
     Ok(Box::new(Collect {
         token: options.token,
+        sink: options.sink,
         attempt: context.info.attempt.0,
         subtask: context.info.subtask,
         commands,
@@ -126,6 +134,7 @@ enum Command {
 
 struct Collect {
     token: String,
+    sink: u32,
     attempt: u64,
     subtask: u32,
     /// Frames and flushes share one queue, so rows that follow a barrier cannot overtake those before it.
@@ -155,6 +164,7 @@ impl SinkWriter for Collect {
         writer.write(batch.data())?;
         let frame = v1::ResultFrame {
             token: self.token.clone(),
+            sink: self.sink,
             attempt: self.attempt,
             subtask: self.subtask,
             ipc_stream: writer.into_inner()?,

@@ -71,6 +71,17 @@ impl SourceFactory for Kafka {
     ) -> Result<Box<dyn SourceReader>> {
         Ok(Box::new(KafkaSource::open(options, spec, context)?))
     }
+
+    /// The group stays, because its offsets may be where the source starts.
+    fn disable_side_effects(&self, options: &mut Options) {
+        for key in [
+            "properties.commit.offsets.on.checkpoint",
+            "properties.enable.auto.commit",
+        ] {
+            options.insert(key.to_owned(), "false".to_owned());
+        }
+        options.remove("properties.allow.auto.create.topics");
+    }
 }
 
 impl SinkFactory for Kafka {

@@ -15,8 +15,6 @@ use crate::stored_row::{RowRewrite, StreamColumn};
 /// Why a snapshot can't be restored: names the operator and the column.
 pub type Refusal = String;
 
-const WAY_OUT: &str = "start without this snapshot, or use the query that created it";
-
 /// Works out how state described by `old` becomes state described by `new`.
 ///
 /// Columns may be dropped, and widened where the stored bytes have room: an integer to a larger one, FLOAT to DOUBLE, a DECIMAL of the
@@ -37,14 +35,13 @@ pub fn check_operator(
     };
     if old.kind != new.kind {
         return refuse(format!(
-            "incompatible state: the operator type is {} in the snapshot and {} in the job; \
-             {WAY_OUT}",
+            "incompatible state: the operator type is {} in the state and {} in the job",
             old.kind, new.kind
         ));
     }
     if old.detail != new.detail {
         return refuse(format!(
-            "incompatible state: the snapshot has [{}], the job needs [{}]; {WAY_OUT}",
+            "incompatible state: the state has [{}], the job needs [{}]",
             old.detail, new.detail
         ));
     }
@@ -106,7 +103,7 @@ fn tables(old: &[v1::StateTable], new: &[v1::StateTable]) -> Result<Migration, R
     let known = |name: &str| old.iter().any(|table| table.name == name);
     if let Some(added) = new.iter().find(|table| !known(&table.name)) {
         return Err(format!(
-            "'{}' is new and cannot be computed from the state in the snapshot; {WAY_OUT}",
+            "'{}' is new and cannot be computed from the state",
             added.name
         ));
     }
@@ -138,7 +135,7 @@ fn rewrite(old: &Table, new: &Table) -> Result<TableRewrite, Refusal> {
             .all(|(a, b)| a.encoding == b.encoding && a.columns == b.columns);
     if !same_shape {
         return Err(format!(
-            "the key of '{}' changed since the snapshot ({}, now {}); {WAY_OUT}",
+            "the key of '{}' changed ({}, now {})",
             old.name,
             keys(old),
             keys(new)
@@ -149,7 +146,7 @@ fn rewrite(old: &Table, new: &Table) -> Result<TableRewrite, Refusal> {
         if from.data_type() != to.data_type() {
             return Err(format!(
                 "key column '{}' changed from {} to {}, which would move rows to different key \
-                 groups; {WAY_OUT}",
+                 groups",
                 to.name(),
                 sql_type(from),
                 sql_type(to)
@@ -219,7 +216,7 @@ fn source_of(piece: &Piece, old: &Table, new: &Table) -> Result<usize, Refusal> 
             _ => new.schema.field(piece.first).name().as_str(),
         };
         return Err(format!(
-            "'{name}' is new and cannot be computed from the state in the snapshot; {WAY_OUT}"
+            "'{name}' is new and cannot be computed from the state"
         ));
     };
     if is_whole_row(from) {
@@ -236,7 +233,7 @@ fn source_of(piece: &Piece, old: &Table, new: &Table) -> Result<usize, Refusal> 
                 let name =
                     |field: Option<Field>| field.map_or("nothing".to_owned(), |f| f.name().clone());
                 return Err(format!(
-                    "the value sets of '{}' changed since the snapshot ({}, now {}); {WAY_OUT}",
+                    "the value sets of '{}' changed ({}, now {})",
                     new.name,
                     name(from),
                     name(to)
@@ -276,7 +273,7 @@ fn row_columns(old: &Schema, new: &Schema) -> Result<Vec<StreamColumn>, Refusal>
         .map(|to| match old.index_of(to.name()) {
             Err(_) if to.is_nullable() => Ok(StreamColumn::Null),
             Err(_) => Err(format!(
-                "new column '{}' is {}, but the rows in the snapshot have no value for it; \
+                "new column '{}' is {}, but the stored rows have no value for it; \
                  declare it nullable",
                 to.name(),
                 sql_type(to)
@@ -295,7 +292,7 @@ fn row_columns(old: &Schema, new: &Schema) -> Result<Vec<StreamColumn>, Refusal>
 
 fn changed(from: &Field, to: &Field) -> Refusal {
     format!(
-        "state column '{}' changed from {} to {}, which cannot be migrated; {WAY_OUT}",
+        "state column '{}' changed from {} to {}, which cannot be migrated",
         to.name(),
         sql_type(from),
         sql_type(to)

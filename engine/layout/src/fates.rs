@@ -89,7 +89,7 @@ fn fate(
         _ => "it begins empty",
     };
     let Some((old_uid, successor)) = matching.predecessor(&new.operator_uid) else {
-        let reason = format!("the snapshot has no state of it: {start}");
+        let reason = format!("it has no state yet: {start}");
         return (Verdict::Rebuild, reason);
     };
     if successor.incompatible.is_some() {

@@ -2,21 +2,34 @@
 
 use std::collections::BTreeSet;
 
+use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1;
 
 use crate::compare::Refusal;
-use crate::matching::{Change, Matching, Successor, find};
+use crate::matching::{Change, Matching, Successor, allowances, find};
 use crate::over::BATCH_DETAIL;
 use crate::{describe, hosted};
 
 const LEGACY_BATCH_OVER: &str = "table.exec.legacy-batch-over";
 /// The advice in a refusal that `allow_non_restored_state` would lift.
-pub const WAY_TO_DROP: &str = "to drop this state, pass '--allow-non-restored-state' or set \
+pub(crate) const WAY_TO_DROP: &str = "to drop this state, pass '--allow-non-restored-state' or set \
                            'execution.state-recovery.ignore-unclaimed-state'";
 
 /// Refuses a snapshot that the graph cannot start from, naming the operator and the column.
 /// Otherwise returns the manifest with the UIDs of the operators that take its state.
 pub fn fit(
+    graph: &v1::JobGraph,
+    manifest: v1::Manifest,
+    allow_non_restored_state: bool,
+) -> Result<v1::Manifest, Problem> {
+    assign_state(graph, manifest, allow_non_restored_state).map_err(|refusal| {
+        let problem = Problem::new(ErrorCode::IncompatibleState, refusal);
+        let remedies = allowances().chain([Action::DropState.worded(WAY_TO_DROP)]);
+        remedies.fold(problem, Problem::marking)
+    })
+}
+
+fn assign_state(
     graph: &v1::JobGraph,
     mut manifest: v1::Manifest,
     allow_non_restored_state: bool,
@@ -26,7 +39,7 @@ pub fn fit(
     }
     if manifest.max_parallelism != graph.max_parallelism {
         return Err(format!(
-            "the snapshot was taken with max_parallelism {}, the job has {}: set 'pipeline.max-parallelism' to {}",
+            "the state has max_parallelism {}, the job has {}: set 'pipeline.max-parallelism' to {}",
             manifest.max_parallelism, graph.max_parallelism, manifest.max_parallelism
         ));
     }
@@ -90,7 +103,7 @@ fn refuse_other_job(manifest: &v1::Manifest, matching: &Matching) -> Result<(), 
         return Ok(());
     }
     Err(format!(
-        "the snapshot belongs to a different job ('{}', {}): none of its state, such as that of \
+        "the state belongs to a different job ('{}', {}): none of it, such as that of \
          '{}' (uid {}), maps to an operator of this job",
         manifest.job_name, manifest.job_id, first.operator_name, first.operator_uid
     ))
@@ -115,7 +128,7 @@ fn refuse_legacy_batch_over(
     match legacy {
         Some(old) if starts_batch_over && !graph.options.contains_key(LEGACY_BATCH_OVER) => {
             Err(format!(
-                "the snapshot has a streaming OVER operator ('{}', uid {}), which batch jobs no \
+                "the state has a streaming OVER operator ('{}', uid {}), which batch jobs no \
                  longer use by default; to restore its state, set '{LEGACY_BATCH_OVER}' = 'true'",
                 old.operator_name, old.operator_uid
             ))
@@ -144,7 +157,7 @@ fn refuse_lost_state(
         .map(|(name, uid)| match matching.successor(uid) {
             Some(successor) => why_not_taken(name, uid, successor),
             None => format!(
-                "the snapshot has state of operator '{name}' (uid {uid}), which the job does not \
+                "there is state of operator '{name}' (uid {uid}), which the job does not \
                  have; {WAY_TO_DROP}{}",
                 matching.closest_match(find(&manifest.descriptions, uid), wanted)
             ),
@@ -250,7 +263,7 @@ mod tests {
     fn state_that_nobody_takes_is_refused_by_name_unless_allowed() {
         let job = two_vertices();
         let snapshot = manifest(&[("uid-1", "operator 1"), ("gone", "Aggregate(bids)")]);
-        let refusal = fit(&job, snapshot.clone(), false).unwrap_err();
+        let refusal = fit(&job, snapshot.clone(), false).unwrap_err().message;
         assert!(refusal.contains("'Aggregate(bids)'"), "{refusal}");
         assert!(refusal.contains("--allow-non-restored-state"), "{refusal}");
         assert!(fit(&job, snapshot, true).is_ok());
@@ -262,10 +275,10 @@ mod tests {
         let mut snapshot = manifest(&[("gone", "numbers"), ("uid-2", "operator 2")]);
         snapshot.descriptions = vec![description("gone", "source", "")];
         snapshot.descriptions[0].detail = "kafka".to_owned();
-        let refusal = fit(&job, snapshot, false).unwrap_err();
+        let refusal = fit(&job, snapshot, false).unwrap_err().message;
         assert!(refusal.contains("'numbers' (uid gone)"), "{refusal}");
         assert!(
-            refusal.contains("The closest match is operator 'operator 1' (uid uid-1): incompatible state: the snapshot has [kafka]"),
+            refusal.contains("The closest match is operator 'operator 1' (uid uid-1): incompatible state: the state has [kafka]"),
             "{refusal}"
         );
     }
@@ -274,7 +287,7 @@ mod tests {
     fn another_number_of_key_groups_is_refused_with_the_way_out() {
         let mut snapshot = manifest(&[("uid-1", "operator 1")]);
         snapshot.max_parallelism = 64;
-        let refusal = fit(&two_vertices(), snapshot, true).unwrap_err();
+        let refusal = fit(&two_vertices(), snapshot, true).unwrap_err().message;
         assert!(
             refusal.contains("'pipeline.max-parallelism' to 64"),
             "{refusal}"
@@ -285,7 +298,9 @@ mod tests {
     fn another_jobs_snapshot_is_refused_even_if_state_may_be_dropped() {
         let snapshot = manifest(&[("a", "Sum(orders)"), ("b", "x")]);
         for allowed in [false, true] {
-            let refusal = fit(&two_vertices(), snapshot.clone(), allowed).unwrap_err();
+            let refusal = fit(&two_vertices(), snapshot.clone(), allowed)
+                .unwrap_err()
+                .message;
             assert!(refusal.contains("different job ('orders'"), "{refusal}");
             assert!(refusal.contains("'Sum(orders)'"), "{refusal}");
         }
@@ -295,7 +310,7 @@ mod tests {
     fn an_operator_of_another_kind_is_refused_by_name() {
         let mut snapshot = manifest(&[("uid-1", "operator 1")]);
         snapshot.descriptions = vec![description("uid-1", "window-join", "")];
-        let refusal = fit(&two_vertices(), snapshot, false).unwrap_err();
+        let refusal = fit(&two_vertices(), snapshot, false).unwrap_err().message;
         assert!(
             refusal.contains("operator 'operator 1' (uid uid-1)"),
             "{refusal}"
@@ -311,14 +326,14 @@ mod tests {
         snapshot.descriptions = vec![description("old-uid", "source", "numbers")];
         snapshot.operators[0].keyed = None;
         snapshot.operators[0].in_flight = Some(v1::InFlight::default());
-        let refusal = fit(&job, snapshot.clone(), true).unwrap_err();
+        let refusal = fit(&job, snapshot.clone(), true).unwrap_err().message;
         assert!(
             refusal.contains("in-flight data for operator 'operator 1'"),
             "{refusal}"
         );
 
         snapshot.descriptions.clear();
-        let refusal = fit(&job, snapshot.clone(), false).unwrap_err();
+        let refusal = fit(&job, snapshot.clone(), false).unwrap_err().message;
         assert!(refusal.contains("'operator 1' (uid old-uid)"), "{refusal}");
         assert!(fit(&job, snapshot, true).is_ok());
     }
@@ -345,7 +360,7 @@ mod tests {
         snapshot
             .descriptions
             .push(description("third", "source", "numbers"));
-        let refusal = fit(&job, snapshot, false).unwrap_err();
+        let refusal = fit(&job, snapshot, false).unwrap_err().message;
         assert!(refusal.contains("'operator 1' (uid old-uid)"), "{refusal}");
     }
 
@@ -390,11 +405,11 @@ mod tests {
                 ..Default::default()
             }));
             let fitted = fit(&job, snapshot.clone(), allow_non_restored_state)?;
-            Ok::<_, Refusal>(fitted.operators[0].operator_uid == "uid-1")
+            Ok::<_, Problem>(fitted.operators[0].operator_uid == "uid-1")
         };
         assert_eq!(restore("b;c", false), Ok(true));
         assert_eq!(restore("c", true), Ok(false));
-        let refusal = restore("c", false).unwrap_err();
+        let refusal = restore("c", false).unwrap_err().message;
         assert!(refusal.contains("now reads topic 'c'"), "{refusal}");
     }
 }

@@ -159,13 +159,13 @@ fn check_runtime(graph: &v1::JobGraph, manifest: &v1::Manifest) -> Result<(), Re
     let written_by = &manifest.flink_version;
     let Some(job) = &graph.hosted else {
         return Err(format!(
-            "the snapshot was written by a Flink program (Flink {written_by}), but the job runs on \
+            "the state was written by a Flink program (Flink {written_by}), but the job runs on \
              Weir's native SQL operators, which cannot read it"
         ));
     };
     if !is_hosted(manifest) {
         return Err(format!(
-            "the snapshot was written by Weir's native SQL operators, but the job runs on Flink's \
+            "the state was written by Weir's native SQL operators, but the job runs on Flink's \
              operators (Flink {}), which cannot read it",
             job.flink_version
         ));
@@ -175,7 +175,7 @@ fn check_runtime(graph: &v1::JobGraph, manifest: &v1::Manifest) -> Result<(), Re
     }
     if release(&job.flink_version) < release(written_by) {
         return Err(format!(
-            "the snapshot was written by Flink {written_by}, but the job runs on Flink {}, and \
+            "the state was written by Flink {written_by}, but the job runs on Flink {}, and \
              Flink cannot restore the state of a newer version",
             job.flink_version
         ));
@@ -240,7 +240,7 @@ fn why_lost(old: &v1::OperatorDescription) -> Refusal {
         uid => format!("call uid({uid:?}) on the operator that is to take it"),
     };
     format!(
-        "the snapshot has state of operator '{name}', which the job does not have; {advice}; \
+        "there is state of operator '{name}', which the job does not have; {advice}; \
          {WAY_TO_DROP}"
     )
 }
@@ -259,12 +259,7 @@ pub(crate) fn fates(graph: &v1::JobGraph, manifest: &v1::Manifest) -> Vec<Fate> 
         ),
     };
     let of_job = operators(graph).filter_map(|(_, operator, hosted)| {
-        let empty = |start| {
-            (
-                Verdict::Rebuild,
-                format!("the snapshot has no state of it: {start}"),
-            )
-        };
+        let empty = |start| (Verdict::Rebuild, format!("it has no state yet: {start}"));
         let (verdict, reason) = match stateful.contains(operator.uid.as_str()) {
             true => (Verdict::Keep, why_kept.clone()),
             false if hosted.source => empty("it reads from its start position"),

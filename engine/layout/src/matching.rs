@@ -5,6 +5,7 @@ mod arguments;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use weir_common::problem::{Action, Remedy};
 use weir_proto::v1;
 
 use crate::compare::{Refusal, check_operator};
@@ -14,6 +15,24 @@ const ALLOW_FILTERS: &str = "execution.state-recovery.allow-changed-filters";
 const ALLOW_SOURCES: &str = "execution.state-recovery.allow-changed-sources";
 const ALLOW_EXPRESSIONS: &str = "execution.state-recovery.allow-changed-expressions";
 const ALLOW_FUNCTIONS: &str = "execution.state-recovery.allow-changed-functions";
+
+/// The remedies that keep the state across each kind of [`Change`].
+pub(crate) fn allowances() -> impl Iterator<Item = Remedy> {
+    let settings = [
+        ALLOW_FILTERS,
+        ALLOW_SOURCES,
+        ALLOW_EXPRESSIONS,
+        ALLOW_FUNCTIONS,
+    ];
+    settings.into_iter().map(allowance)
+}
+
+fn allowance(setting: &str) -> Remedy {
+    Remedy {
+        subject: setting.to_owned(),
+        ..Action::AllowChange.worded(format!("set '{setting}' = 'true'"))
+    }
+}
 
 /// An edit after which the state still has the right schema, but may mean something else.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +76,7 @@ impl Change {
             }
             Self::Function(_) => "if it returns the same results as before, to keep the state",
         };
-        format!("{purpose}, set '{}' = 'true'", self.setting())
+        format!("{purpose}, {}", allowance(self.setting()))
     }
 }
 

@@ -73,6 +73,15 @@ pub fn new_savepoint_folder(directory: &str, job: &JobId) -> String {
     )
 }
 
+/// The end of the name of a savepoint's folder, by which a repeated request finds it. Empty without a request ID.
+pub fn request_suffix(request_id: &str) -> String {
+    if request_id.is_empty() {
+        return String::new();
+    }
+    let hash = xxhash_rust::xxh3::xxh3_64(request_id.as_bytes());
+    format!("-{:012x}", hash >> 16)
+}
+
 fn unique() -> String {
     Uuid::new_v4().simple().to_string()
 }

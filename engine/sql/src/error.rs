@@ -6,6 +6,8 @@ use std::fmt;
 use sqlparser::ast::{Ident, Spanned};
 use sqlparser::tokenizer::{Location, Span};
 
+use weir_common::problem::{ErrorCode, Place, Problem};
+
 use crate::budget;
 
 /// Longer names get no suggestion and are not suggested.
@@ -17,6 +19,8 @@ pub type Result<T> = std::result::Result<T, SqlError>;
 /// Shows as `line 3, column 15: unknown column 'actoin'; did you mean 'auction'?`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SqlError {
+    /// The kind of mistake.
+    pub code: ErrorCode,
     /// What is wrong, without position and hint.
     pub message: String,
     /// Line and column in the whole script, both from 1, the column in characters.
@@ -40,10 +44,21 @@ impl fmt::Display for SqlError {
     }
 }
 
+impl From<SqlError> for Problem {
+    fn from(mut error: SqlError) -> Self {
+        let position = error.position.take();
+        Self {
+            place: position.map(|(line, column)| Place::Position { line, column }),
+            ..Self::new(error.code, error.to_string())
+        }
+    }
+}
+
 impl SqlError {
     /// Without position and hint.
     pub fn new(message: impl Into<String>) -> Self {
         Self {
+            code: ErrorCode::SqlInvalid,
             message: message.into(),
             position: None,
             hint: None,
@@ -52,7 +67,17 @@ impl SqlError {
 
     /// Something that is in Flink's SQL, but not built: "MATCH_RECOGNIZE is not supported yet".
     pub fn unsupported(what: impl fmt::Display) -> Self {
-        Self::new(format!("{what} is not supported yet"))
+        Self::new(format!("{what} is not supported yet")).with_code(ErrorCode::SqlUnsupported)
+    }
+
+    /// A name that is not defined.
+    pub fn unknown_name(message: impl Into<String>) -> Self {
+        Self::new(message).with_code(ErrorCode::SqlUnknownName)
+    }
+
+    /// Of another kind.
+    pub fn with_code(self, code: ErrorCode) -> Self {
+        Self { code, ..self }
     }
 
     /// At a place. A position that is there already is more exact and stays; an empty location (line 0) is none.
@@ -85,7 +110,7 @@ impl SqlError {
 
     /// An unknown name of some kind ("column", "table", "option") at its place, with the nearest known one.
     pub fn unknown<'a>(kind: &str, name: &Ident, known: impl IntoIterator<Item = &'a str>) -> Self {
-        Self::new(format!("unknown {kind} '{}'", name.value))
+        Self::unknown_name(format!("unknown {kind} '{}'", name.value))
             .at_location(name.span.start)
             .did_you_mean(&name.value, known)
     }

@@ -107,7 +107,7 @@ fn new_catalog(
             );
         }
         Some(other) => {
-            let error = SqlError::new(format!("unknown catalog type '{other}'"));
+            let error = SqlError::unknown_name(format!("unknown catalog type '{other}'"));
             return refused(
                 error
                     .did_you_mean(other, [IN_MEMORY])
@@ -124,7 +124,7 @@ fn new_catalog(
     }
     let mut keys = made.options.keys();
     if let Some(key) = keys.find(|key| *key != "type" && *key != DEFAULT_DATABASE) {
-        let error = SqlError::new(format!("unknown catalog option '{key}'"));
+        let error = SqlError::unknown_name(format!("unknown catalog option '{key}'"));
         return refused(error.did_you_mean(key, ["type", DEFAULT_DATABASE]));
     }
     let database = default_database(&made.options);
@@ -163,7 +163,7 @@ fn databases<'a>(
 ) -> Result<&'a mut BTreeMap<String, Database>> {
     match catalog.catalogs_mut().get_mut(&space.catalog) {
         Some(found) => Ok(&mut found.databases),
-        None => Err(SqlError::new(format!(
+        None => Err(SqlError::unknown_name(format!(
             "unknown catalog '{}'",
             space.catalog
         ))),

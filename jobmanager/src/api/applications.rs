@@ -13,6 +13,7 @@ use tonic::{Request, Response, Status};
 use weir_access::Principal;
 use weir_application::reconcile::{self, Command, RecordExt as _, Refusal};
 use weir_application::spec;
+use weir_application::spec::SpecError;
 use weir_proto::v1;
 use weir_proto::v1::application_service_server::ApplicationService;
 
@@ -354,14 +355,12 @@ fn open<T>(request: Request<T>) -> Result<(Principal, T), Status> {
 fn find(leader: &Leadership, name: &str) -> Result<Arc<v1::ApplicationRecord>, Status> {
     check_application_name(name)?;
     let record = leader.raft.view().read().application(name);
-    record.ok_or_else(|| {
-        let status = Status::not_found(format!(
-            "application '{name}' not found; `weir app list` shows the applications"
-        ));
-        application::with_reason(status, "no-application")
-    })
+    record.ok_or_else(|| refused(Refusal::NoApplication(name.to_owned())))
 }
 
 fn check_application_name(name: &str) -> Result<(), Status> {
-    spec::check_name(name).map_err(|error| refused(Refusal::Invalid(format!("name: {error}"))))
+    spec::check_name(name).map_err(|error| {
+        let problem = SpecError::new(&["name"], error.to_string());
+        application::refusal_status(problem.into())
+    })
 }

@@ -15,10 +15,10 @@ use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::server::NamedService;
-use weir_access::relay::{self, LeaderChange};
+use weir_access::relay;
+use weir_client::{LeaderChange, name_leader};
 use weir_proto::transport::Channel;
 
-use crate::error::name_leader;
 use crate::raft::RaftHandle;
 use crate::raft::network::Links;
 
@@ -174,15 +174,11 @@ impl Relay {
 
 fn transport_failure(error: StdError) -> Failure {
     let mut cause: &(dyn std::error::Error + 'static) = &*error;
-    let mut change = LeaderChange::Interrupted;
     while let Some(source) = cause.source() {
-        if source.is::<tonic::ConnectError>() {
-            change = LeaderChange::NotDelivered;
-        }
         cause = source;
     }
     Failure {
         reason: cause.to_string(),
-        change: Some(change),
+        change: Some(LeaderChange::of_transport(&*error)),
     }
 }

@@ -117,7 +117,16 @@ impl JobService for Jobs {
         let leader = self.leader.get()?;
         let record = active(&leader, &request.job_id)?;
         check_plain(&record, |name| format!("`weir app snapshot {name}`"))?;
-        let base = savepoint_folder(&leader, &record, &request.directory).await?;
+        let suffix = weir_snapshot::paths::request_suffix(&request.request_id);
+        let mut savepoints = record.checkpoints.iter().filter(|kept| kept.savepoint);
+        if !suffix.is_empty()
+            && let Some(taken) = savepoints.find(|kept| kept.path.ends_with(&suffix))
+        {
+            // The answer to the first try of the same request was lost.
+            let path = taken.path.clone();
+            return Ok(Response::new(v1::TriggerSavepointResponse { path }));
+        }
+        let base = savepoint_folder(&leader, &record, &request.directory).await? + &suffix;
         let job = running(&leader, &record)?;
         job.attached().await;
         let path = ask(&job, |reply| Message::Savepoint(base, reply)).await?;

@@ -9,7 +9,7 @@ use crate::checkpoint::retention;
 use crate::cluster::leadership::Leadership;
 use crate::job::execution::vertex_name;
 use crate::job::status::JobStatus;
-use crate::monitor::diagnosis::{Diagnosis, findings, last_failure};
+use crate::monitor::diagnosis::{Diagnosis, findings, last_failure, skewed_subtasks};
 use crate::raft::meta::vertices;
 
 /// One line of a list.
@@ -111,9 +111,11 @@ pub fn details(leader: &Leadership, record: &v1::JobRecord) -> v1::GetJobRespons
         fallbacks: record.fallbacks,
         last_fallback: record.last_fallback.clone(),
         findings: Vec::new(),
+        skewed_subtasks: Vec::new(),
         state_times,
         batch,
     };
+    details.skewed_subtasks = skewed_subtasks(&details);
     details.findings = findings(&details, failed_in_row);
     details
 }

@@ -314,7 +314,10 @@ async fn check_savepoint(
     weir_layout::hosted::adopt(graph, &manifest);
     fit(graph, manifest, recovery.allow_non_restored_state)
         .map(drop)
-        .map_err(|refusal| Status::invalid_argument(format!("cannot start from {path}: {refusal}")))
+        .map_err(|refusal| {
+            let refusal = refusal.wrapped(|text| format!("cannot start from {path}: {text}"));
+            refusal.with_status(tonic::Code::InvalidArgument).into()
+        })
 }
 
 fn unreadable(path: &str, error: &weir_snapshot::SnapshotError) -> Status {

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weir_application::reconcile::{Effect, Outcome};
 use weir_common::backoff::Backoff;
+use weir_common::problem::{ErrorCode, Problem};
 
 use super::planning::site::plan_stored;
 use super::storage::{self, StorageError};
@@ -26,14 +27,21 @@ const RETRIES: Backoff = Backoff {
 #[derive(Debug)]
 pub(super) enum Setback {
     Transient(String),
-    Final(String),
+    Final(Problem),
+}
+
+impl Setback {
+    /// A final one that has no code of its own.
+    pub(super) fn failed(message: impl Into<String>) -> Self {
+        Self::Final(Problem::new(ErrorCode::OperationFailed, message))
+    }
 }
 
 impl From<StorageError> for Setback {
     fn from(error: StorageError) -> Self {
         match error.is_transient() {
             true => Self::Transient(error.to_string()),
-            false => Self::Final(error.to_string()),
+            false => Self::failed(error.to_string()),
         }
     }
 }
@@ -42,7 +50,7 @@ impl From<tonic::Status> for Setback {
     fn from(status: tonic::Status) -> Self {
         match status.code() {
             tonic::Code::Unavailable => Self::Transient(status.message().to_owned()),
-            _ => Self::Final(status.message().to_owned()),
+            _ => Self::Final(status.into()),
         }
     }
 }
@@ -165,16 +173,17 @@ impl Site {
                 ..
             } => {
                 let rescale = |reply| Message::Rescale(Rescale::whole(*parallelism), reply);
-                self.ask(job_id, rescale).await?.map_err(Setback::Final)?;
+                self.ask(job_id, rescale).await?.map_err(Setback::failed)?;
             }
             Effect::Savepoint { job_id, path } => {
                 // A directory is used for one try only.
                 let savepoint = |reply| Message::Savepoint(path.clone(), reply);
                 match self.ask(job_id, savepoint).await {
                     Ok(Ok(_)) => {}
-                    Ok(Err(error)) | Err(Setback::Transient(error) | Setback::Final(error)) => {
-                        return Err(Setback::Final(error));
+                    Ok(Err(error)) | Err(Setback::Transient(error)) => {
+                        return Err(Setback::failed(error));
                     }
+                    Err(setback) => return Err(setback),
                 }
             }
             Effect::Copy { from, to } => {
@@ -202,7 +211,7 @@ impl Site {
         let is_new = leader.monotonic_ms() < leader.limits.restarting_timeout_ms;
         reserved.await.map_err(|error| match is_new {
             true => Setback::Transient(error.to_string()),
-            false => Setback::Final(error.to_string()),
+            false => Setback::failed(error.to_string()),
         })
     }
 

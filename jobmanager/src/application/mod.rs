@@ -22,7 +22,7 @@ use weir_application::reconcile::RecordExt as _;
 use weir_proto::v1;
 
 pub use allowances::inherit_allowances;
-pub use refusal::{RequestError, check_snapshot_name, refused, with_reason};
+pub use refusal::{RequestError, check_snapshot_name, refusal_status, refused, with_reason};
 pub use requests::{Artifacts, isolate, request, submit};
 
 use crate::cluster::leadership::Leadership;

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use super::planning::compatibility::Incompatible;
 use weir_application::reconcile::{RecordExt as _, layout};
 use weir_proto::v1;
+use weir_proto::v1::application_operation::Kind;
 
 use super::effects::Setback;
 use super::storage::{self, StorageError};
@@ -32,7 +34,7 @@ pub(super) async fn graph(
     parallelism: u32,
     restore: &v1::Restore,
 ) -> Result<v1::JobGraph, Setback> {
-    let missing = || Setback::Final(format!("version {number} not found"));
+    let missing = || Setback::failed(format!("version {number} not found"));
     let record = read(leader, name).0.ok_or_else(missing)?;
     let version = record.version(number).ok_or_else(missing)?;
     let mut graph = storage::load_plan(&leader.s3, &record, version).await?;
@@ -41,12 +43,12 @@ pub(super) async fn graph(
         .view()
         .read()
         .require_version(required_by_graph(&graph));
-    supported.map_err(|error| Setback::Final(error.to_string()))?;
+    supported.map_err(|error| Setback::failed(error.to_string()))?;
     if parallelism != version.parallelism {
         graph = Rescale::whole(parallelism)
             .applied(&graph)
             .map_err(|error| {
-                Setback::Final(format!(
+                Setback::failed(format!(
                     "cannot run with parallelism {parallelism}: {error}"
                 ))
             })?;
@@ -81,7 +83,7 @@ async fn check_state(
     let Some(point) = restore_point(leader, name, restore)? else {
         return Ok(());
     };
-    let refused = |why: String| Setback::Final(format!("cannot start from {}: {why}", point.path));
+    let refused = |why: String| Setback::failed(format!("cannot start from {}: {why}", point.path));
     if let Some(program) = &mut graph.hosted {
         let id = weir_snapshot::flink::checkpoint_id(&point.path, &leader.s3).await;
         if let Some(checkpoint_id) = id.map_err(StorageError::from)? {
@@ -108,7 +110,15 @@ async fn check_state(
     };
     weir_layout::hosted::adopt(graph, &located.manifest);
     let fitted = weir_layout::fit(graph, located.manifest, point.allow_non_restored_state);
-    fitted.map(drop).map_err(refused)
+    fitted.map(drop).map_err(|misfit| {
+        let record = read(leader, name).0;
+        let operation = record.as_ref().and_then(|record| record.active_operation());
+        let is_start = operation.is_some_and(|operation| operation.kind() == Kind::Start);
+        let reasons = Incompatible(misfit).explain(if is_start { "start" } else { "deploy" });
+        Setback::Final(
+            reasons.wrapped(|reasons| format!("cannot start from {}:\n{reasons}", point.path)),
+        )
+    })
 }
 
 fn restore_point(
@@ -120,5 +130,5 @@ fn restore_point(
         return Ok(None);
     };
     let point = record.restore_point(restore, job.as_deref());
-    point.map_err(|refusal| Setback::Final(refusal.to_string()))
+    point.map_err(|refusal| Setback::Final(refusal.into()))
 }

@@ -4,14 +4,12 @@ use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 use weir_application::reconcile::Refusal;
 use weir_application::spec;
+use weir_common::problem::{ErrorCode, Problem, REFUSAL_KEY};
 
 use super::storage::StorageError;
 use crate::error::propose_status;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::VersionTooLow;
-
-/// `ApplicationService` lists its values.
-const REASON_KEY: &str = "weir-refusal";
 
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {
@@ -29,8 +27,8 @@ impl From<RequestError> for Status {
     fn from(error: RequestError) -> Self {
         match error {
             RequestError::Refused(refusal) => {
-                let status = Self::new(code_of(&refusal), refusal.to_string());
-                with_reason(status, refusal.reason())
+                let status = code_of(&refusal);
+                refusal_status(Problem::from(refusal).with_status(status))
             }
             RequestError::Storage(error) => error.into(),
             RequestError::Version(error) => Self::failed_precondition(error.to_string()),
@@ -66,12 +64,27 @@ fn code_of(refusal: &Refusal) -> Code {
     }
 }
 
-/// Names the cause of a refusal in its metadata, unless it has one already.
-pub fn with_reason(mut status: Status, reason: &'static str) -> Status {
-    if !status.metadata().contains_key(REASON_KEY) {
-        let value = MetadataValue::from_static(reason);
-        status.metadata_mut().insert(REASON_KEY, value);
+/// The status of a refused request, which also names its code in the metadata.
+pub fn refusal_status(problem: Problem) -> Status {
+    let reason = problem.code;
+    naming(problem.into(), reason)
+}
+
+/// Names the cause of a refusal, unless it has one already. The planner's more specific code stays in the details.
+pub fn with_reason(status: Status, reason: ErrorCode) -> Status {
+    if status.metadata().contains_key(REFUSAL_KEY) {
+        return status;
     }
+    let mut problem = Problem::from(status);
+    if !problem.code.is_sql() {
+        problem.code = reason;
+    }
+    naming(problem.into(), reason)
+}
+
+fn naming(mut status: Status, reason: ErrorCode) -> Status {
+    let value = MetadataValue::from_static(reason.name());
+    status.metadata_mut().insert(REFUSAL_KEY, value);
     status
 }
 

@@ -17,6 +17,10 @@ use super::storage::totals;
 pub use messages::{Culprits, Event, Purpose, Request, Ticket};
 pub use settings::Settings;
 
+/// Part of the error with which failed checkpoints restart a job. The log stores only the text of a job's error.
+pub const TOO_MANY_FAILURES: &str =
+    ", and 'execution.checkpointing.tolerable-failed-checkpoints' is ";
+
 /// Tries of a final checkpoint before the attempt is given up.
 const FINAL_TRIES: u32 = 3;
 /// The longest checkpoint interval while the job has no checkpoint to recover from.
@@ -453,8 +457,7 @@ impl Coordinator {
             count => format!("{count} consecutive checkpoints failed"),
         };
         Some(format!(
-            "{failures}, and 'execution.checkpointing.tolerable-failed-checkpoints' is {}; last \
-             failure: {reason}",
+            "{failures}{TOO_MANY_FAILURES}{}; last failure: {reason}",
             limit - 1
         ))
     }

@@ -2,6 +2,7 @@
 
 use tonic::Status;
 use weir_common::local_paths::LocalPaths;
+use weir_common::problem::Problem;
 use weir_proto::v1;
 use weir_sql::budget::Cancellation;
 use weir_sql::{Environment, SharedCatalog};
@@ -26,7 +27,7 @@ pub async fn plan_in_background<T: Send + 'static>(
     tokio::task::spawn_blocking(plan)
         .await
         .map_err(|error| Status::internal(format!("the planner failed: {error}")))?
-        .map_err(|error| Status::invalid_argument(error.to_string()))
+        .map_err(|error| Problem::from(error).into())
 }
 
 struct CancelOnDrop(Cancellation);

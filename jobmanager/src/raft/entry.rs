@@ -10,7 +10,6 @@ use weir_proto::v1;
 use super::handle::RaftHandle;
 use super::membership::{Description, Entry, entry};
 use super::network::Links;
-use crate::error::LEADER_KEY;
 use crate::raft::meta::version::{MAX_CLUSTER_VERSION, reported};
 
 const ASK_EVERY: Duration = Duration::from_millis(100);
@@ -147,7 +146,7 @@ async fn join(raft: &RaftHandle, links: &Links) {
                         reason.clear();
                         break;
                     }
-                    hint = hint.or_else(|| leader_of(&status));
+                    hint = hint.or_else(|| weir_client::leader_of(&status).map(str::to_owned));
                     reason = format!("{address}: {}", status.message());
                 }
             }
@@ -177,9 +176,4 @@ async fn ask(links: &Links, address: &str, request: v1::JoinRequest) -> Result<(
 fn incarnation_of(status: &Status) -> Option<u64> {
     let value = status.metadata().get(INCARNATION_KEY)?.to_str().ok()?;
     value.parse().ok()
-}
-
-fn leader_of(status: &Status) -> Option<String> {
-    let value = status.metadata().get(LEADER_KEY)?.to_str().ok()?;
-    Some(value.to_owned())
 }

@@ -15,7 +15,7 @@ use fake_task_manager::FakeTaskManager;
 use tonic::Code;
 use tonic::transport::Channel;
 use weir_common::config::Config;
-use weir_jobmanager::{JobManager, JobManagerHandle, LEADER_KEY};
+use weir_jobmanager::{JobManager, JobManagerHandle};
 use weir_proto::transport::connect;
 use weir_proto::v1;
 use weir_proto::v1::job_manager_control_client::JobManagerControlClient;
@@ -307,7 +307,7 @@ async fn a_leader_that_goes_restarts_no_job() {
     forwarded.metadata_mut().insert("weir-forwarded", marker);
     let refusal = follower.list_jobs(forwarded).await.unwrap_err();
     assert_eq!(refusal.code(), Code::Unavailable);
-    let named = refusal.metadata().get(LEADER_KEY).unwrap();
+    let named = refusal.metadata().get("weir-leader").unwrap();
     assert_eq!(named.to_str().unwrap(), peers[leader]);
 
     managers.remove(leader).shutdown().await;
@@ -352,12 +352,13 @@ async fn a_job_stops_at_a_savepoint_and_another_starts_from_it() {
     in_state(&cluster.address, &job_id, v1::JobState::Running, 0).await;
     let savepoint = v1::TriggerSavepointRequest {
         job_id: job_id.clone(),
+        request_id: "savepoint".to_owned(),
         ..Default::default()
     };
-    let taken = jobs(&cluster.address)
-        .trigger_savepoint(savepoint)
-        .await
-        .unwrap();
+    let mut client = jobs(&cluster.address);
+    let taken = client.trigger_savepoint(savepoint.clone()).await.unwrap();
+    let repeated = client.trigger_savepoint(savepoint).await.unwrap();
+    assert_eq!(repeated.get_ref().path, taken.get_ref().path);
     let stop = v1::StopJobRequest {
         job_id: job_id.clone(),
         request_id: "stop".to_owned(),

@@ -82,10 +82,10 @@ where
         let (gate, inner) = (Arc::clone(&self.gate), self.inner.clone());
         let handler: Handler = Box::new(move |request| Box::pin(inner.oneshot(request)));
         Box::pin(async move {
-            Ok(gate
-                .serve(request, handler)
-                .await
-                .unwrap_or_else(Status::into_http))
+            let served = gate.serve(request, handler).await;
+            let mut response = served.unwrap_or_else(Status::into_http);
+            weir_common::problem::add_details(response.headers_mut());
+            Ok(response)
         })
     }
 }

@@ -143,15 +143,6 @@ pub fn is_long_poll(path: &str) -> bool {
     rule(path).is_some_and(|rule| rule.class == Class::Wait)
 }
 
-/// Whether the method at `path` changes nothing outside the caller's own SQL sessions.
-pub fn is_read(path: &str) -> bool {
-    rule(path).is_some_and(|rule| match rule.class {
-        Class::Read => true,
-        Class::Wait => rule.role == Role::Viewer,
-        _ => false,
-    })
-}
-
 /// The method's name without its service.
 pub fn method_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)

@@ -8,8 +8,6 @@ use std::net::SocketAddr;
 
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue, Request};
-use tonic::Status;
-use tonic::metadata::MetadataValue;
 use weir_proto::transport::{Credentials, Peer, Token};
 
 use crate::identity::{Authenticator, Evidence};
@@ -18,39 +16,6 @@ const FORWARDED: &str = "weir-forwarded";
 const RELAY_AUTHORIZATION: &str = "weir-relay-authorization";
 const CALLER_CERTIFICATE: &str = "weir-caller-certificate";
 const CALLER_ADDRESS: &str = "weir-caller-address";
-const LEADER_CHANGE: &str = "weir-leader-change";
-
-/// How a missing or changing leader has made a call fail. The gateway decides by it whether to repeat the call.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LeaderChange {
-    /// No leader has received the call.
-    NotDelivered,
-    /// The call may have taken effect.
-    Interrupted,
-}
-
-impl LeaderChange {
-    /// Adds this to the metadata of `status`.
-    pub fn mark(self, mut status: Status) -> Status {
-        let value = MetadataValue::from_static(self.name());
-        status.metadata_mut().insert(LEADER_CHANGE, value);
-        status
-    }
-
-    /// Reads it from the headers of a response.
-    pub fn of(headers: &HeaderMap) -> Option<Self> {
-        let value = headers.get(LEADER_CHANGE)?;
-        let all = [Self::NotDelivered, Self::Interrupted];
-        all.into_iter().find(|it| value == it.name())
-    }
-
-    fn name(self) -> &'static str {
-        match self {
-            Self::NotDelivered => "not-delivered",
-            Self::Interrupted => "interrupted",
-        }
-    }
-}
 
 /// Whether a follower has already forwarded the call.
 pub fn is_relayed(headers: &HeaderMap) -> bool {

@@ -1,9 +1,9 @@
 //! Rates and shares of time between two samples of a job's counters.
 
+use weir_common::thresholds::SATURATED;
+
 use crate::observation::{Counters, Operator};
 
-/// A slot or subtask with this load has no capacity left.
-const SATURATED: f64 = 0.9;
 /// A lower load is too imprecise to divide by.
 const MIN_LOAD: f64 = 0.01;
 /// The assumed ratio of input to read rate of a source that is held up and reports no backlog.

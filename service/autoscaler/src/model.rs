@@ -1,11 +1,11 @@
 //! Predicts the load of the busiest slot at another parallelism and another input rate.
 
+use weir_common::skew::{self, Peak};
+
 use crate::load::{Load, SubtaskLoad, highest};
 use crate::observation::{Observation, Operator};
 use crate::obstacle::Obstacle;
 
-/// A subtask is hot if it gets this many times the records of a typical one.
-const HOT: f64 = 1.3;
 /// Added slots must bring at least this share of a proportional gain in capacity.
 const MIN_EFFICIENCY: f64 = 0.4;
 /// A sink that receives this share of its `sink.rows-per-second` is held back by that limit.
@@ -31,27 +31,18 @@ impl Distribution {
         let splits: Option<u32> = subtasks
             .iter()
             .try_fold(0_u32, |sum, it| sum.checked_add(it.splits?));
-        let inputs = subtasks.iter().map(|it| it.input).enumerate();
-        let (hottest, peak) = inputs
-            .max_by(|a, b| a.1.total_cmp(&b.1))
-            .unwrap_or((0, 0.0));
-        let units = |it: &SubtaskLoad| f64::from(it.splits.unwrap_or(1));
-        let mut others: Vec<f64> = (subtasks.iter().enumerate())
-            .filter(|(index, it)| *index != hottest && units(it) > 0.0)
-            .map(|(_, it)| it.input / units(it))
-            .collect();
-        others.sort_by(f64::total_cmp);
-        let median = others.get(others.len() / 2).zip(subtasks.get(hottest));
-        let typical = median.map_or(peak, |(per_unit, it)| per_unit * units(it));
+        let load = |subtask: &SubtaskLoad| skew::Load {
+            records: subtask.input,
+            weight: f64::from(subtask.splits.unwrap_or(1)),
+        };
+        let peak = Peak::of(&Vec::from_iter(subtasks.iter().map(load)));
         let total: f64 = subtasks.iter().map(|it| it.input).sum();
+        let busy = peak.filter(|peak| peak.records > 0.0);
         Self {
-            hottest,
-            spread: if peak > 0.0 { total / peak } else { 0.0 },
-            hot: if peak > typical * HOT {
-                1.0 - typical / peak
-            } else {
-                0.0
-            },
+            hottest: peak.map_or(0, |peak| peak.index),
+            spread: busy.map_or(0.0, |peak| total / peak.records),
+            hot: (peak.filter(Peak::is_skewed))
+                .map_or(0.0, |peak| 1.0 - peak.typical / peak.records),
             splits: splits.filter(|it| *it > 0),
         }
     }

@@ -1,4 +1,5 @@
-import { Editor, HTML } from "./sql-editor";
+import { existsSync } from "node:fs";
+import { activeJobs, Editor, HTML } from "./sql-editor";
 import { expect, test } from "./support/fixtures";
 
 const CLICKS = "CREATE TEMPORARY TABLE clicks (user_id INT, page_url STRING) WITH ('connector' = 'datagen');";
@@ -89,6 +90,26 @@ test("runs nothing after a syntax error, and waits for a bounded INSERT", { tag:
     /^Skipped/,
     /^Failed/,
   ]);
-  await editor.run(script);
+  await editor.write(script);
+  await editor.button("Submit job").click();
+  await page.getByRole("dialog").getByRole("button", { name: "Submit job" }).click();
   await expect.poll(() => editor.cells()).toEqual([["3"]]);
+});
+
+test("previews each unbounded INSERT, and writes nothing", async ({ page, weir }) => {
+  const editor = await Editor.open(page);
+  await editor.run(`SET 'execution.checkpointing.interval' = '100 ms';
+    CREATE TEMPORARY TABLE ticks (n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '10');
+    CREATE TEMPORARY TABLE files (label STRING) WITH (
+      'connector' = 'filesystem', 'path' = '${weir.directory}/previewed', 'format' = 'csv');
+    CREATE TEMPORARY TABLE nowhere (label STRING, one INT) WITH ('connector' = 'blackhole');
+    INSERT INTO files SELECT 'first' FROM ticks;
+    INSERT INTO nowhere SELECT DISTINCT CASE WHEN n IS NULL THEN 'none' ELSE 'second' END, 1 FROM ticks;`);
+  await expect.poll(() => editor.cells()).toEqual([["second", "1"]]);
+  await page.getByRole("combobox", { name: "Statement" }).selectOption({ label: "5: INSERT INTO files" });
+  await expect(page.getByText("Preview of files; nothing is written.")).toBeVisible();
+  await expect.poll(() => editor.cells()).toContainEqual(["first"]);
+  await editor.button("Cancel").click();
+  await expect.poll(() => activeJobs(weir)).toEqual([]);
+  expect(existsSync(`${weir.directory}/previewed`)).toBe(false);
 });

@@ -42,7 +42,10 @@ impl Caller {
         content: impl AsyncRead + Unpin + Send + 'static,
     ) -> Result<(), Status> {
         // A stream cannot be repeated, so another call waits for a leader first.
-        self.jobs().get_cluster(v1::GetClusterRequest {}).await?;
+        self.client
+            .jobs()
+            .get_cluster(v1::GetClusterRequest {})
+            .await?;
         let chunks = stream::unfold(content, |mut content| async move {
             let mut chunk = Vec::new();
             let mut limited = (&mut content).take(CHUNK_BYTES);
@@ -51,7 +54,7 @@ impl Caller {
         });
         let first = stream::iter([message(Part::Artifact(artifact.clone()))]);
         let messages = first.chain(chunks).boxed();
-        let mut client = self.programs();
+        let mut client = self.client.programs();
         client.upload_artifact(Messages(messages)).await.map(drop)
     }
 }

@@ -4,21 +4,14 @@ use axum::extract::FromRequestParts;
 use http::StatusCode;
 use http::request::Parts;
 use weir_access::{Identity, Principal};
-use weir_common::limits::EXCHANGE_MESSAGE_BYTES;
-use weir_proto::v1::application_service_client::ApplicationServiceClient;
-use weir_proto::v1::catalog_service_client::CatalogServiceClient;
-use weir_proto::v1::job_service_client::JobServiceClient;
-use weir_proto::v1::monitor_service_client::MonitorServiceClient;
-use weir_proto::v1::program_service_client::ProgramServiceClient;
-use weir_proto::v1::sql_service_client::SqlServiceClient;
-
-use crate::failover::FailoverChannel;
+use weir_client::Client;
 
 /// An extractor for handlers. It may outlive the request.
 #[derive(Clone)]
 pub struct Caller {
     pub(crate) identity: Identity,
-    pub(crate) channel: FailoverChannel,
+    /// Its calls act as the caller.
+    pub client: Client,
     pub(crate) base_url: String,
     pub(crate) region: Option<String>,
 }
@@ -37,36 +30,6 @@ impl Caller {
     /// The region in the request's SigV4 signature, even if authentication is off.
     pub fn region(&self) -> Option<&str> {
         self.region.as_deref()
-    }
-
-    pub fn applications(&self) -> ApplicationServiceClient<FailoverChannel> {
-        ApplicationServiceClient::new(self.channel.clone())
-            .max_decoding_message_size(EXCHANGE_MESSAGE_BYTES)
-    }
-
-    pub fn catalog(&self) -> CatalogServiceClient<FailoverChannel> {
-        CatalogServiceClient::new(self.channel.clone())
-            .max_decoding_message_size(EXCHANGE_MESSAGE_BYTES)
-    }
-
-    pub fn jobs(&self) -> JobServiceClient<FailoverChannel> {
-        JobServiceClient::new(self.channel.clone())
-            .max_decoding_message_size(EXCHANGE_MESSAGE_BYTES)
-    }
-
-    pub fn monitor(&self) -> MonitorServiceClient<FailoverChannel> {
-        MonitorServiceClient::new(self.channel.clone())
-            .max_decoding_message_size(EXCHANGE_MESSAGE_BYTES)
-    }
-
-    pub fn programs(&self) -> ProgramServiceClient<FailoverChannel> {
-        ProgramServiceClient::new(self.channel.clone())
-            .max_decoding_message_size(EXCHANGE_MESSAGE_BYTES)
-    }
-
-    pub fn sql(&self) -> SqlServiceClient<FailoverChannel> {
-        SqlServiceClient::new(self.channel.clone())
-            .max_decoding_message_size(EXCHANGE_MESSAGE_BYTES)
     }
 }
 

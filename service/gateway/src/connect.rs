@@ -24,7 +24,7 @@ use crate::{Caller, Refusal, RefusalKind, origin};
 
 const PREFIX: &str = "/api";
 /// A flag byte and the message's length.
-pub const FRAME_HEADER_BYTES: usize = 5;
+const FRAME_HEADER_BYTES: usize = 5;
 
 /// By gRPC path.
 type Methods = HashMap<String, MethodDescriptor>;
@@ -104,7 +104,7 @@ async fn call(caller: Caller, path: &str, message: &[u8]) -> Result<Bytes, Statu
         .header("te", "trailers")
         .body(tonic::body::Body::new(Full::new(frame)))
         .map_err(|error| Status::internal(error.to_string()))?;
-    let Ok(response) = caller.channel.oneshot(request).await;
+    let Ok(response) = caller.client.oneshot(request).await;
     let (head, body) = response.into_parts();
     let status = Status::from_header_map(&head.headers);
     if let Some(status) = status.filter(|it| it.code() != Code::Ok) {

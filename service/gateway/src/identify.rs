@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use tonic::Status;
 use weir_access::{Attempt, Identity, Signature, SignatureError};
+use weir_client::Client;
 
 use crate::body::{self, Budget, Reader};
 use crate::credentials::{cookie_token, header_token};
-use crate::failover::FailoverChannel;
 use crate::origin::Site;
 use crate::protocol::Protocol;
 use crate::{Caller, Gateway, Refusal, RefusalKind, sign_in};
@@ -59,7 +59,7 @@ impl Gateway {
         let verdict = self.access.authorize(attempt, &identity, role, unlimited);
         verdict.map_err(|denial| Refusal::of_denial(&denial))?;
         let caller = Caller {
-            channel: FailoverChannel(self.api.channel(identity.clone())),
+            client: Client::local(self.api.channel(identity.clone())),
             identity,
             base_url: self.site.base_url(attempt.request),
             region,

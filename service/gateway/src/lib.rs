@@ -15,7 +15,6 @@ mod connect;
 mod connections;
 mod credentials;
 mod dispatch;
-mod failover;
 mod flink_rest;
 mod headers;
 mod identify;
@@ -30,7 +29,6 @@ mod state;
 
 pub use assets::Files;
 pub use caller::Caller;
-pub use failover::FailoverChannel;
 pub use refusal::{Refusal, RefusalKind};
 pub use server::{GatewayError, Listener, Server};
 pub use state::Gateway;

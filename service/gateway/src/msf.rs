@@ -58,10 +58,7 @@ async fn handle(
             _ => RunMember::OfUpdate,
         };
         let output = call.perform(operation, body).await;
-        let mut output = output.map_err(|error| Error {
-            message: advice::reworded(&error.message, member),
-            ..error
-        })?;
+        let mut output = output.map_err(|error| error.reworded(member))?;
         wire::remove_nulls(&mut output);
         Ok::<_, Error>(output)
     };

@@ -1,6 +1,7 @@
 //! Errors of the Kubernetes integration.
 
 use std::time::Duration;
+use weir_common::problem::with_causes;
 
 /// Why the operator or the pod backend cannot do its work.
 #[derive(Debug, thiserror::Error)]
@@ -56,18 +57,4 @@ pub(crate) fn describe(error: &kube::Error) -> String {
         kube::Error::Api(status) => status.message.clone(),
         other => with_causes(other.to_string(), std::error::Error::source(other)),
     }
-}
-
-/// Appends the causes that `text` does not contain yet.
-pub(crate) fn with_causes(
-    mut text: String,
-    first: Option<&(dyn std::error::Error + 'static)>,
-) -> String {
-    for cause in std::iter::successors(first, |error| (*error).source()) {
-        let part = cause.to_string();
-        if !text.contains(&part) {
-            text = format!("{text}: {part}");
-        }
-    }
-    text
 }

@@ -4,6 +4,7 @@ mod application;
 mod conditions;
 mod context;
 mod lease;
+mod remedies;
 mod service;
 mod snapshot;
 mod watch;

@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use tonic::Code;
 use weir_common::backoff::Backoff;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_sql::{Session, SharedCatalog, Spanned, SqlError, StatementResult};
+
+use crate::cluster::Cluster;
+use crate::executor::PlanError;
 
 /// Each conflict means that another client's update has succeeded.
 const CONFLICTS_MAX: u32 = 100;
@@ -15,55 +19,6 @@ const AFTER_CONFLICT: Backoff = Backoff {
     multiplier: 2.0,
     jitter: 0.9,
 };
-
-/// A client of `CatalogService`.
-pub trait CatalogApi {
-    type Error: From<SqlError> + From<Contention>;
-
-    /// `None` if the cluster's release has no shared catalog.
-    fn get(
-        &mut self,
-        request: v1::GetCatalogRequest,
-    ) -> impl Future<Output = Result<Option<v1::GetCatalogResponse>, Self::Error>>;
-
-    fn update(
-        &mut self,
-        request: v1::UpdateCatalogRequest,
-    ) -> impl Future<Output = Result<Update, Self::Error>>;
-}
-
-/// The outcome of an update.
-#[derive(Debug)]
-pub enum Update {
-    Stored,
-    /// Another client has changed the catalog.
-    Conflict,
-    /// The catalog would exceed this limit.
-    TooLarge(String),
-}
-
-impl Update {
-    /// `None` if the failed call is an error of the statement.
-    pub fn refused(code: Code, message: String) -> Option<Self> {
-        match code {
-            Code::Aborted => Some(Self::Conflict),
-            Code::ResourceExhausted => Some(Self::TooLarge(message)),
-            _ => None,
-        }
-    }
-}
-
-/// A statement has lost every race for the catalog.
-#[derive(Debug, thiserror::Error)]
-#[error("line {line}: {}", Self::MESSAGE)]
-pub struct Contention {
-    line: u64,
-}
-
-impl Contention {
-    pub(crate) const MESSAGE: &str =
-        "cannot update the shared catalog, because other clients keep changing it; try again";
-}
 
 /// A client's copy of the shared catalog.
 #[derive(Debug, Default)]
@@ -77,9 +32,14 @@ pub struct CatalogCopy {
 
 impl CatalogCopy {
     /// The current catalog. That of an older cluster is empty and read-only.
-    pub async fn read<A: CatalogApi>(&mut self, api: &mut A) -> Result<SharedCatalog, A::Error> {
+    pub async fn read(&mut self, cluster: &Cluster) -> Result<SharedCatalog, Problem> {
         let known_revision = self.known.as_ref().map(SharedCatalog::revision);
-        let answer = api.get(v1::GetCatalogRequest { known_revision }).await?;
+        let request = v1::GetCatalogRequest { known_revision };
+        let answer = match cluster.client.catalog().get_catalog(request).await {
+            Ok(answer) => Some(answer.into_inner()),
+            Err(status) if status.code() == Code::Unimplemented => None,
+            Err(status) => return Err(failed("read", status)),
+        };
         let current = match (answer, &self.known) {
             (Some(answer), Some(known)) => known.refreshed(answer),
             (Some(answer), None) => SharedCatalog::new(answer),
@@ -97,34 +57,37 @@ impl CatalogCopy {
 
     /// Executes a statement against the current catalog and stores its changes. After a conflict,
     /// it is executed again. The session is unchanged if this fails or is cancelled.
-    pub async fn execute<A: CatalogApi>(
+    pub(crate) async fn execute(
         &mut self,
-        api: &mut A,
+        cluster: &Cluster,
         session: &mut Session,
         statement: &Spanned,
-    ) -> Result<StatementResult, A::Error> {
+    ) -> Result<StatementResult, PlanError> {
         for conflicts in 1..=CONFLICTS_MAX {
-            let shared = self.read(api).await?;
+            let shared = self.read(cluster).await?;
             session.use_shared_catalog(shared.clone());
             let mut changed = session.clone();
             let result = changed.execute(statement)?;
-            if self.store(api, &mut changed, &shared).await? {
+            if self.store(cluster, &mut changed, &shared).await? {
                 *session = changed;
                 return Ok(result);
             }
             tokio::time::sleep(AFTER_CONFLICT.delay_jittered(conflicts)).await;
         }
-        let line = statement.start.line;
-        Err(Contention { line }.into())
+        let error = SqlError::new(
+            "cannot update the shared catalog, because other clients keep changing it; try again",
+        );
+        let error = error.with_code(ErrorCode::Conflict);
+        Err(error.at_location(statement.start).into())
     }
 
     /// Returns false after a conflict. Changes that the cluster does not accept stay in the session.
-    async fn store<A: CatalogApi>(
+    async fn store(
         &mut self,
-        api: &mut A,
+        cluster: &Cluster,
         session: &mut Session,
         base: &SharedCatalog,
-    ) -> Result<bool, A::Error> {
+    ) -> Result<bool, Problem> {
         let changes = session.take_catalog_changes();
         if changes.is_empty() {
             return Ok(true);
@@ -142,18 +105,24 @@ impl CatalogCopy {
             expected_revision: base.revision(),
             changes: changes.clone(),
         };
-        match api.update(request).await? {
-            Update::Stored => {
+        match cluster.client.catalog().update_catalog(request).await {
+            Ok(_) => {
                 let updated = self.known.insert(base.updated(&changes));
                 session.use_shared_catalog(updated.clone());
             }
-            Update::Conflict => return Ok(false),
-            Update::TooLarge(reason) => {
+            Err(status) if status.code() == Code::Aborted => return Ok(false),
+            Err(status) if status.code() == Code::ResourceExhausted => {
+                let reason = status.message();
                 session.warn(format!(
                     "this definition lasts only for the session: {reason}"
                 ));
             }
+            Err(status) => return Err(failed("update", status)),
         }
         Ok(true)
     }
+}
+
+fn failed(verb: &str, status: tonic::Status) -> Problem {
+    Problem::from(status).wrapped(|cause| format!("cannot {verb} the shared catalog: {cause}"))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1::{JobState, JobSummary};
 
 /// How often a running job is asked for its state: short at first, so that small jobs end at once.
@@ -16,12 +17,14 @@ pub const SAVEPOINT_DIRECTORY: &str = "execution.checkpointing.savepoint-dir";
 /// Of SHOW JOBS and DESCRIBE JOB.
 pub const COLUMNS: &[&str] = &["job id", "job name", "status", "start time"];
 
+const LIST_JOBS: &str = "`weir list`";
+
 /// Why [`select`] has found no job.
 #[derive(Debug, thiserror::Error)]
 pub enum LookupError {
     #[error("the job ID or name is empty")]
     Empty,
-    #[error("no job has the name or ID prefix '{0}'; see `weir list`")]
+    #[error("no job has the name or ID prefix '{0}'; see {LIST_JOBS}")]
     NotFound(String),
     #[error("'{wanted}' is ambiguous: it matches {count} jobs; use a job ID:{lines}")]
     Ambiguous {
@@ -29,6 +32,16 @@ pub enum LookupError {
         count: usize,
         lines: String,
     },
+}
+
+impl From<LookupError> for Problem {
+    fn from(error: LookupError) -> Self {
+        let code = match error {
+            LookupError::NotFound(_) => ErrorCode::NoJob,
+            LookupError::Empty | LookupError::Ambiguous { .. } => ErrorCode::Invalid,
+        };
+        Self::new(code, error.to_string()).marking(Action::ListJobs.worded(LIST_JOBS))
+    }
 }
 
 /// "RUNNING" from `JOB_STATE_RUNNING`.
@@ -44,12 +57,19 @@ pub fn has_ended(job: &JobSummary) -> bool {
 }
 
 /// Why a job that has ended has not finished. `None` if it has.
-pub fn failure(job: &JobSummary) -> Option<String> {
-    match job.state() {
-        JobState::Finished => None,
-        JobState::Failed => Some(format!("the job failed: {}", job.error)),
-        state => Some(format!("the job is {}", state_name(state))),
-    }
+pub fn failure(job: &JobSummary) -> Option<Problem> {
+    let (code, message) = match job.state() {
+        JobState::Finished => return None,
+        JobState::Failed => (
+            ErrorCode::JobFailed,
+            format!("the job failed: {}", job.error),
+        ),
+        state => (
+            ErrorCode::JobCancelled,
+            format!("the job is {}", state_name(state)),
+        ),
+    };
+    Some(Problem::new(code, message))
 }
 
 /// The values of [`COLUMNS`].

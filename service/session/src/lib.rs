@@ -1,15 +1,22 @@
-//! SQL sessions on a cluster: `SqlService`, and what it has in common with `weir sql`.
+//! Executes SQL statements on a cluster, for every front end, and serves `SqlService` with that.
 //!
 //! A session is a client of the gRPC API. It submits jobs and changes the shared catalog as its
 //! user, and knows nothing of the job manager's internals.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-pub mod catalog;
+mod catalog;
+mod cluster;
 mod completion;
+pub mod executor;
+pub mod hosted;
 pub mod jobs;
-pub mod results;
+pub mod preview;
+mod results;
+pub mod running;
 mod service;
 pub mod values;
 
+pub use catalog::CatalogCopy;
+pub use cluster::{Cluster, SubmittedJob};
 pub use completion::Completer;
 pub use service::{QUERY_REQUEST_PREFIX, SqlApi};

@@ -1,6 +1,8 @@
 //! SQL sessions: `SqlService`, and Flink's SQL Gateway API on top of it.
 
 mod clients;
+mod front_ends;
+mod preview;
 mod rest;
 mod service;
 

@@ -3,38 +3,13 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::Context;
-use serde::Deserialize;
 use serde_json::json;
 use weir_dataflow::RowKind;
 use weir_jvm::{Endpoint, Frame};
+use weir_session::hosted::{Event, Message};
 
 use crate::args::{ResultMode, RowFormat};
-use crate::sql::cells::Row;
 use crate::sql::render::{Display, Renderer, print_rows};
-
-#[derive(Deserialize)]
-#[serde(tag = "type", rename_all = "snake_case")]
-enum Message {
-    /// The result of a statement such as SHOW.
-    Table {
-        columns: Vec<String>,
-        rows: Vec<Row>,
-    },
-    /// The result of EXPLAIN.
-    Plan {
-        text: String,
-    },
-    /// A query has started. The reply's `json` asks for each row as one cell with a JSON object.
-    Begin {
-        columns: Vec<String>,
-        bounded: bool,
-    },
-    Row {
-        kind: u8,
-        cells: Row,
-    },
-    End,
-}
 
 pub struct Output {
     format: RowFormat,
@@ -70,19 +45,9 @@ impl Output {
     }
 
     fn print(&self, message: Message, query: &mut Option<Renderer>) -> anyhow::Result<()> {
-        match message {
-            Message::Table { columns, rows } => print_rows(self.format, &columns, None, &rows),
-            Message::Plan { text } => {
-                let text = format!("== Planner ==\nNote: {}\n\n{text}", self.warning);
-                print_rows(
-                    self.format,
-                    &["result".to_owned()],
-                    None,
-                    &[vec![Some(text)]],
-                )
-            }
-            Message::Begin { columns, bounded } => {
-                // Flink does not say whether a result is updating.
+        match message.into_event(&self.warning) {
+            Event::Table(table) => print_rows(self.format, &table),
+            Event::Begin { columns, bounded } => {
                 let display = Display {
                     mode: if bounded {
                         self.mode
@@ -96,12 +61,12 @@ impl Output {
                 *query = Some(Renderer::for_texts(columns, display));
                 Ok(())
             }
-            Message::Row { kind, cells } => {
+            Event::Row { kind, cells } => {
                 let kind = RowKind::from_u8(kind).context("invalid row kind")?;
                 let query = query.as_mut().context("a row outside of a query")?;
                 query.add_rows(vec![cells], &|_| kind)
             }
-            Message::End => query.take().map_or(Ok(()), |query| query.finish()),
+            Event::End => query.take().map_or(Ok(()), |query| query.finish()),
         }
     }
 }
@@ -116,6 +81,7 @@ impl Endpoint for Output {
         if let Err(error) = self.print(frame.parse()?, &mut state.query) {
             state.error = Some(error);
         }
+        // `json` asks for each row of a query as one cell with a JSON object.
         let reply =
             json!({"json": self.format == RowFormat::Json, "failed": state.error.is_some()});
         Frame::new(&reply, Vec::new())

@@ -56,7 +56,7 @@ fn snapshot(graph: &v1::JobGraph) -> v1::Manifest {
 fn unclaimed_state_is_refused_by_name_with_advice() {
     let old = snapshot(&job(&["kept", "counts", "auto1", "auto-empty"]));
     let new = job(&["kept", "added"]);
-    let refusal = crate::fit(&new, old.clone(), false).unwrap_err();
+    let refusal = crate::fit(&new, old.clone(), false).unwrap_err().message;
     let lines: Vec<_> = refusal.lines().collect();
     assert_eq!(lines.len(), 2, "{refusal}");
     assert!(lines[0].contains("'Process counts'") && lines[0].contains("uid(\"counts-uid\")"));
@@ -113,10 +113,11 @@ fn keyed_state_keeps_its_max_parallelism() {
     assert_eq!(groups, [10, 128]);
     assert_eq!(new.hosted.unwrap().restored_checkpoint_id, 41);
     assert!(fitted.operators[0].keyed.is_some() && fitted.operators[1].keyed.is_none());
-    assert!(restore(20, 2).unwrap_err().contains("set it to 10"));
+    assert!(restore(20, 2).unwrap_err().message.contains("set it to 10"));
     assert!(
         restore(0, 11)
             .unwrap_err()
+            .message
             .contains("its parallelism is 11")
     );
 }
@@ -136,7 +137,7 @@ fn state_stays_with_its_runtime_and_moves_only_to_newer_flink_versions() {
         (native.0, snapshot(&on("2.3")), "written by a Flink program"),
         (on("2.3"), native.1, "written by Weir's native"),
     ] {
-        let refusal = crate::fit(&graph, manifest, true).unwrap_err();
+        let refusal = crate::fit(&graph, manifest, true).unwrap_err().message;
         assert!(refusal.contains(expected), "{refusal}");
     }
 }

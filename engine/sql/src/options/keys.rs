@@ -432,6 +432,17 @@ pub fn unknown_key(key: &str) -> Option<SqlError> {
     entry(key).err()
 }
 
+/// The error for an unknown key that resembles a known one.
+pub fn misspelled_key(key: &str) -> Option<SqlError> {
+    let error = entry(key).err()?;
+    nearest_key(key.trim()).map(|_| error)
+}
+
+fn nearest_key(key: &str) -> Option<&'static str> {
+    let known = KEYS.iter().chain(tuning::KEYS).map(|(known, _)| *known);
+    nearest(key, known.chain(OLDER.iter().map(|(older, _)| *older)))
+}
+
 /// The current name of a known key, which may be given by an older name.
 pub fn current_key(key: &str) -> Option<&str> {
     find(key).ok()
@@ -453,9 +464,8 @@ fn entry(key: &str) -> Result<(&str, Kind)> {
         .copied()
         .or_else(|| tuning::is_in_group(newer).then_some((newer, Kind::Text)))
         .ok_or_else(|| {
-            let known = KEYS.iter().chain(tuning::KEYS).map(|(known, _)| *known);
-            let error = SqlError::new(format!("unknown option '{key}'"));
-            match nearest(key, known.chain(OLDER.iter().map(|(older, _)| *older))) {
+            let error = SqlError::unknown_name(format!("unknown option '{key}'"));
+            match nearest_key(key) {
                 Some(near) => error.hint(format!("did you mean '{near}'?")),
                 None => error.hint(
                     "see docs/reference/settings.md for all options, or run SET to list the \

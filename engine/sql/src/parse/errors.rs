@@ -4,6 +4,7 @@ use sqlparser::parser::ParserError;
 use sqlparser::tokenizer::{Location, TokenizerError};
 
 use crate::error::SqlError;
+use weir_common::problem::ErrorCode;
 
 /// Marks a message of ours inside of a [`ParserError`], so that it comes out as it went in.
 const OWN: char = '\u{1}';
@@ -24,8 +25,8 @@ pub(crate) fn into_parser(error: SqlError) -> ParserError {
     let (line, column) = error.position.unwrap_or_default();
     let hint = error.hint.unwrap_or_default();
     ParserError::ParserError(format!(
-        "{OWN}{line}{FIELD}{column}{FIELD}{hint}{FIELD}{}",
-        error.message
+        "{OWN}{}{FIELD}{line}{FIELD}{column}{FIELD}{hint}{FIELD}{}",
+        error.code, error.message
     ))
 }
 
@@ -39,21 +40,26 @@ pub(crate) fn from_parser(error: ParserError) -> SqlError {
     };
     match text.strip_prefix(OWN) {
         Some(own) => unpack(own),
-        None => syntax_error(&text),
+        None => syntax_error(&text).with_code(ErrorCode::SqlSyntax),
     }
 }
 
 pub(crate) fn from_tokenizer(error: TokenizerError) -> SqlError {
-    SqlError::new(lower_first(error.message.trim_end_matches('.'))).at_location(error.location)
+    SqlError::new(lower_first(error.message.trim_end_matches('.')))
+        .with_code(ErrorCode::SqlSyntax)
+        .at_location(error.location)
 }
 
 fn unpack(text: &str) -> SqlError {
-    let mut fields = text.splitn(4, FIELD);
+    let mut fields = text.splitn(5, FIELD);
     let mut field = || fields.next().unwrap_or_default();
+    let code = ErrorCode::from_name(field()).unwrap_or(ErrorCode::SqlSyntax);
     let line = field().parse().unwrap_or(0);
     let column = field().parse().unwrap_or(0);
     let hint = field();
-    let error = SqlError::new(field()).at_location(Location { line, column });
+    let error = SqlError::new(field())
+        .with_code(code)
+        .at_location(Location { line, column });
     if hint.is_empty() {
         error
     } else {

@@ -258,8 +258,10 @@ fn parse_select(text: &str) -> Result<SelectHints> {
             "OPTIONS" => hints.has_table_options = true,
             name => {
                 let known = STRATEGIES.iter().copied().chain(["STATE_TTL", "LOOKUP"]);
-                return Err(SqlError::new(format!("unknown hint '{}'", hint.name))
-                    .did_you_mean(name, known));
+                return Err(
+                    SqlError::unknown_name(format!("unknown hint '{}'", hint.name))
+                        .did_you_mean(name, known),
+                );
             }
         }
     }
@@ -277,8 +279,10 @@ fn options(text: &str) -> Result<Vec<(String, String)>> {
                     .hint("place it after the SELECT keyword"));
             }
             name => {
-                return Err(SqlError::new(format!("unknown table hint '{}'", hint.name))
-                    .did_you_mean(name, ["OPTIONS"]));
+                return Err(
+                    SqlError::unknown_name(format!("unknown table hint '{}'", hint.name))
+                        .did_you_mean(name, ["OPTIONS"]),
+                );
             }
         }
     }

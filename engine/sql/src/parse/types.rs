@@ -225,7 +225,7 @@ impl TypeReader<'_, '_> {
                 return errors::refuse(error.at_location(token.span.start));
             }
             other => {
-                let error = SqlError::new(format!("unknown type '{other}'"));
+                let error = SqlError::unknown_name(format!("unknown type '{other}'"));
                 let error = match ELSEWHERE.iter().find(|(name, _)| *name == other) {
                     Some((_, own)) => error.hint(format!("did you mean '{own}'?")),
                     None => error.did_you_mean(other, NAMES.iter().copied()),

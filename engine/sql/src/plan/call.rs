@@ -88,7 +88,7 @@ pub(super) fn scalar(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
 }
 
 fn unknown(name: &str) -> SqlError {
-    let error = SqlError::new(format!("unknown function '{name}'"));
+    let error = SqlError::unknown_name(format!("unknown function '{name}'"));
     let mut elsewhere = ELSEWHERE.iter();
     if let Some((_, own)) = elsewhere.find(|(known, _)| known.eq_ignore_ascii_case(name)) {
         return error.hint(format!("use {own}"));

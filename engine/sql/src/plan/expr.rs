@@ -309,7 +309,9 @@ impl<'a> Analyzer<'a> {
         };
         if !fields.iter().any(|(known, _)| known == name) {
             let known = fields.iter().map(|(known, _)| known.as_str());
-            return Err(SqlError::new(format!("unknown field '{name}'")).did_you_mean(name, known));
+            return Err(
+                SqlError::unknown_name(format!("unknown field '{name}'")).did_you_mean(name, known)
+            );
         }
         call::scalar(FIELD_ACCESS, vec![value, text(name)])
     }

@@ -612,7 +612,7 @@ fn unknown_lateral(name: &ObjectName) -> SqlError {
         return SqlError::unsupported(format!("LATERAL TABLE({text}(...))")).at(name);
     }
     let known = super::python::visible_names();
-    SqlError::new(format!("unknown table function '{text}'"))
+    SqlError::unknown_name(format!("unknown table function '{text}'"))
         .did_you_mean(&text, known.iter().map(String::as_str))
         .hint("define it with CREATE FUNCTION, or expand a collection with CROSS JOIN UNNEST(...)")
         .at(name)

@@ -164,10 +164,10 @@ fn hinted(mut settings: Settings, hint: &BTreeMap<String, String>) -> Result<Set
                     "max-attempts",
                     "shuffle",
                 ];
-                return Err(
-                    SqlError::new(format!("unknown option '{other}' in the LOOKUP hint"))
-                        .did_you_mean(other, known),
-                );
+                return Err(SqlError::unknown_name(format!(
+                    "unknown option '{other}' in the LOOKUP hint"
+                ))
+                .did_you_mean(other, known));
             }
         }
     }

@@ -123,6 +123,14 @@ pub struct PlannedQuery {
     pub order: result_order::ResultOrder,
 }
 
+impl PlannedQuery {
+    /// The columns that the query selects, without those that only order its rows.
+    pub fn visible_fields(&self) -> &[arrow::datatypes::FieldRef] {
+        let fields = self.schema.fields();
+        &fields[..fields.len() - self.order.hidden_columns]
+    }
+}
+
 /// A column of a table or query with its type found out.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ResolvedColumn {

@@ -268,7 +268,7 @@ fn watermark(table: &Table, columns: &mut [Column]) -> Result<Option<ScanWaterma
     let Some(index) = columns.iter().position(|c| c.name == declared.column) else {
         return Err(in_table(
             table,
-            SqlError::new(format!(
+            SqlError::unknown_name(format!(
                 "unknown column '{}' in WATERMARK FOR",
                 declared.column
             )),

@@ -55,7 +55,8 @@ pub(super) fn expand(items: &[SelectItem], scope: &Scope) -> Result<Vec<SelectEx
                 let qualifier = qualifier.map(|ident| ident.value.as_str());
                 expanded.extend(wildcard(scope, qualifier));
                 if expanded.len() == before {
-                    let unknown = || SqlError::new(format!("unknown table '{name}'")).at(item);
+                    let unknown =
+                        || SqlError::unknown_name(format!("unknown table '{name}'")).at(item);
                     expanded.extend(fields_of_row(scope, name).ok_or_else(unknown)?);
                 }
             }

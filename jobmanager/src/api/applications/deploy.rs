@@ -4,6 +4,7 @@
 use tonic::Status;
 use weir_application::reconcile::{Command, Deploy, RecordExt, Refusal, check_version_annotations};
 use weir_application::spec::{self, PARALLELISM_SETTING, SpecExt};
+use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::deploy_application_response::Change;
@@ -12,14 +13,12 @@ use super::preconditions::check_preconditions;
 use super::resume::check_isolation;
 use super::{Call, find, refused, snapshots};
 use crate::application::planning::candidate::{Latest, Planned, invalid};
-use crate::application::planning::compatibility::{
-    State, effects, incompatible, is_latest, with_settings,
-};
+use crate::application::planning::compatibility::{State, effects, is_latest, with_settings};
 use crate::application::planning::kept_plan::{Verdict, affects_planning};
 use crate::application::planning::settings::Plan;
 use crate::application::planning::site::Site;
 use crate::application::planning::source::Source;
-use crate::application::{self, Artifacts, with_reason};
+use crate::application::{self, Artifacts, refusal_status, with_reason};
 
 /// A deployment that has passed all checks that are not deferred.
 struct Checked {
@@ -279,11 +278,12 @@ pub async fn rescale(
 
 fn check_state(state: &State, plan: &Plan, restore: &v1::Restore) -> Result<(), Status> {
     state.check(&plan.graph, restore).map_err(|reasons| {
-        incompatible(format!(
-            "the new version cannot start from {}, so nothing was changed:\n{}",
-            state.origin,
-            reasons.explain("deploy")
-        ))
+        let origin = &state.origin;
+        refusal_status(reasons.explain("deploy").wrapped(|reasons| {
+            format!(
+                "the new version cannot start from {origin}, so nothing was changed:\n{reasons}"
+            )
+        }))
     })
 }
 
@@ -356,7 +356,7 @@ fn repeated(
                  {}; use a new request ID",
                 operation.request_id, operation.id
             ));
-            return Err(with_reason(status, "request-id-reused"));
+            return Err(with_reason(status, ErrorCode::RequestIdReused));
         }
     };
     Ok(v1::DeployApplicationResponse {

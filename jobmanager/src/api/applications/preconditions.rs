@@ -2,6 +2,7 @@
 
 use tonic::Status;
 use weir_application::reconcile::{self, RecordExt, Refusal, check_tags};
+use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 
 use super::{Call, refused};
@@ -40,7 +41,7 @@ pub fn check_preconditions(
         let status = Status::aborted(format!(
             "expected_version: the version of application '{name}' is {current}, not {expected}"
         ));
-        return Err(with_reason(status, "wrong-version"));
+        return Err(with_reason(status, ErrorCode::WrongVersion));
     }
     let Some(record) = record else {
         storage::root(&call.leader)?;
@@ -59,7 +60,7 @@ pub fn check_preconditions(
                 "application '{name}' already exists and is not managed by {requester}; choose \
                  another name, or delete it"
             ));
-            Err(with_reason(status, "other-owner"))
+            Err(with_reason(status, ErrorCode::OtherOwner))
         }
     }
 }

@@ -4,6 +4,7 @@ use tonic::Status;
 use weir_access::Principal;
 use weir_application::reconcile::{RecordExt, Refusal};
 use weir_common::config::Role;
+use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_common::{secrets, text};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status as OperationStatus;
@@ -163,10 +164,12 @@ pub fn operation(
     request: &v1::GetOperationRequest,
 ) -> Result<(v1::GetOperationResponse, bool), Status> {
     let operation = record.operation(request.id).ok_or_else(|| {
-        Status::not_found(format!(
-            "application '{0}' has no operation {1}; `weir app history {0}` shows those that are kept",
-            record.name, request.id
-        ))
+        let (name, id) = (&record.name, request.id);
+        let history = Action::ListOperations.worded(format!("`weir app history {name}`"));
+        let message = format!(
+            "application '{name}' has no operation {id}; {history} shows those that are kept"
+        );
+        Problem::new(ErrorCode::NotFound, message).marking(history)
     })?;
     let has_ended = operation.status() != OperationStatus::InProgress;
     let progress = match record.active_operation() {

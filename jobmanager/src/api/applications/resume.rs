@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use tonic::Status;
 use weir_application::reconcile::{Command, RecordExt, VersionExt as _};
 use weir_application::spec::SpecExt;
+use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1;
 
 use super::{Call, find, snapshots};
-use crate::application::planning::compatibility::{State, effects, incompatible, with_settings};
-use crate::application::{inherit_allowances, storage, with_reason};
+use crate::application::planning::compatibility::{State, effects, with_settings};
+use crate::application::{inherit_allowances, refusal_status, storage};
 use crate::cluster::leadership::Leadership;
 use crate::cluster::provisioning;
 use crate::job::job_paths;
@@ -35,12 +36,10 @@ pub async fn start(
             && let Some(state) = State::find(&call.leader, Some(&record), &restore).await?
         {
             state.check(&graph, &restore).map_err(|reasons| {
-                incompatible(format!(
-                    "version {} cannot start from {}:\n{}",
-                    version.number,
-                    state.origin,
-                    reasons.explain("start")
-                ))
+                let (number, origin) = (version.number, &state.origin);
+                refusal_status(reasons.explain("start").wrapped(|reasons| {
+                    format!("version {number} cannot start from {origin}:\n{reasons}")
+                }))
             })?;
         }
     }
@@ -95,7 +94,7 @@ async fn check_rollback(
     if let Some(Err(misfit)) = state.as_ref().map(|it| it.check(&graph, &restore)) {
         let rewind = match Rewind::to(record, version, &graph, leader.clock.now_ms()) {
             Some(rewind) if request.allow_repeated_output => rewind,
-            other => return Err(refusal(version.number, &misfit.reasons(), other)),
+            other => return Err(refusal(version.number, misfit.reasons(), other)),
         };
         restore.set_kind(v1::restore::Kind::Snapshot);
         restore.source = rewind.snapshot;
@@ -149,17 +148,17 @@ fn rollback_target(
     };
     if number == 0 {
         let message = format!("application '{name}' has no earlier version to roll back to");
-        return Err(with_reason(
-            Status::failed_precondition(message),
-            "no-previous-version",
-        ));
+        return Err(refusal_status(Problem::new(
+            ErrorCode::NoPreviousVersion,
+            message,
+        )));
     }
     record.version(number).ok_or_else(|| {
-        let status = Status::not_found(format!(
-            "application '{name}' has no version {number}; `weir app history {name}` shows those \
-             that are kept"
-        ));
-        with_reason(status, "no-version")
+        let history = Action::ListVersions.worded(format!("`weir app history {name}`"));
+        let message = format!(
+            "application '{name}' has no version {number}; {history} shows those that are kept"
+        );
+        refusal_status(Problem::new(ErrorCode::NoVersion, message).marking(history))
     })
 }
 
@@ -207,7 +206,7 @@ impl Rewind {
     }
 }
 
-fn refusal(version: u64, reasons: &str, rewind: Option<Rewind>) -> Status {
+fn refusal(version: u64, reasons: Problem, rewind: Option<Rewind>) -> Status {
     let rewinding = match rewind {
         Some(rewind) => format!(
             "with --allow-repeated-output, the rollback {}",
@@ -215,9 +214,13 @@ fn refusal(version: u64, reasons: &str, rewind: Option<Rewind>) -> Status {
         ),
         None => format!("no snapshot of version {version} is left"),
     };
-    incompatible(format!(
-        "version {version} cannot continue from the current state, so nothing was changed:\n\
-         {reasons}\n{rewinding}\nto drop the state that does not fit instead, deploy that version's \
-         code with `weir app deploy --allow-non-restored-state`"
-    ))
+    let remedy = Action::RedeployDroppingState
+        .worded("deploy that version's code with `weir app deploy --allow-non-restored-state`");
+    let problem = reasons.wrapped(|reasons| {
+        format!(
+            "version {version} cannot continue from the current state, so nothing was changed:\n\
+             {reasons}\n{rewinding}\nto drop the state that does not fit instead, {remedy}"
+        )
+    });
+    refusal_status(problem.marking(remedy))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tonic::Status;
 use weir_common::ids::JobId;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_snapshot::{Store, paths};
 
@@ -47,7 +48,7 @@ pub fn record(leader: &Leadership, job_id: &str) -> Result<Arc<v1::JobRecord>, S
         .view()
         .read()
         .job(id.as_str())
-        .ok_or_else(|| Status::not_found(format!("job {id} not found")))
+        .ok_or_else(|| Problem::new(ErrorCode::NoJob, format!("job {id} not found")).into())
 }
 
 /// A job that has not ended.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message as _;
 use tonic::Status;
-use weir_application::reconcile::{PlannedVersion, Refusal, VersionExt as _};
+use weir_application::reconcile::{PlannedVersion, VersionExt as _};
 use weir_application::spec::SpecError;
 use weir_proto::v1;
 use weir_sql::{Environment, Properties, SessionDefaults};
@@ -11,7 +11,6 @@ use weir_sql::{Environment, Properties, SessionDefaults};
 use super::compatibility::with_settings;
 use super::settings::{Plan, Settings};
 use crate::application::Artifacts;
-use crate::application::refused;
 use crate::application::storage::{self, StoredFiles};
 use crate::cluster::leadership::Leadership;
 use crate::job::parallelism::Rescale;
@@ -184,5 +183,5 @@ pub fn properties(spec: &v1::ApplicationSpec) -> Properties {
 }
 
 pub fn invalid(error: SpecError) -> Status {
-    refused(Refusal::Invalid(error.to_string()))
+    crate::application::refusal_status(error.into())
 }

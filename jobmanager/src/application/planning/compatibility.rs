@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tonic::Status;
 use weir_application::reconcile::{RecordExt, VersionExt as _};
+use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_connectors_api::ConnectorRegistry;
-use weir_layout::fit::WAY_TO_DROP;
 use weir_layout::{Verdict, describe, fates, fit, hosted};
 use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
@@ -17,7 +17,7 @@ use weir_sql::guarantee::exactly_once_sinks;
 
 use super::settings::IGNORE_UNCLAIMED;
 use crate::application::check_snapshot_name;
-use crate::application::{RequestError, storage, with_reason};
+use crate::application::{RequestError, refusal_status, storage};
 use crate::cluster::leadership::Leadership;
 use crate::job::job_paths;
 
@@ -38,7 +38,7 @@ pub struct State {
 
 /// Why a plan cannot start from a state: one line per operator.
 #[derive(Debug)]
-pub struct Incompatible(String);
+pub struct Incompatible(pub Problem);
 
 impl State {
     /// `None` if the job would start without state. `record` is absent for a new application.
@@ -62,12 +62,14 @@ impl State {
                 return state.await.map(Some);
             }
             (Kind::Snapshot, None) => {
-                let status = Status::not_found(format!(
+                let remedy = Action::UseSavepoint.worded("pass its path with --from-savepoint");
+                let message = format!(
                     "snapshot '{}' not found, because the application is new; to start from \
-                     another application's snapshot, pass its path with --from-savepoint",
+                     another application's snapshot, {remedy}",
                     restore.source
-                ));
-                return Err(with_reason(status, "no-snapshot"));
+                );
+                let problem = Problem::new(ErrorCode::NoSnapshot, message);
+                return Err(refusal_status(problem.marking(remedy)));
             }
             (Kind::None, _) | (_, None) => return Ok(None),
             (_, Some(record)) => record,
@@ -139,10 +141,13 @@ impl State {
                 error.to_string()
             }
             Ok(Err(error)) => {
-                return Err(Status::failed_precondition(format!(
-                    "cannot start from {origin}: {error}; choose other state with --from-snapshot, \
-                     --from-savepoint or --no-state"
-                )));
+                let message = format!("cannot start from {origin}: {error}");
+                let remedy =
+                    "choose other state with --from-snapshot, --from-savepoint or --no-state";
+                let problem = Problem::new(ErrorCode::FailedPrecondition, message);
+                return Err(problem
+                    .with_remedy(Action::ChooseState.worded(remedy))
+                    .into());
             }
             Err(_) => format!("timed out after {} s", READ_TIMEOUT.as_secs()),
         };
@@ -211,7 +216,10 @@ impl State {
             // Its operators are checked in the JVM.
             return match graph.hosted.as_ref().is_some_and(|it| !it.batch) {
                 true => Ok(()),
-                false => Err(Incompatible(ManifestError::Flink.to_string())),
+                false => Err(Incompatible(Problem::new(
+                    ErrorCode::IncompatibleState,
+                    ManifestError::Flink.to_string(),
+                ))),
             };
         }
         let may_drop = self.may_drop || restore.allow_non_restored_state;
@@ -241,26 +249,37 @@ fn placeholder_state(operator: &v1::Operator) -> v1::OperatorSnapshot {
 
 impl Incompatible {
     /// An indented line for each operator, then the remedy that `weir app COMMAND` offers.
-    pub fn explain(&self, command: &str) -> String {
-        let remedy = match self.0.contains(WAY_TO_DROP) {
-            true => {
-                format!("to drop this state, run `weir app {command} --allow-non-restored-state`")
-            }
-            false => format!("to start without any state, run `weir app {command} --no-state`"),
+    pub fn explain(self, command: &str) -> Problem {
+        let (purpose, action, flag) = if self.0.offers(Action::DropState) {
+            (
+                "to drop this state",
+                Action::DropState,
+                "--allow-non-restored-state",
+            )
+        } else {
+            (
+                "to start without any state",
+                Action::SkipState,
+                "--no-state",
+            )
         };
-        format!("{}\n{remedy}", self.reasons())
+        let remedy = action.worded(format!("run `weir app {command} {flag}`"));
+        let reasons = self.reasons();
+        let problem = reasons.wrapped(|reasons| format!("{reasons}\n{purpose}, {remedy}"));
+        problem.marking(remedy)
     }
 
-    /// An indented line for each operator.
-    pub fn reasons(&self) -> String {
-        let reasons = in_application_terms(&self.0.replace(&format!("; {WAY_TO_DROP}"), ""));
-        Vec::from_iter(reasons.lines().map(|line| format!("  {line}"))).join("\n")
+    /// An indented line for each operator, with remedies for an application file.
+    pub fn reasons(self) -> Problem {
+        let problem = self.0.reworded(|remedy| match remedy.action {
+            Action::DropState => Some(String::new()),
+            Action::AllowChange => {
+                Some(format!("add `{}: true` under `settings:`", remedy.subject))
+            }
+            _ => None,
+        });
+        problem.wrapped(|reasons| format!("  {}", reasons.replace('\n', "\n  ")))
     }
-}
-
-/// The refusal of a version that cannot take over the state.
-pub fn incompatible(message: String) -> Status {
-    with_reason(Status::failed_precondition(message), "incompatible-state")
 }
 
 /// What becomes of each operator's state.
@@ -287,7 +306,7 @@ pub fn effects(
             Verdict::Rebuild => "rebuild",
         }
         .to_owned(),
-        reason: in_application_terms(&fate.reason),
+        reason: fate.reason,
     };
     Ok(fates
         .map_err(Status::internal)?
@@ -305,29 +324,6 @@ pub fn with_settings(mut restore: v1::Restore, graph: &v1::JobGraph) -> v1::Rest
 
 pub fn is_latest(restore: &v1::Restore) -> bool {
     matches!(restore.kind(), Kind::Unspecified | Kind::Latest)
-}
-
-/// The checks are worded for `weir run` with a snapshot, but the state may be that of a running job.
-fn in_application_terms(text: &str) -> String {
-    const REWORDED: [(&str, &str); 7] = [
-        (
-            "; start without this snapshot, or use the query that created it",
-            "",
-        ),
-        ("the snapshot has no state of it", "it has no state yet"),
-        ("the snapshot has state of", "there is state of"),
-        ("the snapshot was taken with", "the state has"),
-        ("the state in the snapshot", "the state"),
-        (" since the snapshot", ""),
-        ("the snapshot", "the state"),
-    ];
-    let mut text = text.to_owned();
-    for change in ["sources", "expressions", "filters", "functions"] {
-        let key = format!("execution.state-recovery.allow-changed-{change}");
-        let advice = format!("add `{key}: true` under `settings:`");
-        text = text.replace(&format!("set '{key}' = 'true'"), &advice);
-    }
-    (REWORDED.iter()).fold(text, |text, (old, new)| text.replace(old, new))
 }
 
 pub fn check_restore(restore: &v1::Restore) -> Result<(), Status> {

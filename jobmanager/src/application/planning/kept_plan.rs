@@ -6,6 +6,7 @@ use bytes::Bytes;
 use tonic::Status;
 use weir_application::reconcile::RecordExt as _;
 use weir_application::spec::PARALLELISM_SETTING;
+use weir_common::problem::Action;
 use weir_proto::v1;
 
 use super::candidate::{Candidate, Latest, Planned, invalid};
@@ -46,8 +47,9 @@ pub async fn decide(candidate: &Candidate<'_>, latest: &Latest<'_>) -> Result<Ve
     let settings = candidate.settings(candidate.spec.parallelism);
     let rescaled = settings.rescale(&latest.plan, latest.version.parallelism);
     let mut plan = rescaled.map_err(|mut error| {
-        error.message += &format!("; {OUTDATED}, so deploy the script itself to plan it again");
-        invalid(error)
+        let remedy = Action::DeployScript.worded("deploy the script itself");
+        error.message += &format!("; {OUTDATED}, so {remedy} to plan it again");
+        invalid(error.marking(remedy))
     })?;
     job_paths::check_graph(candidate.leader, &plan.graph).await?;
     plan.warnings.push(format!(

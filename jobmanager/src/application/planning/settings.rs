@@ -13,6 +13,7 @@ use weir_application::spec::{
     CHECKPOINT_INTERVAL_SETTING as INTERVAL, MIN_PAUSE_SETTING as MIN_PAUSE,
     PARALLELISM_SETTING as PARALLELISM, SpecError, SpecExt,
 };
+use weir_common::problem::{Action, Remedy};
 use weir_common::units::parse_duration_ms;
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
@@ -112,7 +113,10 @@ impl Settings<'_> {
             (options.set(key, value)).map_err(|error| invalid(error.to_string()))?;
             let key = current_key(key).unwrap_or(key);
             if let Some(reason) = conflict(key, options.get(key).unwrap_or(value)) {
-                return Err(invalid(reason.to_owned()));
+                return Err(SpecError {
+                    remedy: reason.remedy,
+                    ..invalid(reason.message)
+                });
             }
         }
         let all = options.iter();
@@ -141,15 +145,17 @@ impl Settings<'_> {
         let Some((field, value)) = fields.into_iter().find(|(_, it)| *it > key_groups) else {
             return Ok(());
         };
-        let remedy = match self.key_groups {
+        let skip = Action::SkipState.worded("deploy with --no-state");
+        let advice = match self.key_groups {
             Some(_) => {
-                "it is fixed for the application's state, so choose a lower value or deploy \
-                        with --no-state"
+                format!(
+                    "it is fixed for the application's state, so choose a lower value or {skip}"
+                )
             }
-            None => "raise that setting or choose a lower value",
+            None => "raise that setting or choose a lower value".to_owned(),
         };
-        let message = format!("{value} exceeds '{MAX_PARALLELISM}' ({key_groups}); {remedy}");
-        Err(SpecError::new(field, message))
+        let message = format!("{value} exceeds '{MAX_PARALLELISM}' ({key_groups}); {advice}");
+        Err(SpecError::new(field, message).marking(skip))
     }
 
     /// Checks the settings that the script has left, and applies those that override them.
@@ -157,7 +163,7 @@ impl Settings<'_> {
         for (key, value) in &graph.options {
             if let Some(reason) = conflict(key, value) {
                 let message = format!("the script sets '{key}' to '{value}', but {reason}");
-                return Err(SpecError::new(&[], message));
+                return Err(SpecError { message, ..reason });
             }
         }
         self.check_fields(graph.max_parallelism)?;
@@ -297,27 +303,37 @@ pub fn inherited(job_defaults: &Options) -> Options {
     inherited.collect()
 }
 
-/// Why an application cannot have this setting.
-pub fn conflict(key: &str, value: &str) -> Option<&'static str> {
-    match (key, value) {
-        (SCHEDULER, "adaptive") | (SCHEDULER_MODE, _) => Some(
-            "an application cannot use the adaptive scheduler; remove the setting, and use \
-             `autoscaling:` instead",
+/// Why an application cannot have this setting. The error has no field yet.
+pub fn conflict(key: &str, value: &str) -> Option<SpecError> {
+    let instead = |reason: &str, remedy: Remedy| {
+        let message = format!("{reason}; remove the setting, and {remedy}");
+        SpecError::new(&[], message).marking(remedy)
+    };
+    Some(match (key, value) {
+        (SCHEDULER, "adaptive") | (SCHEDULER_MODE, _) => instead(
+            "an application cannot use the adaptive scheduler",
+            use_autoscaling(),
         ),
-        (RESTORE_PATH, _) => Some(
-            "an application resumes from its own state; remove the setting, and use \
-             `weir app deploy --from-savepoint` once",
+        (RESTORE_PATH, _) => instead(
+            "an application resumes from its own state",
+            Action::UseSavepoint.worded("use `weir app deploy --from-savepoint` once"),
         ),
-        (CLAIM_MODE, "CLAIM") => Some(
+        (CLAIM_MODE, "CLAIM") => SpecError::new(
+            &[],
             "an application never claims a savepoint; remove the setting, and delete the savepoint \
              when it is no longer needed",
         ),
-        _ if turns_checkpoints_off(key, value) => Some(
+        _ if turns_checkpoints_off(key, value) => SpecError::new(
+            &[],
             "an application needs checkpoints to recover and to be updated; choose an interval \
              above 0",
         ),
-        _ => None,
-    }
+        _ => return None,
+    })
+}
+
+pub fn use_autoscaling() -> Remedy {
+    Action::UseAutoscaling.worded("use `autoscaling:` instead")
 }
 
 fn turns_checkpoints_off(key: &str, value: &str) -> bool {

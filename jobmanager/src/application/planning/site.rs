@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tonic::Status;
 use weir_application::reconcile::{PlannedVersion, RecordExt as _, Refusal};
+use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 
 use super::candidate::{Candidate, Latest, Planned};
@@ -102,7 +103,7 @@ impl<'a> Site<'a> {
 
 fn as_bad_code(status: Status) -> Status {
     match status.code() {
-        tonic::Code::InvalidArgument => with_reason(status, "invalid-code"),
+        tonic::Code::InvalidArgument => with_reason(status, ErrorCode::InvalidCode),
         _ => status,
     }
 }

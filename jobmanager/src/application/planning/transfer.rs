@@ -7,11 +7,13 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use md5::Md5;
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
+use weir_application::spec::SpecError;
 use weir_common::config::S3Config;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_snapshot::{SnapshotError, Store};
 
-use crate::application::{storage, with_reason};
+use crate::application::{refusal_status, storage};
 use crate::job::programs::Uploads;
 
 const S3_SCHEMES: [&str; 3] = ["s3://", "s3a://", "s3p://"];
@@ -135,6 +137,8 @@ fn unreadable(error: SnapshotError) -> Status {
 }
 
 pub fn invalid(reason: impl std::fmt::Display) -> Status {
-    let status = Status::invalid_argument(format!("code: {reason}"));
-    with_reason(status, "invalid-code")
+    refusal_status(Problem {
+        code: ErrorCode::InvalidCode,
+        ..SpecError::new(&["code"], reason.to_string()).into()
+    })
 }

@@ -2,15 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use weir_common::thresholds::{BLOCKED, SATURATED};
 use weir_proto::v1;
 use weir_proto::v1::bottleneck::Cause;
 
 use super::id;
-
-/// A subtask that cannot take input for this share of the time is being held up.
-const BLOCKED: f64 = 0.5;
-/// A slot whose subtasks are busy for this share of the time has no capacity left.
-const SATURATED: f64 = 0.9;
 
 /// The subtask with the highest load, unless the job has capacity to spare.
 pub fn find(graph: &v1::JobGraph, activity: &[v1::SubtaskActivity]) -> Option<v1::Bottleneck> {

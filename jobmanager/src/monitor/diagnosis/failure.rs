@@ -1,7 +1,10 @@
 //! The cause, place and time of a job's latest failure.
 
 use weir_common::failure::FailureLocation;
+use weir_common::problem::ErrorCode;
 use weir_proto::v1;
+
+use crate::checkpoint::coordinator::TOO_MANY_FAILURES;
 
 /// `None` if the job has never failed.
 pub fn last_failure(job: &v1::JobRecord) -> Option<v1::JobFailure> {
@@ -17,6 +20,12 @@ pub fn last_failure(job: &v1::JobRecord) -> Option<v1::JobFailure> {
 
 /// Splits an error into its message and its location.
 pub fn locate_failure(error: &str, time_ms: i64) -> v1::JobFailure {
+    let code = if error.contains(TOO_MANY_FAILURES) {
+        ErrorCode::CheckpointsFailing
+    } else {
+        ErrorCode::JobFailed
+    };
+    let code = code.name().to_owned();
     match FailureLocation::split(error) {
         Some((message, location)) => v1::JobFailure {
             message: message.to_owned(),
@@ -24,10 +33,12 @@ pub fn locate_failure(error: &str, time_ms: i64) -> v1::JobFailure {
             subtask: Some(location.subtask),
             address: location.address.to_owned(),
             time_ms,
+            code,
         },
         None => v1::JobFailure {
             message: error.to_owned(),
             time_ms,
+            code,
             ..Default::default()
         },
     }

@@ -2,6 +2,7 @@
 
 use weir_application::health::without_stack_frames;
 use weir_application::health::wording::{self, Deployment};
+use weir_common::skew::{Load, Peak};
 use weir_proto::v1::finding::Kind;
 use weir_proto::v1::watermark_hold::Cause;
 use weir_proto::v1::{self, JobState, bottleneck};
@@ -10,8 +11,6 @@ use super::id;
 
 /// A restart is worth mentioning for this long.
 const RECENT_FAILURE_MS: i64 = 60_000;
-/// A subtask is skewed if it gets this many times the mean rate of the others.
-const SKEW: f64 = 2.0;
 /// Splits that fall silent within this time of each other have simply run out of input.
 const QUIET_TOGETHER_MS: u64 = 5000;
 
@@ -160,13 +159,13 @@ fn bottleneck(job: &v1::GetJobResponse, deployment: Deployment<'_>) -> Option<v1
     let slow = job.bottleneck.as_ref()?;
     let (cause, subtask) = (wording::bottleneck(slow), slow.subtask?);
     let vertex = job.vertices.iter().find(|it| it.id == subtask.vertex)?;
-    let (kind, cause, next_step) = match skew(job, subtask) {
+    let (kind, cause, next_step) = match skew(job, vertex.id).filter(|(hot, _)| *hot == subtask) {
         _ if slow.cause() == bottleneck::Cause::ExternalWait => (
             Kind::ExternalWait,
             cause,
             wording::external_wait_remedy(slow),
         ),
-        Some(share) => {
+        Some((_, share)) => {
             let remedy = match vertex.inputs.is_empty() {
                 true => {
                     "spread the records evenly over at least as many partitions or shards as there are subtasks"
@@ -192,14 +191,24 @@ fn bottleneck(job: &v1::GetJobResponse, deployment: Deployment<'_>) -> Option<v1
     Some(finding(kind, cause, next_step, Some(subtask)))
 }
 
-/// The subtask's share of its vertex's records, if that is far more than the others get.
-fn skew(job: &v1::GetJobResponse, subtask: v1::SubtaskId) -> Option<f64> {
-    let vertex = job
-        .activity
+/// The subtasks that get far more records than the others of their vertex.
+pub fn skewed_subtasks(job: &v1::GetJobResponse) -> Vec<v1::SubtaskId> {
+    let skewed = job
+        .vertices
         .iter()
-        .filter(|it| id(it).vertex == subtask.vertex);
-    let (own, others): (Vec<_>, Vec<_>) = vertex.partition(|it| id(it).index == subtask.index);
-    let own = own.first()?.records_in_per_second;
-    let rest: f64 = others.iter().map(|it| it.records_in_per_second).sum();
-    (own * others.len() as f64 > SKEW * rest).then(|| own / (own + rest))
+        .filter_map(|vertex| skew(job, vertex.id));
+    skewed.map(|(subtask, _)| subtask).collect()
+}
+
+/// The skewed subtask of a vertex, and its share of the records.
+fn skew(job: &v1::GetJobResponse, vertex: u32) -> Option<(v1::SubtaskId, f64)> {
+    let activity = job.activity.iter();
+    let subtasks = Vec::from_iter(activity.filter(|subtask| id(subtask).vertex == vertex));
+    let loads = Vec::from_iter(subtasks.iter().map(|subtask| Load {
+        records: subtask.records_in_per_second,
+        weight: 1.0,
+    }));
+    let peak = Peak::of(&loads).filter(Peak::is_skewed)?;
+    let total: f64 = loads.iter().map(|load| load.records).sum();
+    Some((subtasks[peak.index].subtask?, peak.records / total))
 }

@@ -9,7 +9,7 @@ mod findings;
 mod watermark;
 
 pub use failure::{last_failure, locate_failure};
-pub use findings::findings;
+pub use findings::{findings, skewed_subtasks};
 use weir_proto::v1;
 
 use crate::checkpoint::coordinator::progress::Progress;

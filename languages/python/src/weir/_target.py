@@ -70,7 +70,9 @@ class Target:
             return objects
         error = failure_of(done.stderr.decode(errors="replace")) or Error(f"`weir {' '.join(command)}` exited with code {done.returncode}")
         if any(printed.get("operation") for printed in objects):
-            raise OperationError(str(error))
+            failed = OperationError(str(error))
+            failed.code, failed.retryable = error.code, error.retryable
+            raise failed
         raise error
 
 

@@ -7,15 +7,25 @@ from typing import Any
 
 
 class Error(Exception):
-    """Base class of Weir's exceptions."""
+    """Base class of Weir's exceptions.
+
+    `code` is the stable name of the cause, such as "sql-syntax". `retryable` says whether the same call can succeed later.
+    """
+
+    code: str = "other"
+    retryable: bool = False
 
 
 class ArgumentError(Error, TypeError, ValueError):
     """An argument of a call has the wrong type or an invalid value."""
 
+    code = "invalid"
+
 
 class SqlError(Error):
     """A statement cannot be parsed or planned. `line` and `column` start at 1 and are None if unknown."""
+
+    code = "sql-invalid"
 
     def __init__(self, message: str, line: int | None = None, column: int | None = None, sql: str | None = None) -> None:
         super().__init__(message)
@@ -36,6 +46,8 @@ class SqlError(Error):
 class JobError(Error):
     """A job failed, was cancelled by someone else, or could not deliver its whole result."""
 
+    code = "job-failed"
+
     def __init__(self, message: str, job_id: str | None = None) -> None:
         super().__init__(message)
         self.job_id = job_id
@@ -44,29 +56,45 @@ class JobError(Error):
 class UnboundedQueryError(Error):
     """All rows of a query that never ends were requested."""
 
+    code = "invalid"
+
 
 class DataError(Error):
     """A parameter or a registered table has a type or size that Weir does not support."""
+
+    code = "invalid"
 
 
 class ConnectError(Error, ConnectionError):
     """The session cannot start, or the service is unreachable."""
 
+    code = "unreachable"
+    retryable = True
+
 
 class AccessDeniedError(Error):
     """The service rejected the credentials, or their role does not allow the call."""
+
+    code = "permission-denied"
 
 
 class NotFoundError(Error):
     """The job, application or snapshot does not exist."""
 
+    code = "not-found"
+
 
 class OperationError(Error):
     """An operation on an application failed."""
 
+    code = "operation-failed"
+
 
 class WaitTimeoutError(Error, TimeoutError):
     """A wait did not end within its timeout."""
+
+    code = "timeout"
+    retryable = True
 
 
 class SessionClosedError(Error):
@@ -86,15 +114,26 @@ _BY_KIND: dict[str, type[Error]] = {
 }
 
 
+# The binary's advice covers only its own sources of a token and an address.
+_REMEDIES = {
+    "authenticate": "pass `token` to weir.connect(), {text}",
+    "check-token": "check the `token` argument of weir.connect() or, without one, WEIR_TOKEN, WEIR_TOKEN_FILE and auth.token_file",
+    "start-service": "start the service with `weir serve`, or pass its address to weir.connect()",
+}
+
+
 def from_failure(failure: Mapping[str, Any], sql: str | None = None) -> Error:
     """The exception for a failure that the binary reported."""
     kind, message = failure["kind"], failure["message"]
+    for remedy in failure.get("remedies", []):
+        message = message.replace(remedy["text"], _REMEDIES.get(remedy["action"], "{text}").format(text=remedy["text"]))
+    error: Error
     if kind == "sql":
-        return SqlError(message, failure.get("line"), failure.get("column"), sql)
-    if kind == "job":
-        return JobError(message, failure.get("job_id"))
-    if kind == "access":
-        # The binary's advice covers only its own sources of a token.
-        message = message.replace("check the token in ", "check the `token` argument of weir.connect() or, without one, the token in ")
-        message = message.replace("; set WEIR_TOKEN ", "; pass `token` to weir.connect(), set WEIR_TOKEN ")
-    return _BY_KIND.get(kind, Error)(message)
+        error = SqlError(message, failure.get("line"), failure.get("column"), sql)
+    elif kind == "job":
+        error = JobError(message, failure.get("job_id"))
+    else:
+        error = _BY_KIND.get(kind, Error)(message)
+    error.code = failure.get("code", error.code)
+    error.retryable = failure.get("retryable", error.retryable)
+    return error

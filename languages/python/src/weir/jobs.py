@@ -55,7 +55,10 @@ class Job:
         except TimeoutError:
             raise WaitTimeoutError(f"job {self.id} has not ended within {timeout} s; it keeps running") from None
         if status.state != "FINISHED":
-            raise JobError(f"job {self.id} is {status.state}" + (f": {status.error}" if status.error else ""), self.id)
+            error = JobError(f"job {self.id} is {status.state}" + (f": {status.error}" if status.error else ""), self.id)
+            if status.state == "CANCELED":
+                error.code = "job-cancelled"
+            raise error
         return status
 
     def cancel(self) -> None:

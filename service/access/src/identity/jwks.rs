@@ -13,6 +13,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use crate::AccessError;
 use crate::client::is_loopback;
+use weir_common::problem::with_causes;
 
 /// After this time the keys are fetched again, so that a withdrawn key stops working.
 const REFRESH_AFTER: Duration = Duration::from_secs(300);
@@ -108,7 +109,7 @@ impl KeyCache {
             match shared.fetch().await {
                 Ok(keys) => *shared.fetched.lock() = Some((keys, Instant::now())),
                 Err(error) => tracing::warn!(
-                    error = with_causes(&error),
+                    error = with_causes(error.to_string(), std::error::Error::source(&error)),
                     "failed to fetch the signing keys of the OIDC issuer {}",
                     shared.issuer
                 ),
@@ -155,13 +156,6 @@ impl Shared {
             }
         }
         serde_json::from_slice(&body).map_err(|error| invalid(url, error))
-    }
-}
-
-fn with_causes(error: &dyn std::error::Error) -> String {
-    match error.source() {
-        Some(cause) => format!("{error}: {}", with_causes(cause)),
-        None => error.to_string(),
     }
 }
 

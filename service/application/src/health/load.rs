@@ -1,5 +1,6 @@
 //! Detects lag and backpressure.
 
+use weir_common::thresholds::BLOCKED;
 use weir_proto::v1::application_health::Condition;
 use weir_proto::v1::bottleneck::Cause;
 use weir_proto::v1::{self, ApplicationHealth};
@@ -8,8 +9,6 @@ use super::{Observation, duration, health, wording};
 
 /// A lagging application has caught up below this share of its objective.
 const CAUGHT_UP: f64 = 0.8;
-/// A subtask that cannot take input for this share of the time is backpressured.
-const BLOCKED: f64 = 0.5;
 
 pub(super) fn lag(seen: &Observation<'_>, was_lagging: bool) -> Option<ApplicationHealth> {
     let objective_ms = u64::try_from(seen.max_lag.as_millis()).unwrap_or(u64::MAX);
@@ -44,6 +43,10 @@ pub(super) fn backpressure(seen: &Observation<'_>) -> Option<ApplicationHealth> 
 fn next_step(seen: &Observation<'_>) -> String {
     if let Some(obstacle) = seen.scaling_obstacle {
         return obstacle.to_owned();
+    }
+    let mut findings = seen.job.findings.iter();
+    if let Some(skew) = findings.find(|finding| finding.kind() == v1::finding::Kind::Skew) {
+        return skew.next_step.clone();
     }
     match &seen.job.bottleneck {
         Some(slow) if slow.cause() == Cause::ExternalWait => wording::external_wait_remedy(slow),

@@ -1,5 +1,6 @@
 //! Detects a restart loop.
 
+use weir_common::problem::ErrorCode;
 use weir_proto::v1::application_health::Condition;
 use weir_proto::v1::{self, ApplicationHealth};
 
@@ -11,8 +12,6 @@ const LOOP_RESTARTS: u32 = 3;
 const UNRELATED_AFTER_MS: i64 = 300_000;
 /// A loop is over after this long, or after twice the job's longest run within the loop.
 const MIN_STABLE_MS: i64 = 15_000;
-/// Part of the failure with which the checkpoint coordinator restarts a job.
-const CHECKPOINT_FAILURE: &str = "tolerable-failed-checkpoints";
 
 #[derive(Debug, Default)]
 pub(super) struct Restarts {
@@ -50,7 +49,7 @@ impl Restarts {
             self.running_since_ms.get_or_insert(seen.now_ms);
         }
         let failure = seen.job.failure.as_ref()?;
-        if !lacks_slots && !failure.message.contains(CHECKPOINT_FAILURE) {
+        if !lacks_slots && failure.code != ErrorCode::CheckpointsFailing.name() {
             self.recent = self.recent.saturating_add(new);
         }
         (self.recent >= LOOP_RESTARTS).then(|| self.report(seen.application, failure))

@@ -220,6 +220,7 @@ fn failing_checkpoints_are_reported_through_the_restarts_that_they_cause() {
     for _ in 0..4 {
         scene.job.failed_checkpoints += 2;
         scene.fail("'execution.checkpointing.tolerable-failed-checkpoints' is 1");
+        scene.job.failure.as_mut().unwrap().code = "checkpoints-failing".to_owned();
         scene.run(2);
         scene.enter(JobState::Running);
         assert_says(&scene.run(20), "last failure: disk full", "storage");

@@ -4,6 +4,7 @@ mod precondition;
 mod snapshots;
 mod versions;
 
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status};
 use weir_proto::v1::application_state::Ending;
@@ -239,7 +240,8 @@ impl Intake<'_> {
     fn cancel_all(&mut self, reason: &str) {
         for progress in &self.record.state().queue {
             let id = progress.operation_id;
-            self.draft.add_error(id, reason);
+            self.draft
+                .add_error(id, &Problem::new(ErrorCode::Cancelled, reason));
             self.draft.end(id, Status::Cancelled, self.now_ms);
         }
     }

@@ -3,6 +3,8 @@
 //! A capture outlives its operation, so that a cancelled operation leaves neither a stray
 //! directory nor a savepoint that the index does not list.
 
+use super::world::failure;
+use weir_common::problem::{Action, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::application_snapshot::{Status, Trigger};
@@ -14,6 +16,7 @@ use super::world::{GRACE_MS, Pass};
 use super::{Effect, Outcome, layout};
 use crate::spec::SpecExt as _;
 
+const SHOW_STATUS: &str = "`weir app status`";
 const SAVEPOINT_TRIES: u32 = 3;
 
 /// How a capture has ended: with the size of the state, or with an error.
@@ -22,7 +25,7 @@ type Ended = Result<u64, String>;
 impl Pass<'_> {
     pub(super) fn begin_snapshot(&mut self, progress: &mut v1::OperationProgress) {
         if !self.draft.state.job_active {
-            return self.fail(progress, "the application is not running");
+            return self.fail(progress, &failure("the application is not running"));
         }
         let trigger = match progress.background {
             true => Trigger::Schedule,
@@ -184,7 +187,7 @@ impl Pass<'_> {
         };
         match self.want_in_time(effect, capture.started_ms) {
             Outcome::Pending(_) => None,
-            Outcome::Failed(error) => Some(Err(error)),
+            Outcome::Failed(error) => Some(Err(error.to_string())),
             _ => Some(Ok(snapshot.state_bytes)),
         }
     }
@@ -198,7 +201,7 @@ impl Pass<'_> {
             let (job_id, path) = (capture.job_id.clone(), path.to_owned());
             match self.want(Effect::Savepoint { job_id, path }) {
                 Outcome::Pending(_) => return None,
-                Outcome::Failed(reason) => error = reason,
+                Outcome::Failed(reason) => error = reason.to_string(),
                 _ => {}
             }
         }
@@ -234,8 +237,8 @@ impl Pass<'_> {
             Some(_) => GRACE_MS,
             None => self.world.limits.stop_timeout_ms,
         };
-        let error = "the job is not running; 'weir app status' shows why";
-        (self.age_ms(capture.started_ms) >= patience_ms).then(|| Err(error.to_owned()))
+        let error = format!("the job is not running; {SHOW_STATUS} shows why");
+        (self.age_ms(capture.started_ms) >= patience_ms).then_some(Err(error))
     }
 
     /// Fails the snapshots whose operation has ended before it began to write them.
@@ -275,12 +278,15 @@ impl Pass<'_> {
     ) {
         let (id, name) = (capture.operation_id, &snapshot.name);
         self.fail_snapshot(snapshot, error);
-        let error = format!("failed to write snapshot '{name}': {error}");
+        let error: Problem = failure(format!("failed to write snapshot '{name}': {error}"))
+            .marking(Action::ShowStatus.worded(SHOW_STATUS));
         match snapshot.trigger() {
             // The update itself does not depend on its snapshot.
-            Trigger::Update => self.draft.note(id, &error, self.world.now_ms),
+            Trigger::Update => self.draft.note(id, &error.to_string(), self.world.now_ms),
             Trigger::Stop => {
-                let error = format!("{error}; the application is stopped and keeps its checkpoint");
+                let error = error.wrapped(|text| {
+                    format!("{text}; the application is stopped and keeps its checkpoint")
+                });
                 self.draft.add_error(id, &error);
             }
             _ => return self.draft.add_error(id, &error),

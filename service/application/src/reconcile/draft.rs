@@ -1,6 +1,7 @@
 //! A working copy of a record, with the edits that requests and steps share.
 
 use chrono::DateTime;
+use weir_common::problem::Problem;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
@@ -105,12 +106,14 @@ impl Draft {
     }
 
     /// Adds to the operation's error. The operation fails when it ends.
-    pub fn add_error(&mut self, id: u64, error: &str) {
+    pub fn add_error(&mut self, id: u64, error: &Problem) {
         self.edit(id, |operation| {
-            if !operation.error.is_empty() {
+            if operation.error.is_empty() {
+                operation.error_detail = Some(error.detail());
+            } else {
                 operation.error.push_str("; ");
             }
-            operation.error.push_str(&shortened(error));
+            operation.error.push_str(&shortened(&error.to_string()));
         });
     }
 

@@ -17,7 +17,7 @@ impl Pass<'_> {
             let started_ms = export.started_ms;
             let error = match self.want_in_time(Effect::Copy { from, to }, started_ms) {
                 Outcome::Pending(_) => continue,
-                Outcome::Failed(error) => Some(error),
+                Outcome::Failed(error) => Some(error.to_string()),
                 _ => None,
             };
             let snapshot = &mut self.draft.snapshots[index];

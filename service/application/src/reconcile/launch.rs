@@ -1,5 +1,7 @@
 //! Starts a job, watches it until the operation has succeeded, and rolls a failed update back.
 
+use super::world::failure;
+use weir_common::problem::{Action, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::application_snapshot::Trigger;
@@ -33,7 +35,7 @@ impl Pass<'_> {
             (Ok(point), Outcome::Prepared(graph)) => {
                 self.submit(progress, v1::JobGraph::clone(&graph), point);
             }
-            (Err(refusal), _) => self.fail_launch(progress, &refusal.to_string()),
+            (Err(refusal), _) => self.fail_launch(progress, &refusal.into()),
             (_, Outcome::Failed(error)) => self.fail_launch(progress, &error),
             _ => {
                 if let Some(successor) = self.gives_way_to(progress) {
@@ -43,7 +45,7 @@ impl Pass<'_> {
         }
     }
 
-    fn fail_launch(&mut self, progress: &mut v1::OperationProgress, error: &str) {
+    fn fail_launch(&mut self, progress: &mut v1::OperationProgress, error: &Problem) {
         if progress.fallback.is_none() {
             self.record_failed_start(progress.version, error);
         }
@@ -51,7 +53,7 @@ impl Pass<'_> {
     }
 
     /// The application is meant to run and has no job, so its health must not say that it is stopped.
-    pub(super) fn record_failed_start(&mut self, version: u64, error: &str) {
+    pub(super) fn record_failed_start(&mut self, version: u64, error: &Problem) {
         let state = &mut self.draft.state;
         debug_assert!(!state.job_active);
         state.set_ending(Ending::Failed);
@@ -128,7 +130,7 @@ impl Pass<'_> {
             if self.job_has_checkpoint() {
                 progress.fallback = None;
             }
-            return self.give_up(progress, &error);
+            return self.give_up(progress, &failure(error));
         }
         let runs = self.job_state() == v1::JobState::Running && !progress.on_probation;
         if runs || self.job_has_checkpoint() {
@@ -154,7 +156,7 @@ impl Pass<'_> {
         } else {
             return;
         };
-        self.draft.add_error(progress.operation_id, &error);
+        self.draft.add_error(progress.operation_id, &failure(error));
         let description = format!("cancelling version {version}");
         self.enter(progress, Step::Abort, &description);
     }
@@ -171,10 +173,11 @@ impl Pass<'_> {
             _ => self.timed_out(""),
         };
         let (version, name) = (progress.version, &self.draft.name);
-        let error = format!(
-            "version {version} has not started: {cause}; it keeps trying until you deploy a \
-             correction or run 'weir app stop {name}'"
-        );
+        let remedy = format!("deploy a correction or run `weir app stop {name}`");
+        let error = failure(format!(
+            "version {version} has not started: {cause}; it keeps trying until you {remedy}"
+        ));
+        let error = error.marking(Action::CorrectOrStop.worded(remedy));
         self.keep_start_point();
         self.draft.add_error(progress.operation_id, &error);
         self.finish_after_snapshot(progress);
@@ -203,8 +206,10 @@ impl Pass<'_> {
         if !self.job_has_checkpoint() {
             return self.roll_back(progress);
         }
-        self.draft
-            .edit(progress.operation_id, |operation| operation.error.clear());
+        self.draft.edit(progress.operation_id, |operation| {
+            operation.error.clear();
+            operation.error_detail = None;
+        });
         progress.fallback = None;
         progress.restore = Some(latest_state());
         let description = format!(
@@ -215,7 +220,7 @@ impl Pass<'_> {
     }
 
     /// The operation's version cannot run, and no job is active.
-    fn give_up(&mut self, progress: &mut v1::OperationProgress, error: &str) {
+    fn give_up(&mut self, progress: &mut v1::OperationProgress, error: &Problem) {
         self.draft.add_error(progress.operation_id, error);
         self.roll_back(progress);
     }

@@ -2,9 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use weir_common::problem::{Action, ErrorCode, Problem, Remedy};
 use weir_proto::v1;
 
 use super::MetadataChange;
+
+const LIST_APPLICATIONS: &str = "`weir app list`";
+const LIST_VERSIONS: &str = "`weir app history`";
+const LIST_SNAPSHOTS: &str = "`weir app snapshots`";
+const ADD_CODE: &str = "deploy code before it runs";
+const CHOOSE_VERSION: &str = "choose a version with `--to`";
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Request {
@@ -77,7 +84,7 @@ pub struct Deploy {
 /// A refused request has changed nothing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    #[error("application '{0}' not found; 'weir app list' shows the applications")]
+    #[error("application '{0}' not found; {LIST_APPLICATIONS} shows the applications")]
     NoApplication(String),
     #[error("application '{0}' already exists; choose another name, or update it")]
     ApplicationExists(String),
@@ -96,19 +103,19 @@ pub enum Refusal {
     WrongCreationTime(String),
     #[error("the application is {found}, but this request requires it to be {allowed}")]
     WrongStatus { found: String, allowed: String },
-    #[error("application '{0}' has no code; deploy code before it runs")]
+    #[error("application '{0}' has no code; {ADD_CODE}")]
     NoCode(String),
-    #[error("version {0} not found; 'weir app history' lists the versions that are kept")]
+    #[error("version {0} not found; {LIST_VERSIONS} lists the versions that are kept")]
     NoVersion(u64),
-    #[error("no other version has run before the current one; choose a version with '--to'")]
+    #[error("no other version has run before the current one; {CHOOSE_VERSION}")]
     NoPreviousVersion,
-    #[error("application '{0}' is not running; start it with 'weir app start {0}'")]
+    #[error("application '{0}' is not running; start it with {start}", start = start_command(.0))]
     NotRunning(String),
     #[error(
         "application '{0}' is already running; stop it before starting it from different state"
     )]
     AlreadyRunning(String),
-    #[error("snapshot '{0}' not found; 'weir app snapshots' lists the snapshots")]
+    #[error("snapshot '{0}' not found; {LIST_SNAPSHOTS} lists the snapshots")]
     NoSnapshot(String),
     #[error("snapshot '{0}' already exists; choose another name or delete it first")]
     SnapshotExists(String),
@@ -132,30 +139,52 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// The cause for clients to match on. `ApplicationService` lists the values.
-    pub fn reason(&self) -> &'static str {
+    pub fn code(&self) -> ErrorCode {
         match self {
-            Self::NoApplication(_) => "no-application",
-            Self::ApplicationExists(_) => "application-exists",
-            Self::OtherOwner(..) => "other-owner",
+            Self::NoApplication(_) => ErrorCode::NoApplication,
+            Self::ApplicationExists(_) => ErrorCode::ApplicationExists,
+            Self::OtherOwner(..) => ErrorCode::OtherOwner,
             Self::Deleting(_)
             | Self::WrongStatus { .. }
             | Self::NotRunning(_)
-            | Self::AlreadyRunning(_) => "wrong-status",
-            Self::Busy(_) => "busy",
-            Self::VersionMismatch { .. } => "wrong-version",
-            Self::WrongCreationTime(_) => "wrong-creation-time",
-            Self::NoCode(_) => "no-code",
-            Self::NoVersion(_) => "no-version",
-            Self::NoPreviousVersion => "no-previous-version",
-            Self::NoSnapshot(_) => "no-snapshot",
-            Self::SnapshotExists(_) => "snapshot-exists",
-            Self::SnapshotNotReady(_) => "snapshot-not-ready",
-            Self::SnapshotInUse(_) => "snapshot-in-use",
-            Self::TooManySnapshots(_) | Self::Limit(_) => "limit",
-            Self::TooManyTags(..) => "too-many-tags",
-            Self::RequestIdReused(_) => "request-id-reused",
-            Self::Invalid(_) => "invalid",
+            | Self::AlreadyRunning(_) => ErrorCode::WrongStatus,
+            Self::Busy(_) => ErrorCode::Busy,
+            Self::VersionMismatch { .. } => ErrorCode::WrongVersion,
+            Self::WrongCreationTime(_) => ErrorCode::WrongCreationTime,
+            Self::NoCode(_) => ErrorCode::NoCode,
+            Self::NoVersion(_) => ErrorCode::NoVersion,
+            Self::NoPreviousVersion => ErrorCode::NoPreviousVersion,
+            Self::NoSnapshot(_) => ErrorCode::NoSnapshot,
+            Self::SnapshotExists(_) => ErrorCode::SnapshotExists,
+            Self::SnapshotNotReady(_) => ErrorCode::SnapshotNotReady,
+            Self::SnapshotInUse(_) => ErrorCode::SnapshotInUse,
+            Self::TooManySnapshots(_) | Self::Limit(_) => ErrorCode::Limit,
+            Self::TooManyTags(..) => ErrorCode::TooManyTags,
+            Self::RequestIdReused(_) => ErrorCode::RequestIdReused,
+            Self::Invalid(_) => ErrorCode::Invalid,
         }
     }
+
+    fn remedy(&self) -> Option<Remedy> {
+        Some(match self {
+            Self::NoApplication(_) => Action::ListApplications.worded(LIST_APPLICATIONS),
+            Self::NoVersion(_) => Action::ListVersions.worded(LIST_VERSIONS),
+            Self::NoSnapshot(_) => Action::ListSnapshots.worded(LIST_SNAPSHOTS),
+            Self::NoCode(_) => Action::AddCode.worded(ADD_CODE),
+            Self::NoPreviousVersion => Action::ChooseVersion.worded(CHOOSE_VERSION),
+            Self::NotRunning(name) => Action::StartApplication.worded(start_command(name)),
+            _ => return None,
+        })
+    }
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Self {
+        let problem = Self::new(refusal.code(), refusal.to_string());
+        refusal.remedy().into_iter().fold(problem, Self::marking)
+    }
+}
+
+fn start_command(name: &str) -> String {
+    format!("`weir app start {name}`")
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::world::failure;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status as OperationStatus;
 use weir_proto::v1::application_snapshot::{Status, Trigger};
@@ -160,7 +161,7 @@ impl Pass<'_> {
         }
         if self.is_overdue(progress.step_started_ms) || self.gives_way_to(progress).is_some() {
             let error = format!("snapshot '{name}' is not deleted yet; Weir keeps trying");
-            self.fail(progress, &error);
+            self.fail(progress, &failure(error));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The steps of a start, update, rollback or rescale that leave the running job untouched, and the
 //! live rescale.
 
+use super::world::failure;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::operation_progress::Step;
@@ -100,7 +101,7 @@ impl Pass<'_> {
     /// There is no job to replace or rescale.
     fn job_has_ended(&mut self, progress: &mut v1::OperationProgress) {
         match progress.background {
-            true => self.fail(progress, "the job has ended"),
+            true => self.fail(progress, &failure("the job has ended")),
             false => self.enter_launch(progress),
         }
     }
@@ -177,7 +178,7 @@ impl Pass<'_> {
         let since_ms = progress.step_started_ms;
         match self.want_in_time(self.reservation(progress), since_ms) {
             Outcome::Failed(error) => {
-                let error = format!("{error}; the running job is unchanged");
+                let error = error.wrapped(|text| format!("{text}; the running job is unchanged"));
                 self.fail(progress, &error);
             }
             Outcome::Pending(_) => {
@@ -212,7 +213,7 @@ impl Pass<'_> {
             (Outcome::Pending(_), Some(successor)) if !is_logged => {
                 self.supersede(progress, successor);
             }
-            (Outcome::Failed(error), _) if !is_logged => self.replace_job(progress, &error),
+            (Outcome::Failed(error), _) if !is_logged => self.replace_job(progress, &error.message),
             _ => self.keep_job(progress),
         }
     }
@@ -227,7 +228,7 @@ impl Pass<'_> {
     /// A user's operation restarts the job instead. The autoscaler decides again later.
     fn replace_job(&mut self, progress: &mut v1::OperationProgress, why: &str) {
         if progress.background {
-            return self.fail(progress, why);
+            return self.fail(progress, &failure(why));
         }
         progress.in_place = false;
         self.enter_suspend(progress);

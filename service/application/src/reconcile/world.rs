@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::operation_progress::Step;
@@ -82,7 +83,19 @@ pub enum Outcome {
     Planned(PlannedVersion),
     Prepared(Arc<v1::JobGraph>),
     /// Repeating it will not help.
-    Failed(String),
+    Failed(Problem),
+}
+
+impl Outcome {
+    /// A failure that has no code of its own.
+    pub fn failed(message: impl Into<String>) -> Self {
+        Self::Failed(failure(message))
+    }
+}
+
+/// An operation's error that has no code of its own.
+pub(super) fn failure(message: impl Into<String>) -> Problem {
+    Problem::new(ErrorCode::OperationFailed, message)
 }
 
 /// The result of [`Effect::Plan`].
@@ -182,7 +195,7 @@ impl<'a> Pass<'a> {
     pub fn want_in_time(&mut self, effect: Effect, since_ms: i64) -> Outcome {
         match self.want(effect) {
             Outcome::Pending(cause) if self.is_overdue(since_ms) => {
-                Outcome::Failed(self.timed_out(&cause))
+                Outcome::failed(self.timed_out(&cause))
             }
             outcome => outcome,
         }
@@ -273,7 +286,7 @@ impl<'a> Pass<'a> {
         self.draft.end(id, status, self.world.now_ms);
     }
 
-    pub fn fail(&mut self, progress: &v1::OperationProgress, error: &str) {
+    pub fn fail(&mut self, progress: &v1::OperationProgress, error: &Problem) {
         self.draft.add_error(progress.operation_id, error);
         self.finish(progress);
     }
@@ -286,7 +299,8 @@ impl<'a> Pass<'a> {
             false => Status::Cancelled,
         };
         let reason = format!("superseded by operation {successor}");
-        self.draft.add_error(id, &reason);
+        self.draft
+            .add_error(id, &Problem::new(ErrorCode::Cancelled, reason));
         self.draft.end(id, status, self.world.now_ms);
     }
 }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use weir_common::problem::{ErrorCode, Place, Problem, Remedy};
+
 /// Displayed as `field: message`. The caller adds the file and the line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SpecError {
@@ -10,6 +12,8 @@ pub struct SpecError {
     pub message: String,
     /// The line in the YAML text, from 1, if it is known.
     pub line: Option<usize>,
+    /// The part of the message that depends on the front end.
+    pub remedy: Option<Box<Remedy>>,
 }
 
 impl SpecError {
@@ -18,7 +22,15 @@ impl SpecError {
             field: field.iter().map(|key| (*key).to_owned()).collect(),
             message: message.into(),
             line: None,
+            remedy: None,
         }
+    }
+
+    /// Marks a part of the message as a remedy.
+    #[must_use]
+    pub fn marking(self, remedy: impl Into<Option<Remedy>>) -> Self {
+        let remedy = remedy.into().map(Box::new);
+        Self { remedy, ..self }
     }
 
     /// Adds the line of the field in `yaml`, or else that of its nearest parent.
@@ -41,3 +53,16 @@ impl fmt::Display for SpecError {
 }
 
 impl std::error::Error for SpecError {}
+
+impl From<SpecError> for Problem {
+    fn from(error: SpecError) -> Self {
+        let problem = Self {
+            place: (!error.field.is_empty()).then_some(Place::Field(error.field)),
+            ..Self::new(ErrorCode::Invalid, error.message)
+        };
+        match error.remedy {
+            Some(remedy) => problem.marking(*remedy),
+            None => problem,
+        }
+    }
+}

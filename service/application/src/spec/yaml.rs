@@ -78,9 +78,8 @@ fn syntax_error(error: YamlError, text: &str) -> SpecError {
         message.push_str("; put quotes around a value that contains braces");
     }
     SpecError {
-        field: Vec::new(),
-        message,
         line,
+        ..SpecError::new(&[], message)
     }
 }
 

@@ -103,9 +103,12 @@ fn a_deletion_waits_for_exports_and_other_applications() {
 
     world.borrowed = vec![snapshot.path.clone()];
     world.request(export(&name)).unwrap();
-    assert_eq!(world.request(export(&name)).unwrap_err().reason(), "limit");
+    assert_eq!(
+        world.request(export(&name)).unwrap_err().code().name(),
+        "limit"
+    );
     let stale = world.request(discard_standalone(&name, 1));
-    assert_eq!(stale.unwrap_err().reason(), "wrong-creation-time");
+    assert_eq!(stale.unwrap_err().code().name(), "wrong-creation-time");
     world
         .request(discard_standalone(&name, snapshot.created_ms))
         .unwrap();
@@ -134,5 +137,5 @@ fn long_names_and_many_exports_stay_bounded() {
     assert!(snapshot.path.split('/').all(|it| it.len() < 255));
     assert_eq!(snapshot.operations.len(), 1 + 10);
     let reserved = world.request(take_standalone("SystemSnapshot-1"));
-    assert_eq!(reserved.unwrap_err().reason(), "invalid");
+    assert_eq!(reserved.unwrap_err().code().name(), "invalid");
 }

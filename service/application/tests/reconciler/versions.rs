@@ -168,7 +168,7 @@ fn a_request_is_refused_unless_its_precondition_holds() {
         world.precondition = Some(precondition);
         let before = world.record().revision;
         assert_eq!(
-            world.request(update(Code::Good)).unwrap_err().reason(),
+            world.request(update(Code::Good)).unwrap_err().code().name(),
             reason
         );
         assert_eq!(world.record().revision, before);

@@ -277,7 +277,7 @@ impl World {
             Effect::Reserve { .. } => {}
             Effect::Copy { from, to } => match self.outside.files.get(from) {
                 Some(position) => drop(self.outside.files.insert(to.clone(), *position)),
-                None => return Outcome::Failed(format!("{from} is gone")),
+                None => return Outcome::failed(format!("{from} is gone")),
             },
             Effect::Remove { path } => self.outside.remove(path),
             Effect::Suspend { job_id }
@@ -291,7 +291,7 @@ impl World {
     fn ask_job(&mut self, job_id: &str, effect: &Effect) -> Outcome {
         let mut active = self.jobs.iter_mut().filter(|job| !job.has_ended());
         let Some(job) = active.find(|job| job.record.job_id == job_id) else {
-            return Outcome::Failed("the job has ended".to_owned());
+            return Outcome::failed("the job has ended");
         };
         match effect {
             Effect::Cancel { .. } => job.record.set_state(JobState::Cancelling),
@@ -304,7 +304,7 @@ impl World {
                 return Outcome::Pending(String::new());
             }
             _ if !job.can_snapshot() => {
-                return Outcome::Failed("the job is not running".to_owned());
+                return Outcome::failed("the job is not running");
             }
             Effect::Savepoint { path, .. } => {
                 job.snapshot(&mut self.outside, Some(path), self.now_ms)
@@ -324,10 +324,10 @@ impl World {
             .as_ref()
             .and_then(|it| Some((it, it.version(number)?)));
         let Some((record, version)) = found else {
-            return Outcome::Failed("deleted".to_owned());
+            return Outcome::failed("deleted");
         };
         if version.spec.as_ref().unwrap().description == Code::Invalid.name() {
-            return Outcome::Failed("syntax error".to_owned());
+            return Outcome::failed("syntax error");
         }
         let path = format!("{}/plan", record.directory_of(version));
         self.outside.files.insert(path, 0);
@@ -340,7 +340,7 @@ impl World {
 
     fn prepare(&self, number: u64, parallelism: u32, restore: &v1::Restore) -> Outcome {
         let Some(record) = &self.record else {
-            return Outcome::Failed("deleted".to_owned());
+            return Outcome::failed("deleted");
         };
         let directory = &record.state().directory;
         let plan = format!(
@@ -348,7 +348,7 @@ impl World {
             record.directory_of(record.version(number).unwrap())
         );
         if !self.outside.files.contains_key(&plan) {
-            return Outcome::Failed(format!("{plan} is gone"));
+            return Outcome::failed(format!("{plan} is gone"));
         }
         let code = &record
             .version(number)
@@ -361,7 +361,7 @@ impl World {
         let has_state = matches!(record.restore_point(restore, job), Ok(Some(_)));
         if has_state && Code::named(code) == Code::Incompatible && !restore.allow_non_restored_state
         {
-            return Outcome::Failed("the state does not fit".to_owned());
+            return Outcome::failed("the state does not fit");
         }
         Outcome::Prepared(Arc::new(v1::JobGraph {
             name: code.clone(),

@@ -1,4 +1,6 @@
 import { Code, ConnectError } from "@connectrpc/connect";
+import { ErrorDetailSchema } from "../gen/weir/v1/error_pb";
+import { inDashboardTerms } from "./remedies";
 
 export function hasCode(error: unknown, code: Code): boolean {
   return error instanceof ConnectError && error.code === code;
@@ -19,6 +21,6 @@ export function isTransient(error: unknown): boolean {
 
 export function errorMessage(error: unknown): string {
   if (isNetworkError(error)) return "Cannot reach Weir. Check that it is running and that your network is connected.";
-  if (error instanceof ConnectError) return error.rawMessage;
+  if (error instanceof ConnectError) return inDashboardTerms(error.rawMessage, error.findDetails(ErrorDetailSchema)[0]);
   return error instanceof Error ? error.message : String(error);
 }

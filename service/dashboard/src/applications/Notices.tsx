@@ -1,4 +1,5 @@
 import { Alert, Anchor, Group, Loader, Text } from "@mantine/core";
+import { inDashboardTerms } from "../api/remedies";
 import { AlertIcon, InfoIcon } from "@primer/octicons-react";
 import { Link } from "react-router";
 import { Panel } from "../components/Panel";
@@ -82,7 +83,11 @@ function OperationNotice({ name, operation }: { name: string; operation: Applica
         >
           {operationTitle(operation)} {outcome}.
         </Anchor>{" "}
-        <Prose>{running ? (operation.steps.at(-1)?.description ?? "") : operation.error}</Prose>
+        <Prose>
+          {running
+            ? (operation.steps.at(-1)?.description ?? "")
+            : inDashboardTerms(operation.error, operation.errorDetail)}
+        </Prose>
       </Text>
     </Alert>
   );

@@ -11,8 +11,6 @@ import { distributionOf, formatWatermark, vertexLabel, type Distribution, type S
 import { usePaged } from "../components/usePaged";
 
 const PAGE_SIZE = 16;
-/** A subtask with this many times the mean number of records counts as skewed. */
-const SKEWED = 1.5;
 const ORDERS = [
   { value: "index", label: "By index" },
   { value: "records", label: "Most records first" },
@@ -48,7 +46,7 @@ export function VertexPanel({ vertex, findings }: { vertex: Vertex; findings: Fi
   ];
   return (
     <Panel title={`Vertex ${info.id}: ${vertexLabel(info.name)}`} description={describe(vertex)} actions={sort} flush>
-      {distribution && <Skew distribution={distribution} />}
+      {distribution && <Skew distribution={distribution} skewed={vertex.skewed} />}
       <Table aria-label="Subtasks">
         <HeaderRow headings={headings} />
         <Table.Tbody>
@@ -73,11 +71,10 @@ function describe({ info }: Vertex): string {
   return `${parts.join(", ")} · Operators: ${info.operators.map((operator) => operator.name).join(", ")}`;
 }
 
-function Skew({ distribution: { shares, heaviest, skew } }: { distribution: Distribution }) {
-  const skewed = skew >= SKEWED;
+function Skew({ distribution: { shares, heaviest, skew }, skewed }: { distribution: Distribution; skewed: boolean }) {
   return (
     <Group gap="xs" px="md" pb="xs">
-      <Badge color={skewed ? "orange" : "teal"}>{skewed ? "Skewed" : "Balanced"}</Badge>
+      {skewed && <Badge color="orange">Skewed</Badge>}
       <Text size="sm">
         Subtask {heaviest} has {formatShare(shares[heaviest])} of the records, {skew.toFixed(1)} times the mean.
       </Text>

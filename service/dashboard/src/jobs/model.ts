@@ -25,6 +25,8 @@ export interface Vertex {
   subtasks: Subtask[];
   /** Absent unless a subtask is running. */
   load?: Load;
+  /** One subtask gets far more records than the others. */
+  skewed: boolean;
 }
 
 export function hasEnded(job: JobSummary): boolean {
@@ -58,7 +60,8 @@ export function verticesOf(job: GetJobResponse): Vertex[] {
       const state = status?.state ?? SubtaskState.UNSPECIFIED;
       return { index, state, address, metrics: status?.metrics, activity: activities.get(id) };
     });
-    return { info, subtasks, load: loadOf(subtasks.flatMap((subtask) => subtask.activity ?? [])) };
+    const skewed = job.skewedSubtasks.some(({ vertex }) => vertex === info.id);
+    return { info, subtasks, skewed, load: loadOf(subtasks.flatMap((subtask) => subtask.activity ?? [])) };
   });
 }
 

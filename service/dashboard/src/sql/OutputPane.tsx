@@ -14,6 +14,12 @@ import { StatementLog } from "./run/StatementLog";
 import type { Check } from "./useCheck";
 import classes from "./Workspace.module.css";
 
+/** One of the outputs of a statement. */
+interface Choice {
+  index: number;
+  output: number;
+}
+
 interface OutputPaneProps {
   runner: Runner;
   check: Check | undefined;
@@ -27,14 +33,14 @@ interface OutputPaneProps {
 
 export function OutputPane({ runner, check, checkError, problems, tab, onTab, onJump }: OutputPaneProps) {
   const state = useSyncExternalStore(runner.subscribe, runner.getState);
-  const [picked, setPicked] = useState<{ run: number; index: number }>();
+  const [picked, setPicked] = useState<Choice & { run: number }>();
   const { statements } = state;
-  const latest = statements.findLastIndex((run) => run.result);
-  const shown = picked?.run === state.id && statements[picked.index]?.result ? picked.index : latest;
+  const latest = statements.findLastIndex((run) => run.outputs);
+  const shown = picked?.run === state.id && statements[picked.index]?.outputs ? picked : { index: latest, output: 0 };
   const failedLater = statements.slice(latest + 1).some((run) => run.failure);
   const active = tab ?? (statements.length > 0 && (latest < 0 || failedLater) ? "statements" : "result");
-  const pick = (index: number) => {
-    setPicked({ run: state.id, index });
+  const pick = (index: number, output: number) => {
+    setPicked({ run: state.id, index, output });
     onTab("result");
   };
   const errors = problems.filter(({ severity }) => severity === "error").length;
@@ -124,38 +130,37 @@ function FailureAlert({ failure: { message, hint, position }, onJump }: { failur
 
 interface ResultTabProps {
   state: RunState;
-  shown: number;
-  onPick: (index: number) => void;
+  shown: Choice;
+  onPick: (index: number, output: number) => void;
   onPause: (paused: boolean) => void;
 }
 
 function ResultTab({ state: { id, statements, running, paused }, shown, onPick, onPause }: ResultTabProps) {
-  const run = statements[shown];
-  if (!run?.operation || !run.result) {
+  const run = statements[shown.index];
+  const output = run?.outputs?.[shown.output];
+  if (!run || !output) {
     if (running) return <Loading />;
     return statements.length > 0 ? <Empty title="No statement has returned rows" /> : <NothingRun />;
   }
-  const choices = statements.flatMap(({ result, text }, index) =>
-    result ? { value: String(index), label: `${index + 1}: ${text.replace(/\s+/g, " ").slice(0, 40)}` } : [],
+  const choices = statements.flatMap(({ outputs = [], text }, index) =>
+    outputs.map(({ sink }, at) => ({
+      value: `${index}/${at}`,
+      label: `${index + 1}: ${sink ? `INSERT INTO ${sink}` : text.replace(/\s+/g, " ").slice(0, 40)}`,
+    })),
   );
+  const value = `${shown.index}/${shown.output}`;
+  const pick = (chosen: string) => {
+    const [index = 0, at = 0] = chosen.split("/").map(Number);
+    onPick(index, at);
+  };
   const picker = choices.length > 1 && (
     <NativeSelect
       size="xs"
       aria-label="Statement"
       data={choices}
-      value={shown}
-      onChange={(event) => onPick(Number(event.currentTarget.value))}
+      value={value}
+      onChange={(event) => pick(event.currentTarget.value)}
     />
   );
-  return (
-    <ResultView
-      key={`${id}/${shown}`}
-      run={run}
-      operation={run.operation}
-      result={run.result}
-      paused={paused}
-      onPause={onPause}
-      picker={picker}
-    />
-  );
+  return <ResultView key={`${id}/${value}`} run={run} {...output} paused={paused} onPause={onPause} picker={picker} />;
 }

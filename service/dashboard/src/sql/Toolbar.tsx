@@ -10,9 +10,11 @@ interface ToolbarProps {
   application: string;
   running: boolean;
   hasSelection: boolean;
+  hasInsert: boolean;
   catalogOpen: boolean;
   propertyCount: number;
   onRun: () => void;
+  onSubmit: () => void;
   onCancel: () => void;
   onToggleCatalog: () => void;
   onExample: (sql: string) => void;
@@ -37,7 +39,7 @@ export function Toolbar(props: ToolbarProps) {
           <SidebarExpandIcon />
         </ActionIcon>
       </Tooltip>
-      <Tooltip label="Ctrl+Enter" position="bottom" openDelay={500}>
+      <Tooltip label="Shows rows, and writes to no sink (Ctrl+Enter)" position="bottom" openDelay={500}>
         <Button size="xs" leftSection={<PlayIcon />} aria-keyshortcuts="Control+Enter Meta+Enter" onClick={props.onRun}>
           {hasSelection ? "Run selection" : "Run"}
         </Button>
@@ -67,6 +69,11 @@ export function Toolbar(props: ToolbarProps) {
       <Button size="xs" variant="default" onClick={props.onProperties}>
         Properties{propertyCount > 0 && ` (${propertyCount})`}
       </Button>
+      {props.hasInsert && (
+        <ActionButton scope="cluster" size="xs" onClick={props.onSubmit}>
+          Submit job
+        </ActionButton>
+      )}
       <ActionButton scope="application" size="xs" leftSection={<RocketIcon />} onClick={props.onDeploy}>
         {application ? "Deploy update" : "Deploy as application"}
       </ActionButton>

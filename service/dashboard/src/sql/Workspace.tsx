@@ -46,20 +46,22 @@ export function Workspace({ application, base }: WorkspaceProps) {
   const { data: check, error: checkError } = useCheck(draft.sql, { properties, explain: tab === "plan", revision });
   const problems = useProblems(view, check, draft.sql);
 
-  const start = (sql: string, source: RunRequest["source"]) => {
+  const start = (sql: string, source: RunRequest["source"], submit = false) => {
     setTab(null);
-    runner.run({ sql, source, properties: toRunGroups(properties, application) });
+    runner.run({ sql, source, submit, properties: toRunGroups(properties, application) });
   };
-  const { run, replace, insert } = editorCommands({ view, application, draft, update, start, ask: setDialog });
+  const { run, submit, replace, insert } = editorCommands({ view, application, draft, update, start, ask: setDialog });
 
   const toolbar = (
     <Toolbar
       application={application}
       running={running}
+      hasInsert={check?.statements.some(isInsert) ?? false}
       hasSelection={hasSelection}
       catalogOpen={catalogOpen}
       propertyCount={properties.filter(({ key }) => key).length}
       onRun={run}
+      onSubmit={submit}
       onCancel={runner.cancel}
       onToggleCatalog={() => setCatalogOpen(!catalogOpen)}
       onExample={(sql) => replace({ ...draft, sql }, "Load the example?")}

@@ -1,13 +1,10 @@
 import { closeCompletion } from "@codemirror/autocomplete";
 import type { EditorView } from "@codemirror/view";
-import { api } from "../api/clients";
-import { notifyError } from "../components/notify";
 import { SqlStatementKind, type CheckedStatement } from "../gen/weir/v1/sql_pb";
 import type { Question } from "./dialogs";
 import type { Draft } from "./draft";
 import { selectionInPlace } from "./editor/positions";
 import { EXAMPLES } from "./examples";
-import { toGroups } from "./properties";
 import type { RunRequest } from "./run/Runner";
 
 export const isInsert = ({ kind }: CheckedStatement) => kind === SqlStatementKind.INSERT;
@@ -18,22 +15,31 @@ interface Context {
   application: string;
   draft: Draft;
   update: (draft: Draft) => void;
-  start: (sql: string, source: RunRequest["source"]) => void;
+  start: (sql: string, source: RunRequest["source"], submit: boolean) => void;
   ask: (question: Question) => void;
 }
 
 /** What the user can do with the editor's text. */
 export function editorCommands({ view, application, draft, update, start, ask }: Context) {
-  const run = async () => {
-    if (!view) return;
+  /** The selection, or else the script. */
+  const chosen = (view: EditorView) => {
     closeCompletion(view);
     const selection = selectionInPlace(view.state);
-    const script = selection ?? view.state.doc.toString();
-    const onConfirm = () => start(script, selection === undefined ? "script" : "selection");
-    const request = { script, properties: toGroups(draft.properties) };
-    if (!application || !(await api.sql.checkScript(request)).statements.some(isInsert)) return onConfirm();
-    const text = `This starts a separate job that writes to the same tables as ${application}. To change the application, use Deploy update.`;
-    ask({ title: "Run the INSERT as a job?", text, confirmLabel: "Run as a job", onConfirm });
+    const source = selection === undefined ? "script" : "selection";
+    return { script: selection ?? view.state.doc.toString(), source } as const;
+  };
+  const run = () => {
+    if (!view) return;
+    const { script, source } = chosen(view);
+    start(script, source, false);
+  };
+  const submit = () => {
+    if (!view) return;
+    const { script, source } = chosen(view);
+    const text = application
+      ? `This starts a separate job that writes to the same tables as ${application}. To change the application, use Deploy update.`
+      : "Each INSERT starts a job that writes to its tables and keeps running without the editor. Stop it before you deploy the script as an application, or both will write.";
+    ask({ title: "Submit as a job?", text, confirmLabel: "Submit job", onConfirm: () => start(script, source, true) });
   };
 
   /** Asks first if that would overwrite the user's own text. */
@@ -50,9 +56,5 @@ export function editorCommands({ view, application, draft, update, start, ask }:
     view?.focus();
   };
 
-  return {
-    run: () => void run().catch((error: unknown) => notifyError("Cannot run the script", error)),
-    replace,
-    insert,
-  };
+  return { run, submit, replace, insert };
 }

@@ -2,9 +2,13 @@
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
 use http::StatusCode;
+use prost::Message as _;
 use serde_json::json;
 use tonic::{Code, Status};
+use weir_common::problem::{DETAIL_TYPE, Problem};
 
 use crate::{Refusal, RefusalKind};
 
@@ -27,7 +31,9 @@ pub fn refuse(refusal: &Refusal) -> Response {
 pub fn failure(status: &Status) -> Response {
     let (code, http_status) = describe(status.code());
     let http_status = StatusCode::from_u16(http_status).unwrap_or(StatusCode::BAD_GATEWAY);
-    let body = Json(json!({"code": code, "message": status.message()}));
+    let detail = STANDARD_NO_PAD.encode(Problem::from(status).detail().encode_to_vec());
+    let details = [json!({"type": DETAIL_TYPE, "value": detail})];
+    let body = Json(json!({"code": code, "message": status.message(), "details": details}));
     let mut response = (http_status, body).into_response();
     for (name, value) in &status.metadata().clone().into_headers() {
         if name.as_str().starts_with("weir-") {

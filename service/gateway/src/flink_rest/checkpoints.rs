@@ -19,6 +19,7 @@ pub async fn history(caller: &Caller, id: &str) -> Result<v1::ListCheckpointsRes
         job_id: parse_id("job", id)?,
     };
     Ok(caller
+        .client
         .monitor()
         .list_checkpoints(request)
         .await?

@@ -22,6 +22,7 @@ fn revision() -> String {
 
 pub async fn cluster(caller: &Caller) -> Result<v1::GetClusterResponse> {
     Ok(caller
+        .client
         .jobs()
         .get_cluster(v1::GetClusterRequest {})
         .await?
@@ -31,6 +32,7 @@ pub async fn cluster(caller: &Caller) -> Result<v1::GetClusterResponse> {
 pub async fn memory(caller: &Caller) -> Result<v1::GetClusterMemoryResponse> {
     let request = v1::GetClusterMemoryRequest {};
     Ok(caller
+        .client
         .monitor()
         .get_cluster_memory(request)
         .await?

@@ -135,7 +135,7 @@ async fn trigger(
         trigger_id: trigger_id.unwrap_or_default(),
         savepoint_directory: directory.unwrap_or_default(),
     };
-    let response = caller.jobs().trigger_job_operation(request).await?;
+    let response = caller.client.jobs().trigger_job_operation(request).await?;
     let operation = response.into_inner().operation.unwrap_or_default();
     Ok((
         StatusCode::ACCEPTED,
@@ -171,6 +171,7 @@ async fn operation(
         trigger_id: parse_id("trigger", &trigger)?,
     };
     let operation = caller
+        .client
         .jobs()
         .get_job_operation(request)
         .await?
@@ -240,6 +241,7 @@ fn is_from_browser(headers: &HeaderMap) -> bool {
 async fn cancel_job(caller: &Caller, id: &str) -> Accepted {
     let job_id = parse_id("job", id)?;
     caller
+        .client
         .jobs()
         .cancel_job(v1::CancelJobRequest { job_id })
         .await?;

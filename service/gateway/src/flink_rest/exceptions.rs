@@ -26,7 +26,12 @@ pub async fn list(
     let request = v1::ListFailuresRequest {
         job_id: parse_id("job", &id)?,
     };
-    let mut history = caller.monitor().list_failures(request).await?.into_inner();
+    let mut history = caller
+        .client
+        .monitor()
+        .list_failures(request)
+        .await?
+        .into_inner();
     // No failure has a label.
     if parameters
         .failure_label_filter

@@ -85,7 +85,11 @@ pub fn count_states<'a>(states: impl IntoIterator<Item = &'a str>) -> BTreeMap<&
 }
 
 pub async fn list(caller: &Caller) -> Result<Vec<v1::JobSummary>> {
-    let response = caller.jobs().list_jobs(v1::ListJobsRequest {}).await?;
+    let response = caller
+        .client
+        .jobs()
+        .list_jobs(v1::ListJobsRequest {})
+        .await?;
     Ok(response.into_inner().jobs)
 }
 
@@ -109,7 +113,11 @@ pub struct Subtask<'a> {
 impl Job {
     pub async fn get(caller: &Caller, id: &str) -> Result<Self> {
         let job_id = parse_id("job", id)?;
-        let details = caller.jobs().get_job(v1::GetJobRequest { job_id }).await?;
+        let details = caller
+            .client
+            .jobs()
+            .get_job(v1::GetJobRequest { job_id })
+            .await?;
         let details = details.into_inner();
         Ok(Self {
             summary: details.job.clone().unwrap_or_default(),

@@ -197,7 +197,12 @@ pub async fn config(caller: Caller, Path(id): Path<String>) -> Result {
     let request = v1::GetJobConfigRequest {
         job_id: job.job_id.clone(),
     };
-    let config = caller.monitor().get_job_config(request).await?.into_inner();
+    let config = caller
+        .client
+        .monitor()
+        .get_job_config(request)
+        .await?
+        .into_inner();
     let mut response = json!({"jid": job.job_id, "name": job.name});
     if config.available {
         let reuses_objects = config.settings.get("pipeline.object-reuse");

@@ -53,6 +53,7 @@ pub async fn put(caller: Caller, Path(id): Path<String>, body: Bytes) -> Result 
     for (parallelism, operators) in steps(&job.details.vertices, &targets)? {
         let job_id = job.summary.job_id.clone();
         caller
+            .client
             .jobs()
             .rescale_job(v1::RescaleJobRequest {
                 job_id,

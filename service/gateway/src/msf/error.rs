@@ -3,7 +3,9 @@
 use http::StatusCode;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
+use weir_common::problem::{ErrorCode, Problem};
 
+use super::advice::{RunMember, reworded};
 use crate::{Refusal, RefusalKind};
 
 /// Messages quote the request, which can be large.
@@ -70,21 +72,28 @@ impl Exception {
             exception: self,
             status,
             message: shortened(message.as_ref(), MESSAGE_CHARACTERS_MAX),
+            cause: None,
         }
     }
 
-    /// For the value of the metadata entry `weir-refusal`.
-    fn of_cause(cause: &str) -> Option<Self> {
+    fn of_cause(cause: ErrorCode) -> Option<Self> {
+        use ErrorCode as Cause;
         Some(match cause {
-            "application-exists" | "snapshot-exists" | "other-owner" | "wrong-status" | "busy"
-            | "snapshot-not-ready" | "snapshot-in-use" => Self::ResourceInUse,
-            "wrong-version" | "request-id-reused" => Self::ConcurrentModification,
-            "wrong-creation-time" => Self::InvalidArgument,
-            "too-many-tags" => Self::TooManyTags,
-            "limit" => Self::LimitExceeded,
-            "invalid-code" => Self::CodeValidation,
-            "no-code" | "incompatible-state" => Self::InvalidApplicationConfiguration,
-            "no-previous-version" => Self::InvalidRequest,
+            Cause::ApplicationExists
+            | Cause::SnapshotExists
+            | Cause::OtherOwner
+            | Cause::WrongStatus
+            | Cause::Busy
+            | Cause::SnapshotNotReady
+            | Cause::SnapshotInUse => Self::ResourceInUse,
+            Cause::WrongVersion | Cause::RequestIdReused => Self::ConcurrentModification,
+            Cause::WrongCreationTime => Self::InvalidArgument,
+            Cause::TooManyTags => Self::TooManyTags,
+            Cause::Limit => Self::LimitExceeded,
+            Cause::InvalidCode => Self::CodeValidation,
+            _ if cause.is_sql() => Self::CodeValidation,
+            Cause::NoCode | Cause::IncompatibleState => Self::InvalidApplicationConfiguration,
+            Cause::NoPreviousVersion => Self::InvalidRequest,
             _ => return None,
         })
     }
@@ -114,6 +123,8 @@ pub struct Error {
     pub exception: Exception,
     pub status: StatusCode,
     pub message: String,
+    /// The job manager's error, if it is one.
+    cause: Option<Box<Problem>>,
 }
 
 impl Error {
@@ -124,9 +135,29 @@ impl Error {
     /// For operations whose model has `to` in place of `from`.
     pub fn replacing(self, from: Exception, to: Exception) -> Self {
         match self.exception == from {
-            true => to.with(self.message),
+            true => Self {
+                cause: self.cause,
+                ..to.with(self.message)
+            },
             false => self,
         }
+    }
+
+    /// Appends a clause to the message.
+    pub fn advising(mut self, advice: &str) -> Self {
+        self.message = format!("{}; {advice}", self.message);
+        let append = |text| format!("{text}; {advice}");
+        self.cause = self.cause.map(|cause| Box::new(cause.wrapped(append)));
+        self
+    }
+
+    /// With the remedies in the terms of this API.
+    pub fn reworded(mut self, member: RunMember) -> Self {
+        if let Some(cause) = self.cause.take() {
+            let message = reworded(*cause, member).to_string();
+            self.message = shortened(&message, MESSAGE_CHARACTERS_MAX);
+        }
+        self
     }
 
     pub fn body(&self) -> Value {
@@ -140,10 +171,13 @@ impl Error {
 
 impl From<Status> for Error {
     fn from(status: Status) -> Self {
-        let cause = status.metadata().get("weir-refusal");
-        let exception = cause.and_then(|it| Exception::of_cause(it.to_str().ok()?));
+        let problem = Problem::from(&status);
+        let exception = Exception::of_cause(problem.code);
         let exception = exception.unwrap_or_else(|| Exception::of_code(status.code()));
-        exception.with(status.message())
+        Self {
+            cause: Some(Box::new(problem)),
+            ..exception.with(status.message())
+        }
     }
 }
 
@@ -183,12 +217,9 @@ mod tests {
 
     #[test]
     fn the_cause_of_a_refusal_takes_precedence_over_its_code() {
-        let mut status = Status::failed_precondition("no");
-        assert_eq!(
-            Error::from(status.clone()).exception,
-            Exception::InvalidRequest
-        );
-        (status.metadata_mut()).insert("weir-refusal", "wrong-status".parse().unwrap());
+        let status = Status::failed_precondition("no");
+        assert_eq!(Error::from(status).exception, Exception::InvalidRequest);
+        let status = Status::from(Problem::new(ErrorCode::WrongStatus, "no"));
         let expected = json!({"__type": "ResourceInUseException", "Message": "no"});
         assert_eq!(Error::from(status).body(), expected);
     }

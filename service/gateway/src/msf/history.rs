@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status};
 
@@ -98,7 +99,10 @@ pub fn operation_details(operation: &v1::ApplicationOperation) -> Value {
         "ApplicationVersionChangeDetails": (from > 0 && to > 0 && from != to).then(|| {
             json!({"ApplicationVersionUpdatedFrom": from, "ApplicationVersionUpdatedTo": to})
         }),
-        "OperationFailureDetails": error_info(&reworded(&operation.error, member)),
+        "OperationFailureDetails": Problem::of_operation(operation).and_then(|problem| {
+            let problem = reworded(problem, member);
+            error_info(&error_string(&problem))
+        }),
     })
 }
 
@@ -107,20 +111,22 @@ pub fn end_time(ended_ms: i64) -> Option<f64> {
 }
 
 pub fn error_info(error: &str) -> Option<Value> {
-    let info = || json!({"ErrorInfo": {"ErrorString": error_string(error)}});
+    let info = || json!({"ErrorInfo": {"ErrorString": shortened(error, ERROR_CHARACTERS_MAX)}});
     (!error.is_empty()).then(info)
 }
 
 /// A refusal of the state begins with a long path and ends with the remedy, so it loses its middle.
-fn error_string(error: &str) -> String {
-    const PREFIX: &str = "cannot start from ";
+fn error_string(problem: &Problem) -> String {
+    const START_CHARACTERS: usize = 18;
+    let error = problem.to_string();
     let length = error.chars().count();
-    if length <= ERROR_CHARACTERS_MAX || !error.starts_with(PREFIX) {
-        return shortened(error, ERROR_CHARACTERS_MAX);
+    if length <= ERROR_CHARACTERS_MAX || problem.code != ErrorCode::IncompatibleState {
+        return error;
     }
-    let kept = ERROR_CHARACTERS_MAX - PREFIX.len() - 1;
-    let end: String = error.chars().skip(length - kept).collect();
-    format!("{PREFIX}…{end}")
+    let kept = ERROR_CHARACTERS_MAX - START_CHARACTERS - 1;
+    let start = error.chars().take(START_CHARACTERS);
+    let end = error.chars().skip(length - kept);
+    start.chain(['…']).chain(end).collect()
 }
 
 /// The status of a version that is no longer the latest.
@@ -140,7 +146,8 @@ mod tests {
 
     #[test]
     fn a_long_refusal_of_the_state_keeps_its_remedy() {
-        let shown = error_string(&format!("cannot start from {}: do this", "ä".repeat(600)));
+        let message = format!("cannot start from {}: do this", "ä".repeat(600));
+        let shown = error_string(&Problem::new(ErrorCode::IncompatibleState, message));
         assert_eq!(shown.chars().count(), ERROR_CHARACTERS_MAX);
         assert!(shown.ends_with("ä: do this"), "{shown}");
     }

@@ -109,6 +109,7 @@ impl Call {
         };
         Ok(self
             .caller
+            .client
             .applications()
             .get_application(request)
             .await?
@@ -121,6 +122,7 @@ impl Call {
         };
         Ok(self
             .caller
+            .client
             .applications()
             .get_history(request)
             .await?
@@ -152,7 +154,7 @@ impl Call {
             name: application.summary.name.clone(),
             version: application.definition.version().number,
         };
-        let script = match self.caller.applications().get_code(request).await {
+        let script = match self.caller.client.applications().get_code(request).await {
             Ok(code) => Some(code.into_inner().sql),
             // Its files may be gone already.
             Err(_) if application.summary.status() == v1::ApplicationStatus::Deleting => None,

@@ -2,26 +2,39 @@
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
-use http::StatusCode;
+use http::{HeaderValue, StatusCode};
 use serde_json::json;
 use tonic::{Code, Status};
+use weir_common::problem::Problem;
 use weir_proto::v1;
 use weir_proto::v1::sql_error::Kind;
 use weir_proto::v1::sql_operation::State;
 
 /// Flink's SQL client reads further lines if an error contains this.
 const INCOMPLETE: &str = "Encountered \"<EOF>\"";
+/// A header, because Flink's clients refuse unknown fields in the body.
+const CODE_HEADER: &str = "weir-error-code";
 
 #[derive(Debug)]
 pub struct Error {
     status: StatusCode,
     message: String,
+    code: Option<HeaderValue>,
 }
 
 impl Error {
     pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
         let message = message.into();
-        Self { status, message }
+        Self {
+            status,
+            message,
+            code: None,
+        }
+    }
+
+    fn with_code(self, code: &str) -> Self {
+        let code = HeaderValue::from_str(code).ok();
+        Self { code, ..self }
     }
 
     pub fn malformed(message: impl Into<String>) -> Self {
@@ -35,7 +48,7 @@ impl Error {
     /// Fails if the operation has failed or was cancelled.
     pub fn check(operation: &v1::SqlOperation) -> Result<(), Self> {
         match (operation.state(), &operation.error) {
-            (_, Some(error)) => Err(Self::of_statement(error)),
+            (_, Some(error)) => Err(Self::of_statement(error).with_code(&error.code)),
             (State::Canceled, _) => Err(Self::new(
                 StatusCode::CONFLICT,
                 "the operation was cancelled",
@@ -73,12 +86,13 @@ impl From<Status> for Error {
             Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        Self::new(code, status.message())
+        Self::new(code, status.message()).with_code(Problem::from(status).code.name())
     }
 }
 
 impl IntoResponse for Error {
     fn into_response(self) -> Response {
-        (self.status, Json(json!({"errors": [self.message]}))).into_response()
+        let code = self.code.map(|code| [(CODE_HEADER, code)]);
+        (self.status, code, Json(json!({"errors": [self.message]}))).into_response()
     }
 }

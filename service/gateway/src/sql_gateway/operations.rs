@@ -46,6 +46,7 @@ async fn start(
         ..v1::ExecuteStatementRequest::default()
     };
     Ok(caller
+        .client
         .sql()
         .execute_statement(request)
         .await?
@@ -67,7 +68,7 @@ pub async fn configure(caller: Caller, Path(session_id): Path<String>, body: Byt
         wait_ms: WAIT_MS,
     };
     let operation = loop {
-        let answer = caller.sql().get_statement(request.clone()).await?;
+        let answer = caller.client.sql().get_statement(request.clone()).await?;
         let operation = answer.into_inner().operation.unwrap_or_default();
         if operation.state() != State::Pending {
             break operation;
@@ -77,7 +78,7 @@ pub async fn configure(caller: Caller, Path(session_id): Path<String>, body: Byt
         session_id,
         operation_id,
     };
-    caller.sql().close_statement(request).await?;
+    caller.client.sql().close_statement(request).await?;
     Error::check(&operation).map(|()| Json(json!({})))
 }
 
@@ -87,7 +88,12 @@ pub async fn status(caller: Caller, Path((session_id, operation_id)): Handles) -
         operation_id,
         wait_ms: 0,
     };
-    let answer = caller.sql().get_statement(request).await?.into_inner();
+    let answer = caller
+        .client
+        .sql()
+        .get_statement(request)
+        .await?
+        .into_inner();
     Ok(status_of(&answer.operation.unwrap_or_default()))
 }
 
@@ -96,7 +102,12 @@ pub async fn cancel(caller: Caller, Path((session_id, operation_id)): Handles) -
         session_id,
         operation_id,
     };
-    let answer = caller.sql().cancel_statement(request).await?.into_inner();
+    let answer = caller
+        .client
+        .sql()
+        .cancel_statement(request)
+        .await?
+        .into_inner();
     Ok(status_of(&answer.operation.unwrap_or_default()))
 }
 
@@ -105,7 +116,7 @@ pub async fn close(caller: Caller, Path((session_id, operation_id)): Handles) ->
         session_id,
         operation_id,
     };
-    caller.sql().close_statement(request).await?;
+    caller.client.sql().close_statement(request).await?;
     Ok(Json(json!({"status": "CLOSED"})))
 }
 

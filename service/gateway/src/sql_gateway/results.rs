@@ -67,7 +67,12 @@ pub async fn fetch(
         max_rows: PAGE_ROWS,
         format: values.into(),
     };
-    let mut page = caller.sql().fetch_results(request).await?.into_inner();
+    let mut page = caller
+        .client
+        .sql()
+        .fetch_results(request)
+        .await?
+        .into_inner();
     let mut operation = page.operation.take().unwrap_or_default();
     let is_insert = operation.kind() == SqlStatementKind::Insert;
     if operation.state() == State::Pending || (is_insert && operation.state() == State::Running) {
@@ -129,6 +134,7 @@ fn confirmation(
     let row = v1::SqlRow {
         kind: sql_row::Kind::Insert.into(),
         values: vec![v1::SqlValue { text }],
+        sink: 0,
     };
     Some((column, row))
 }

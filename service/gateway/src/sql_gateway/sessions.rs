@@ -33,25 +33,30 @@ pub async fn open(caller: Caller, body: Bytes) -> Answer {
         lenient: true,
         idle_timeout_ms: 0,
     };
-    let opened = caller.sql().open_session(request).await?.into_inner();
+    let opened = caller
+        .client
+        .sql()
+        .open_session(request)
+        .await?
+        .into_inner();
     Ok(Json(json!({"sessionHandle": opened.session_id})))
 }
 
 pub async fn settings(caller: Caller, Path(session_id): Path<String>) -> Answer {
     let request = v1::GetSessionRequest { session_id };
-    let session = caller.sql().get_session(request).await?.into_inner();
+    let session = caller.client.sql().get_session(request).await?.into_inner();
     Ok(Json(json!({"properties": session.settings})))
 }
 
 pub async fn heartbeat(caller: Caller, Path(session_id): Path<String>) -> Answer {
     let request = v1::GetSessionRequest { session_id };
-    caller.sql().get_session(request).await?;
+    caller.client.sql().get_session(request).await?;
     Ok(Json(json!({})))
 }
 
 pub async fn close(caller: Caller, Path(session_id): Path<String>) -> Answer {
     let request = v1::CloseSessionRequest { session_id };
-    caller.sql().close_session(request).await?;
+    caller.client.sql().close_session(request).await?;
     Ok(Json(json!({"status": "CLOSED"})))
 }
 
@@ -71,7 +76,12 @@ pub async fn complete(caller: Caller, Path(session_id): Path<String>, body: Byte
         before: String::from_utf16_lossy(before),
         after: String::from_utf16_lossy(after),
     };
-    let completion = caller.sql().complete_statement(request).await?.into_inner();
+    let completion = caller
+        .client
+        .sql()
+        .complete_statement(request)
+        .await?
+        .into_inner();
     let candidates: Vec<_> = completion
         .candidates
         .into_iter()

@@ -18,7 +18,7 @@ use weir_proto::v1;
 
 use super::conditions::Finding;
 use super::context::{BUSY_INTERVAL, Context, has_finalizer, request_id};
-use super::service::{CallError, Client};
+use super::service::CallError;
 use crate::Error;
 use crate::resources::{ApplicationStatus, Attempt, WeirApplication};
 use attempt::{Call, Observed};
@@ -93,7 +93,7 @@ impl<'a> Pass<'a> {
         if let Some(call) = call {
             match self.send(call, &attempt).await {
                 Ok(answer) => attempt::accept(&mut attempt, answer),
-                Err(CallError::Refused(message)) => attempt::refuse(&mut attempt, message),
+                Err(CallError::Refused(problem)) => attempt::refuse(&mut attempt, problem),
                 Err(CallError::Temporary(finding)) => return self.pause(finding).await,
             }
             // The next pass derives the conditions from a fresh observation.
@@ -150,7 +150,11 @@ impl<'a> Pass<'a> {
                     request_id,
                     ..*request
                 };
-                Ok(service.deploy(request).await?)
+                Ok(service
+                    .api()
+                    .deploy_application(request)
+                    .await?
+                    .into_inner())
             }
             Call::Stop { force } => {
                 let name = self.name.clone();
@@ -160,11 +164,13 @@ impl<'a> Pass<'a> {
                     force,
                     precondition: None,
                 };
-                let stop = |mut client: Client, request: v1::StopApplicationRequest| async move {
-                    client.stop_application(request).await
-                };
                 Ok(v1::DeployApplicationResponse {
-                    operation: service.call(request, stop).await?.operation,
+                    operation: service
+                        .api()
+                        .stop_application(request)
+                        .await?
+                        .into_inner()
+                        .operation,
                     ..Default::default()
                 })
             }
@@ -209,10 +215,7 @@ impl<'a> Pass<'a> {
                 keep_snapshots: self.resource.spec.keep_snapshots.unwrap_or(true),
                 precondition: None,
             };
-            let delete = |mut client: Client, request: v1::DeleteApplicationRequest| async move {
-                client.delete_application(request).await
-            };
-            service.call(request, delete).await?;
+            service.api().delete_application(request).await?;
         }
         Ok(Some(report::deletion(&last)))
     }

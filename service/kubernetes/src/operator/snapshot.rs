@@ -13,7 +13,7 @@ use weir_proto::v1;
 use super::application::{application_name, owner};
 use super::conditions::{Finding, READY};
 use super::context::{BUSY_INTERVAL, Context, has_finalizer, request_id};
-use super::service::{CallError, Client};
+use super::service::CallError;
 use crate::Error;
 use crate::resources::{SnapshotPhase, SnapshotStatus, WeirApplication, WeirSnapshot};
 use decide::{Decision, Observed, Task, decide};
@@ -108,11 +108,8 @@ async fn execute(
                 snapshot,
                 ..Default::default()
             };
-            let create = |mut client: Client, request: v1::CreateSnapshotRequest| async move {
-                client.create_snapshot(request).await
-            };
-            let answer = context.service.call(request, create).await;
-            answer.map(|it| decision.status.operation = it.operation.map(|it| it.id))
+            let answer = context.service.api().create_snapshot(request).await;
+            answer.map(|it| decision.status.operation = it.into_inner().operation.map(|it| it.id))
         }
         Task::Delete => {
             let purpose = format!("delete-{}", observed.last_operation.id);
@@ -123,10 +120,12 @@ async fn execute(
                 snapshot,
                 ..Default::default()
             };
-            let delete = |mut client: Client, request: v1::DeleteSnapshotRequest| async move {
-                client.delete_snapshot(request).await
-            };
-            context.service.call(request, delete).await.map(drop)
+            context
+                .service
+                .api()
+                .delete_snapshot(request)
+                .await
+                .map(drop)
         }
         Task::None | Task::Follow | Task::Release => Ok(()),
     };

@@ -145,6 +145,9 @@ pub struct Attempt {
     /// The error of an attempt that did not succeed, or the warnings of one that did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The error code of an attempt that did not succeed, such as `incompatible-state`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
     /// The version that the spec was deployed as.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,

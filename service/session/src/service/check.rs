@@ -87,7 +87,7 @@ fn statement(
     match sql.execute(&statement)? {
         StatementResult::Job(job) => checked.warnings = job.graph.warnings,
         StatementResult::Query(query) => {
-            checked.columns = Layout::of_query(&query, Zone::Utc)?.columns();
+            checked.columns = Layout::new(query.visible_fields(), Zone::Utc)?.columns();
             checked.warnings = query.graph.warnings;
         }
         _ => {}

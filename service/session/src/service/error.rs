@@ -1,13 +1,13 @@
 //! Why a statement has failed.
 
-use tonic::{Code, Status};
+use tonic::Status;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::sql_error::Kind;
 use weir_sql::SqlError;
 
 use super::types;
-use crate::catalog::Contention;
-use crate::results::ResultError;
+use crate::executor::PlanError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StatementError {
@@ -15,31 +15,32 @@ pub enum StatementError {
     Sql(#[from] SqlError),
     #[error("the statement set is incomplete; end it with END")]
     Incomplete,
-    #[error("{}", .0.message())]
-    Refused(#[from] Status),
-    #[error("{0}")]
-    Job(String),
+    #[error(transparent)]
+    Failed(#[from] Problem),
     #[error("the operation was cancelled")]
     Cancelled,
 }
 
-impl From<Contention> for StatementError {
-    fn from(_: Contention) -> Self {
-        Status::aborted(Contention::MESSAGE).into()
+impl From<PlanError> for StatementError {
+    fn from(error: PlanError) -> Self {
+        match error {
+            PlanError::Sql(error) => Self::Sql(error),
+            PlanError::Cluster(problem) => Self::Failed(problem),
+        }
     }
 }
 
-impl From<ResultError> for StatementError {
-    fn from(error: ResultError) -> Self {
-        Self::Job(error.to_string())
+impl From<Status> for StatementError {
+    fn from(status: Status) -> Self {
+        Self::Failed(status.into())
     }
 }
 
 impl From<StatementError> for Status {
     fn from(error: StatementError) -> Self {
         match error {
-            StatementError::Refused(status) => status,
-            other => Self::invalid_argument(other.to_string()),
+            StatementError::Failed(problem) => problem.into(),
+            other => Problem::from(other.into_sql()).into(),
         }
     }
 }
@@ -57,21 +58,32 @@ impl StatementError {
     }
 
     pub fn into_proto(self) -> v1::SqlError {
-        let kind = match &self {
-            Self::Incomplete => Kind::Incomplete,
-            Self::Job(_) => Kind::Job,
-            Self::Refused(status) if status.code() == Code::PermissionDenied => Kind::Denied,
+        let is_incomplete = matches!(self, Self::Incomplete);
+        let error = self.into_sql();
+        let kind = match error.code {
+            _ if is_incomplete => Kind::Incomplete,
+            ErrorCode::JobFailed | ErrorCode::JobCancelled | ErrorCode::ResultIncomplete => {
+                Kind::Job
+            }
+            ErrorCode::PermissionDenied => Kind::Denied,
             _ => Kind::Statement,
-        };
-        let error = match self {
-            Self::Sql(error) => error,
-            other => SqlError::new(other.to_string()),
         };
         v1::SqlError {
             kind: kind.into(),
+            code: error.code.name().to_owned(),
             message: error.message,
             hint: error.hint.unwrap_or_default(),
             position: error.position.map(types::position),
         }
+    }
+
+    fn into_sql(self) -> SqlError {
+        let code = match self {
+            Self::Sql(error) => return error,
+            Self::Failed(ref problem) => problem.code,
+            Self::Incomplete => ErrorCode::SqlSyntax,
+            Self::Cancelled => ErrorCode::Cancelled,
+        };
+        SqlError::new(self.to_string()).with_code(code)
     }
 }

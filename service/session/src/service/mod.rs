@@ -1,7 +1,7 @@
 //! `SqlService`.
 
+mod caller;
 mod check;
-mod cluster;
 mod error;
 mod execute;
 mod memory;
@@ -9,7 +9,6 @@ mod operation;
 mod pages;
 mod planner;
 mod prepare;
-mod query;
 mod rows;
 mod session;
 mod sessions;
@@ -27,8 +26,8 @@ use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 use weir_proto::v1::sql_service_server::SqlService;
 
-use cluster::Cluster;
-pub use cluster::QUERY_REQUEST_PREFIX;
+use caller::Caller;
+pub use execute::QUERY_REQUEST_PREFIX;
 use memory::Memory;
 use planner::{Planner, Planning};
 use session::{InUse, Options};
@@ -66,24 +65,24 @@ impl SqlApi {
         }
     }
 
-    fn enter<T>(&self, request: Request<T>) -> Result<(Cluster, T), Status> {
+    fn enter<T>(&self, request: Request<T>) -> Result<(Caller, T), Status> {
         (self.leadership)()?;
-        let cluster = Cluster::new(&self.api, Identity::of(&request)?);
-        Ok((cluster, request.into_inner()))
+        let caller = Caller::new(&self.api, Identity::of(&request)?);
+        Ok((caller, request.into_inner()))
     }
 
-    fn session(&self, cluster: &Cluster, id: &str) -> Result<InUse, Status> {
-        self.sessions.get(&cluster.principal, id)
+    fn session(&self, caller: &Caller, id: &str) -> Result<InUse, Status> {
+        self.sessions.get(&caller.principal, id)
     }
 
     /// Runs `work` on a copy of a session, or on a new one if `id` is empty.
     async fn on_copy<T: Send + 'static>(
         &self,
-        cluster: Cluster,
+        caller: Caller,
         id: &str,
         work: impl FnOnce(weir_sql::Session) -> Result<T, Status> + Send + 'static,
     ) -> Answer<T> {
-        let session = (!id.is_empty()).then(|| self.session(&cluster, id));
+        let session = (!id.is_empty()).then(|| self.session(&caller, id));
         let session = session.transpose()?;
         let copy = move |planning: &mut Planning| {
             let mut sql = match &session {
@@ -94,7 +93,7 @@ impl SqlApi {
             sql.use_shared_catalog(planning.read_catalog()?);
             work(sql)
         };
-        self.planner.run(cluster, copy).await?.map(Response::new)
+        self.planner.run(caller, copy).await?.map(Response::new)
     }
 }
 
@@ -118,10 +117,10 @@ impl SqlService for SqlApi {
         request: Request<v1::OpenSessionRequest>,
     ) -> Answer<v1::OpenSessionResponse> {
         let ended = (self.leadership)()?;
-        let (cluster, request) = self.enter(request)?;
+        let (caller, request) = self.enter(request)?;
         check_size(request.name.len() + memory::of_map(&request.settings))?;
         self.memory.check()?;
-        let options = Options::new(cluster.principal.clone(), &request)?;
+        let options = Options::new(caller.principal.clone(), &request)?;
         let (name, idle_timeout) = (request.name.clone(), options.idle_timeout);
         let configure = move |planning: &mut Planning| {
             let mut sql = planning.new_session()?;
@@ -130,7 +129,7 @@ impl SqlService for SqlApi {
             sql.keep_settings_as_defaults();
             Ok::<_, Status>(sql)
         };
-        let mut sql = self.planner.run(cluster, configure).await??;
+        let mut sql = self.planner.run(caller, configure).await??;
         let warnings = sql.take_warnings();
         let session = session::Session::new(options, sql, &self.memory, ended);
         let session_id = self.sessions.add(session, &name)?;
@@ -138,6 +137,7 @@ impl SqlService for SqlApi {
             session_id,
             idle_timeout_ms: u64::try_from(idle_timeout.as_millis()).unwrap_or(u64::MAX),
             warnings,
+            supports_preview: true,
         }))
     }
 
@@ -145,8 +145,8 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::GetSessionRequest>,
     ) -> Answer<v1::GetSessionResponse> {
-        let (cluster, request) = self.enter(request)?;
-        let session = self.session(&cluster, &request.session_id)?;
+        let (caller, request) = self.enter(request)?;
+        let session = self.session(&caller, &request.session_id)?;
         session.describe().map(Response::new)
     }
 
@@ -154,8 +154,8 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::CloseSessionRequest>,
     ) -> Answer<v1::CloseSessionResponse> {
-        let (cluster, request) = self.enter(request)?;
-        self.session(&cluster, &request.session_id)?.ended.cancel();
+        let (caller, request) = self.enter(request)?;
+        self.session(&caller, &request.session_id)?.ended.cancel();
         Ok(Response::new(v1::CloseSessionResponse {}))
     }
 
@@ -163,8 +163,8 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::ExecuteStatementRequest>,
     ) -> Answer<v1::ExecuteStatementResponse> {
-        let (cluster, request) = self.enter(request)?;
-        let session = self.session(&cluster, &request.session_id)?;
+        let (caller, request) = self.enter(request)?;
+        let session = self.session(&caller, &request.session_id)?;
         let groups = request.properties.iter();
         let properties: usize = groups
             .map(|(name, it)| name.len() + memory::of_map(&it.values))
@@ -179,7 +179,7 @@ impl SqlService for SqlApi {
             let execution = execute::Execution {
                 session: session.handle(),
                 planner: Arc::clone(&self.planner),
-                cluster,
+                caller,
                 operation,
             };
             tokio::spawn(execution.run(request, turn, self.memory.charge(bytes)));
@@ -191,8 +191,8 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::GetStatementRequest>,
     ) -> Answer<v1::GetStatementResponse> {
-        let (cluster, request) = self.enter(request)?;
-        let session = self.session(&cluster, &request.session_id)?;
+        let (caller, request) = self.enter(request)?;
+        let session = self.session(&caller, &request.session_id)?;
         let operation = session.operation(&request.operation_id)?;
         operation.wait_while_pending(wait(request.wait_ms)).await;
         let operation = Some(operation.status());
@@ -203,8 +203,8 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::CancelStatementRequest>,
     ) -> Answer<v1::CancelStatementResponse> {
-        let (cluster, request) = self.enter(request)?;
-        let session = self.session(&cluster, &request.session_id)?;
+        let (caller, request) = self.enter(request)?;
+        let session = self.session(&caller, &request.session_id)?;
         let operation = session.operation(&request.operation_id)?;
         operation.cancel();
         let operation = Some(operation.status());
@@ -215,8 +215,8 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::CloseStatementRequest>,
     ) -> Answer<v1::CloseStatementResponse> {
-        let (cluster, request) = self.enter(request)?;
-        let session = self.session(&cluster, &request.session_id)?;
+        let (caller, request) = self.enter(request)?;
+        let session = self.session(&caller, &request.session_id)?;
         session.close_operation(&request.operation_id)?;
         Ok(Response::new(v1::CloseStatementResponse {}))
     }
@@ -225,8 +225,8 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::FetchResultsRequest>,
     ) -> Answer<v1::FetchResultsResponse> {
-        let (cluster, request) = self.enter(request)?;
-        let session = self.session(&cluster, &request.session_id)?;
+        let (caller, request) = self.enter(request)?;
+        let session = self.session(&caller, &request.session_id)?;
         let operation = session.operation(&request.operation_id)?;
         let page = operation.fetch(request.token, request.max_rows, wait(request.wait_ms));
         let (page, format) = (page.await?, request.format());
@@ -239,10 +239,10 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::CheckScriptRequest>,
     ) -> Answer<v1::CheckScriptResponse> {
-        let (cluster, request) = self.enter(request)?;
+        let (caller, request) = self.enter(request)?;
         check_size(request.script.len())?;
         let id = request.session_id.clone();
-        self.on_copy(cluster, &id, move |sql| check::script(sql, &request))
+        self.on_copy(caller, &id, move |sql| check::script(sql, &request))
             .await
     }
 
@@ -250,10 +250,10 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::SplitScriptRequest>,
     ) -> Answer<v1::SplitScriptResponse> {
-        let (cluster, request) = self.enter(request)?;
+        let (caller, request) = self.enter(request)?;
         check_size(request.script.len())?;
         let split = move |_: &mut Planning| check::split(&request.script);
-        let pieces = self.planner.run(cluster, split).await??;
+        let pieces = self.planner.run(caller, split).await??;
         let statements = pieces.into_iter().map(types::statement).collect();
         Ok(Response::new(v1::SplitScriptResponse { statements }))
     }
@@ -262,10 +262,10 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::CompleteStatementRequest>,
     ) -> Answer<v1::CompleteStatementResponse> {
-        let (cluster, request) = self.enter(request)?;
+        let (caller, request) = self.enter(request)?;
         check_size(request.before.len() + request.after.len())?;
         let id = request.session_id.clone();
-        self.on_copy(cluster, &id, move |sql| check::complete(sql, &request))
+        self.on_copy(caller, &id, move |sql| check::complete(sql, &request))
             .await
     }
 
@@ -273,10 +273,10 @@ impl SqlService for SqlApi {
         &self,
         request: Request<v1::BrowseCatalogRequest>,
     ) -> Answer<v1::BrowseCatalogResponse> {
-        let (cluster, request) = self.enter(request)?;
+        let (caller, request) = self.enter(request)?;
         check_size(request.script.len())?;
         let id = request.session_id.clone();
-        self.on_copy(cluster, &id, move |sql| check::browse(sql, &request.script))
+        self.on_copy(caller, &id, move |sql| check::browse(sql, &request.script))
             .await
     }
 }

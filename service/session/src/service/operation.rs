@@ -15,6 +15,7 @@ use super::error::StatementError;
 use super::memory::{Charge, Memory};
 use super::pages::{Pages, WrongToken};
 use super::rows::Layout;
+use crate::running::Rows;
 
 const PAGE_ROWS_DEFAULT: u32 = 1000;
 const PAGE_ROWS_MAX: u32 = 10_000;
@@ -29,7 +30,7 @@ pub struct Operation {
 
 struct Shared {
     status: v1::SqlOperation,
-    layout: Arc<Layout>,
+    layouts: Arc<[Layout]>,
     pages: Pages,
     charge: Charge,
 }
@@ -37,8 +38,8 @@ struct Shared {
 /// A response whose rows are still to be encoded.
 pub struct Page {
     response: v1::FetchResultsResponse,
-    layout: Arc<Layout>,
-    batches: Vec<Batch>,
+    layouts: Arc<[Layout]>,
+    batches: Vec<(u32, Batch)>,
 }
 
 impl From<WrongToken> for Status {
@@ -56,7 +57,7 @@ impl Operation {
                 state: State::Pending.into(),
                 ..v1::SqlOperation::default()
             },
-            layout: Arc::default(),
+            layouts: Arc::new([]),
             pages: Pages::default(),
             charge: memory.charge(0),
         };
@@ -78,15 +79,15 @@ impl Operation {
     }
 
     /// Publishes the outcome of planning, with the rows that are known already.
-    pub fn start(&self, status: v1::SqlOperation, layout: Layout, rows: Option<Batch>) {
+    pub fn start(&self, status: v1::SqlOperation, layouts: Vec<Layout>, rows: Option<Batch>) {
         self.while_active(|shared| {
             shared.status = v1::SqlOperation {
                 operation_id: self.id.clone(),
-                columns: layout.columns(),
                 ..status
             };
-            shared.layout = Arc::new(layout);
-            rows.into_iter().for_each(|batch| shared.pages.push(batch));
+            shared.layouts = layouts.into();
+            rows.into_iter()
+                .for_each(|batch| shared.pages.push(0, batch));
         });
     }
 
@@ -96,8 +97,12 @@ impl Operation {
         }
     }
 
-    pub fn push(&self, batch: Batch) {
-        self.while_active(|shared| shared.pages.push(batch));
+    pub fn push(&self, rows: Rows) {
+        self.while_active(|shared| {
+            for batch in rows.batches {
+                shared.pages.push(rows.sink, batch);
+            }
+        });
     }
 
     /// Waits until the client has made room for more rows.
@@ -210,7 +215,7 @@ impl Shared {
                 next_token,
                 end: self.is_exhausted(),
             },
-            layout: Arc::clone(&self.layout),
+            layouts: Arc::clone(&self.layouts),
             batches,
         })
     }
@@ -218,10 +223,12 @@ impl Shared {
 
 impl Page {
     pub fn encode(mut self, format: SqlValueFormat) -> Result<v1::FetchResultsResponse, Status> {
-        for batch in &self.batches {
+        for (sink, batch) in &self.batches {
+            let layout = self.layouts.get(*sink as usize);
+            let layout = layout.ok_or_else(|| Status::internal("the rows have an unknown sink"))?;
             self.response
                 .rows
-                .extend(self.layout.encode(batch, format)?);
+                .extend(layout.encode(*sink, batch, format)?);
         }
         Ok(self.response)
     }

@@ -18,6 +18,7 @@ pub struct WrongToken {
 }
 
 struct Chunk {
+    sink: u32,
     batch: Batch,
     /// The average.
     row_bytes: usize,
@@ -45,11 +46,15 @@ pub struct Pages {
 }
 
 impl Pages {
-    pub fn push(&mut self, batch: Batch) {
+    pub fn push(&mut self, sink: u32, batch: Batch) {
         if batch.num_rows() > 0 {
             let bytes = batch.data_bytes() + ARRAY_BYTES * batch.data().num_columns();
             let row_bytes = bytes.div_ceil(batch.num_rows()).max(1);
-            let chunk = Chunk { batch, row_bytes };
+            let chunk = Chunk {
+                sink,
+                batch,
+                row_bytes,
+            };
             self.waiting_bytes += chunk.bytes();
             self.waiting.push_back(chunk);
         }
@@ -90,13 +95,15 @@ impl Pages {
         })
     }
 
-    /// The current page. The first call fixes its rows.
-    pub fn current(&mut self, rows_max: usize) -> Vec<Batch> {
+    /// The current page, with the sink of each batch. The first call fixes its rows.
+    pub fn current(&mut self, rows_max: usize) -> Vec<(u32, Batch)> {
         if self.page.is_none() {
             self.page = Some(self.take(rows_max));
         }
         let chunks = self.page.iter().flatten();
-        chunks.map(|chunk| chunk.batch.clone()).collect()
+        chunks
+            .map(|chunk| (chunk.sink, chunk.batch.clone()))
+            .collect()
     }
 
     fn take(&mut self, mut rows_left: usize) -> Vec<Chunk> {
@@ -137,7 +144,7 @@ mod tests {
 
     fn fetch(pages: &mut Pages, token: u64, rows: usize) -> Result<Vec<i64>, WrongToken> {
         pages.seek(token)?;
-        let numbers = |it: Batch| {
+        let numbers = |(_, it): (u32, Batch)| {
             it.data()
                 .column(0)
                 .as_primitive::<Int64Type>()
@@ -152,8 +159,8 @@ mod tests {
         let mut pages = Pages::default();
         assert!(fetch(&mut pages, 1, 3).is_err());
         assert_eq!(fetch(&mut pages, 0, 3), Ok(vec![]));
-        pages.push(batch(0..2));
-        pages.push(batch(2..5));
+        pages.push(0, batch(0..2));
+        pages.push(0, batch(2..5));
         assert_eq!(fetch(&mut pages, 0, 3), Ok(vec![]));
         assert_eq!(fetch(&mut pages, 1, 3), Ok(vec![0, 1, 2]));
         assert_eq!(fetch(&mut pages, 1, 1), Ok(vec![0, 1, 2]));
@@ -168,7 +175,7 @@ mod tests {
     #[test]
     fn a_large_batch_exerts_back_pressure_and_spans_pages() {
         let mut pages = Pages::default();
-        pages.push(batch(0..300_000));
+        pages.push(0, batch(0..300_000));
         assert!(!pages.has_room());
         let mut all = fetch(&mut pages, 0, usize::MAX).unwrap();
         assert!(all.len() <= BYTES / 8);

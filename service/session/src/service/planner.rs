@@ -13,16 +13,17 @@ use weir_common::config::Config;
 use weir_common::local_paths::LocalPaths;
 use weir_connectors_api::ConnectorRegistry;
 use weir_sql::budget::Cancellation;
-use weir_sql::{Session, SessionDefaults, SharedCatalog, Spanned, StatementResult};
+use weir_sql::{Session, SessionDefaults, SharedCatalog, Spanned};
 
-use super::cluster::Cluster;
+use super::caller::Caller;
 use super::error::StatementError;
 use crate::catalog::CatalogCopy;
+use crate::executor::{self, Planned};
 
 const THREADS: usize = 4;
 
 pub struct Planner {
-    connectors: ConnectorRegistry,
+    pub connectors: ConnectorRegistry,
     threads: Arc<Semaphore>,
     paths: LocalPaths,
     /// For viewers, who cannot make a job read a file either.
@@ -35,7 +36,7 @@ pub struct Planner {
 
 /// What work on a planner thread can use. Its methods block.
 pub struct Planning {
-    pub cluster: Cluster,
+    pub caller: Caller,
     planner: Arc<Planner>,
     runtime: Handle,
     cancellation: Cancellation,
@@ -66,7 +67,7 @@ impl Planner {
     /// Dropping the future cancels the planning.
     pub async fn run<T: Send + 'static>(
         self: &Arc<Self>,
-        cluster: Cluster,
+        caller: Caller,
         work: impl FnOnce(&mut Planning) -> T + Send + 'static,
     ) -> Result<T, Status> {
         let failed = |error: &dyn std::fmt::Display| {
@@ -76,7 +77,7 @@ impl Planner {
         let permit = permit.map_err(|error| failed(&error))?;
         let guard = CancelOnDrop(Cancellation::default());
         let mut planning = Planning {
-            cluster,
+            caller,
             planner: Arc::clone(self),
             runtime: Handle::current(),
             cancellation: guard.0.clone(),
@@ -96,7 +97,7 @@ impl Planning {
         let defaults = SessionDefaults {
             connectors: self.planner.connectors,
             default_parallelism: 0,
-            options: self.runtime.block_on(self.cluster.job_defaults())?,
+            options: self.runtime.block_on(self.caller.cluster.job_defaults())?,
         };
         Session::new(defaults).map_err(|error| {
             Status::failed_precondition(format!("the cluster's job_defaults are invalid: {error}"))
@@ -105,7 +106,7 @@ impl Planning {
 
     /// Applies the budget of this call and the user's access to files.
     pub fn restrict(&self, session: &mut Session) {
-        let paths = match self.cluster.principal.has_role(Role::Operator) {
+        let paths = match self.caller.principal.has_role(Role::Operator) {
             true => &self.planner.paths,
             false => &self.planner.no_paths,
         };
@@ -114,9 +115,9 @@ impl Planning {
 
     pub fn read_catalog(&mut self) -> Result<SharedCatalog, StatementError> {
         let mut copy = self.catalog_copy();
-        let catalog = self.runtime.block_on(copy.read(&mut self.cluster));
+        let catalog = self.runtime.block_on(copy.read(&self.caller.cluster));
         *self.cache().lock() = copy.known;
-        catalog
+        Ok(catalog?)
     }
 
     /// Executes a statement up to running its job, and stores its changes in the shared catalog
@@ -126,17 +127,34 @@ impl Planning {
         session: &mut Session,
         statement: &Spanned,
         read_only_reason: Option<&'static str>,
-    ) -> Result<StatementResult, StatementError> {
-        if !statement.statement.uses_catalog() {
-            return Ok(session.execute(statement)?);
-        }
+    ) -> Result<Planned, StatementError> {
         let mut copy = self.catalog_copy();
         copy.read_only_reason = read_only_reason;
-        let result = self
-            .runtime
-            .block_on(copy.execute(&mut self.cluster, session, statement));
+        let plan = executor::plan(session, statement, &self.caller.cluster, Some(&mut copy));
+        let planned = self.runtime.block_on(plan);
         *self.cache().lock() = copy.known;
-        result
+        Ok(planned?)
+    }
+
+    /// Like [`Self::execute`], but neither the session nor the catalog gets the table of CREATE TABLE AS.
+    pub fn preview(
+        &self,
+        session: &Session,
+        statement: &Spanned,
+    ) -> Result<Planned, StatementError> {
+        let mut copy = CatalogCopy {
+            read_only_reason: Some("the statement is only previewed"),
+            has_reported_read_only: true,
+            ..self.catalog_copy()
+        };
+        let mut session = session.clone();
+        let plan = executor::plan(
+            &mut session,
+            statement,
+            &self.caller.cluster,
+            Some(&mut copy),
+        );
+        Ok(self.runtime.block_on(plan)?)
     }
 
     fn catalog_copy(&self) -> CatalogCopy {
@@ -147,7 +165,7 @@ impl Planning {
     }
 
     fn cache(&self) -> &Mutex<Option<SharedCatalog>> {
-        match self.cluster.is_operator() {
+        match self.caller.is_operator() {
             true => &self.planner.catalog,
             false => &self.planner.redacted_catalog,
         }

@@ -2,7 +2,6 @@
 
 use tonic::Status;
 use weir_common::limits::SQL_SCRIPT_BYTES;
-use weir_expr::Zone;
 use weir_proto::v1::{self, SqlStatementKind};
 use weir_sql::statement::SpaceChange;
 use weir_sql::{Piece, SetPart, Spanned, SqlError, Statement, StatementResult};
@@ -11,20 +10,11 @@ use super::error::StatementError;
 use super::planner::Planning;
 use super::session::{Definitions, Session};
 use super::types;
-use crate::jobs::{DML_SYNC, SAVEPOINT_DIRECTORY};
+use crate::executor::Planned;
 
 /// Of a session's own tables, views and settings, as SQL text.
 const DEFINITION_BYTES_MAX: usize = SQL_SCRIPT_BYTES;
 const HAS_PROPERTIES: &str = "the session runs an application's script or uses runtime properties";
-
-/// A statement that has taken effect in its session. Its job is still to be submitted.
-pub struct Prepared {
-    pub result: StatementResult,
-    pub warnings: Vec<String>,
-    pub zone: Zone,
-    pub waits_for_job: bool,
-    pub savepoint_directory: String,
-}
 
 struct Preparation<'a> {
     planning: &'a mut Planning,
@@ -37,7 +27,7 @@ pub fn prepare(
     planning: &mut Planning,
     session: &Session,
     request: &v1::ExecuteStatementRequest,
-) -> Result<Prepared, StatementError> {
+) -> Result<Planned, StatementError> {
     let mut preparation = Preparation {
         definitions: session.definitions()?,
         is_lenient: session.options.is_lenient,
@@ -74,7 +64,7 @@ fn not_one(count: usize) -> SqlError {
 }
 
 impl Preparation<'_> {
-    fn run(&mut self) -> Result<Prepared, StatementError> {
+    fn run(&mut self) -> Result<Planned, StatementError> {
         self.planning.restrict(&mut self.definitions.sql);
         self.definitions.has_properties |= !self.request.properties.is_empty();
         let pieces = weir_sql::split_script(&self.request.statement);
@@ -112,12 +102,12 @@ impl Preparation<'_> {
                 .hint("use SET, RESET, USE, CREATE, ALTER or DROP")
                 .into());
         }
-        let cluster = &self.planning.cluster;
+        let caller = &self.planning.caller;
         if matches!(kind, SqlStatementKind::Insert | SqlStatementKind::Query)
-            && !cluster.is_operator()
+            && !caller.is_operator()
         {
-            let (name, role) = (&cluster.principal.name, cluster.principal.role);
-            cluster
+            let (name, role) = (&caller.principal.name, caller.principal.role);
+            caller
                 .principal
                 .check_unlimited("run a query or an INSERT")?;
             return Err(Status::permission_denied(format!(
@@ -136,7 +126,7 @@ impl Preparation<'_> {
         Ok(())
     }
 
-    fn execute(&mut self, text: &str) -> Result<Prepared, StatementError> {
+    fn execute(&mut self, text: &str) -> Result<Planned, StatementError> {
         let statement = self.parse(text)?;
         let sql = &mut self.definitions.sql;
         let changes_settings = matches!(
@@ -148,15 +138,20 @@ impl Preparation<'_> {
             sql.configure(&self.request.settings, self.is_lenient)?;
         }
         let read_only_reason = self.definitions.has_properties.then_some(HAS_PROPERTIES);
-        let result = self.planning.execute(sql, &statement, read_only_reason)?;
-        let prepared = self.prepared(result);
+        let is_previewed = self.request.preview
+            && types::statement_kind(&statement.statement) == SqlStatementKind::Insert;
+        let prepared = if is_previewed {
+            self.planning.preview(sql, &statement)?
+        } else {
+            self.planning.execute(sql, &statement, read_only_reason)?
+        };
         if let Some(options) = own_options {
             self.definitions.sql.restore_options(options);
         }
         Ok(prepared)
     }
 
-    fn add_to_set(&mut self, text: &str) -> Result<Prepared, StatementError> {
+    fn add_to_set(&mut self, text: &str) -> Result<Planned, StatementError> {
         let refusal = SqlError::new("a statement set can contain only INSERT statements");
         let refusal = refusal.hint("submit it with END");
         if !matches!(self.parse(text)?.statement, Statement::Insert(_)) {
@@ -167,11 +162,12 @@ impl Preparation<'_> {
         if let Some(inserts) = &mut self.definitions.open_set {
             inserts.extend([text, ";\n"]);
         }
-        let done = self.done("the INSERT is added to the statement set");
-        Ok(Prepared { warnings, ..done })
+        let mut done = self.done("the INSERT is added to the statement set");
+        done.warnings = warnings;
+        Ok(done)
     }
 
-    fn end_set(&mut self) -> Result<Prepared, StatementError> {
+    fn end_set(&mut self) -> Result<Planned, StatementError> {
         let inserts = self.definitions.open_set.take().unwrap_or_default();
         if inserts.is_empty() {
             return Ok(self.done("the statement set is empty"));
@@ -184,26 +180,9 @@ impl Preparation<'_> {
         prepared
     }
 
-    fn done(&mut self, message: &str) -> Prepared {
-        self.prepared(StatementResult::Ok(message.to_owned()))
-    }
-
-    fn prepared(&mut self, result: StatementResult) -> Prepared {
-        let warnings = self.definitions.sql.take_warnings();
-        let options = self.definitions.sql.options();
-        Prepared {
-            result,
-            warnings,
-            zone: options
-                .time_zone()
-                .and_then(Zone::parse)
-                .unwrap_or(Zone::Utc),
-            waits_for_job: options.flag(DML_SYNC, false),
-            savepoint_directory: options
-                .get(SAVEPOINT_DIRECTORY)
-                .unwrap_or_default()
-                .to_owned(),
-        }
+    fn done(&mut self, message: &str) -> Planned {
+        let result = StatementResult::Ok(message.to_owned());
+        Planned::new(&mut self.definitions.sql, result)
     }
 }
 

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch, StringArray};
-use arrow::datatypes::Schema;
+use arrow::datatypes::{FieldRef, Schema};
 use tonic::Status;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_dataflow::{Batch, RowKind};
 use weir_expr::Zone;
 use weir_proto::v1::{self, SqlValueFormat, sql_row};
-use weir_sql::PlannedQuery;
 
 use super::types;
 use crate::values::{self, ValueError};
@@ -20,15 +19,6 @@ pub struct Layout {
     zone: Zone,
 }
 
-impl Default for Layout {
-    fn default() -> Self {
-        Self {
-            columns: Vec::new(),
-            zone: Zone::Utc,
-        }
-    }
-}
-
 impl From<ValueError> for Status {
     fn from(error: ValueError) -> Self {
         Self::internal(format!("cannot encode the result: {error}"))
@@ -36,13 +26,9 @@ impl From<ValueError> for Status {
 }
 
 impl Layout {
-    pub fn of_query(query: &PlannedQuery, zone: Zone) -> Result<Self, Status> {
-        let fields = query.schema.fields();
+    pub fn new(fields: &[FieldRef], zone: Zone) -> Result<Self, Status> {
         let mut columns = Vec::new();
-        for field in fields
-            .iter()
-            .take(fields.len() - query.order.hidden_columns)
-        {
+        for field in fields {
             let logical_type = values::type_of(field)?;
             let nullable = field.is_nullable();
             columns.push((
@@ -94,10 +80,16 @@ impl Layout {
             .collect()
     }
 
-    pub fn encode(&self, batch: &Batch, format: SqlValueFormat) -> Result<Vec<v1::SqlRow>, Status> {
+    pub fn encode(
+        &self,
+        sink: u32,
+        batch: &Batch,
+        format: SqlValueFormat,
+    ) -> Result<Vec<v1::SqlRow>, Status> {
         let row = |at: usize| v1::SqlRow {
             kind: row_kind(batch.kind(at)).into(),
             values: Vec::with_capacity(self.columns.len()),
+            sink,
         };
         let mut rows: Vec<_> = (0..batch.num_rows()).map(row).collect();
         for ((_, field), column) in self.columns.iter().zip(batch.data().columns()) {

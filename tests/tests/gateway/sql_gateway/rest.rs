@@ -6,13 +6,13 @@ use weir_tests::gateway::{Gateway, Reply};
 
 use super::{TIMEOUT, counter, wait_for_job};
 
-struct Session<'a> {
+pub struct Session<'a> {
     gateway: &'a Gateway,
     path: String,
 }
 
 impl<'a> Session<'a> {
-    fn open(gateway: &'a Gateway, version: &str, properties: &Value) -> Self {
+    pub fn open(gateway: &'a Gateway, version: &str, properties: &Value) -> Self {
         let body = json!({"properties": properties});
         let opened = gateway
             .post(&format!("{version}/sessions"), &body)
@@ -32,7 +32,7 @@ impl<'a> Session<'a> {
     }
 
     /// Returns the operation's path.
-    fn start(&self, body: &Value) -> String {
+    pub fn start(&self, body: &Value) -> String {
         let started = self.post("statements", body).expect(200);
         format!(
             "{}/operations/{}",

@@ -8,22 +8,25 @@ use weir_tests::gateway::{ADMIN, Gateway, LIMITED, OPERATOR, Reply, User, VIEWER
 
 use super::{TIMEOUT, counter, job_state, wait_for_job};
 
-struct Session<'a> {
+pub struct Session<'a> {
+    /// As the editor's Run.
+    pub preview: bool,
     gateway: &'a Gateway,
     user: User,
     id: Value,
 }
 
 /// The rows of an operation so far.
-struct Cursor {
+pub struct Cursor {
     id: Value,
-    page: Value,
-    rows: Vec<Vec<String>>,
+    pub page: Value,
+    pub rows: Vec<Vec<String>>,
 }
 
 impl<'a> Session<'a> {
-    fn open(gateway: &'a Gateway, user: User, request: Value) -> Self {
+    pub fn open(gateway: &'a Gateway, user: User, request: Value) -> Self {
         let mut session = Self {
+            preview: false,
             gateway,
             user,
             id: Value::Null,
@@ -32,7 +35,7 @@ impl<'a> Session<'a> {
         session
     }
 
-    fn call(&self, method: &str, mut request: Value) -> Reply {
+    pub fn call(&self, method: &str, mut request: Value) -> Reply {
         if !self.id.is_null() {
             request["sessionId"] = self.id.clone();
         }
@@ -40,8 +43,11 @@ impl<'a> Session<'a> {
         request.user(self.user).send()
     }
 
-    fn start(&self, statement: &str) -> Cursor {
-        let started = self.call("ExecuteStatement", json!({"statement": statement}));
+    pub fn start(&self, statement: &str) -> Cursor {
+        let started = self.call(
+            "ExecuteStatement",
+            json!({"statement": statement, "preview": self.preview}),
+        );
         Cursor {
             id: started.expect(200)["operationId"].clone(),
             page: json!({"nextToken": "0"}),
@@ -49,7 +55,7 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn fetch_until(&self, cursor: &mut Cursor, is_enough: impl Fn(&Cursor) -> bool) {
+    pub fn fetch_until(&self, cursor: &mut Cursor, is_enough: impl Fn(&Cursor) -> bool) {
         let fetch = || {
             let token = cursor.page["nextToken"].as_str().unwrap_or("0");
             let request = json!({"operationId": cursor.id, "token": token, "waitMs": 1000, "maxRows": 10_000});
@@ -71,13 +77,13 @@ impl<'a> Session<'a> {
         eventually("rows", TIMEOUT, fetch).unwrap();
     }
 
-    fn run(&self, statement: &str) -> Cursor {
+    pub fn run(&self, statement: &str) -> Cursor {
         let mut cursor = self.start(statement);
         self.fetch_until(&mut cursor, |_| false);
         cursor
     }
 
-    fn succeed(&self, statement: &str) -> Cursor {
+    pub fn succeed(&self, statement: &str) -> Cursor {
         let cursor = self.run(statement);
         assert_eq!(
             cursor.operation()["state"],
@@ -98,7 +104,7 @@ impl<'a> Session<'a> {
 }
 
 impl Cursor {
-    fn operation(&self) -> &Value {
+    pub fn operation(&self) -> &Value {
         &self.page["operation"]
     }
 
@@ -244,6 +250,7 @@ fn an_idle_session_or_a_new_leader_leaves_no_query_behind() {
     wait_for_job(&gateway, &job, "CANCELED");
     let session = Session {
         gateway: &gateway,
+        preview: false,
         user: ADMIN,
         id,
     };
@@ -258,6 +265,7 @@ fn a_script_is_checked_without_side_effects() {
     let gateway = Gateway::start().unwrap();
     let editor = Session {
         gateway: &gateway,
+        preview: false,
         user: ADMIN,
         id: Value::Null,
     };
@@ -327,6 +335,7 @@ fn sessions_are_private_bounded_and_obey_roles() {
     );
     let intruder = Session {
         gateway: &gateway,
+        preview: false,
         user: ADMIN,
         id: operator.id.clone(),
     };

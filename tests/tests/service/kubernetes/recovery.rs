@@ -40,7 +40,24 @@ fn a_failed_update_is_rolled_back_once_and_a_restore_is_applied_once() {
     let _standby = release.start_operator("operator-2");
     roll_back(&release, &spec, &mut ledger, active);
     restore(&release, &mut spec, &mut ledger);
+    lose_the_leader_during_an_update(&mut release, &mut spec, &mut ledger);
     deploy_the_manuals_example(&release);
+}
+
+fn lose_the_leader_during_an_update(release: &mut Release, spec: &mut Value, ledger: &mut Ledger) {
+    let before = operations(release);
+    let attempt = release.get(ORDERS)["status"]["attempt"]["number"].take();
+    spec["sql"] = json!(script("'again'", "account"));
+    release.apply(ORDERS, spec).fine();
+    release.wait_until(ORDERS, "the operator sends the update", |resource| {
+        resource["status"]["attempt"]["number"] != attempt
+    });
+    release.restart_job_manager();
+    release.wait_until(ORDERS, "the update has succeeded", |resource| {
+        resource["status"]["attempt"]["outcome"] == "Succeeded"
+    });
+    ledger.assert_processed_by("again");
+    assert_eq!(operations(release), before + 1);
 }
 
 fn operations(release: &Release) -> usize {

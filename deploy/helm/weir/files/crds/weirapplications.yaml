@@ -237,6 +237,10 @@ spec:
                 description: The latest attempt to apply the spec.
                 nullable: true
                 properties:
+                  code:
+                    description: The error code of an attempt that did not succeed, such as `incompatible-state`.
+                    nullable: true
+                    type: string
                   fingerprint:
                     description: Hash of the generation, the code and the redeploy annotation.
                     type: string

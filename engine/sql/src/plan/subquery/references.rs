@@ -9,6 +9,7 @@ use crate::error::{Result, SqlError};
 use crate::plan::expr::name_in_front;
 use crate::plan::scope::Scope;
 use crate::plan::subqueries_of_groups::is_aggregate;
+use weir_common::problem::ErrorCode;
 
 /// The dotted name that an expression consists of or starts with.
 fn name(expr: &ast::Expr) -> Option<Vec<Ident>> {
@@ -48,7 +49,7 @@ pub(super) fn unknown_outer_column(
     clause: &impl Visit,
     outer: &Scope,
 ) -> Option<String> {
-    if !error.message.starts_with("unknown ") {
+    if error.code != ErrorCode::SqlUnknownName {
         return None;
     }
     let is_there =

@@ -36,20 +36,21 @@ fn the_state_of_a_running_job_is_derived_from_its_plan() {
             .unwrap()
             .contains(&"drop".to_owned())
     );
-    let refusal = update(other_key, false).unwrap_err();
-    let text = refusal.explain("deploy");
+    let refusal = || update(other_key, false).unwrap_err();
+    let text = refusal().explain("deploy").message;
     assert!(text.contains("GroupAggregate"), "{text}");
     assert!(
         text.contains("`weir app deploy --allow-non-restored-state`"),
         "{text}"
     );
-    assert!(!refusal.reasons().contains("--allow"), "{refusal:?}");
+    let reasons = refusal().reasons().message;
+    assert!(!reasons.contains("--allow"), "{reasons}");
 }
 
 #[test]
 fn advice_on_settings_uses_the_application_file() {
     let refusal = update("SELECT a, COUNT(*) FROM t WHERE b > 0 GROUP BY a", false);
-    let text = refusal.unwrap_err().explain("deploy");
+    let text = refusal.unwrap_err().explain("deploy").message;
     let advice = "add `execution.state-recovery.allow-changed-filters: true` under `settings:`";
     assert!(
         text.contains(advice) && !text.contains("snapshot"),

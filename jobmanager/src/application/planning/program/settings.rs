@@ -14,7 +14,7 @@ use weir_sql::options::current_key;
 
 use crate::application::planning::settings::{
     IGNORE_UNCLAIMED, MANAGED, NAME, Plan, RESTART_STRATEGY, RESTORE_PATH, STORAGE,
-    checkpoint_fields, conflict, inherited,
+    checkpoint_fields, conflict, inherited, use_autoscaling,
 };
 use crate::application::storage::sha256;
 use crate::job::hosted;
@@ -107,9 +107,12 @@ impl<'a> ProgramSettings<'a> {
     /// Applies the fields that take precedence over the program's own settings.
     pub fn complete(&self, mut graph: v1::JobGraph, is_reused: bool) -> Result<Plan, SpecError> {
         if graph.adaptive.is_some() {
-            let message = "the program asks for the adaptive scheduler, which an application \
-                           cannot use; remove that setting, and use `autoscaling:` instead";
-            return Err(SpecError::new(&[], message));
+            let remedy = use_autoscaling();
+            let message = format!(
+                "the program asks for the adaptive scheduler, which an application cannot use; \
+                 remove that setting, and {remedy}"
+            );
+            return Err(SpecError::new(&[], message).marking(remedy));
         }
         hosted::normalize(&mut graph);
         if let Some(job) = &mut graph.hosted {
@@ -213,7 +216,7 @@ pub fn remove_restore_options(
     match own.and_then(|path| conflict(RESTORE_PATH, path)) {
         Some(reason) if given.flink_savepoint.is_empty() => {
             let message = format!("the program sets '{RESTORE_PATH}', but {reason}");
-            Err(SpecError::new(&[], message))
+            Err(SpecError { message, ..reason })
         }
         _ => Ok(()),
     }
@@ -244,7 +247,10 @@ fn check(spec: &v1::ApplicationSpec, kind: v1::program::Kind) -> Result<(), Spec
     }
     for (key, value) in &spec.settings {
         if let Some(reason) = conflict(current_key(key).unwrap_or(key), value) {
-            return Err(SpecError::new(&["settings", key], reason));
+            return Err(SpecError {
+                remedy: reason.remedy,
+                ..SpecError::new(&["settings", key], reason.message)
+            });
         }
     }
     for (group, properties) in &spec.properties {

@@ -23,13 +23,15 @@ interface ResultViewProps {
   run: StatementRun;
   operation: SqlOperation;
   result: Result;
+  /** The table that would receive these rows, if they are a preview. */
+  sink?: string;
   paused: boolean;
   onPause: (paused: boolean) => void;
   /** Chooses among the results of a script. */
   picker: ReactNode;
 }
 
-export function ResultView({ run, operation, result, paused, onPause, picker }: ResultViewProps) {
+export function ResultView({ run, operation, result, sink, paused, onPause, picker }: ResultViewProps) {
   const { columns, order, updating, bounded, jobId } = operation;
   const [mode, setMode] = useState("table");
   const [sort, setSort] = useState<SortKey>();
@@ -48,6 +50,7 @@ export function ResultView({ run, operation, result, paused, onPause, picker }: 
         {picker}
         <RunBadge status={running && paused ? "paused" : run.status} />
         <Text size="xs" c="dimmed" mr="auto">
+          {sink && `Preview of ${sink}; nothing is written. `}
           {summarize(result, changelog, updating)}
         </Text>
         {jobId && (

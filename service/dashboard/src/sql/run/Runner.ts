@@ -7,11 +7,10 @@ import {
   SqlStatementKind,
   type CheckedStatement,
   type SqlOperation,
-  type SqlRow,
 } from "../../gen/weir/v1/sql_pb";
 import { hasEnded } from "../../jobs/model";
 import type { PropertyGroups } from "../properties";
-import { ResultBuffer, type Change } from "../results/ResultBuffer";
+import { Outputs } from "./outputs";
 import { retry, sleep } from "./retry";
 import type { Session, Statement } from "./Session";
 import { SessionKeeper } from "./SessionKeeper";
@@ -19,12 +18,15 @@ import type { Failure, RunState, RunStatus, StatementRun } from "./state";
 
 const MAX_RESULTS = 10;
 const JOB_POLL_MS = 500;
+const NO_PREVIEW = "The leading job manager is too old to preview an INSERT. Upgrade it, or use Submit job.";
 
 export interface RunRequest {
   sql: string;
   /** A script starts a new session. A selection, or a statement that the page has generated, continues it. */
   source: "script" | "selection" | "generated";
   properties: PropertyGroups;
+  /** An INSERT starts a job that writes to its sinks. Otherwise it is previewed. */
+  submit?: boolean;
 }
 
 /** Runs one script at a time, statement by statement. An external store for React. */
@@ -34,7 +36,7 @@ export class Runner {
   private readonly sessions = new SessionKeeper();
   private abort = new AbortController();
   private latest: Promise<void> = Promise.resolve();
-  private wake = () => {};
+  private paused: (() => void)[] = [];
   private catalogTouched = false;
 
   readonly getState = () => this.state;
@@ -69,16 +71,24 @@ export class Runner {
     this.sessions.close();
   };
 
-  private async runScript({ sql, source, properties }: RunRequest, signal: AbortSignal) {
+  private async runScript({ sql, source, properties, submit }: RunRequest, signal: AbortSignal) {
     this.set({ id: this.state.id + 1, running: true, statements: [], failure: undefined, notice: undefined });
+    const started: Promise<RunStatus>[] = [];
     try {
       const checked = await retry(signal, () => api.sql.checkScript({ script: sql, properties }, { signal }));
       const queue = checked.statements.map((statement) => enqueue(statement, source !== "generated"));
       this.set({ statements: queue, notice: queue.length === 0 ? "There is no statement to run." : undefined });
       if (queue.length === 0 || queue.some(({ failure }) => failure)) return;
       const { session, isEmpty } = await this.sessionFor(source, signal);
+      if (!submit && !session.supportsPreview && checked.statements.some(isInsert)) throw new Error(NO_PREVIEW);
       for (const [index, { text, start }] of queue.entries()) {
-        const status = await this.runStatement(session, { text, start, properties }, index, signal);
+        // An unbounded preview never ends, so later statements run beside it.
+        const status = await new Promise<RunStatus>((resolve) => {
+          const statement = { text, start, properties, preview: !submit };
+          const ended = this.runStatement(session, statement, index, signal, () => resolve("finished"));
+          started.push(ended);
+          void ended.then(resolve);
+        });
         if (status === "failed" && isEmpty) {
           this.set({
             notice: "This session is new. Definitions and settings in the editor apply once they have been run.",
@@ -89,6 +99,7 @@ export class Runner {
     } catch (error) {
       if (!signal.aborted) this.set({ failure: { message: errorMessage(error) } });
     } finally {
+      await Promise.all(started);
       const skip = (run: StatementRun): StatementRun => (run.status === "queued" ? { ...run, status: "skipped" } : run);
       this.set({ running: false, paused: false, statements: this.state.statements.map(skip) });
       this.announceCatalog();
@@ -105,11 +116,17 @@ export class Runner {
     return { session, isEmpty: origin === "new" };
   }
 
-  private async runStatement(session: Session, statement: Statement, index: number, signal: AbortSignal) {
+  private async runStatement(
+    session: Session,
+    statement: Statement,
+    index: number,
+    signal: AbortSignal,
+    goOn: () => void,
+  ) {
     let outcome: { status: RunStatus; failure?: Failure };
     this.update(index, { status: "running" });
     try {
-      const operation = await this.receive(session, statement, index, signal);
+      const operation = await this.receive(session, statement, index, signal, goOn);
       if (operation?.error) {
         const { message, hint, position } = operation.error;
         outcome = { status: "failed", failure: { message, hint, position: statement.start && position } };
@@ -127,17 +144,20 @@ export class Runner {
   }
 
   /** Shows a statement's rows as they arrive, and returns its final state. */
-  private async receive(session: Session, statement: Statement, index: number, signal: AbortSignal) {
-    let buffer: ResultBuffer | undefined;
+  private async receive(session: Session, statement: Statement, index: number, signal: AbortSignal, goOn: () => void) {
+    const buffers = new Outputs();
+    let hasOutputs = false;
     for await (const { operation, rows } of session.execute(statement, signal)) {
-      while (this.state.paused && !signal.aborted) await new Promise<void>((resolve) => (this.wake = resolve));
+      while (this.state.paused && !signal.aborted) await new Promise<void>((resolve) => this.paused.push(resolve));
       signal.throwIfAborted();
-      if (!buffer && operation?.columns.length) {
-        buffer = new ResultBuffer(operation);
+      const outputs = operation ? buffers.add(operation, rows) : [];
+      if (!hasOutputs && outputs.length > 0) {
+        hasOutputs = true;
         this.discardOldResults();
         this.announceCatalog();
       }
-      this.update(index, { operation, result: buffer?.add(rows.map(toChange)) });
+      this.update(index, { operation, outputs: hasOutputs ? outputs : undefined });
+      if (operation?.sinks.length && !operation.bounded) goOn();
     }
     return this.state.statements[index]?.operation;
   }
@@ -150,6 +170,10 @@ export class Runner {
     if (kind === SqlStatementKind.INSERT && jobId && bounded) await waitForJob(jobId, signal);
   }
 
+  private wake() {
+    for (const resume of this.paused.splice(0)) resume();
+  }
+
   private announceCatalog() {
     if (this.catalogTouched) this.set({ revision: this.state.revision + 1 });
     this.catalogTouched = false;
@@ -157,8 +181,8 @@ export class Runner {
 
   private discardOldResults() {
     const { statements } = this.state;
-    const old = new Set(statements.filter((run) => run.result).slice(0, 1 - MAX_RESULTS));
-    this.set({ statements: statements.map((run) => (old.has(run) ? { ...run, result: undefined } : run)) });
+    const old = new Set(statements.filter((run) => run.outputs).slice(0, 1 - MAX_RESULTS));
+    this.set({ statements: statements.map((run) => (old.has(run) ? { ...run, outputs: undefined } : run)) });
   }
 
   private update(index: number, change: Partial<StatementRun>) {
@@ -178,8 +202,8 @@ function enqueue({ statement, kind, error }: CheckedStatement, fromEditor: boole
   return { ...run, status: "failed", failure: { ...error, position: run.start && error.position } };
 }
 
-function toChange({ kind, values }: SqlRow): Change {
-  return { kind, cells: values.map(({ text }) => text ?? null) };
+function isInsert({ kind }: CheckedStatement): boolean {
+  return kind === SqlStatementKind.INSERT;
 }
 
 function failureOf(error: unknown): Failure {

@@ -19,6 +19,8 @@ export interface Statement {
   text: string;
   start?: Position;
   properties: PropertyGroups;
+  /** An INSERT returns its rows instead of writing them. */
+  preview?: boolean;
 }
 
 /** A SQL session on the server, which is kept alive until it is closed. */
@@ -26,13 +28,16 @@ export class Session {
   private readonly heartbeat = setInterval(() => void this.isAlive().catch(() => undefined), HEARTBEAT_MS);
   private ended = false;
 
-  private constructor(private readonly sessionId: string) {}
+  private constructor(
+    private readonly sessionId: string,
+    readonly supportsPreview: boolean,
+  ) {}
 
   static async open(signal: AbortSignal): Promise<Session> {
     // Not aborted, because only the response tells which session to close.
     const request = { name: "dashboard", idleTimeoutMs: BigInt(IDLE_TIMEOUT_MS) };
-    const { sessionId } = await retry(signal, () => api.sql.openSession(request, { timeoutMs: TIMEOUT_MS }));
-    const session = new Session(sessionId);
+    const opened = await retry(signal, () => api.sql.openSession(request, { timeoutMs: TIMEOUT_MS }));
+    const session = new Session(opened.sessionId, opened.supportsPreview);
     if (signal.aborted) void session.close();
     signal.throwIfAborted();
     return session;
@@ -49,9 +54,9 @@ export class Session {
   }
 
   /** Yields the statement's pages. The statement is closed, and a query canceled, when the iteration ends. */
-  async *execute({ text, start, properties }: Statement, signal: AbortSignal): AsyncGenerator<FetchResultsResponse> {
+  async *execute({ text, ...options }: Statement, signal: AbortSignal): AsyncGenerator<FetchResultsResponse> {
     const { sessionId } = this;
-    const request = { sessionId, statement: text, start, properties, requestId: newRequestId() };
+    const request = { sessionId, statement: text, ...options, requestId: newRequestId() };
     // Not aborted, because only the response tells which statement to close.
     const { operationId } = await retry(signal, () => api.sql.executeStatement(request, { timeoutMs: TIMEOUT_MS }));
     try {

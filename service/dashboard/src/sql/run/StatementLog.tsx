@@ -11,7 +11,7 @@ import type { StatementRun } from "./state";
 interface StatementLogProps {
   statements: StatementRun[];
   onJump: JumpTo;
-  onShowResult: (index: number) => void;
+  onShowResult: (index: number, output: number) => void;
 }
 
 export function StatementLog({ statements, onJump, onShowResult }: StatementLogProps) {
@@ -30,7 +30,7 @@ export function StatementLog({ statements, onJump, onShowResult }: StatementLogP
               </Text>
             </Table.Td>
             <Table.Td className="prewrap">
-              <Outcome run={run} onShowResult={() => onShowResult(index)} />
+              <Outcome run={run} onShowResult={(output) => onShowResult(index, output)} />
               {run.operation?.warnings.map((warning) => (
                 <Text key={warning} size="xs" c="dimmed">
                   Warning: <Prose>{warning}</Prose>
@@ -45,18 +45,19 @@ export function StatementLog({ statements, onJump, onShowResult }: StatementLogP
 }
 
 function Outcome({
-  run: { operation, result, status },
+  run: { operation, outputs, status },
   onShowResult,
 }: {
   run: StatementRun;
-  onShowResult: () => void;
+  onShowResult: (output: number) => void;
 }) {
-  if (result) {
-    return (
-      <Anchor component="button" size="sm" onClick={onShowResult}>
+  if (outputs) {
+    return outputs.map(({ sink, result }, index) => (
+      <Anchor key={index} component="button" display="block" size="sm" onClick={() => onShowResult(index)}>
         Show {plural(result.table.rows.length, "row")}
+        {sink && ` that ${sink} would receive`}
       </Anchor>
-    );
+    ));
   }
   if (operation?.kind === SqlStatementKind.INSERT && operation.jobId) {
     return (
@@ -69,6 +70,7 @@ function Outcome({
       </>
     );
   }
-  if (operation?.columns.length) return "The result was discarded to make room for later ones.";
+  if (operation?.columns.length || operation?.sinks.length)
+    return "The result was discarded to make room for later ones.";
   return operation?.message ? <Prose>{operation.message}</Prose> : null;
 }

@@ -10,13 +10,21 @@ export interface Failure {
   position?: Position;
 }
 
+/** The rows of a query, or those that one sink of a previewed INSERT would receive. */
+export interface Output {
+  sink?: string;
+  /** Has the columns of these rows. */
+  operation: SqlOperation;
+  result: Result;
+}
+
 export interface StatementRun {
   text: string;
   /** Absent for a statement that is not from the editor's text, such as the preview of a table. */
   start?: Position;
   status: RunStatus;
   operation?: SqlOperation;
-  result?: Result;
+  outputs?: Output[];
   failure?: Failure;
 }
 

@@ -26,6 +26,7 @@ async fn select(call: &Call, name: &str) -> Result<Vec<Enhanced>, Error> {
     };
     let listed = call
         .caller
+        .client
         .applications()
         .list_standalone_snapshots(request)
         .await?;
@@ -99,6 +100,7 @@ pub async fn create(call: &Call, input: Create) -> Answer {
     };
     let created = call
         .caller
+        .client
         .applications()
         .create_snapshot(request)
         .await?
@@ -203,7 +205,12 @@ pub async fn export(call: &Call, input: Export) -> Answer {
         standalone: true,
         destination,
     };
-    let response = call.caller.applications().export_snapshot(request).await?;
+    let response = call
+        .caller
+        .client
+        .applications()
+        .export_snapshot(request)
+        .await?;
     let operation = response.into_inner().operation.unwrap_or_default();
     Ok(json!({
         "SnapshotOperationId": operation.id,
@@ -235,6 +242,7 @@ pub async fn delete(call: &Call, input: Delete) -> Answer {
     };
     let deleted = call
         .caller
+        .client
         .applications()
         .delete_snapshot(request)
         .await?

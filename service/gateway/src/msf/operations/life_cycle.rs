@@ -89,6 +89,7 @@ pub async fn start(call: &Call, input: Start) -> Answer {
     };
     let response = call
         .caller
+        .client
         .applications()
         .start_application(request)
         .await?;
@@ -110,7 +111,12 @@ pub async fn stop(call: &Call, input: Stop) -> Answer {
         force,
         precondition: (!force).then(|| in_status(&[Status::Running])),
     };
-    let response = call.caller.applications().stop_application(request).await?;
+    let response = call
+        .caller
+        .client
+        .applications()
+        .stop_application(request)
+        .await?;
     Ok(json!({"OperationId": operation_id(response.get_ref().operation.as_ref())}))
 }
 
@@ -144,16 +150,17 @@ pub async fn roll_back(call: &Call, input: Rollback) -> Answer {
     };
     let response = call
         .caller
+        .client
         .applications()
         .rollback_application(request)
         .await;
     let response = response.map_err(|status| {
         let mut error = Error::from(status);
         if error.exception == Exception::ResourceInUse && status_before == Status::Ready {
-            error.message += &format!(
-                "; to return to the earlier code, send it with UpdateApplication and start the \
+            error = error.advising(&format!(
+                "to return to the earlier code, send it with UpdateApplication and start the \
                  application, or roll back with `weir app rollback {name}` or in the dashboard"
-            );
+            ));
         }
         error.replacing(
             Exception::InvalidApplicationConfiguration,
@@ -187,6 +194,7 @@ pub async fn delete(call: &Call, input: Delete) -> Answer {
         }),
     };
     call.caller
+        .client
         .applications()
         .delete_application(request)
         .await?;

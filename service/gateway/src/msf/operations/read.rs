@@ -41,6 +41,7 @@ pub async fn list(call: &Call, paging: Paging) -> Answer {
     };
     let mut listed = call
         .caller
+        .client
         .applications()
         .list_applications(request)
         .await?

@@ -28,6 +28,7 @@ async fn all(
     };
     let listed = call
         .caller
+        .client
         .applications()
         .list_snapshots(request)
         .await?
@@ -62,7 +63,11 @@ pub async fn create(call: &Call, input: Target) -> Answer {
         keep_on_failure: true,
         ..Default::default()
     };
-    call.caller.applications().create_snapshot(request).await?;
+    call.caller
+        .client
+        .applications()
+        .create_snapshot(request)
+        .await?;
     Ok(json!({}))
 }
 
@@ -100,6 +105,10 @@ pub async fn delete(call: &Call, target: Target, input: Delete) -> Answer {
         snapshot_created_ms: snapshot.created_ms,
         standalone: false,
     };
-    call.caller.applications().delete_snapshot(request).await?;
+    call.caller
+        .client
+        .applications()
+        .delete_snapshot(request)
+        .await?;
     Ok(json!({}))
 }

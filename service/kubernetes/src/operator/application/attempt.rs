@@ -4,11 +4,13 @@
 //! that has an outcome is never repeated, so a refused or rolled-back spec causes no loop, and an
 //! emergency `weir app stop` or `weir app rollback` is not undone.
 
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_health::Condition as Health;
 use weir_proto::v1::application_operation::Status as OperationStatus;
 
 use super::desired::Desired;
+use crate::operator::remedies::in_resource_terms;
 use crate::resources::{Attempt, Outcome, Step};
 
 /// What the job manager reports.
@@ -129,7 +131,7 @@ fn next_call(attempt: &mut Attempt, desired: &Desired, observed: &Observed) -> O
     let mut request = match desired.request.clone() {
         Ok(request) => request,
         Err(error) => {
-            refuse(attempt, error.to_string());
+            refuse(attempt, Problem::new(ErrorCode::Invalid, error.to_string()));
             return None;
         }
     };
@@ -145,8 +147,9 @@ fn follow(mut attempt: Attempt, operation: Option<&v1::ApplicationOperation>) ->
     match (attempt.outcome, attempt.operation, operation) {
         (None, _, Some(operation)) => track(&mut attempt, operation),
         (None, Some(id), None) => {
-            attempt.outcome = Some(Outcome::Failed);
-            attempt.message = Some(format!("operation {id} is no longer in the history"));
+            let message = format!("operation {id} is no longer in the history");
+            let problem = Problem::new(ErrorCode::OperationFailed, message);
+            fail(&mut attempt, Outcome::Failed, problem);
         }
         _ => {}
     }
@@ -162,14 +165,15 @@ fn track(attempt: &mut Attempt, operation: &v1::ApplicationOperation) {
         OperationStatus::Unspecified | OperationStatus::InProgress => {}
         OperationStatus::Successful => complete_step(attempt),
         OperationStatus::Failed | OperationStatus::Cancelled => {
-            attempt.outcome = Some(match operation.rolled_back {
-                true => Outcome::RolledBack,
-                false => Outcome::Failed,
-            });
-            attempt.message = Some(match operation.error.as_str() {
-                "" => format!("operation {} was cancelled", operation.id),
-                error => error.to_owned(),
-            });
+            let outcome = if operation.rolled_back {
+                Outcome::RolledBack
+            } else {
+                Outcome::Failed
+            };
+            let cancelled = format!("operation {} was cancelled", operation.id);
+            let problem = Problem::of_operation(operation);
+            let problem = problem.unwrap_or_else(|| Problem::new(ErrorCode::Cancelled, cancelled));
+            fail(attempt, outcome, problem);
         }
     }
 }
@@ -194,7 +198,12 @@ pub(super) fn accept(attempt: &mut Attempt, answer: v1::DeployApplicationRespons
     }
 }
 
-pub(super) fn refuse(attempt: &mut Attempt, message: String) {
-    attempt.outcome = Some(Outcome::Refused);
-    attempt.message = Some(message);
+pub(super) fn refuse(attempt: &mut Attempt, problem: Problem) {
+    fail(attempt, Outcome::Refused, problem);
+}
+
+fn fail(attempt: &mut Attempt, outcome: Outcome, problem: Problem) {
+    attempt.outcome = Some(outcome);
+    attempt.code = Some(problem.code.name().to_owned());
+    attempt.message = Some(in_resource_terms(problem));
 }

@@ -1,6 +1,7 @@
 //! Derives the status and the events of a WeirApplication.
 
 use k8s_openapi::jiff::Timestamp;
+use weir_common::problem::Problem;
 use weir_proto::v1;
 use weir_proto::v1::ApplicationStatus as Phase;
 use weir_proto::v1::application_health::Condition as Health;
@@ -8,6 +9,7 @@ use weir_proto::v1::application_health::Condition as Health;
 use super::attempt::Observed;
 use super::desired::{Desired, owner};
 use crate::operator::conditions::{Finding, READY};
+use crate::operator::remedies::in_resource_terms;
 use crate::resources::{
     ApplicationStatus, Attempt, Outcome, REDEPLOY_ANNOTATION, Step, WeirApplication,
 };
@@ -92,14 +94,15 @@ pub(super) fn conflict(
 
 /// `last` is the application's latest operation.
 pub(super) fn deletion(last: &v1::ApplicationOperation) -> Finding {
-    match last.kind() == v1::application_operation::Kind::Delete && !last.error.is_empty() {
-        true => Finding::bad("DeletionFailed", last.error.as_str()),
-        false => Finding::waiting("Deleting", "deleting the application"),
+    let is_deletion = last.kind() == v1::application_operation::Kind::Delete;
+    match Problem::of_operation(last).filter(|_| is_deletion) {
+        Some(problem) => Finding::bad("DeletionFailed", in_resource_terms(problem)),
+        None => Finding::waiting("Deleting", "deleting the application"),
     }
 }
 
 fn synced(attempt: &Attempt, desired: &Desired, observed: &Observed) -> Finding {
-    let message = in_resource_terms(attempt.message.as_deref().unwrap_or_default());
+    let message = attempt.message.clone().unwrap_or_default();
     let not_applied = |reason| {
         let running = observed.summary().filter(|_| observed.is_active());
         let remark = running.map(|it| format!(" (version {} keeps running)", it.version));
@@ -123,26 +126,6 @@ fn synced(attempt: &Attempt, desired: &Desired, observed: &Observed) -> Finding 
             Finding::good("Deployed", message)
         }),
     }
-}
-
-/// The job manager's remedies name CLI flags, which the user of a resource cannot pass.
-fn in_resource_terms(message: &str) -> String {
-    let mut text = message.to_owned();
-    for field in [
-        "allow_non_restored_state",
-        "no_state",
-        "from_snapshot",
-        "from_savepoint",
-    ] {
-        let flag = format!("--{}", field.replace('_', "-"));
-        text = text
-            .replace(
-                &format!("run `weir app deploy {flag}`"),
-                &format!("set restore.{field}: true"),
-            )
-            .replace(&format!(" {flag}"), &format!(" restore.{field}"));
-    }
-    text
 }
 
 fn in_progress(attempt: &Attempt, observed: &Observed) -> Finding {

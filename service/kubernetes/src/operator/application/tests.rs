@@ -1,6 +1,7 @@
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::ApplicationStatus as Phase;
 use weir_proto::v1::application_health::Condition as Health;
@@ -143,7 +144,7 @@ fn a_refused_or_rolled_back_spec_is_not_sent_again() {
     let (sent, call) = advance(None, &spec, &running());
     assert!(call.is_some());
     let mut refused = sent.clone();
-    refuse(&mut refused, "line 1".to_owned());
+    refuse(&mut refused, Problem::new(ErrorCode::Invalid, "line 1"));
     let (rolled_back, _) = advance(
         Some(&sent),
         &spec,
@@ -240,7 +241,10 @@ fn a_restore_source_is_applied_once() {
 
     // Reverting a refused edit does not rewind the state, and neither does a lost status.
     let (mut refused, _) = advance(Some(&attempt), &desired(10, from("typo")), &running());
-    refuse(&mut refused, "no such snapshot".to_owned());
+    refuse(
+        &mut refused,
+        Problem::new(ErrorCode::Invalid, "no such snapshot"),
+    );
     for stored in [Some(&refused), None] {
         let (_, calls) = apply(stored, &desired(11, from("b")), &running());
         assert_eq!(restore_kind(&calls), Kind::Latest);

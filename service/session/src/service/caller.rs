@@ -1,0 +1,26 @@
+//! The user of a session, on whose behalf it calls the gRPC API.
+
+use weir_access::{Identity, LocalApi, Principal, Role};
+use weir_client::Client;
+
+use crate::Cluster;
+
+#[derive(Clone)]
+pub struct Caller {
+    pub principal: Principal,
+    pub cluster: Cluster,
+}
+
+impl Caller {
+    pub fn new(api: &LocalApi, identity: Identity) -> Self {
+        Self {
+            principal: identity.principal().clone(),
+            cluster: Cluster::new(Client::local(api.channel(identity))),
+        }
+    }
+
+    /// Whether `SubmitJob` and `UpdateCatalog` are open to the user.
+    pub fn is_operator(&self) -> bool {
+        self.principal.has_role(Role::Operator) && !self.principal.is_limited()
+    }
+}
