@@ -41,6 +41,7 @@ fn a_failed_update_is_rolled_back_once_and_a_restore_is_applied_once() {
     roll_back(&release, &spec, &mut ledger, active);
     restore(&release, &mut spec, &mut ledger);
     lose_the_leader_during_an_update(&mut release, &mut spec, &mut ledger);
+    delete_and_keep_the_snapshot(&release);
     deploy_the_manuals_example(&release);
 }
 
@@ -122,7 +123,9 @@ fn restore(release: &Release, spec: &mut Value, ledger: &mut Ledger) {
     release.kube.kubectl(&annotate).fine();
     release.wait_for(ORDERS, "Running", "");
     ledger.assert_processed_by("two");
+}
 
+fn delete_and_keep_the_snapshot(release: &Release) {
     release.delete(application("orders"));
     let kept = release.wait_for(snapshot("monday"), "Deleted", "");
     release
