@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.List;
 import org.apache.flink.configuration.CheckpointingOptions;
 import org.apache.flink.configuration.Configuration;
+import org.apache.flink.configuration.StateBackendOptions;
 import org.apache.flink.configuration.StateChangelogOptions;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.apache.flink.runtime.executiongraph.ExecutionGraphID;
@@ -58,6 +59,11 @@ final class JobLoader {
       graph.setJobID(Plan.jobId(spec.jobId()));
       graph.getJobConfiguration().set(StateChangelogOptions.ENABLE_STATE_CHANGE_LOG, false);
       graph.getJobConfiguration().set(CheckpointingOptions.ENABLE_UNALIGNED, false);
+      // Flink creates the configured backend to divide managed memory. The library has no ForSt.
+      String backend = graph.getJobConfiguration().get(StateBackendOptions.STATE_BACKEND);
+      if ("forst".equalsIgnoreCase(backend)) {
+        graph.getJobConfiguration().set(StateBackendOptions.STATE_BACKEND, "rocksdb");
+      }
       if (graph.isCheckpointingEnabled() && !spec.checkpointing()) {
         throw new IOException("The program's sinks wait for checkpoints, but the job takes none.");
       }
