@@ -1,11 +1,14 @@
 //! Flink's own integration tests, run unmodified by the program in `tests/programs/task/itcases`.
 
+use std::collections::BTreeSet;
+
 use weir_tests::hosted;
 
 const SECONDS_PER_TEST: &str = "120";
+const KNOWN: &str = include_str!("../../programs/task/itcases/known-failures.txt");
 
-/// Returns the runner's lines for the tests that passed, and for those that failed.
-fn run(line: &str) -> (Vec<String>, Vec<String>) {
+/// Returns the runner's report: outcome, class, test, milliseconds and cause, separated by tabs.
+fn run(line: &str) -> String {
     let jar = hosted::jar("tests/programs/task/itcases", line);
     let scratch = tempfile::tempdir().unwrap();
     let results = scratch.path().join("results.tsv");
@@ -28,27 +31,54 @@ fn run(line: &str) -> (Vec<String>, Vec<String>) {
         .status()
         .unwrap();
     assert!(status.success(), "see {}", scratch.keep().display());
-    let rows = std::fs::read_to_string(results).unwrap();
-    let rows = rows.lines().filter(|row| !row.starts_with("SKIP"));
-    rows.map(str::to_owned)
-        .partition(|row| row.starts_with("PASS"))
+    std::fs::read_to_string(results).unwrap()
 }
 
-fn nine_in_ten_pass(line: &str) {
-    let (passed, failed) = run(line);
-    let total = passed.len() + failed.len();
-    println!("{}\n{} of {total} pass", failed.join("\n"), passed.len());
-    assert!(total > 0 && passed.len() * 10 >= total * 9);
+/// The tests of a Flink version that `known-failures.txt` lists with an outcome.
+fn listed(outcome: &str, line: &str) -> BTreeSet<&'static str> {
+    let entries = KNOWN.lines().filter_map(|entry| {
+        let (lines, test) = entry.strip_prefix(outcome)?.trim_start().split_once(' ')?;
+        let applies = lines.split(',').any(|listed| listed == line);
+        applies.then(|| test.trim_start())
+    });
+    entries.collect()
+}
+
+fn only_known_tests_fail(line: &str) {
+    let report = run(line);
+    let (failing, aborting) = (listed("FAIL", line), listed("ABORT", line));
+    let racing = listed("RACE", line);
+    let mut unexpected = Vec::new();
+    let (mut passed, mut total) = (0, 0);
+    for row in report.lines().filter(|row| !row.starts_with("SKIP")) {
+        let fields: Vec<&str> = row.split('\t').collect();
+        let (outcome, test) = (fields[0], format!("{} {}", fields[1], fields[2]));
+        let expected = if failing.contains(&*test) {
+            "FAIL"
+        } else if aborting.contains(&*test) {
+            "ABORT"
+        } else {
+            "PASS"
+        };
+        if outcome != expected && !racing.contains(&*test) {
+            unexpected.push(format!("expected {expected}: {row}"));
+        }
+        passed += usize::from(outcome == "PASS");
+        total += 1;
+    }
+    println!("{passed} of {total} pass");
+    assert!(total > 0, "ITCASES selects no class");
+    assert!(unexpected.is_empty(), "{}", unexpected.join("\n"));
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn api_tests_of_flink_1_20_pass() {
-    nine_in_ten_pass("1.20");
+    only_known_tests_fail("1.20");
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn api_tests_of_flink_2_3_pass() {
-    nine_in_ten_pass("2.3");
+    only_known_tests_fail("2.3");
 }

@@ -76,7 +76,7 @@ final class Results implements TestExecutionListener {
         write("FAIL", name(test), cause);
       }
     } else if (result.getStatus() == TestExecutionResult.Status.ABORTED) {
-      settle(test, "SKIP", cause);
+      settle(test, "ABORT", cause);
     } else if (test.isTest()) {
       settle(test, "PASS", null);
     }
