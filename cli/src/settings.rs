@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use weir_common::problem::Place;
+use weir_common::problem::{ErrorCode, Place, Problem};
 use weir_sql::SessionOptions;
 use weir_sql::options::current_key;
 
@@ -13,7 +13,7 @@ pub fn parse(items: &[String]) -> anyhow::Result<Vec<(String, String)>> {
     let settings = key_values("--set", items)?;
     for (key, value) in &settings {
         let checked = SessionOptions::default().set(key, value);
-        checked.map_err(|error| anyhow::anyhow!("--set: {error}"))?;
+        checked.map_err(|error| Problem::new(ErrorCode::Invalid, format!("--set: {error}")))?;
     }
     Ok(settings)
 }

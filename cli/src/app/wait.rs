@@ -160,7 +160,8 @@ impl Command {
         let job = response.job.and_then(|it| it.job).unwrap_or_default();
         let is_new = has_succeeded(operation) && job.submitted_ms >= operation.started_ms;
         if is_new && job.state() == v1::JobState::Failed {
-            anyhow::bail!("{name} started, but its job has failed: {}", job.error);
+            let message = format!("{name} started, but its job has failed: {}", job.error);
+            return Err(Problem::new(ErrorCode::JobFailed, message).into());
         }
         Ok(text::headline(&response.application.unwrap_or_default()) + &suffix)
     }

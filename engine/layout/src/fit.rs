@@ -43,6 +43,7 @@ fn assign_state(
             manifest.max_parallelism, graph.max_parallelism, manifest.max_parallelism
         ));
     }
+    forget_replaced_sinks(graph, &mut manifest);
     let wanted = describe(graph).map_err(|error| error.to_string())?;
     let matching = Matching::new(graph, &wanted, &manifest);
     let with_migration = |refusal| add_migration(refusal, &manifest);
@@ -71,6 +72,18 @@ fn assign_state(
         }
     }
     Ok(manifest)
+}
+
+/// A preview sends the rows of its sinks to the client, and must not commit their transactions.
+fn forget_replaced_sinks(graph: &v1::JobGraph, manifest: &mut v1::Manifest) {
+    for operator in graph.vertices.iter().flat_map(|vertex| &vertex.chain) {
+        if matches!(&operator.kind, Some(v1::operator::Kind::Sink(sink)) if sink.connector == "collect")
+        {
+            let uid = &operator.uid;
+            manifest.operators.retain(|old| old.operator_uid != *uid);
+            manifest.descriptions.retain(|old| old.operator_uid != *uid);
+        }
+    }
 }
 
 /// Release 0.1.0 planned some queries incorrectly, so an unchanged script can have other operators

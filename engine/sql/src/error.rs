@@ -67,7 +67,12 @@ impl SqlError {
 
     /// Something that is in Flink's SQL, but not built: "MATCH_RECOGNIZE is not supported yet".
     pub fn unsupported(what: impl fmt::Display) -> Self {
-        Self::new(format!("{what} is not supported yet")).with_code(ErrorCode::SqlUnsupported)
+        Self::refusing(format!("{what} is not supported yet"))
+    }
+
+    /// An unsupported feature, with a message of its own.
+    pub fn refusing(message: impl Into<String>) -> Self {
+        Self::new(message).with_code(ErrorCode::SqlUnsupported)
     }
 
     /// A name that is not defined.

@@ -29,6 +29,8 @@ struct Known {
     leaders: Leaders,
     /// To the current job manager, for unary calls.
     connection: Option<Channel>,
+    /// A job manager has accepted a connection, so the service was started and its address is right.
+    has_connected: bool,
 }
 
 impl LeaderSearch {
@@ -40,6 +42,7 @@ impl LeaderSearch {
         let known = Known {
             leaders: leaders.ok_or_else(|| TransportError::Address(String::new()))?,
             connection: None,
+            has_connected: false,
         };
         let known = Arc::new(Mutex::new(known));
         Ok(Self { credentials, known })
@@ -53,7 +56,10 @@ impl LeaderSearch {
         let answer = match channel {
             Ok(channel) => {
                 match tokio::time::timeout(timeout, send(channel, request, is_unary)).await {
-                    Ok(Ok(response)) => available(response),
+                    Ok(Ok(response)) => {
+                        self.known.lock().has_connected = true;
+                        available(response)
+                    }
                     Ok(Err(error)) => Err(self.transport_failure(&address, &*error)),
                     // The job manager is paused or cut off, and another one may lead by now.
                     Err(_) => Err(timed_out(&address, timeout)),
@@ -97,13 +103,16 @@ impl LeaderSearch {
     fn transport_failure(&self, address: &str, error: &(dyn Error + 'static)) -> Status {
         let reason = with_causes(error.to_string(), error.source());
         let mut problem = Problem::new(ErrorCode::Unreachable, format!("{address}: {reason}"));
+        let change = LeaderChange::of_transport(error);
+        let mut known = self.known.lock();
+        known.has_connected |= change == LeaderChange::Interrupted;
         if let Some(hint) = tls_hint(&reason, self.credentials.tls.is_some()) {
             problem = problem.wrapped(|text| format!("{text}; {hint}"));
-        } else if is_refused(error) {
+        } else if is_refused(error) && !known.has_connected {
             let text = "start the service with `weir serve`, or pass --jobmanager";
             problem = problem.with_remedy(Action::StartService.worded(text));
         }
-        LeaderChange::of_transport(error).mark(problem.into())
+        change.mark(problem.into())
     }
 
     /// Adds what only the client knows to a refusal.

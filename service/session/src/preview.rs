@@ -3,7 +3,7 @@
 
 use arrow::datatypes::SchemaRef;
 use weir_common::problem::{ErrorCode, Problem};
-use weir_connectors_api::{Accepts, ConnectorRegistry};
+use weir_connectors_api::{Accepts, ConnectorRegistry, OVERWRITE_OPTION};
 use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::{self, operator::Kind};
 
@@ -68,6 +68,8 @@ fn replace(
     connectors: ConnectorRegistry,
 ) -> weir_dataflow::Result<ReplacedSink> {
     let schema = decode_schema(&sink.schema)?;
+    // The planner has added it, and a table may not have it.
+    sink.options.remove(OVERWRITE_OPTION);
     let description =
         connectors.describe_sink(&sink.connector, &sink.options, &schema, &sink.primary_key)?;
     COLLECT.clone_into(&mut sink.connector);

@@ -185,7 +185,7 @@ fn not_enforced(parser: &mut Parser) -> Parsed<()> {
         return Ok(());
     }
     let place = parser.peek_token_ref().span.start;
-    let error = SqlError::new("enforced PRIMARY KEY constraints are not supported")
+    let error = SqlError::refusing("enforced PRIMARY KEY constraints are not supported")
         .hint("use PRIMARY KEY (...) NOT ENFORCED");
     errors::refuse(error.at_location(place))
 }

@@ -111,7 +111,7 @@ pub(crate) fn check(parser: &Parser) -> Result<(), ParserError> {
             let error = match why {
                 Yet("") => SqlError::unsupported(name),
                 Yet(instead) => SqlError::unsupported(name).hint(*instead),
-                Batch => SqlError::new(format!("{name} is not supported in streaming mode"))
+                Batch => SqlError::refusing(format!("{name} is not supported in streaming mode"))
                     .hint("Flink supports it only in batch mode, and Weir does not support it yet"),
             };
             return errors::refuse(error.at_location(place));

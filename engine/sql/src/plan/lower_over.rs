@@ -94,7 +94,8 @@ fn refuse_batch_features(over: &Over) -> Result<()> {
     for call in &over.calls {
         let function = call.call.function.as_str();
         if BATCH_ONLY.contains(&function) {
-            let error = SqlError::new(format!("{function} is not supported in streaming mode"));
+            let error =
+                SqlError::refusing(format!("{function} is not supported in streaming mode"));
             return Err(error.hint(in_batch_mode));
         }
         if function == "LAG" && (call.offset < 0 || call.call.arguments.len() > 2) {

@@ -274,7 +274,7 @@ fn sort(input: RelRef, order: Vec<SortKey>) -> Result<RelRef> {
         None if is_bounded => None,
         None => {
             return Err(
-                SqlError::new("Sort on a non-time-attribute field is not supported.")
+                SqlError::refusing("Sort on a non-time-attribute field is not supported.")
                     .hint("sort by a time attribute in ascending order, or add a LIMIT clause"),
             );
         }

@@ -131,7 +131,7 @@ fn read(
         })?,
     };
     if let Some(filter) = &function.filter {
-        return Err(SqlError::new("FILTER is not supported with OVER")
+        return Err(SqlError::refusing("FILTER is not supported with OVER")
             .at(filter.as_ref())
             .hint("use a CASE expression in the argument instead"));
     }

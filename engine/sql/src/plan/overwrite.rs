@@ -26,7 +26,7 @@ pub(super) fn check_mode(insert: &Insert, options: &SessionOptions) -> Result<()
     if !insert.overwrite || options.is_batch() {
         return Ok(());
     }
-    let error = SqlError::new("INSERT OVERWRITE is not supported in streaming mode")
+    let error = SqlError::refusing("INSERT OVERWRITE is not supported in streaming mode")
         .hint("set 'execution.runtime-mode' to 'batch'");
     Err(error.at(&insert.target))
 }

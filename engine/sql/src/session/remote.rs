@@ -93,5 +93,5 @@ fn refusal(statement: &Statement) -> Option<SqlError> {
         ),
         _ => return None,
     };
-    Some(SqlError::new(format!("{what} not supported in a remote SQL session")).hint(hint))
+    Some(SqlError::refusing(format!("{what} not supported in a remote SQL session")).hint(hint))
 }

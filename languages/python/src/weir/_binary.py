@@ -6,18 +6,18 @@ import shutil
 import sysconfig
 from pathlib import Path
 
-from .errors import ConnectError
+from .errors import cannot_start
 
 
 def binary_path() -> Path:
     """The `weir` binary: the one that WEIR_BIN names, else the one installed with this package, else the first on PATH."""
     if chosen := os.environ.get("WEIR_BIN"):
         if not _is_executable(Path(chosen)):
-            raise ConnectError(f"WEIR_BIN is {chosen!r}, which is not an executable file")
+            raise cannot_start(f"WEIR_BIN is {chosen!r}, which is not an executable file")
         return Path(chosen).absolute()
     found = _installed() or shutil.which("weir")
     if found is None:
-        raise ConnectError("cannot find the weir binary; install the wheel that `make package` writes, or set WEIR_BIN")
+        raise cannot_start("cannot find the weir binary; install the wheel that `make package` writes, or set WEIR_BIN")
     return Path(found).absolute()
 
 

@@ -20,7 +20,7 @@ from typing import Any
 
 from ._binary import binary_path
 from ._target import failure_of
-from .errors import ConnectError, Error, SessionClosedError, from_failure
+from .errors import ConnectError, Error, SessionClosedError, cannot_start, from_failure
 
 Message = dict[str, Any]
 
@@ -129,7 +129,7 @@ class Sidecar:
                 self.process = subprocess.Popen(command, env=environment, stdin=listener.fileno(), stderr=subprocess.PIPE, start_new_session=True)
         except (OSError, ValueError) as error:
             shutil.rmtree(self.directory, ignore_errors=True)
-            raise ConnectError(f"cannot start {command[0]}: {error}") from error
+            raise cannot_start(f"cannot start {command[0]}: {error}") from error
         self._diagnostics = _Diagnostics(self.process)
 
     def wait_until_ready(self, timeout: float) -> Message:
@@ -176,9 +176,9 @@ class Sidecar:
             return ConnectError(f"lost the connection to the session's weir process: {cause!r}")
         self._diagnostics.thread.join(1)
         error = failure_of("".join(self._diagnostics.recent)) if code > 0 else None
-        if error is not None and type(error) is not Error:
-            return error
-        return ConnectError(str(error or f"the session's weir process has ended with status {code}; connect again"))
+        if error is None:
+            return ConnectError(f"the session's weir process has ended with status {code}; connect again")
+        return cannot_start(str(error), error.code) if type(error) is Error else error
 
     def close(self, *, finish_jobs: bool = True) -> None:
         """Ends the process. With `finish_jobs`, the INSERT jobs of an embedded cluster first commit their output."""

@@ -72,6 +72,13 @@ class ConnectError(Error, ConnectionError):
     retryable = True
 
 
+def cannot_start(message: str, code: str = "other") -> ConnectError:
+    """A session that cannot start for a reason that another try does not change."""
+    error = ConnectError(message)
+    error.code, error.retryable = code, False
+    return error
+
+
 class AccessDeniedError(Error):
     """The service rejected the credentials, or their role does not allow the call."""
 
@@ -114,11 +121,17 @@ _BY_KIND: dict[str, type[Error]] = {
 }
 
 
-# The binary's advice covers only its own sources of a token and an address.
+# The binary words its remedies for the command line.
 _REMEDIES = {
     "authenticate": "pass `token` to weir.connect(), {text}",
     "check-token": "check the `token` argument of weir.connect() or, without one, WEIR_TOKEN, WEIR_TOKEN_FILE and auth.token_file",
     "start-service": "start the service with `weir serve`, or pass its address to weir.connect()",
+    "drop-state": "deploy with `allow_non_restored_state=True`",
+    "redeploy-dropping-state": "deploy that version's code with `allow_non_restored_state=True`",
+    "skip-state": "deploy with `no_state=True`",
+    "choose-state": "choose other state with `from_snapshot`, `from_savepoint` or `no_state`",
+    "use-savepoint": "deploy with `from_savepoint`",
+    "list-jobs": "`SHOW JOBS`",
 }
 
 

@@ -140,5 +140,8 @@ def test_the_loss_of_the_process_is_reported(session):
 def test_invalid_options_fail_the_connection():
     with pytest.raises(weir.ConnectError, match="taskmanager.slot"):
         weir.connect(conf={"taskmanager.slot": 1})
+    with pytest.raises(weir.ConnectError, match="unknown option") as refusal:
+        weir.connect(settings={"foo": 1})
+    assert (refusal.value.code, refusal.value.retryable) == ("invalid", False)
     with pytest.raises(weir.ConnectError, match="parallelism"):
         weir.connect(parallelism=0)

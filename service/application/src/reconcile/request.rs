@@ -8,8 +8,8 @@ use weir_proto::v1;
 use super::MetadataChange;
 
 const LIST_APPLICATIONS: &str = "`weir app list`";
-const LIST_VERSIONS: &str = "`weir app history`";
-const LIST_SNAPSHOTS: &str = "`weir app snapshots`";
+const LIST_VERSIONS: &str = "`weir app history NAME`";
+const LIST_SNAPSHOTS: &str = "`weir app snapshots NAME`";
 const ADD_CODE: &str = "deploy code before it runs";
 const CHOOSE_VERSION: &str = "choose a version with `--to`";
 

@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode};
 use serde_json::json;
 use tonic::{Code, Status};
-use weir_common::problem::Problem;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::sql_error::Kind;
 use weir_proto::v1::sql_operation::State;
@@ -24,11 +24,24 @@ pub struct Error {
 
 impl Error {
     pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        let message = message.into();
+        let code = match status {
+            StatusCode::UNAUTHORIZED => ErrorCode::Unauthenticated,
+            StatusCode::FORBIDDEN => ErrorCode::PermissionDenied,
+            StatusCode::NOT_FOUND => ErrorCode::NotFound,
+            StatusCode::CONFLICT => ErrorCode::Cancelled,
+            StatusCode::PAYLOAD_TOO_LARGE => ErrorCode::Limit,
+            StatusCode::REQUEST_TIMEOUT | StatusCode::GATEWAY_TIMEOUT => ErrorCode::Timeout,
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
+                ErrorCode::Unavailable
+            }
+            StatusCode::NOT_IMPLEMENTED => ErrorCode::Unimplemented,
+            _ if status.is_client_error() => ErrorCode::Invalid,
+            _ => ErrorCode::Internal,
+        };
         Self {
             status,
-            message,
-            code: None,
+            message: message.into(),
+            code: Some(HeaderValue::from_static(code.name())),
         }
     }
 

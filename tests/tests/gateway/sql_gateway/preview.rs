@@ -12,10 +12,11 @@ use weir_tests::aws::kinesis::{Kinesis, Settings};
 use weir_tests::eventually::eventually;
 use weir_tests::gateway::{ADMIN, Gateway};
 use weir_tests::kafka::{create_topic, produce};
+use weir_tests::rows::read_lines;
 use weir_tests::services::{Service, SharedKafka};
 
 use super::service::Session;
-use super::{TIMEOUT, wait_for_job};
+use super::{TIMEOUT, counter, wait_for_job};
 
 const NAME: &str = "editor-preview";
 
@@ -143,4 +144,53 @@ fn a_preview_registers_no_kinesis_consumer_and_creates_no_table() {
     let shared = Session::open(&gateway, ADMIN, json!({})).succeed("SHOW TABLES");
     assert_eq!(shared.rows, [["numbers"]]);
     assert_eq!(session.succeed("SHOW TABLES").rows, [["numbers"]]);
+}
+
+#[test]
+fn a_preview_starts_from_a_savepoint_and_overwrites_nothing() {
+    let gateway = Gateway::start().unwrap();
+    let [out, savepoints] = ["out", "savepoints"].map(|name| gateway.dir.path().join(name));
+    let mut session = Session::open(&gateway, ADMIN, json!({}));
+    session.succeed(&counter("numbers", 100));
+    session.succeed(&format!(
+        "CREATE TABLE files (n BIGINT) WITH ('connector' = 'filesystem', 'path' = '{}', 'format' = 'csv')",
+        out.display()
+    ));
+    session.succeed("SET 'execution.checkpointing.interval' = '100 ms'");
+    let directory = format!(
+        "SET 'execution.checkpointing.dir' = '{}'",
+        savepoints.display()
+    );
+    session.succeed(&directory);
+    let insert = "INSERT INTO files SELECT n FROM numbers";
+    let job = session.succeed(insert).operation()["jobId"].clone();
+    let written = || read_lines(&out).ok().filter(|lines| !lines.is_empty());
+    eventually("rows are committed", TIMEOUT, written).unwrap();
+    let stop = [
+        "stop",
+        job.as_str().unwrap(),
+        "--savepoint",
+        savepoints.to_str().unwrap(),
+    ];
+    let savepoint = gateway.weir(&stop).fine().trim().to_owned();
+    let before = written().unwrap();
+
+    session.preview = true;
+    session.succeed(&format!(
+        "SET 'execution.state-recovery.path' = '{savepoint}'"
+    ));
+    let mut cursor = session.start(insert);
+    session.fetch_until(&mut cursor, |cursor| !cursor.rows.is_empty());
+    assert_eq!(
+        cursor.rows[0],
+        [(before.len() + 1).to_string()],
+        "{}",
+        cursor.page
+    );
+
+    session.succeed("RESET");
+    session.succeed("SET 'execution.runtime-mode' = 'batch'");
+    let overwrite = session.succeed("INSERT OVERWRITE files VALUES (7)");
+    assert_eq!(overwrite.rows, [["7"]]);
+    assert_eq!(written().unwrap(), before);
 }

@@ -119,7 +119,7 @@ function NoRows({ running, waiting }: { running: boolean; waiting: string }) {
   return (
     <Empty title={waiting ? "Waiting for the job to start" : "Waiting for rows"}>
       {capitalize(waiting) ||
-        "A window emits its rows when the watermark passes its end. If none arrive, open the job."}
+        "A source waits for new input, and a window for the watermark. If no rows arrive, open the job."}
     </Empty>
   );
 }
