@@ -42,7 +42,7 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
         tokio::task::spawn_blocking(move || plan_script_in(&script, defaults, environment));
     let graphs = graphs.await.context("the planner failed")??;
     let located = weir_snapshot::locate(&command.diff, &config.s3).await?;
-    let mut refusals = Vec::new();
+    let (mut refusals, mut remedies) = (Vec::new(), Vec::new());
     for graph in &graphs {
         let fates = fates(graph, &located.manifest).map_err(anyhow::Error::msg)?;
         match command.format {
@@ -62,11 +62,13 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
                 "job '{}' cannot be restored from this savepoint: {refusal}",
                 graph.name
             ));
+            remedies.extend(refusal.remedies);
         }
     }
+    let problem = Problem::new(ErrorCode::IncompatibleState, refusals.join("\n"));
     anyhow::ensure!(
         refusals.is_empty(),
-        Problem::new(ErrorCode::IncompatibleState, refusals.join("\n"))
+        remedies.into_iter().fold(problem, Problem::marking)
     );
     Ok(())
 }

@@ -32,7 +32,7 @@ test("deploys an application, and shows the effect on state before an update", a
   await weir.deploy("counts", script("k"), { ...(await current()).spec, description: "kept" });
   await Editor.open(page, "?application=counts");
   await expect(editor.text).toContainText("GROUP BY k;");
-  await editor.button("Run").click();
+  await editor.button("Submit job").click();
   await expect(dialog).toContainText("writes to the same tables");
   await dialog.getByRole("button", { name: "Cancel" }).click();
   expect(await activeJobs(weir)).toHaveLength(1);

@@ -144,8 +144,9 @@ impl State {
                 let message = format!("cannot start from {origin}: {error}");
                 let remedy =
                     "choose other state with --from-snapshot, --from-savepoint or --no-state";
-                let problem = Problem::new(ErrorCode::FailedPrecondition, message);
+                let problem = Problem::new(ErrorCode::Invalid, message);
                 return Err(problem
+                    .with_status(tonic::Code::FailedPrecondition)
                     .with_remedy(Action::ChooseState.worded(remedy))
                     .into());
             }
