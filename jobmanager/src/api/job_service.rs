@@ -141,27 +141,7 @@ impl JobService for Jobs {
         let leader = self.leader.get()?;
         let record = record(&leader, &request.job_id)?;
         check_plain(&record, |name| format!("`weir app stop {name}`"))?;
-        if has_ended(record.state()) {
-            // The answer to the first try of the same request was lost.
-            let same = !request.request_id.is_empty()
-                && record.stop_request_id == request.request_id
-                && record.state() == v1::JobState::Finished;
-            let savepoint = record.checkpoints.iter().rev().find(|c| c.savepoint);
-            return match savepoint {
-                Some(savepoint) if same => Ok(Response::new(v1::StopJobResponse {
-                    savepoint_path: savepoint.path.clone(),
-                })),
-                _ => Err(ended(&record)),
-            };
-        }
-        let base = savepoint_folder(&leader, &record, &request.savepoint_directory).await?;
-        let job = running(&leader, &record)?;
-        job.attached().await;
-        let request_id = match request.request_id {
-            id if id.is_empty() => uuid::Uuid::new_v4().simple().to_string(),
-            id => id,
-        };
-        let savepoint_path = ask(&job, |reply| Message::Stop(base, request_id, reply)).await?;
+        let savepoint_path = operations::stop(&leader, &record, request).await?;
         Ok(Response::new(v1::StopJobResponse { savepoint_path }))
     }
 

@@ -1,9 +1,9 @@
-//! Savepoints, stops and checkpoints that run while their caller polls for the outcome.
+//! Savepoints, stops and checkpoints whose outcome a caller can ask for again by their ID.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tonic::Status;
+use tonic::{Code, Status};
 use weir_proto::v1;
 use weir_proto::v1::checkpoint_stats::Status as CheckpointStatus;
 use weir_proto::v1::job_operation::{Kind, Status as OperationStatus};
@@ -17,6 +17,7 @@ use crate::raft::meta::view::{has_ended, state_name};
 
 const MAX_TRIGGER_ID_CHARS: usize = 128;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const LOG_POLLS: u32 = 100;
 
 /// Checks the request and starts its operation, unless the trigger ID is known.
 pub async fn trigger(
@@ -75,6 +76,45 @@ pub fn get(
             job.job_id
         ))
     })
+}
+
+/// Stops the job and returns its savepoint. A repeated request gets the outcome of the first.
+pub async fn stop(
+    leader: &Arc<Leadership>,
+    job: &v1::JobRecord,
+    request: v1::StopJobRequest,
+) -> Result<String, Status> {
+    let request_id = match request.request_id {
+        id if id.is_empty() => uuid::Uuid::new_v4().simple().to_string(),
+        id => id,
+    };
+    let attempt = async {
+        if has_ended(job.state()) {
+            return Err(ended(job));
+        }
+        let folder = savepoint_folder(leader, job, &request.savepoint_directory).await?;
+        let handle = running(leader, job)?;
+        handle.attached().await;
+        ask(&handle, |reply| {
+            Message::Stop(folder, request_id.clone(), reply)
+        })
+        .await
+    };
+    let refusal = match attempt.await {
+        Err(status) if status.code() == Code::FailedPrecondition => status,
+        outcome => return outcome,
+    };
+    // The first request may have finished the job a moment before the log says so.
+    for _ in 0..LOG_POLLS {
+        match recorded_stop(&*record(leader, &job.job_id)?, &request_id) {
+            Some(stop) if stop.status() == OperationStatus::Successful => return Ok(stop.path),
+            Some(stop) if stop.status() == OperationStatus::InProgress => {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            _ => break,
+        }
+    }
+    Err(refusal)
 }
 
 fn new_operation(request: &v1::TriggerJobOperationRequest) -> Result<v1::JobOperation, Status> {
