@@ -6,6 +6,9 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use weir_proto::v1;
 
+/// Ends the name of the job that replays the input for a backfill.
+pub const REPLAY_NAME_SUFFIX: &str = " (backfill)";
+
 /// A job, for its whole life: 32 hexadecimal digits (a UUID without dashes).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct JobId(String);

@@ -9,7 +9,7 @@ mod wire;
 use std::fmt;
 
 pub use code::ErrorCode;
-pub use remedy::{Action, Remedy};
+pub use remedy::{ACCEPT_INEXACT, Action, Remedy};
 pub use wire::{DETAIL_TYPE, REFUSAL_KEY, add_details};
 
 /// It displays as the place followed by the message.

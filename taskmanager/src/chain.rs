@@ -277,6 +277,14 @@ impl Chain {
         Ok(current)
     }
 
+    /// See [`Operator::before_barrier`]. Returns whether the barrier has to wait.
+    pub fn delays_barrier(&mut self) -> bool {
+        if let Some(first) = self.operators.first_mut() {
+            first.operator.before_barrier();
+        }
+        self.has_more()
+    }
+
     /// See [`Operator::has_more`].
     pub fn has_more(&self) -> bool {
         self.operators.iter().any(|it| it.operator.has_more())

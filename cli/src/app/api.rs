@@ -37,6 +37,7 @@ impl Api {
 
     calls! {
         deploy_application(DeployApplicationRequest) -> DeployApplicationResponse;
+        cancel_backfill(CancelBackfillRequest) -> CancelBackfillResponse;
         start_application(StartApplicationRequest) -> StartApplicationResponse;
         stop_application(StopApplicationRequest) -> StopApplicationResponse;
         rollback_application(RollbackApplicationRequest) -> RollbackApplicationResponse;

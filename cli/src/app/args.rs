@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use clap::ValueHint::FilePath;
 use clap::{Args, Subcommand};
+use weir_client::{BackfillStartError, backfill_from};
+use weir_common::clock::Clock;
 use weir_common::units::parse_duration_ms;
 use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
@@ -16,6 +18,8 @@ use crate::program::ProgramArgs;
 pub enum AppCommand {
     /// Create or update an application, start it and wait until it runs.
     Deploy(DeployArgs),
+    /// Cancel the backfill in progress. The current version keeps running.
+    Cancel(NameArgs),
     /// Convert a Zeppelin note of MSF Studio (.zpln) to a Jupyter notebook.
     Import(ImportArgs),
     /// List the applications with their status and health.
@@ -122,6 +126,29 @@ impl RestoreArgs {
 }
 
 #[derive(Debug, Clone, Args)]
+pub struct BackfillArgs {
+    /// Rebuild the state by replaying the input while the current version keeps running, then
+    /// switch and correct the keyed sinks.
+    #[arg(long, conflicts_with = "state")]
+    backfill: bool,
+    /// Backfill even if the result cannot be exact. Replays from the oldest retained record, or
+    /// from a time such as 2026-03-01T08:00:00Z, 2026-03-01 (UTC) or 3d (ago).
+    #[arg(long, value_name = "oldest|TIME", value_parser = backfill_start, conflicts_with = "state")]
+    backfill_from: Option<v1::Backfill>,
+}
+
+fn backfill_start(text: &str) -> Result<v1::Backfill, BackfillStartError> {
+    backfill_from(text, Clock::System.now_ms())
+}
+
+impl BackfillArgs {
+    pub fn to_proto(&self) -> Option<v1::Backfill> {
+        let exact = self.backfill.then(v1::Backfill::default);
+        self.backfill_from.or(exact)
+    }
+}
+
+#[derive(Debug, Clone, Args)]
 pub struct DeployArgs {
     /// Application file (YAML), SQL script, notebook (.ipynb, .zpln) or Flink program (.jar, .zip,
     /// .py). Anything but an application file replaces only the code of an existing application.
@@ -135,6 +162,8 @@ pub struct DeployArgs {
     /// Store the version, but do not start an application that is not running.
     #[arg(long)]
     pub no_start: bool,
+    #[command(flatten)]
+    pub replay: BackfillArgs,
     #[command(flatten)]
     pub restore: RestoreArgs,
     #[command(flatten)]

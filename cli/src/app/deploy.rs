@@ -12,7 +12,7 @@ use super::args::DeployArgs;
 use super::definition::Definition;
 use super::progress::Progress;
 use super::wait::Command;
-use super::{json, program, text};
+use super::{backfill, json, program, text};
 use crate::args::OutputFormat;
 use crate::terminal::notice;
 
@@ -35,6 +35,7 @@ pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
         request_id: request_id(),
         dry_run: args.dry_run,
         restore: Some(args.restore.to_proto()?),
+        backfill: args.replay.to_proto(),
         no_start: args.no_start,
         expected_version,
         ..with_code(config, &api, &definition, spec).await?
@@ -150,6 +151,9 @@ fn announce(name: &str, response: &v1::DeployApplicationResponse) {
         Change::Update | Change::Unspecified => format!("Updating {name} to version {version}."),
     });
     crate::verdict::announce(response.verdict.as_ref());
+    for line in backfill::plan_or_hint(response) {
+        notice(&text::wrapped(&line));
+    }
     // Without any state, every operator begins empty, which is no news.
     if response.effects.iter().all(|it| it.action == "rebuild") {
         return;

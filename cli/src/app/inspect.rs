@@ -8,7 +8,7 @@ use weir_proto::v1;
 
 use super::api::{Api, LONG_POLL};
 use super::args::{LogsArgs, NameArgs};
-use super::{json, text};
+use super::{backfill, json, text};
 use crate::args::{ClusterCommand, OutputFormat};
 use crate::terminal::notice;
 
@@ -40,9 +40,18 @@ pub async fn history(config: &Config, args: NameArgs) -> anyhow::Result<()> {
     let mut api = Api::new(config, &args.cluster)?;
     let name = args.name.clone();
     let response = api.get_history(v1::GetHistoryRequest { name }).await?;
+    let progress = if response.operations.iter().any(backfill::is_in_progress) {
+        api.application(&args.name).await?.progress
+    } else {
+        String::new()
+    };
     match args.cluster.format {
-        OutputFormat::Json => writeln!(stdout(), "{}", json::history(&args.name, &response))?,
-        OutputFormat::Text => writeln!(stdout(), "{}", text::history(&response))?,
+        OutputFormat::Json => writeln!(
+            stdout(),
+            "{}",
+            json::history(&args.name, &response, &progress)
+        )?,
+        OutputFormat::Text => writeln!(stdout(), "{}", text::history(&response, &progress))?,
     }
     Ok(())
 }

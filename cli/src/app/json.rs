@@ -51,6 +51,7 @@ pub fn status(response: &v1::GetApplicationResponse) -> Value {
     let mut json = summary(&response.application.clone().unwrap_or_default());
     json["spec"] = response.version.as_ref().map(spec).into();
     json["operation"] = response.operation.as_ref().map(operation).into();
+    json["progress"] = response.progress.clone().into();
     json["job"] = response
         .job
         .as_ref()
@@ -62,12 +63,13 @@ pub fn status(response: &v1::GetApplicationResponse) -> Value {
     json
 }
 
-pub fn history(name: &str, response: &v1::GetHistoryResponse) -> Value {
+pub fn history(name: &str, response: &v1::GetHistoryResponse, progress: &str) -> Value {
     json!({
         "name": name,
         "current_version": response.current_version,
         "versions": response.versions.iter().map(version).collect::<Value>(),
         "operations": response.operations.iter().map(operation).collect::<Value>(),
+        "progress": progress,
     })
 }
 
@@ -109,6 +111,7 @@ pub fn operation(operation: &v1::ApplicationOperation) -> Value {
         "rolled_back": operation.rolled_back,
         "snapshot": operation.snapshot,
         "reason": operation.reason,
+        "backfill": operation.backfill,
     })
 }
 
@@ -144,6 +147,7 @@ pub fn deployment(name: &str, response: &v1::DeployApplicationResponse, dry_run:
         "dry_run": dry_run,
         "effects": response.effects.iter().map(effect).collect::<Value>(),
         "warnings": response.warnings,
+        "backfill": response.backfill.as_ref().map(|plan| json!({ "sinks": plan.sinks })),
     });
     crate::verdict::with_fields(fields, response.verdict.as_ref())
 }

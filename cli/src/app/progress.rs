@@ -11,6 +11,8 @@ use crate::terminal::{Stream, notice};
 const TICK: Duration = Duration::from_millis(100);
 /// Without a terminal, the least time between two lines about one step.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
+/// The interval grows up to this, so that a backfill of hours does not flood a log.
+const PLAIN_INTERVAL_MAX: Duration = Duration::from_secs(120);
 
 /// Dropping it erases the spinner.
 pub struct Progress {
@@ -18,6 +20,7 @@ pub struct Progress {
     printed_steps: usize,
     printed_detail: String,
     printed_at: Instant,
+    started_at: Instant,
 }
 
 impl Progress {
@@ -34,6 +37,7 @@ impl Progress {
             printed_steps: 0,
             printed_detail: String::new(),
             printed_at: Instant::now(),
+            started_at: Instant::now(),
         }
     }
 
@@ -50,7 +54,8 @@ impl Progress {
             self.print(&format!("  {}", step.description));
         }
         self.printed_steps = operation.steps.len();
-        let is_due = self.printed_at.elapsed() >= PLAIN_INTERVAL;
+        let interval = (self.started_at.elapsed() / 10).clamp(PLAIN_INTERVAL, PLAIN_INTERVAL_MAX);
+        let is_due = self.printed_at.elapsed() >= interval;
         if let Some(spinner) = &self.spinner {
             spinner.set_message(detail.replace(char::is_control, " "));
         } else if is_due && !detail.is_empty() && detail != self.printed_detail {

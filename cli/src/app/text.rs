@@ -8,6 +8,7 @@ use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status};
 use weir_proto::v1::deploy_application_response::Change;
 
+use super::backfill;
 use super::json::{self, condition_name, short, status_name};
 use crate::jobs::state_name;
 use crate::listing::{fit, lines, table, time};
@@ -25,8 +26,11 @@ pub fn headline(summary: &v1::ApplicationSummary) -> String {
     format!("{}: {status}, version {}", summary.name, summary.version)
 }
 
-pub fn kind(kind: Kind) -> String {
-    words(short(kind.as_str_name()))
+pub fn kind(operation: &v1::ApplicationOperation) -> String {
+    if operation.backfill {
+        return "backfill".to_owned();
+    }
+    words(short(operation.kind().as_str_name()))
 }
 
 /// A line for standard error, wrapped on a terminal.
@@ -96,6 +100,7 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
                 format!("{title}, {result}, began {began}"),
             ),
             ("  step", current_step(operation)),
+            ("  progress", response.progress.clone()),
             ("  error", without_stack_frames(&operation.error)),
         ]);
     }
@@ -171,7 +176,7 @@ fn current_step(operation: &v1::ApplicationOperation) -> String {
 
 fn title(operation: &v1::ApplicationOperation) -> String {
     let (kind, from, to) = (
-        kind(operation.kind()),
+        kind(operation),
         operation.from_version,
         operation.to_version,
     );
@@ -182,14 +187,15 @@ fn title(operation: &v1::ApplicationOperation) -> String {
     }
 }
 
-fn result(operation: &v1::ApplicationOperation) -> String {
+pub fn result(operation: &v1::ApplicationOperation) -> String {
     match operation.rolled_back {
         true => "rolled back".to_owned(),
         false => words(short(operation.status().as_str_name())),
     }
 }
 
-pub fn history(response: &v1::GetHistoryResponse) -> String {
+/// `progress` is that of the backfill, if one is running.
+pub fn history(response: &v1::GetHistoryResponse, progress: &str) -> String {
     let mut versions = table(&["VERSION", "CREATED", "BY", "CHANGED"]);
     let mut previous = None;
     for version in &response.versions {
@@ -216,6 +222,9 @@ pub fn history(response: &v1::GetHistoryResponse) -> String {
                 .filter(|it| !it.is_empty())
                 .cloned(),
         );
+        if backfill::is_in_progress(operation) && !progress.is_empty() {
+            details.push(progress.to_owned());
+        }
         operations.add_row([
             operation.id.to_string(),
             time(operation.started_ms),
@@ -309,7 +318,11 @@ pub fn dry_run(name: &str, response: &v1::DeployApplicationResponse) -> String {
             wrapped(&crate::verdict::sentence(verdict))
         );
     }
-    if response.effects.is_empty() {
+    for line in backfill::plan_or_hint(response) {
+        headline = format!("{headline}\n{}", wrapped(&line));
+    }
+    // A backfill rebuilds the state of every operator.
+    if response.effects.is_empty() || response.backfill.is_some() {
         return headline;
     }
     let mut table = table(&["STATE", "OPERATOR"]);

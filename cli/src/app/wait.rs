@@ -73,11 +73,10 @@ impl Command {
             "operation {} continues; see `weir app status {}`",
             operation.id, self.name
         );
+        let interruption = interruption(&self.name, &operation);
         tokio::select! {
             ended = self.poll(operation) => ended.map(Some),
-            () = interrupts.next() => Err(anyhow!(Interrupted(
-                "interrupted; the operation continues, and `weir app status` shows its progress"
-            ))),
+            () = interrupts.next() => Err(interruption),
             () = tokio::time::sleep(timeout) => {
                 let waited = duration(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
                 Err(Problem::new(ErrorCode::Timeout, format!("timed out after {waited}; {continues}")).into())
@@ -147,8 +146,8 @@ impl Command {
     async fn outcome(&mut self, operation: &v1::ApplicationOperation) -> anyhow::Result<String> {
         let (name, snapshot) = (&self.name, &operation.snapshot);
         let suffix = match (operation.status(), operation.kind()) {
-            (Status::InProgress, kind) => {
-                let (kind, id) = (text::kind(kind), operation.id);
+            (Status::InProgress, _) => {
+                let (kind, id) = (text::kind(operation), operation.id);
                 return Ok(format!("{name}: {kind} in progress (operation {id})"));
             }
             (_, Kind::Delete) => return Ok(format!("{name}: deleted")),
@@ -171,6 +170,20 @@ pub fn has_succeeded(operation: &v1::ApplicationOperation) -> bool {
     operation.status() == Status::Successful
 }
 
+/// The error after Ctrl-C.
+fn interruption(name: &str, operation: &v1::ApplicationOperation) -> anyhow::Error {
+    if operation.backfill {
+        anyhow!(Interrupted("interrupted")).context(format!(
+            "interrupted; the backfill continues: `weir app status {name}` shows its progress, \
+             and `weir app cancel {name}` cancels it"
+        ))
+    } else {
+        anyhow!(Interrupted(
+            "interrupted; the operation continues, and `weir app status` shows its progress"
+        ))
+    }
+}
+
 fn failure(name: &str, operation: &v1::ApplicationOperation) -> Option<anyhow::Error> {
     let outcome = match operation.status() {
         Status::Unspecified | Status::InProgress | Status::Successful => return None,
@@ -183,7 +196,7 @@ fn failure(name: &str, operation: &v1::ApplicationOperation) -> Option<anyhow::E
         }
         Status::Failed => "failed".to_owned(),
     };
-    let kind = text::kind(operation.kind());
+    let kind = text::kind(operation);
     let text = format!("the {kind} operation of {name} {outcome}");
     Some(match Problem::of_operation(operation) {
         None => Problem::new(ErrorCode::Cancelled, text).into(),

@@ -62,6 +62,7 @@ codes! {
     NoCode = "no-code", FailedPrecondition;
     InvalidCode = "invalid-code", InvalidArgument;
     IncompatibleState = "incompatible-state", FailedPrecondition;
+    InexactBackfill = "inexact-backfill", FailedPrecondition;
     NoPreviousVersion = "no-previous-version", FailedPrecondition;
     OperationFailed = "operation-failed", FailedPrecondition;
 

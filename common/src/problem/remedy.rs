@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+/// The text of [`Action::AcceptInexact`]. Sources use it too, and the log stores only the text of a job's error.
+pub const ACCEPT_INEXACT: &str = "deploy with `--backfill-from oldest` or `--backfill-from TIME`";
+
 macro_rules! actions {
     ($($(#[$doc:meta])* $variant:ident = $name:literal;)*) => {
         /// What a remedy asks the user to do. A name never changes.
@@ -32,6 +35,12 @@ actions! {
     RedeployDroppingState = "redeploy-dropping-state";
     /// Start without state.
     SkipState = "skip-state";
+    /// Deploy with a backfill.
+    Backfill = "backfill";
+    /// Accept a backfill that is not exact.
+    AcceptInexact = "accept-inexact";
+    /// Cancel the backfill in progress.
+    CancelBackfill = "cancel-backfill";
     /// Start from other state.
     ChooseState = "choose-state";
     /// Start from a savepoint's path.

@@ -23,6 +23,8 @@ pub struct SourceContext {
     pub schema: SchemaRef,
     /// States of ALL splits of the operator, whichever subtask wrote them; the reader picks its own.
     pub restored: Vec<Bytes>,
+    /// Set in the replay of a backfill.
+    pub replay: Option<v1::SourceReplay>,
     /// The sinks of the job, with their operator UIDs.
     pub sinks: Vec<(String, v1::Sink)>,
     /// Wakes the slot when a reader that said `Pending` has something.
@@ -94,6 +96,10 @@ impl SourceContext {
             info: open.info.clone(),
             schema,
             restored,
+            replay: graph
+                .replay
+                .as_ref()
+                .and_then(|replay| replay.sources.get(&*open.info.uid).cloned()),
             sinks: sinks_of(graph),
             waker: open.waker.clone(),
             clock: open.clock.clone(),

@@ -12,6 +12,7 @@ use crate::context::{SinkContext, SourceContext};
 use crate::description::{SinkDescription, SourceDescription};
 use crate::lookup::{LookupContext, LookupOptions};
 use crate::options::OptionReader;
+use crate::replay::Replayable;
 use crate::secrets::SecretOption;
 
 /// The options of a table.
@@ -90,6 +91,11 @@ pub trait SourceFactory {
 
     /// Changes the options so that reading leaves no trace in the external system, but gives the same rows.
     fn disable_side_effects(&self, _options: &mut Options) {}
+
+    /// Whether readers follow [`SourceContext::replay`]. Secret references are not resolved in `spec`.
+    fn replayable(&self, _spec: &v1::Source) -> Replayable {
+        Replayable::No
+    }
 
     /// The connector's own spelling of 'scan.watermark.idle-timeout'.
     fn idle_timeout_ms(&self, _options: &OptionReader<'_>) -> Result<Option<u64>> {

@@ -14,6 +14,7 @@ mod lookup;
 pub mod options;
 mod overwrite;
 mod registry;
+pub mod replay;
 pub mod retry;
 pub mod secrets;
 pub mod testing;

@@ -17,6 +17,7 @@ use crate::factory::{
 use crate::job_access::{self, Direction, JobAccess, for_validation};
 use crate::lookup::{self, LookupContext};
 use crate::options::{OptionReader, nearest, quoted};
+use crate::replay::Replayable;
 use crate::secrets::{self, SecretOption};
 use crate::throttle::{self, Throttle};
 use crate::unbuilt::refuse_unbuilt;
@@ -142,6 +143,12 @@ impl ConnectorRegistry {
         if let Ok(factory) = self.source(&source.connector) {
             factory.disable_side_effects(&mut source.options);
         }
+    }
+
+    /// See [`SourceFactory::replayable`].
+    pub fn replayable(self, source: &v1::Source) -> Replayable {
+        let factory = self.source(&source.connector);
+        factory.map_or(Replayable::No, |factory| factory.replayable(source))
     }
 
     /// A writer for one subtask.

@@ -41,6 +41,7 @@ pub fn source_context(
     restored: &[Bytes],
 ) -> SourceContext {
     SourceContext {
+        replay: None,
         info: info(subtask, parallelism),
         schema,
         restored: restored.to_vec(),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
+use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions, OptionReader,
     Options, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
@@ -185,6 +186,10 @@ impl SourceFactory for Kinesis {
 
     fn alignment(&self, options: &OptionReader<'_>) -> Result<Option<v1::WatermarkAlignment>> {
         kinesis::legacy::alignment(options)
+    }
+
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Exactly
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
+use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectorFactory, Factories, LocalPath, LookupContext, LookupFactory, LookupOptions,
     OptionReader, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory,
@@ -133,6 +134,10 @@ impl SourceFactory for DataFrame {
     ) -> Result<Box<dyn SourceReader>> {
         dataframe::open(options, &context)
     }
+
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Approximately
+    }
 }
 
 struct Generator {
@@ -175,6 +180,14 @@ impl SourceFactory for Generator {
         context: SourceContext,
     ) -> Result<Box<dyn SourceReader>> {
         datagen::open(options, spec, context)
+    }
+
+    fn replayable(&self, spec: &v1::Source) -> Replayable {
+        if self.name != FAKER && datagen::is_repeatable(spec) {
+            Replayable::Exactly
+        } else {
+            Replayable::Approximately
+        }
     }
 }
 
@@ -270,6 +283,10 @@ impl SourceFactory for Nexmark {
     ) -> Result<Box<dyn SourceReader>> {
         nexmark::open(options, context)
     }
+
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Exactly
+    }
 }
 
 struct Print;
@@ -337,6 +354,10 @@ impl SourceFactory for Savepoint {
         context: SourceContext,
     ) -> Result<Box<dyn SourceReader>> {
         savepoint::open(options, context)
+    }
+
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Approximately
     }
 }
 

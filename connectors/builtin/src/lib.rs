@@ -10,6 +10,7 @@ mod factory;
 mod http;
 mod nexmark;
 mod print;
+mod replay;
 mod savepoint;
 
 pub use factory::FACTORIES;

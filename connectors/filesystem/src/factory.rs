@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
+use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions, OptionReader,
     Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
@@ -60,6 +61,10 @@ impl SourceFactory for FileSystem {
         context: SourceContext,
     ) -> Result<Box<dyn SourceReader>> {
         crate::open_source(options, spec, context)
+    }
+
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Exactly
     }
 }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::{Field, Schema, SchemaRef};
-use weir_dataflow::Result;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::types::METADATA_KEY;
 use weir_expr::codec::{self, demand, edit};
@@ -86,10 +85,10 @@ impl Pruning {
         Some(Self { condition, schema })
     }
 
-    /// Whether a file can be skipped. `value` gives its metadata column for a key, as one row.
-    pub(super) fn excludes(&self, value: impl Fn(&str, &Field) -> Result<ArrayRef>) -> bool {
+    /// Whether a file can be skipped. `value` gives its metadata column for a key, as one row, if it is known.
+    pub(super) fn excludes(&self, value: impl Fn(&str, &Field) -> Option<ArrayRef>) -> bool {
         let columns = self.schema.fields().iter().map(|field| match key(field) {
-            Some(key) => value(key, field).ok(),
+            Some(key) => value(key, field),
             None => Some(new_null_array(field.data_type(), 1)),
         });
         // A file with an invalid path is read, so that the error is reported.

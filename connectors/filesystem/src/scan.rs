@@ -1,6 +1,6 @@
 //! The source's thread: lists files, and reads and decodes them one after another. A file belongs to the subtask that the hash of its path gives.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, Int64Array, StringArray, TimestampMillisecondArray};
@@ -20,10 +20,11 @@ use weir_snapshot::Listed;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::options::SourceOptions;
-use super::own_output::OwnOutput;
 use super::partition;
+use super::positions::{Position, Positions};
 use super::pruning::Pruning;
 use super::reader::Files;
+use super::replay::{Replay, Step};
 use super::text::{TextFile, TextSource};
 
 /// What the thread hands over.
@@ -40,11 +41,16 @@ pub(super) enum Event {
         /// The byte behind the last record; in a container, the rows that were read.
         offset: u64,
     },
-    Finished(u32),
-    /// The filter rejects all rows of these files. They count as read, so the state is the same as without pruning.
-    Pruned(BTreeSet<String>),
+    Finished {
+        split: u32,
+        end: u64,
+    },
+    /// These files have new positions without rows. Pruned files count as read, so a restore continues as without pruning.
+    Skipped(Vec<(String, Position)>),
     /// All files that were there are read; others may appear.
     CaughtUp,
+    /// A replay has read all records before its limit, and the table has not ended.
+    AtLimit,
 }
 
 /// The rule by which files are dealt out.
@@ -115,23 +121,20 @@ pub(super) struct Scan {
     reading: Reading,
     owner: Owner,
     pruning: Option<Pruning>,
-    /// Files that were read or are being read.
-    done: BTreeSet<String>,
-    begun: BTreeMap<String, u64>,
-    own_output: OwnOutput,
+    positions: Positions,
+    replay: Option<Replay>,
     local_paths: LocalPaths,
     next_split: u32,
 }
 
 impl Scan {
-    /// `begun` and `done` are the restored files of this subtask.
+    /// `positions` are the restored files of this subtask.
     pub(super) fn new(
         mut options: SourceOptions,
         spec: &v1::Source,
         context: &SourceContext,
-        begun: BTreeMap<String, u64>,
-        done: BTreeSet<String>,
-        own_output: OwnOutput,
+        positions: Positions,
+        replay: Option<Replay>,
     ) -> Result<Self> {
         let (layout, info) = (Layout::new(&context.schema), &context.info);
         let columns = table_schema(spec, &layout)?;
@@ -161,16 +164,20 @@ impl Scan {
             reading,
             owner,
             pruning: Pruning::of(spec).filter(|_| !needs_all_rows),
-            done,
-            begun,
-            own_output,
+            positions,
+            replay,
             local_paths: context.access.local_paths.clone(),
             next_split: 0,
         })
     }
 
     pub(super) fn run(mut self, files: &Files, outlet: &Outlet<Event>) -> Result<()> {
-        match self.read_all(files, outlet) {
+        let outcome = if self.replay.is_some() {
+            self.read_to_limit(files, outlet)
+        } else {
+            self.read_all(files, outlet)
+        };
+        match outcome {
             Ok(()) | Err(Stop::Closed) => Ok(()),
             Err(Stop::Failed(error)) => Err(error),
         }
@@ -187,28 +194,14 @@ impl Scan {
             }
         }
         loop {
-            let mut listed = match monitor_interval {
+            let listed = match monitor_interval {
                 Some(_) => files.list()?,
                 None => files.list_existing()?,
             };
-            listed.retain(|it| !self.own_output.contains(&it.path));
-            listed.retain(|it| self.owner.owns(&it.path) && !self.done.contains(&it.path));
-            listed = files.permitted(listed, &self.local_paths)?;
-            listed.retain(|it| self.done.insert(it.path.clone()));
-            listed.sort_by(|left, right| left.path.cmp(&right.path));
-            let pruned = self.pruned(files, &listed);
-            if !pruned.is_empty() {
-                outlet.send(Event::Pruned(pruned.clone()))?;
-            }
-            for (index, file) in listed.iter().enumerate() {
-                if pruned.contains(&file.path) {
-                    continue;
-                }
-                // Pruned files count as queued, so that pruning makes no row late.
-                let has_queued = !self.table.options.time_ordered && index + 1 < listed.len();
-                self.read_file(files, file, has_queued, outlet)?;
-                caught_up = false;
-            }
+            let first_split = self.next_split;
+            let unread = self.unread(files, listed)?;
+            self.read_files(files, &unread, outlet)?;
+            caught_up &= self.next_split == first_split;
             let Some(interval) = monitor_interval else {
                 return Ok(());
             };
@@ -220,27 +213,125 @@ impl Scan {
         }
     }
 
-    fn pruned(&self, files: &Files, listed: &[Listed]) -> BTreeSet<String> {
-        let Some(pruning) = &self.pruning else {
-            return BTreeSet::new();
+    /// A replay lists the files once, because all before its limit exist already.
+    fn read_to_limit(&mut self, files: &Files, outlet: &Outlet<Event>) -> Outcome {
+        let is_monitored = self.table.options.monitor_interval.is_some();
+        let has_limit = self
+            .replay
+            .as_ref()
+            .is_some_and(|replay| replay.limit.is_some());
+        let listed = if is_monitored || has_limit {
+            files.list()?
+        } else {
+            files.list_existing()?
         };
-        let excluded = listed.iter().filter(|file| {
-            let file = self.table.file(files, file);
-            pruning.excludes(|key, field| file.column(key, field, 1))
+        let unread = self.unread(files, listed)?;
+        let gone = self.report_gone(files, &unread)?;
+        self.skip(gone, outlet)?;
+        self.read_files(files, &unread, outlet)?;
+        let has_more = |file: &Listed| self.positions.next_offset(&file.path).is_some();
+        if is_monitored || unread.iter().any(has_more) {
+            outlet.send(Event::AtLimit)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the limits of the files that a replay has to do without.
+    fn report_gone(&self, files: &Files, unread: &[Listed]) -> Result<Vec<(String, Position)>> {
+        let Some(replay) = &self.replay else {
+            return Ok(Vec::new());
+        };
+        let gone = replay.gone(unread, &self.positions);
+        for (path, _) in &gone {
+            let file = Listed {
+                path: path.clone(),
+                size_bytes: 0,
+                modified_ms: 0,
+            };
+            let file = self.table.file(files, &file);
+            let column = |key: &str, field: &Field| match key {
+                "file.size" | "file.modification-time" => None,
+                _ => file.column(key, field, 1).ok(),
+            };
+            if !self
+                .pruning
+                .as_ref()
+                .is_some_and(|pruning| pruning.excludes(column))
+            {
+                replay.report(&file.url, "it no longer exists")?;
+            }
+        }
+        Ok(gone)
+    }
+
+    /// The unfinished files of this subtask, in order.
+    fn unread(&self, files: &Files, mut listed: Vec<Listed>) -> Result<Vec<Listed>> {
+        listed.retain(|Listed { path, .. }| {
+            self.owner.owns(path)
+                && !self.positions.own_output.contains(path)
+                && self.positions.next_offset(path).is_some()
         });
-        excluded.map(|file| file.path.clone()).collect()
+        listed = files.permitted(listed, &self.local_paths)?;
+        listed.sort_by(|left, right| left.path.cmp(&right.path));
+        listed.dedup_by(|left, right| left.path == right.path);
+        Ok(listed)
+    }
+
+    fn read_files(&mut self, files: &Files, unread: &[Listed], outlet: &Outlet<Event>) -> Outcome {
+        let (mut skipped, mut queue) = (Vec::new(), Vec::new());
+        for (index, file) in unread.iter().enumerate() {
+            // Pruned files count as queued, so that pruning makes no row late.
+            let has_queued = !self.table.options.time_ordered && index + 1 < unread.len();
+            match self.step(files, file) {
+                Step::ReadTo(limit) => queue.push((file, limit, has_queued)),
+                Step::SkipTo(limit) => skipped.push((file.path.clone(), limit)),
+                Step::Leave => {}
+            }
+        }
+        self.skip(skipped, outlet)?;
+        for (file, limit, has_queued) in queue {
+            self.read_file(files, file, limit, has_queued, outlet)?;
+        }
+        Ok(())
+    }
+
+    fn step(&self, files: &Files, file: &Listed) -> Step {
+        let step = match &self.replay {
+            Some(replay) => replay.step(file, self.positions.next_offset(&file.path).unwrap_or(0)),
+            None => Step::ReadTo(Position::Finished(None)),
+        };
+        let excludes = |pruning: &Pruning| {
+            let file = self.table.file(files, file);
+            pruning.excludes(|key, field| file.column(key, field, 1).ok())
+        };
+        match step {
+            Step::ReadTo(limit) if self.pruning.as_ref().is_some_and(excludes) => {
+                Step::SkipTo(limit)
+            }
+            step => step,
+        }
+    }
+
+    fn skip(&mut self, positions: Vec<(String, Position)>, outlet: &Outlet<Event>) -> Outcome {
+        if !positions.is_empty() {
+            self.positions.files.extend(positions.iter().cloned());
+            outlet.send(Event::Skipped(positions))?;
+        }
+        Ok(())
     }
 
     fn read_file(
         &mut self,
         files: &Files,
         file: &Listed,
+        limit: Position,
         has_queued: bool,
         outlet: &Outlet<Event>,
     ) -> Outcome {
         let split = self.next_split;
         self.next_split += 1;
-        let offset = self.begun.remove(&file.path).unwrap_or(0);
+        let offsets =
+            self.positions.next_offset(&file.path).unwrap_or(0)..limit.offset().unwrap_or(u64::MAX);
         outlet.send(Event::Started {
             split,
             path: file.path.clone(),
@@ -253,16 +344,29 @@ impl Scan {
             split,
             outlet,
         };
-        match &mut self.reading {
-            Reading::Rows(container) => pass.read_rows(container, offset)?,
-            Reading::Records(decoder) => pass.read_records(decoder.as_mut(), offset)?,
+        let reached = match &mut self.reading {
+            Reading::Rows(container) => pass.read_rows(container, offsets)?,
+            Reading::Records(decoder) => pass.read_records(decoder.as_mut(), offsets)?,
+        };
+        let end = limit.offset().unwrap_or(reached);
+        if let Some(replay) = &self.replay
+            && reached < end
+        {
+            replay.report(
+                &pass.source.url,
+                "it is shorter than when the application read it",
+            )?;
         }
-        outlet.send(Event::Finished(split))?;
+        if matches!(limit, Position::At(_)) {
+            return self.skip(vec![(file.path.clone(), limit)], outlet);
+        }
+        self.positions.files.insert(file.path.clone(), limit);
+        outlet.send(Event::Finished { split, end })?;
         Ok(())
     }
 }
 
-type Outcome = std::result::Result<(), Stop>;
+type Outcome<T = ()> = std::result::Result<T, Stop>;
 
 fn table_schema(spec: &v1::Source, layout: &Layout) -> Result<SchemaRef> {
     if spec.table_schema.is_empty() {
@@ -291,7 +395,7 @@ impl Table {
     }
 }
 
-/// Reads one file.
+/// Reads a range of one file. Its methods return the offset that they have reached.
 struct Pass<'a> {
     table: &'a Table,
     files: &'a Files,
@@ -301,7 +405,8 @@ struct Pass<'a> {
 }
 
 impl Pass<'_> {
-    fn read_rows(&self, container: &Container, mut offset: u64) -> Outcome {
+    fn read_rows(&self, container: &Container, offsets: Range<u64>) -> Outcome<u64> {
+        let mut offset = offsets.start;
         let refused = |reason: String| {
             let (table, url) = (&self.table.name, &self.source.url);
             Error::Data(format!("table '{table}': cannot read file {url}: {reason}"))
@@ -311,13 +416,18 @@ impl Pass<'_> {
         let rows = container.open(file, self.table.layout.physical(), offset);
         for columns in rows.map_err(refused)? {
             let columns = columns.map_err(refused)?;
+            let left = usize::try_from(offsets.end - offset).unwrap_or(usize::MAX);
+            let columns = columns.slice(0, columns.num_rows().min(left));
             offset += columns.num_rows() as u64;
             self.emit(Decoded::inserts(columns), offset)?;
+            if offset == offsets.end {
+                break;
+            }
         }
-        Ok(())
+        Ok(offset)
     }
 
-    fn read_records(&self, decoder: &mut dyn Decoder, offset: u64) -> Outcome {
+    fn read_records(&self, decoder: &mut dyn Decoder, offsets: Range<u64>) -> Outcome<u64> {
         let Table {
             name,
             options,
@@ -333,7 +443,7 @@ impl Pass<'_> {
             is_closed: &is_closed,
         };
         let may_have_header = options.format.may_have_undeclared_header();
-        let mut text = TextFile::open(source, &options.text, columns, offset)?;
+        let mut text = TextFile::open(source, &options.text, columns, offsets)?;
         while text.advance(BATCH_ROWS)? {
             let decoded = decoder.decode(&text.records());
             let decoded = decoded.map_err(|error| text.malformed(error, may_have_header))?;
@@ -345,7 +455,7 @@ impl Pass<'_> {
             errors.increment(decoded.skipped);
             self.emit(decoded, text.position())?;
         }
-        Ok(())
+        Ok(text.position())
     }
 
     fn emit(&self, decoded: Decoded, offset: u64) -> Outcome {

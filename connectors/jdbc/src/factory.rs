@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
+use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectorFactory, Factories, LocalPath, LookupContext, LookupFactory, LookupOptions,
     OptionReader, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
@@ -65,6 +66,11 @@ impl SourceFactory for Jdbc {
         context: SourceContext,
     ) -> Result<Box<dyn SourceReader>> {
         crate::open_source(options, spec, context)
+    }
+
+    /// The scan ends by itself, and returns the current rows.
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Approximately
     }
 }
 

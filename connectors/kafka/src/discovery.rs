@@ -9,6 +9,8 @@ use weir_dataflow::{Error, Result};
 
 use super::consumer::{Consumer, Partition};
 use super::options::SourceOptions;
+use super::replay::Replay;
+use super::replay::look_up::LookUp;
 use super::restored::Restored;
 use super::split::{Split, owner};
 use super::topics::Topics;
@@ -21,6 +23,7 @@ pub const TOPIC_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Discovery {
     pub options: SourceOptions,
     pub restored: Restored,
+    pub replay: Option<Replay>,
     pub subtask: u32,
     pub parallelism: u32,
     /// The job's start time if this is not its first attempt. It defines "latest" for partitions that are in no snapshot.
@@ -33,6 +36,8 @@ pub struct Found {
     pub topics: BTreeMap<String, i32>,
     /// The splits that the subtask did not have.
     pub splits: Vec<Split>,
+    /// A replay has left partitions to a later round or job.
+    pub has_more: bool,
 }
 
 impl Discovery {
@@ -48,12 +53,21 @@ impl Discovery {
                 if let Some(topic) = self.missing_topic(&topics, is_last) {
                     return Err(self.missing(topic));
                 }
-                self.find(consumer, topics, &BTreeSet::new(), true)
+                match &self.replay {
+                    Some(replay) => LookUp {
+                        replay,
+                        discovery: self,
+                        consumer,
+                    }
+                    .find(topics),
+                    None => self.find(consumer, topics, &BTreeSet::new(), true),
+                }
             });
             let is_final = |error: &Error| {
                 let is_refused = error.is_fatal() && self.restored.splits.is_empty();
                 let has_timed_out = started.elapsed() >= TOPIC_TIMEOUT;
-                is_refused || is_last || has_timed_out || consumer.is_cancelled()
+                let lacks_input = matches!(error, Error::Data(_));
+                is_refused || lacks_input || is_last || has_timed_out || consumer.is_cancelled()
             };
             match found {
                 Err(error) if !is_final(&error) => std::thread::sleep(backoff.next_delay()),
@@ -68,7 +82,18 @@ impl Discovery {
             Topics::Matching(_) => &[],
         };
         let named = named.iter().filter(|name| !topics.contains_key(*name));
-        let restored = self.restored.splits.iter().filter(|split| {
+        let expected: Vec<&Split> = match &self.replay {
+            Some(replay) => replay.unread(&self.restored).collect(),
+            None => self.restored.splits.iter().collect(),
+        };
+        // A replay reports a topic that the application has read as missing input.
+        let has_limit = self
+            .replay
+            .as_ref()
+            .is_some_and(|replay| replay.limit.is_some());
+        let named =
+            named.filter(|name| !(has_limit && expected.iter().any(|split| split.topic == **name)));
+        let restored = expected.iter().copied().filter(|split| {
             !only_required && self.options.topics.contains(&split.topic) && !split.exists_in(topics)
         });
         let mut missing = named.chain(restored.map(|split| &split.topic));
@@ -91,8 +116,22 @@ impl Discovery {
             None => Ok(Found {
                 topics,
                 splits: Vec::new(),
+                has_more: false,
             }),
         }
+    }
+
+    pub fn own_partitions(&self, topics: &BTreeMap<String, i32>) -> Vec<Partition> {
+        let all = topics
+            .iter()
+            .flat_map(|(topic, count)| (0..*count).map(move |n| (topic.clone(), n)));
+        all.filter(|(topic, n)| owner(topic, *n, self.parallelism) == self.subtask)
+            .collect()
+    }
+
+    /// The time that "latest" stands for.
+    pub fn latest_at_start(&self) -> Offset {
+        self.restarted_job_ms.map_or(Offset::End, Offset::Offset)
     }
 
     fn find(
@@ -102,10 +141,7 @@ impl Discovery {
         known: &BTreeSet<Partition>,
         is_first: bool,
     ) -> Result<Found> {
-        let all = topics
-            .iter()
-            .flat_map(|(topic, count)| (0..*count).map(move |n| (topic.clone(), n)));
-        let own = all.filter(|(topic, n)| owner(topic, *n, self.parallelism) == self.subtask);
+        let own = self.own_partitions(&topics).into_iter();
         let (mut splits, mut initial, mut added) = (Vec::new(), Vec::new(), Vec::new());
         let cluster_id = consumer.cluster_id();
         for (topic, n) in own.filter(|partition| !known.contains(partition)) {
@@ -118,7 +154,7 @@ impl Discovery {
             }
         }
         let options = &self.options;
-        let latest_at_start = self.restarted_job_ms.map_or(Offset::End, Offset::Offset);
+        let latest_at_start = self.latest_at_start();
         // A partition that was added later is read from its beginning, so that none of its records is missed.
         let mut starts = offsets::start(consumer, options, &initial, latest_at_start)?;
         starts.extend(offsets::at(consumer, &added, Offset::Beginning)?);
@@ -136,9 +172,14 @@ impl Discovery {
                 leader_epoch: start.1,
                 topic_id: None,
                 cluster_id: cluster_id.cloned(),
+                limit: None,
             }),
         );
         splits.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
-        Ok(Found { topics, splits })
+        Ok(Found {
+            topics,
+            splits,
+            has_more: false,
+        })
     }
 }

@@ -1,6 +1,7 @@
 //! The factories of 'kafka' and 'upsert-kafka'.
 
 use arrow::datatypes::Schema;
+use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectorFactory, Factories, LocalPath, OptionReader, Options, SecretOption, SinkContext,
     SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
@@ -81,6 +82,10 @@ impl SourceFactory for Kafka {
             options.insert(key.to_owned(), "false".to_owned());
         }
         options.remove("properties.allow.auto.create.topics");
+    }
+
+    fn replayable(&self, _: &v1::Source) -> Replayable {
+        Replayable::Exactly
     }
 }
 

@@ -247,13 +247,23 @@ impl Worker {
         while !self.is_stopped() {
             topic_ids.extend(consumer.serve_events()?);
             if let Some(found) = Task::poll(&mut self.discovering, TICK)? {
-                let splits = found?.splits;
+                let Found {
+                    mut splits,
+                    has_more,
+                    ..
+                } = found?;
+                topic_ids.extend(consumer.serve_events()?);
+                // The start positions have the IDs, so that a later replay recognizes a recreated topic.
+                for split in splits.iter_mut().filter(|split| split.topic_id.is_none()) {
+                    split.topic_id = topic_ids.get(&split.topic).cloned();
+                }
                 resolver.resolve(splits.clone());
                 self.identify(topic_ids)?;
-                self.partitions.add(splits, &self.discovery.restored)?;
-                if !self.is_discovery_periodic() {
+                // It precedes the splits, or a source that has ended would briefly seem to wait at its limit.
+                if !self.is_discovery_periodic() && !has_more {
                     self.partitions.outbox.push_back(Fetched::NoMoreSplits);
                 }
+                self.partitions.add(splits, &self.discovery.restored)?;
                 break;
             }
         }
@@ -324,6 +334,7 @@ impl Worker {
     fn tick(&mut self, consumer: &Arc<Consumer>) -> Result<()> {
         self.discover(consumer)?;
         self.measure(consumer)?;
+        self.partitions.check_limits(consumer)?;
         self.partitions.apply(consumer)?;
         match self.partitions.update_ends(consumer) {
             None => (self.served_at, self.is_stall_logged) = (Instant::now(), false),
@@ -371,6 +382,7 @@ impl Worker {
         }
         let interval = self.discovery.options.discovery_interval;
         let is_due = self.is_discovery_periodic()
+            && self.discovery.replay.is_none()
             && self.discovered_at.is_none_or(|at| at.elapsed() >= interval);
         let is_stalled = self.served_at.elapsed() >= CHECK_INTERVAL
             || self.missing_since.is_some()
@@ -393,7 +405,9 @@ impl Worker {
 
     fn take_found(&mut self, found: Found) -> Result<()> {
         match self.partitions.listed(&found.topics) {
-            Some(topic) if self.discovery.options.needs_all_topics() => {
+            Some(topic)
+                if self.discovery.options.needs_all_topics() && self.discovery.replay.is_none() =>
+            {
                 if self
                     .missing_since
                     .get_or_insert_with(Instant::now)
@@ -419,10 +433,7 @@ impl Worker {
         }
         if self.measuring.is_none() && self.ends_at.elapsed() >= ENDS_INTERVAL {
             self.ends_at = Instant::now();
-            let open = self
-                .partitions
-                .splits()
-                .filter(|split| !split.is_finished());
+            let open = self.partitions.splits().filter(|split| !split.is_at_end());
             let (open, client): (Vec<_>, _) =
                 (open.map(Split::key).collect(), Arc::clone(consumer));
             self.measuring = Some(Task::spawn("kafka-offsets", move || {

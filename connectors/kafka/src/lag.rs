@@ -74,7 +74,7 @@ impl Lag {
         numbers.clear();
         for (number, split) in offsets.splits.iter().enumerate() {
             let end = offsets.ends.get(number).copied().flatten();
-            if !split.is_finished() && end.is_none_or(|end| end > split.next_offset) {
+            if !split.is_at_end() && end.is_none_or(|end| end > split.next_offset) {
                 numbers.push(number as u32);
             }
         }
@@ -100,8 +100,10 @@ impl Lag {
 
 /// Records that are still to be read: all, and of the partition with the most.
 fn behind(splits: &[Split], ends: &[Option<i64>]) -> (i64, i64) {
+    let ends = ends.iter().chain(std::iter::repeat(&None));
     let lags = splits.iter().zip(ends).filter_map(|(split, end)| {
-        let end = (*end)?.min(split.stop_offset);
+        let limit = split.limit.map(|(offset, _)| offset);
+        let end = limit.or(*end)?.min(split.end_offset());
         Some((end - split.next_offset).max(0))
     });
     lags.fold((0, 0), |(all, largest), lag| (all + lag, largest.max(lag)))
@@ -127,6 +129,11 @@ mod tests {
         ];
         assert_eq!(behind(&splits, &[Some(30), Some(50), Some(7)]), (23, 20));
         assert_eq!(behind(&splits, &[None, Some(6), None]), (1, 1));
+        let replayed = Split {
+            limit: Some((14, None)),
+            ..split(0, 10, i64::MAX)
+        };
+        assert_eq!(behind(&[replayed], &[]), (4, 4));
     }
 
     #[test]

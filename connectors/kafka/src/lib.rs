@@ -27,6 +27,7 @@ mod raw_records;
 mod record;
 #[cfg(test)]
 mod record_tests;
+mod replay;
 mod reset;
 mod restored;
 mod security;

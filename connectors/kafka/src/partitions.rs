@@ -1,9 +1,13 @@
 //! Tracks how far each partition is fetched, and turns librdkafka's messages into parts for the reader.
 
+mod limits;
+
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::time::Instant;
 
 use rdkafka::Offset;
 use rdkafka::error::RDKafkaErrorCode;
+use weir_connectors_support::missing_input::MissingInput;
 use weir_dataflow::{Error, Result};
 
 use super::consumer::{Consumer, Partition, Position};
@@ -13,6 +17,7 @@ use super::lag::Lag;
 use super::options::{SourceOptions, Start};
 use super::raw_records::{RawRecords, Wanted};
 use super::record::Schemas;
+use super::replay::{self, RECREATED, Replay, TRUNCATED};
 use super::reset::{ResetPolicy, divergence};
 use super::restored::Restored;
 use super::split::Split;
@@ -29,7 +34,7 @@ const LASTING_ERRORS: u32 = 8;
 pub enum Fetched {
     /// The splits of one discovery. All splits are numbered from 0 in the order of their arrival.
     Splits(Vec<Split>),
-    /// No split will be added.
+    /// No split will be added after the first discovery.
     NoMoreSplits,
     Records(Box<RawRecords>),
     /// The new state of a split that has changed without a record, or has reached its end.
@@ -59,6 +64,10 @@ struct Progress {
     is_new: bool,
     /// The last listing of the topics did not have the partition.
     is_missing: bool,
+    /// The position comes from the table's options, and no record was read yet.
+    is_configured: bool,
+    /// Since when the log has ended before the limit of a replay.
+    short_since: Option<Instant>,
     errors: u32,
 }
 
@@ -74,6 +83,9 @@ pub struct Partitions {
     /// The IDs of deleted topics, which a lagging broker may still report.
     old_topic_ids: HashSet<String>,
     policy: ResetPolicy,
+    /// Set in a replay, where it overrides `policy`.
+    missing_input: Option<MissingInput>,
+    starts_as_configured: bool,
     starts_at_group: bool,
     only_committed: bool,
     wanted: Wanted,
@@ -84,7 +96,13 @@ pub struct Partitions {
 }
 
 impl Partitions {
-    pub fn new(options: &SourceOptions, wanted: Wanted, schemas: Schemas, lag: Lag) -> Self {
+    pub fn new(
+        options: &SourceOptions,
+        replay: Option<&Replay>,
+        wanted: Wanted,
+        schemas: Schemas,
+        lag: Lag,
+    ) -> Self {
         Self {
             outbox: VecDeque::new(),
             is_established: false,
@@ -93,6 +111,8 @@ impl Partitions {
             topic_ids: HashMap::new(),
             old_topic_ids: HashSet::new(),
             policy: ResetPolicy::new(&options.start, options.reset),
+            missing_input: replay.map(|replay| replay.missing_input),
+            starts_as_configured: replay.is_none_or(Replay::is_configured),
             starts_at_group: options.start == Start::Group,
             only_committed: options.only_committed,
             wanted,
@@ -108,9 +128,12 @@ impl Partitions {
             let number = self.all.len();
             let of_topic = self.numbers.entry(split.topic.clone()).or_default();
             of_topic.insert(split.partition, number);
+            let is_configured = self.starts_as_configured
+                && restored.split(&split.topic, split.partition).is_none();
             self.all.push(Progress {
-                is_new: !self.starts_at_group
-                    && restored.split(&split.topic, split.partition).is_none(),
+                is_new: is_configured && !self.starts_at_group,
+                is_configured,
+                short_since: None,
                 is_missing: false,
                 split,
                 state: State::Pending,
@@ -138,7 +161,7 @@ impl Partitions {
         for Progress { split, state, .. } in &mut self.all {
             match *state {
                 State::Fetching | State::Finished => continue,
-                _ if split.is_finished() => {
+                _ if split.is_at_end() => {
                     consumer.records.stop(split);
                     *state = State::Finished;
                     continue;
@@ -187,7 +210,7 @@ impl Partitions {
             ..
         } in &mut self.all
         {
-            *is_missing = !split.is_finished() && !split.exists_in(topics);
+            *is_missing = !split.is_at_end() && !split.exists_in(topics);
             if *is_missing {
                 // It has no backlog any more, so it can become idle.
                 *end = Some(split.next_offset);
@@ -221,8 +244,11 @@ impl Partitions {
     fn check_topic_id(&mut self, number: usize) -> Result<()> {
         let Progress { split, is_new, .. } = &mut self.all[number];
         let id = self.topic_ids.get(&split.topic);
-        if split.is_finished() || id.is_none() || id == split.topic_id.as_ref() {
+        if split.is_at_end() || id.is_none() || id == split.topic_id.as_ref() {
             return Ok(());
+        }
+        if self.missing_input.is_some() && split.topic_id.is_some() {
+            return self.skip_to_limit(number, RECREATED);
         }
         if std::mem::replace(&mut split.topic_id, id.cloned()).is_none() {
             self.report(number);
@@ -244,7 +270,7 @@ impl Partitions {
 
     fn seek(&mut self, number: usize, (offset, leader_epoch): Position) {
         let progress = &mut self.all[number];
-        progress.split.next_offset = offset.min(progress.split.stop_offset);
+        progress.split.next_offset = offset.min(progress.split.end_offset());
         progress.split.leader_epoch = leader_epoch;
         progress.state = State::Pending;
         progress.end = None;
@@ -254,7 +280,7 @@ impl Partitions {
 
     fn report(&mut self, number: usize) {
         let progress = &mut self.all[number];
-        if progress.split.is_finished() {
+        if progress.split.is_at_end() {
             progress.state = State::Pending;
         }
         self.outbox
@@ -281,8 +307,12 @@ impl Partitions {
     fn take_records(&mut self, number: usize, run: &[Message<'_>]) -> Result<()> {
         let progress = &mut self.all[number];
         (progress.is_caught_up, progress.is_new, progress.errors) = (false, false, 0);
+        progress.is_configured = false;
         let split = &mut progress.split;
-        let records = &run[..run.partition_point(|it| it.offset() < split.stop_offset)];
+        let records = &run[..run.partition_point(|it| it.offset() < split.end_offset())];
+        if let (Some(missing_input), Some(last)) = (self.missing_input, records.last()) {
+            limits::check_epoch(missing_input, split, last.leader_epoch())?;
+        }
         if self.schemas.has_registry() {
             for record in records {
                 let found = self.schemas.look_up(record.key(), record.value());
@@ -310,9 +340,9 @@ impl Partitions {
         }
         // The stop offset can follow a transaction marker or a compacted gap.
         if records.len() < run.len() {
-            split.next_offset = split.stop_offset;
+            split.next_offset = split.end_offset();
         }
-        if split.is_finished() {
+        if split.is_at_end() {
             self.report(number);
         }
         Ok(())
@@ -334,12 +364,12 @@ impl Partitions {
                 (progress.is_new, progress.errors) = (false, 0);
                 (progress.end, progress.is_caught_up) = (Some(offset), self.only_committed);
                 if offset != split.next_offset {
-                    split.next_offset = offset.min(split.stop_offset);
+                    split.next_offset = offset.min(split.end_offset());
                     self.report(number);
                 }
             }
             Code::AutoOffsetReset => match divergence(text) {
-                Some(position) => self.truncate(number, position),
+                Some(position) => self.truncate(number, position)?,
                 None => self.reset(number)?,
             },
             Code::TopicAuthorizationFailed => {
@@ -381,11 +411,17 @@ impl Partitions {
             split,
             state,
             is_new,
+            is_configured,
             ..
         } = &mut self.all[number];
-        let to = match is_new {
-            true => Offset::Beginning,
-            false => self.policy.out_of_range(split)?,
+        let to = match self.missing_input {
+            Some(missing_input) if !*is_configured => {
+                let cause = format!("offset {} has expired or was deleted", split.next_offset);
+                replay::report(missing_input, split, &cause)?;
+                Offset::Beginning
+            }
+            _ if *is_new => Offset::Beginning,
+            _ => self.policy.out_of_range(split)?,
         };
         tracing::warn!(
             topic = split.topic,
@@ -400,8 +436,13 @@ impl Partitions {
         Ok(())
     }
 
-    fn truncate(&mut self, number: usize, (divergence, epoch): Position) {
+    fn truncate(&mut self, number: usize, (divergence, epoch): Position) -> Result<()> {
         let split = &self.all[number].split;
+        if let Some(missing_input) = self.missing_input
+            && (0..split.end_offset()).contains(&divergence)
+        {
+            replay::report(missing_input, split, TRUNCATED)?;
+        }
         let (topic, partition, from) = (&split.topic, split.partition, split.next_offset);
         let to = if divergence < 0 {
             from
@@ -416,6 +457,7 @@ impl Partitions {
             "kafka: the log was truncated or replaced, as after an unclean leader election"
         );
         self.seek(number, (to, epoch));
+        Ok(())
     }
 }
 

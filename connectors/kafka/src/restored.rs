@@ -23,6 +23,8 @@ pub struct Restored {
     pub splits: Vec<Split>,
     /// Subtasks that had not begun, each with the parallelism of its time.
     not_begun: BTreeSet<(u32, u32)>,
+    /// Those that stay so when this subtask has begun.
+    left_out: BTreeSet<(u32, u32)>,
 }
 
 impl Restored {
@@ -56,6 +58,11 @@ impl Restored {
         Ok(restored)
     }
 
+    /// A replay does not begin the partitions that its limit has not begun.
+    pub fn leave_out(&mut self, limit: &Self) {
+        self.left_out.clone_from(&limit.not_begun);
+    }
+
     /// The restored split of a partition.
     pub fn split(&self, topic: &str, partition: i32) -> Option<&Split> {
         let mut splits = self.splits.iter();
@@ -87,8 +94,12 @@ impl Restored {
 
     /// The items of a snapshot. There is always one, because a source without state starts anew.
     pub fn items(&self, splits: &[Split], has_begun: bool) -> Vec<Bytes> {
-        let marks = self.not_begun.iter().filter(|_| !has_begun);
-        let marks = marks.copied().map(encode_mark);
+        let marks = if has_begun {
+            &self.left_out
+        } else {
+            &self.not_begun
+        };
+        let marks = marks.iter().copied().map(encode_mark);
         let mut items: Vec<Bytes> = splits.iter().map(Split::encode).chain(marks).collect();
         items.extend(splits.iter().filter_map(Split::annotation));
         if items.is_empty() {

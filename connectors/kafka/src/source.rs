@@ -21,6 +21,7 @@ use super::options::SourceOptions;
 use super::partitions::{Fetched, Partitions};
 use super::raw_records::{RawRecords, Wanted};
 use super::record::RecordFormat;
+use super::replay::Replay;
 use super::restored::Restored;
 use super::split::Split;
 
@@ -38,6 +39,7 @@ pub struct KafkaSource {
     events: VecDeque<SourceEvent>,
     is_discovered: bool,
     no_more_splits: bool,
+    is_replay: bool,
     commits_offsets: bool,
     /// Offsets as of each snapshot, until its checkpoint is complete.
     snapshots: VecDeque<(u64, Vec<Split>)>,
@@ -52,7 +54,7 @@ impl KafkaSource {
         spec: &v1::Source,
         context: SourceContext,
     ) -> Result<Self> {
-        let options = SourceOptions::read(&reader)?;
+        let mut options = SourceOptions::read(&reader)?;
         options.check_group(&spec.connector)?;
         let layout = Layout::with_metadata_of_values(&context.schema);
         let table = decode_schema(&spec.table_schema)?;
@@ -64,17 +66,26 @@ impl KafkaSource {
         };
         let lag = Lag::new(&context.info, &spec.table);
         let schemas = format.schemas(&context.runtime);
-        let restored = Restored::read(&context.restored, &context.info)?;
+        let mut restored = Restored::read(&context.restored, &context.info)?;
+        let read_replay = |replay| Replay::read(replay, &context.info, format.is_upsert);
+        let replay = context.replay.as_ref().map(read_replay).transpose()?;
+        if let Some(replay) = &replay {
+            replay.tune(&mut options);
+            if let Some(limit) = &replay.limit {
+                restored.leave_out(limit);
+            }
+        }
         let commits_offsets = options.commits_offsets;
         let decode_errors = metrics::counter!(
             metric_names::DECODE_ERRORS,
             "job" => context.info.job.to_string(), "table" => spec.table.clone(), "subtask" => context.info.subtask.to_string()
         );
         let (resolver, start_positions) = start_positions::channel();
-        let partitions = Partitions::new(&options, wanted, schemas, lag.clone());
+        let partitions = Partitions::new(&options, replay.as_ref(), wanted, schemas, lag.clone());
         let discovery = Discovery {
             options,
             restored: restored.clone(),
+            replay,
             subtask: context.info.subtask,
             parallelism: context.info.parallelism,
             restarted_job_ms: context
@@ -94,6 +105,7 @@ impl KafkaSource {
             events: VecDeque::new(),
             is_discovered: false,
             no_more_splits: false,
+            is_replay: context.replay.is_some(),
             commits_offsets,
             snapshots: VecDeque::new(),
             decode_errors,
@@ -110,11 +122,12 @@ impl KafkaSource {
             Fetched::NoMoreSplits => self.no_more_splits = true,
             Fetched::Records(records) => self.decode(*records)?,
             Fetched::Moved(number, split) => {
-                // A partition is not idle while the reader passes aborted or compacted records.
-                self.events.push_back(match split.is_finished() {
-                    true => SourceEvent::SplitFinished(number),
-                    false => SourceEvent::SplitStarted(number),
-                });
+                if split.is_finished() {
+                    self.events.push_back(SourceEvent::SplitFinished(number));
+                } else if !split.is_at_end() {
+                    // A partition is not idle while the reader passes aborted or compacted records.
+                    self.events.push_back(SourceEvent::SplitStarted(number));
+                }
                 if let Some(state) = self.splits.get_mut(number as usize) {
                     *state = split;
                 }
@@ -191,7 +204,10 @@ impl SourceReader for KafkaSource {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
             }
-            if self.no_more_splits && self.splits.iter().all(Split::is_finished) {
+            if self.is_discovered
+                && self.no_more_splits
+                && self.splits.iter().all(Split::is_finished)
+            {
                 return Ok(SourceEvent::EndOfData);
             }
             match self.fetcher.try_next()? {
@@ -258,6 +274,10 @@ impl SourceReader for KafkaSource {
 
     fn backlogged_splits(&self) -> &[u32] {
         &self.backlogged
+    }
+
+    fn has_reached_limit(&self) -> bool {
+        self.is_replay && self.is_discovered && self.splits.iter().all(Split::is_at_end)
     }
 
     fn close(&mut self) {

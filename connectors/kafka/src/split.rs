@@ -6,6 +6,8 @@ use bytes::Bytes;
 use weir_common::key_group::hash_key;
 use weir_dataflow::{Error, Result};
 
+use super::consumer::Position;
+
 /// First byte of a split's state.
 const VERSION: u8 = 1;
 /// Separates the fields of an annotation. No topic name contains it, and `.` in a pattern does not match it.
@@ -26,6 +28,8 @@ pub struct Split {
     pub topic_id: Option<String>,
     /// The cluster that the leader epoch and the topic ID belong to.
     pub cluster_id: Option<String>,
+    /// Where this round of a replay ends. It is not part of the state.
+    pub limit: Option<Position>,
 }
 
 /// Flink's rule: the partitions of a topic are dealt out in turn, beginning at a subtask that depends on the topic.
@@ -38,6 +42,17 @@ impl Split {
     /// All records are read.
     pub fn is_finished(&self) -> bool {
         self.next_offset >= self.stop_offset
+    }
+
+    /// The first offset that this reader does not read.
+    pub fn end_offset(&self) -> i64 {
+        self.limit
+            .map_or(self.stop_offset, |(limit, _)| limit.min(self.stop_offset))
+    }
+
+    /// Whether the split is finished or at its limit.
+    pub fn is_at_end(&self) -> bool {
+        self.next_offset >= self.end_offset()
     }
 
     /// Its topic and partition.

@@ -7,6 +7,7 @@ pub mod aws;
 pub mod io_thread;
 pub mod key_stores;
 pub mod lag_gauge;
+pub mod missing_input;
 pub mod pace;
 pub mod part_source;
 pub mod split_state;

@@ -136,6 +136,7 @@ impl Reading {
             ..info
         };
         let mut reader = (self.open)(SourceContext {
+            replay: None,
             info,
             schema: Arc::clone(&schema),
             restored: Vec::new(),

@@ -91,6 +91,10 @@ pub trait Operator: Send {
         Ok(())
     }
 
+    /// A barrier is the next element of the subtask's channels. It waits for what the operator now [has to emit](Self::has_more).
+    /// Called for the first operator of a chain, possibly several times for one barrier.
+    fn before_barrier(&mut self) {}
+
     /// The cut. Changed keyed state is written to `context.state`, or frozen as it is and written by [`Self::write_frozen`] while the stream
     /// goes on: the barrier waits for this call, so it must not take longer for more state. What belongs to no key is returned.
     /// An operator that buffers for throughput only (local aggregation) emits its buffer here, before the barrier goes on.

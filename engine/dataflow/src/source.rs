@@ -100,6 +100,12 @@ pub trait SourceReader: Send {
         &[]
     }
 
+    /// In a replay: all records before the limit have been polled, and no other will follow. Asked after `Pending`. The snapshot
+    /// then has the positions of the limit, from which an ordinary job can continue.
+    fn has_reached_limit(&self) -> bool {
+        false
+    }
+
     /// Stops threads and closes connections.
     fn close(&mut self) {}
 

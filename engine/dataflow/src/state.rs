@@ -14,6 +14,29 @@ pub const LAYOUT_LIST: &str = "layout";
 /// A list that names the key groups whose timers are stored. For other key groups, a restore derives the timers from the state.
 pub const TIMERS_LIST: &str = "timers";
 
+/// A list with the highest watermark that each subtask of a keyed operator has received, as 8 big-endian bytes.
+pub const EVENT_TIME_LIST: &str = "event-time";
+
+/// The list of a source that has one item per split.
+pub const SPLITS_LIST: &str = "splits";
+
+/// The list of a source that has one [`weir_proto::v1::FirstPositions`] for each subtask that it started with.
+pub const FIRST_SPLITS_LIST: &str = "first-splits";
+
+/// The list of a sink that has the output which it has prepared.
+pub const COMMITTABLES_LIST: &str = "committables";
+
+/// Whether a list has state that results depend on, and not only notes for a backfill.
+pub fn holds_state(list: &weir_proto::v1::OperatorState) -> bool {
+    !list.items.is_empty() && ![EVENT_TIME_LIST, FIRST_SPLITS_LIST].contains(&list.name.as_str())
+}
+
+/// The highest watermark among the items of an [`EVENT_TIME_LIST`].
+pub fn event_time<'a>(items: impl IntoIterator<Item = &'a Bytes>) -> Option<i64> {
+    let time = |item: &Bytes| Some(i64::from_be_bytes(item.as_ref().try_into().ok()?));
+    items.into_iter().filter_map(time).max()
+}
+
 /// One of an operator's tables, by its number (0..=255), fixed for the life of the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StateTable(pub u8);

@@ -327,6 +327,10 @@ impl Harness {
 
     /// A barrier, without what may be done behind it.
     pub fn begin_snapshot(&mut self) -> Result<()> {
+        self.operator.before_barrier();
+        while self.operator.has_more() {
+            self.run(|operator, context| operator.emit_more(context))?;
+        }
         self.checkpoint += 1;
         let checkpoint = CheckpointId(self.checkpoint);
         let mut part = self.run(|operator, context| operator.snapshot(checkpoint, context))?;

@@ -36,6 +36,9 @@ pub fn describe(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescription>> {
     if graph.hosted.is_some() {
         return Ok(crate::hosted::describe(graph));
     }
+    if let Some(replay) = &graph.replay {
+        return Ok(replay.descriptions.clone());
+    }
     let (flow, mut by_index) = (Flow::new(graph), BTreeMap::new());
     flow.walk(|stages| {
         for stage in stages {
@@ -149,6 +152,8 @@ pub(crate) fn describe_operator(placed: &Placed<'_>) -> Result<v1::OperatorDescr
         | Kind::PythonCalc(_)
         | Kind::PythonCorrelate(_)
         | Kind::Hosted(_)
+        | Kind::SinkGate(_)
+        | Kind::Conform(_)
         | Kind::ChangelogConversion(_)
         | Kind::WindowAssign(_) => {
             return Err(Error::Internal(

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_common::problem::{Action, ErrorCode, Problem};
+use weir_dataflow::state::holds_state;
 use weir_proto::v1;
 use weir_proto::v1::edit_verdict::Kind as VerdictKind;
 
@@ -11,6 +12,9 @@ use crate::compare::Refusal;
 use crate::matching::{Matching, Objection, Successor, find};
 use crate::over::BATCH_DETAIL;
 use crate::{describe, hosted};
+
+/// Starts the UIDs of the operators that only the replay of a backfill has. No other job needs their state.
+pub const REPLAY_UID_PREFIX: &str = "replay-";
 
 const LEGACY_BATCH_OVER: &str = "table.exec.legacy-batch-over";
 /// The advice in a refusal that `allow_non_restored_state` would lift.
@@ -185,11 +189,14 @@ fn add_migration(refusal: Refusal, manifest: &v1::Manifest) -> Refusal {
 }
 
 pub(crate) fn has_state(operator: &v1::OperatorSnapshot) -> bool {
+    if operator.operator_uid.starts_with(REPLAY_UID_PREFIX) {
+        return false;
+    }
     let keyed = operator.keyed.as_ref();
     keyed.is_some_and(|keyed| !keyed.files.is_empty())
         || operator.in_flight.is_some()
         || operator.hosted_state.is_some()
-        || operator.states.iter().any(|state| !state.items.is_empty())
+        || operator.states.iter().any(holds_state)
 }
 
 fn refuse_other_job(manifest: &v1::Manifest, matching: &Matching) -> Result<(), Refusal> {
@@ -254,7 +261,7 @@ fn objection_text(objection: &Objection) -> Refusal {
         change,
     } = objection;
     let remedy = change.as_ref().map_or_else(
-        || "for exact results, start without state".to_owned(),
+        || "exact results need a backfill or a start without state".to_owned(),
         Change::way_to_keep,
     );
     format!("operator '{operator}': {reason}; {remedy}")

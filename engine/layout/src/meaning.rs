@@ -39,7 +39,7 @@ pub(crate) fn local_keys(kind: &Kind) -> Option<&[u32]> {
 }
 
 /// `input_updates` matters only for an operator without state.
-pub(crate) fn emits_updates(kind: &Kind, input_updates: bool) -> bool {
+pub fn emits_updates(kind: &Kind, input_updates: bool) -> bool {
     match kind {
         Kind::Source(source) => is_changelog(source),
         Kind::GroupAggregate(spec) => spec.input_retracts || !spec.aggregates.is_empty(),

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 /// One entry for each directory, topic, stream or table. Empty for sources that generate rows.
-pub(crate) fn origins(connector: &str, options: &BTreeMap<String, String>) -> Vec<String> {
+pub fn origins(connector: &str, options: &BTreeMap<String, String>) -> Vec<String> {
     let option = |key: &str| options.get(key).map(|value| value.trim());
     let list = |key: &str| {
         let items = option(key).unwrap_or_default().split(';');

@@ -7,6 +7,7 @@
 mod accumulator;
 mod backlog;
 mod codec;
+mod conform;
 mod every_change;
 mod input;
 mod key_table;
@@ -36,6 +37,7 @@ pub mod rank;
 pub mod session_aggregate;
 pub mod sink;
 mod sink_constraints;
+mod sink_gate;
 mod sink_nested;
 pub mod sort;
 pub mod sorted_over;
@@ -88,6 +90,7 @@ fn create_keyed(kind: &Kind) -> Option<Result<Box<dyn Operator>>> {
         Kind::OverAggregate(spec) if spec.order.is_some() => keyed::<sorted_over::SortedOver>(spec),
         Kind::OverAggregate(spec) => keyed::<over::Over>(spec),
         Kind::Rank(spec) => keyed::<rank::Rank>(spec),
+        Kind::SinkGate(spec) => keyed::<sink_gate::SinkGate>(spec),
         Kind::Sort(spec) => keyed::<sort::Sort>(spec),
         Kind::TemporalJoin(spec) => keyed::<temporal_join::TemporalJoin>(spec),
         Kind::WindowAggregate(spec) if session_aggregate::is_session(spec) => {
@@ -116,6 +119,7 @@ fn create_merging(operator: &v1::Operator) -> Result<Box<dyn Operator>> {
         Some(Kind::ChangelogConversion(spec)) => Ok(Box::new(
             changelog_conversion::ChangelogConversionOperator::new(spec)?,
         )),
+        Some(Kind::Conform(spec)) => Ok(Box::new(conform::Conform::new(spec)?)),
         Some(Kind::Unnest(spec)) => Ok(Box::new(unnest::UnnestOperator::new(spec))),
         Some(Kind::Source(_) | Kind::Sink(_) | Kind::LookupJoin(_)) => Err(Error::Internal(
             format!("operator '{}' needs a connector", operator.name),

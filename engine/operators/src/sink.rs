@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use weir_common::ids::CheckpointId;
 use weir_dataflow::schema::decode_schema;
+use weir_dataflow::state::COMMITTABLES_LIST;
 use weir_dataflow::{
     Batch, Committer, Context, Deferred, Error, KeyedState, Leftovers, OpenContext, Operator,
     OperatorStates, Result, SinkWriter, SnapshotPart,
@@ -16,9 +17,6 @@ use weir_proto::v1::operator_state::Redistribution;
 
 use crate::committables::Committables;
 use crate::sink_constraints::Constraints;
-
-/// Name of the list of committables.
-pub const COMMITTABLES: &str = "committables";
 
 /// How long a checkpoint waits for the one before it to be prepared.
 const PREPARE_ORDER_TIMEOUT: Duration = Duration::from_secs(600);
@@ -31,6 +29,10 @@ pub struct SinkOperator {
     /// What predecessors had prepared when they handed over: it belongs to the first checkpoint.
     inherited: Vec<Bytes>,
     restored_status: v1::CommitStatus,
+    /// The job that a replay replaces may still have to commit what is open.
+    keeps_leftovers: bool,
+    /// What that job had prepared when it ended.
+    replaced_output: Option<v1::PendingOutput>,
 }
 
 /// Shared with the threads that prepare and commit.
@@ -95,6 +97,8 @@ impl SinkOperator {
             ledger: Arc::default(),
             inherited: Vec::new(),
             restored_status: v1::CommitStatus::Unspecified,
+            keeps_leftovers: false,
+            replaced_output: None,
         })
     }
 
@@ -102,6 +106,14 @@ impl SinkOperator {
     #[must_use]
     pub fn with_commit_status(mut self, status: v1::CommitStatus) -> Self {
         self.restored_status = status;
+        self
+    }
+
+    /// In a replay, the sink takes over from the previous version's only in the last round.
+    #[must_use]
+    pub fn with_replay(mut self, replay: Option<&v1::Replay>, uid: &str) -> Self {
+        self.keeps_leftovers = replay.is_some_and(|replay| !replay.is_last);
+        self.replaced_output = replay.and_then(|replay| replay.pending_output.get(uid).cloned());
         self
     }
 }
@@ -112,9 +124,9 @@ impl Operator for SinkOperator {
         let Some(committer) = self.writer.committer() else {
             return Ok(());
         };
-        let restored = context.restored.get(COMMITTABLES);
+        let restored = context.restored.get(COMMITTABLES_LIST);
         if let Some(own) = &context.inherited {
-            self.inherited = committer.take_over(restored, own.get(COMMITTABLES))?;
+            self.inherited = committer.take_over(restored, own.get(COMMITTABLES_LIST))?;
             return Ok(());
         }
         if !restored.is_empty() {
@@ -127,6 +139,12 @@ impl Operator for SinkOperator {
                 "restoring the pending sink output of the snapshot"
             );
             committer.restore(restored, self.restored_status)?;
+        }
+        if let Some(output) = self.replaced_output.take() {
+            committer.restore(&output.items, output.status())?;
+        }
+        if self.keeps_leftovers {
+            return Ok(());
         }
         committer.abort_leftovers(Leftovers::EarlierAttempts)
     }
@@ -175,7 +193,7 @@ impl Operator for SinkOperator {
             if !items.is_empty() {
                 // Every subtask commits all of them at a restore, before it aborts what it does not know: one that was dealt to
                 // another subtask could else be aborted before that one comes to commit it.
-                states.put(COMMITTABLES, Redistribution::Union, items);
+                states.put(COMMITTABLES_LIST, Redistribution::Union, items);
             }
             Ok(states)
         });
@@ -334,16 +352,16 @@ mod tests {
         let mut context = open_context(Vec::new(), schema(&[]), 0, 1);
         let all = vec![Bytes::from("theirs"), Bytes::from("of others")];
         let own = context.inherited.insert(OperatorStates::default());
-        own.put(COMMITTABLES, Redistribution::Union, all[..1].to_vec());
+        own.put(COMMITTABLES_LIST, Redistribution::Union, all[..1].to_vec());
         context
             .restored
-            .put(COMMITTABLES, Redistribution::Union, all);
+            .put(COMMITTABLES_LIST, Redistribution::Union, all);
         let mut sink = Harness::open_with(operator(&store, Vec::new()), context).unwrap();
         // A new leader announces the checkpoint before the handover once more.
         sink.complete().unwrap();
         assert!(committed(&store).is_empty());
         let snapshot = sink.snapshot().unwrap();
-        assert_eq!(snapshot.states.get(COMMITTABLES), ["theirs", "1:0"]);
+        assert_eq!(snapshot.states.get(COMMITTABLES_LIST), ["theirs", "1:0"]);
         sink.complete().unwrap();
         assert_eq!(committed(&store), ["theirs", "1:0"]);
         assert!(store.aborted.lock().unwrap().is_empty());

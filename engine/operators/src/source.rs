@@ -1,5 +1,6 @@
 //! The head of a source chain: polls the reader, computes columns, generates the watermark, filters.
 
+mod first_positions;
 mod stored_watermark;
 
 use std::collections::BTreeMap;
@@ -8,6 +9,7 @@ use std::sync::Arc;
 use arrow::array::{Array, TimestampMillisecondArray};
 use datafusion_physical_expr::PhysicalExpr;
 use weir_dataflow::schema::decode_schema;
+use weir_dataflow::state::SPLITS_LIST;
 use weir_dataflow::{
     Batch, OpenContext, OperatorStates, Output, Result, SnapshotPart, SourceEvent, SourceReader,
 };
@@ -15,13 +17,11 @@ use weir_expr::eval::Projector;
 use weir_proto::v1;
 use weir_proto::v1::operator_state::Redistribution;
 
+use self::first_positions::FirstPositions;
 use self::stored_watermark::StoredWatermark;
 use crate::calc::{SourceFinish, SourceSteps, expression_error};
 use crate::watermark::{EagerWatermarks, SplitWatermarks};
 use crate::window::millis;
-
-/// Name of the list that holds one item a split.
-pub const SPLITS: &str = "splits";
 
 /// What a poll did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub enum SourceStatus {
     EndOfData,
 }
 
-/// Runs a connector's reader. The connector gets the restored items of [`SPLITS`] when it is opened by the caller.
+/// Runs a connector's reader. The connector gets the restored items of [`SPLITS_LIST`] when it is opened by the caller.
 pub struct SourceOperator {
     spec: v1::Source,
     reader: Box<dyn SourceReader>,
@@ -43,6 +43,10 @@ pub struct SourceOperator {
     watermark_expr: Option<Arc<dyn PhysicalExpr>>,
     watermarks: SplitWatermarks,
     stored: Option<StoredWatermark>,
+    first_positions: FirstPositions,
+    /// See [`v1::SourceReplay::watermark_ms`].
+    limit_watermark_ms: Option<i64>,
+    is_at_limit: bool,
     /// The restored watermark, until it is taken. It precedes the first row.
     restored_ms: Option<i64>,
     /// Whether the last poll found no rows and no active split.
@@ -85,6 +89,9 @@ impl SourceOperator {
         Self {
             stored: StoredWatermark::of(&spec, reader.expects_splits()),
             restored_ms: None,
+            first_positions: FirstPositions::Restored(Vec::new()),
+            limit_watermark_ms: None,
+            is_at_limit: false,
             was_idle: false,
             spec,
             reader,
@@ -101,6 +108,13 @@ impl SourceOperator {
         }
     }
 
+    /// Makes the watermark follow that of the job whose input is replayed.
+    #[must_use]
+    pub fn with_replay(mut self, replay: Option<&v1::SourceReplay>) -> Self {
+        self.limit_watermark_ms = replay.and_then(|replay| replay.watermark_ms);
+        self
+    }
+
     /// Decodes the expressions and restores the watermark.
     pub fn open(&mut self, context: &OpenContext) -> Result<()> {
         let read = decode_schema(&self.spec.read_schema)?;
@@ -108,6 +122,7 @@ impl SourceOperator {
         self.projector = steps.projector;
         self.watermark_expr = steps.watermark;
         self.finish = steps.finish;
+        self.first_positions = FirstPositions::new(context, self.reader.as_mut());
         if let Some(stored) = &self.stored {
             self.restored_ms = stored.restore(&context.restored)?;
             self.watermarks.resume_at(self.restored_ms);
@@ -131,6 +146,8 @@ impl SourceOperator {
             self.watermarks.expect_splits(now_ms);
         }
         let event = self.reader.poll()?;
+        self.is_at_limit |=
+            matches!(event, SourceEvent::Pending) && self.reader.has_reached_limit();
         self.was_idle = matches!(event, SourceEvent::Pending)
             && self.stored.is_some()
             && self.is_idle(now_ms)
@@ -238,6 +255,23 @@ impl SourceOperator {
 
     /// The watermark, if it has grown since the last call. None for a table without WATERMARK.
     pub fn take_watermark(&mut self, now_ms: i64) -> Option<i64> {
+        let own_ms = self.take_own_watermark(now_ms);
+        let Some(limit_ms) = self.limit_watermark_ms else {
+            return own_ms;
+        };
+        if self.is_at_limit && self.watermarks.taken() < Some(limit_ms) {
+            self.watermarks.resume_at(Some(limit_ms));
+            return Some(limit_ms);
+        }
+        own_ms.map(|own_ms| own_ms.min(limit_ms))
+    }
+
+    /// Whether a replay has emitted all rows of its round.
+    pub fn is_at_limit(&self) -> bool {
+        self.is_at_limit
+    }
+
+    fn take_own_watermark(&mut self, now_ms: i64) -> Option<i64> {
         if self.restored_ms.is_some() {
             return self.restored_ms.take();
         }
@@ -288,6 +322,7 @@ impl SourceOperator {
     pub fn is_idle(&self, now_ms: i64) -> bool {
         self.watermark_expr.is_some()
             && !self.reader.is_discovering()
+            && !(self.is_at_limit && self.limit_watermark_ms.is_some())
             && self.watermarks.is_idle(now_ms)
     }
 
@@ -305,7 +340,7 @@ impl SourceOperator {
     pub fn snapshot(&mut self, checkpoint_id: u64) -> Result<SnapshotPart> {
         let splits = |items| {
             let mut states = OperatorStates::default();
-            states.put(SPLITS, Redistribution::Union, items);
+            states.put(SPLITS_LIST, Redistribution::Union, items);
             states
         };
         let mut part = match self.reader.start_positions() {
@@ -323,6 +358,7 @@ impl SourceOperator {
             let states = stored.states(self.watermarks.taken(), self.was_idle);
             part.states.extend(states);
         }
+        self.first_positions.add_to(&mut part);
         Ok(part)
     }
 

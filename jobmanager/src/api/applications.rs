@@ -1,5 +1,6 @@
 //! ApplicationService. It checks each request, then passes it to the application's driver.
 
+mod backfill;
 mod deploy;
 mod preconditions;
 mod read;
@@ -173,6 +174,20 @@ impl ApplicationService for ApplicationApi {
         let force = request.force;
         let operation = call.send(Command::Stop { force }).await?;
         Ok(Response::new(v1::StopApplicationResponse { operation }))
+    }
+
+    async fn cancel_backfill(
+        &self,
+        request: Request<v1::CancelBackfillRequest>,
+    ) -> Answer<v1::CancelBackfillResponse> {
+        let (caller, request) = open(request)?;
+        let call = self.call(caller, &request.name, "").await?;
+        let operation = call
+            .send(Command::CancelBackfill {
+                operation: request.operation_id,
+            })
+            .await?;
+        Ok(Response::new(v1::CancelBackfillResponse { operation }))
     }
 
     async fn rollback_application(

@@ -51,6 +51,11 @@ pub async fn submit(
     }
     let (mut graphs, recovery) = plan(leader, job_defaults, request).await?;
     for graph in &mut graphs {
+        if graph.replay.is_some() {
+            return Err(Status::invalid_argument(
+                "only the backfill of an application can run a replay",
+            ));
+        }
         program::fill_directories(leader, graph)?;
         validate::graph(graph).map_err(Status::invalid_argument)?;
         check_cluster_version(leader, graph)?;

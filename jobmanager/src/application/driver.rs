@@ -13,6 +13,7 @@ use weir_proto::v1::meta_command::Command;
 use super::Link;
 use super::effects::Effects;
 use crate::cluster::leadership::Leadership;
+use crate::job::status::JobStatus;
 use crate::raft::meta::view::has_ended;
 
 /// Events wake the task at once. These ticks serve only timeouts and the snapshot schedule.
@@ -55,14 +56,9 @@ impl Driver {
         let Some(record) = record else {
             return !self.retire();
         };
-        let handle = job.as_ref().filter(|job| !has_ended(job.state()));
-        let handle = handle.and_then(|job| {
-            if self.leader.job(&job.job_id).is_none() {
-                self.leader.open(job);
-            }
-            self.leader.job(&job.job_id)
-        });
-        let status = handle.map(|handle| handle.status());
+        let status = self.status_of(job.as_deref());
+        let replay = super::backfill::replay_job(&self.leader, &record);
+        let replay_status = self.status_of(replay.as_deref());
         let new_job_id = JobId::random();
         let observation = Observation {
             now_ms: self.leader.clock.now_ms(),
@@ -71,6 +67,8 @@ impl Driver {
             limits: limits(&self.leader),
             job: job.as_deref(),
             job_waits: status.is_some_and(|it| !it.attaching && !it.waiting.is_empty()),
+            replay: replay.as_deref(),
+            completed_round: replay_status.map_or(0, |status| status.completed_round),
             outcomes: &outcomes,
             borrowed: &borrowed_snapshots(&self.leader, &record),
             new_job_id: new_job_id.as_str(),
@@ -87,6 +85,15 @@ impl Driver {
             }
         }
         true
+    }
+
+    /// Starts the job's task if it has none. `None` if the job has ended.
+    fn status_of(&self, job: Option<&v1::JobRecord>) -> Option<JobStatus> {
+        let job = job.filter(|job| !has_ended(job.state()))?;
+        if self.leader.job(&job.job_id).is_none() {
+            self.leader.open(job);
+        }
+        Some(self.leader.job(&job.job_id)?.status())
     }
 
     /// A change that fails, or takes effect later, does no harm: it is a compare-and-set.

@@ -12,7 +12,7 @@ use weir_common::problem::{ErrorCode, Problem};
 
 use super::planning::site::plan_stored;
 use super::storage::{self, StorageError};
-use super::{Link, copy, prepare};
+use super::{Link, backfill, copy, prepare};
 use crate::cluster::leadership::Leadership;
 use crate::cluster::provisioning::{self, Reservation};
 use crate::job::driver::{Message, Reply};
@@ -151,9 +151,11 @@ impl Site {
                 restore,
                 ..
             } => {
-                let graph =
-                    prepare::graph(&self.leader, &self.name, *version, *parallelism, restore);
-                return Ok(Outcome::Prepared(Arc::new(graph.await?)));
+                return prepare::job(&self.leader, &self.name, *version, *parallelism, restore)
+                    .await;
+            }
+            Effect::BeginRound(round) => {
+                return backfill::begin_round(&self.leader, &self.name, round).await;
             }
             Effect::Reserve {
                 slots, dedicated, ..

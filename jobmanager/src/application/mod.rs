@@ -3,6 +3,7 @@
 
 mod allowances;
 pub mod autoscaling;
+pub mod backfill;
 mod copy;
 mod driver;
 mod effects;

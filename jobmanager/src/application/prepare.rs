@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::planning::compatibility::Incompatible;
-use weir_application::reconcile::{RecordExt as _, layout};
+use weir_application::reconcile::{Outcome, RecordExt as _, layout};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 
@@ -12,7 +12,7 @@ use super::storage::{self, StorageError};
 use crate::cluster::leadership::Leadership;
 use crate::job::hosted;
 use crate::job::parallelism::Rescale;
-use crate::raft::meta::version::required_by_graph;
+use crate::raft::meta::version::{CLUSTER_VERSION_3, required_by_graph};
 
 type Records = (
     Option<Arc<v1::ApplicationRecord>>,
@@ -27,17 +27,42 @@ pub(super) fn read(leader: &Leadership, name: &str) -> Records {
     (record, job)
 }
 
-pub(super) async fn graph(
+pub(super) async fn job(
     leader: &Leadership,
     name: &str,
     number: u64,
     parallelism: u32,
     restore: &v1::Restore,
+) -> Result<Outcome, Setback> {
+    let record = read(leader, name).0.ok_or_else(|| no_version(number))?;
+    let mut graph = graph(leader, &record, number, parallelism).await?;
+    super::inherit_allowances(leader, &record, number, restore, &mut graph).await?;
+    let restored = check_state(leader, name, &mut graph, restore).await?;
+    let require = |version| leader.raft.view().read().require_version(version);
+    require(required_by_graph(&graph)).map_err(|error| Setback::failed(error.to_string()))?;
+    let contents = match require(CLUSTER_VERSION_3) {
+        Ok(()) => weir_backfill::contents_after_edit(&graph, restored.as_ref(), leader.connectors),
+        Err(_) => v1::SinkContents::Unknown,
+    };
+    Ok(Outcome::Prepared {
+        graph: Arc::new(graph),
+        contents,
+    })
+}
+
+pub(super) fn no_version(number: u64) -> Setback {
+    Setback::failed(format!("version {number} not found"))
+}
+
+/// A version's plan with this parallelism and the application's directories.
+pub(super) async fn graph(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    number: u64,
+    parallelism: u32,
 ) -> Result<v1::JobGraph, Setback> {
-    let missing = || Setback::failed(format!("version {number} not found"));
-    let record = read(leader, name).0.ok_or_else(missing)?;
-    let version = record.version(number).ok_or_else(missing)?;
-    let mut graph = storage::load_plan(&leader.s3, &record, version).await?;
+    let version = record.version(number).ok_or_else(|| no_version(number))?;
+    let mut graph = storage::load_plan(&leader.s3, record, version).await?;
     if parallelism != version.parallelism {
         graph = Rescale::whole(parallelism)
             .applied(&graph)
@@ -61,26 +86,18 @@ pub(super) async fn graph(
         // With this, a cancellation first completes the commit of the last checkpoint.
         checkpoint.set_retention(v1::CheckpointRetention::OnCancellation);
     }
-    super::inherit_allowances(leader, &record, number, restore, &mut graph).await?;
-    check_state(leader, name, &mut graph, restore).await?;
-    let supported = leader
-        .raft
-        .view()
-        .read()
-        .require_version(required_by_graph(&graph));
-    supported.map_err(|error| Setback::failed(error.to_string()))?;
     Ok(graph)
 }
 
-/// Reads only the manifest. Task managers verify the files that they load. Adapts the graph to the state.
+/// Reads only the manifest, and returns it. Task managers verify the files that they load. Adapts the graph to the state.
 async fn check_state(
     leader: &Leadership,
     name: &str,
     graph: &mut v1::JobGraph,
     restore: &v1::Restore,
-) -> Result<(), Setback> {
+) -> Result<Option<v1::Manifest>, Setback> {
     let Some(point) = restore_point(leader, name, restore)? else {
-        return Ok(());
+        return Ok(None);
     };
     let refused = |why: String| Setback::failed(format!("cannot start from {}: {why}", point.path));
     if let Some(program) = &mut graph.hosted {
@@ -92,7 +109,7 @@ async fn check_state(
                 allow_non_restored_state: point.allow_non_restored_state,
             };
             hosted::start_from(program, savepoint);
-            return Ok(());
+            return Ok(None);
         }
     }
     let located = match weir_snapshot::locate(&point.path, &leader.s3).await {
@@ -108,7 +125,11 @@ async fn check_state(
         }
     };
     weir_layout::hosted::adopt(graph, &located.manifest);
-    let edit = weir_layout::judge(graph, located.manifest, point.allow_non_restored_state);
+    let edit = weir_layout::judge(
+        graph,
+        located.manifest.clone(),
+        point.allow_non_restored_state,
+    );
     edit.map(|edit| edit.record_in(graph)).map_err(|misfit| {
         let record = read(leader, name).0;
         let operation = record.as_ref().and_then(|record| record.active_operation());
@@ -117,7 +138,8 @@ async fn check_state(
         Setback::Final(
             reasons.wrapped(|reasons| format!("cannot start from {}:\n{reasons}", point.path)),
         )
-    })
+    })?;
+    Ok(Some(located.manifest))
 }
 
 fn restore_point(

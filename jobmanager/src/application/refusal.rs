@@ -56,6 +56,9 @@ fn code_of(refusal: &Refusal) -> Code {
         Refusal::Invalid(_) => Code::InvalidArgument,
         Refusal::NoPreviousVersion
         | Refusal::NoCode(_)
+        | Refusal::Backfilling(_)
+        | Refusal::NoBackfill(_)
+        | Refusal::BackfillSwitching(_)
         | Refusal::WrongStatus { .. }
         | Refusal::NotRunning(_)
         | Refusal::AlreadyRunning(_)

@@ -1,5 +1,7 @@
 //! What a job is told, and what it asks for.
 
+use std::sync::Arc;
+
 use weir_common::ids::SubtaskId;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
@@ -67,8 +69,10 @@ pub enum Input {
     Cancel,
     /// A user wants a savepoint in this folder.
     Savepoint(Ticket, String),
-    /// A user wants the next periodic checkpoint to start now.
+    /// The next checkpoint is to start now.
     CheckpointNow,
+    /// The graph of a replay's next round. Ignored unless the round before it is complete.
+    NextRound(Arc<v1::JobGraph>),
     /// A user wants another parallelism.
     Rescale(Rescale),
     /// A user wants the job to end behind a savepoint.

@@ -2,7 +2,7 @@
 //!
 //! One message a task manager: what it says of all others must stay small, and it is made without a look at what others have.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use weir_common::key_group::KeyGroupRange;
 use weir_layout::hosted::key_groups;
@@ -17,6 +17,8 @@ pub struct Deployment {
     common: v1::DeployRequest,
     /// Folder and content of the snapshot.
     restore: Option<(String, Reducer)>,
+    /// Operators whose entries move to other key groups, so that each subtask reads all of them.
+    rekeyed: BTreeSet<String>,
     /// The job's slots on each task manager: number in the job, number there.
     slots: BTreeMap<String, Vec<(u32, u32)>>,
 }
@@ -32,6 +34,7 @@ impl Deployment {
                 .push((number, place.slot));
         }
         Self {
+            rekeyed: rekeyed(&common).unwrap_or_default(),
             restore: common
                 .restore
                 .take()
@@ -88,7 +91,12 @@ impl Deployment {
                 })
                 .collect();
             for operator in &vertex.chain {
-                needed.insert(&operator.uid, ranges.clone());
+                let ranges = if self.rekeyed.contains(&operator.uid) {
+                    vec![KeyGroupRange::of_subtask(0, key_groups(graph, vertex), 1)]
+                } else {
+                    ranges.clone()
+                };
+                needed.insert(&operator.uid, ranges);
             }
         }
         Some(v1::RestoreFrom {
@@ -96,6 +104,27 @@ impl Deployment {
             manifest: Some(reducer.reduced(&needed)),
         })
     }
+}
+
+/// `None` if nothing is restored, or if the task managers will fail to describe the graph.
+fn rekeyed(request: &v1::DeployRequest) -> Option<BTreeSet<String>> {
+    let stored = &request.restore.as_ref()?.manifest.as_ref()?.descriptions;
+    let wanted = weir_layout::describe(request.graph.as_ref()?).ok()?;
+    let moves_keys = |new: &v1::OperatorDescription| {
+        let mut olds = stored
+            .iter()
+            .filter(|old| old.operator_uid == new.operator_uid);
+        olds.any(|old| {
+            weir_layout::check_operator(old, new).is_ok_and(|migration| migration.moves_keys())
+        })
+    };
+    Some(
+        wanted
+            .into_iter()
+            .filter(moves_keys)
+            .map(|new| new.operator_uid)
+            .collect(),
+    )
 }
 
 /// All task managers of these slots, and for each slot the index of its own.

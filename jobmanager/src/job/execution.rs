@@ -224,6 +224,18 @@ impl Execution {
         self.ended == self.states.len()
     }
 
+    /// Whether a checkpoint would cover all input. In a replay, only the sources report the end of a round.
+    pub fn has_read_all(&self, graph: &v1::JobGraph) -> bool {
+        if graph.replay.is_none() {
+            return self.all_ended();
+        }
+        let fed: BTreeSet<u32> = graph.edges.iter().map(|edge| edge.target_vertex).collect();
+        let mut states = self.states.iter();
+        states.all(|(subtask, state)| {
+            *state >= SubtaskState::EndOfData || fed.contains(&subtask.vertex.0)
+        })
+    }
+
     /// Those that have not reported that they run.
     pub fn missing(&self) -> usize {
         self.states.len() - self.running

@@ -41,6 +41,8 @@ pub struct JobStatus {
     pub stuck: String,
     /// A new leader has not heard of all subtasks yet.
     pub attaching: bool,
+    /// The round after which a replay waits; 0 if it does not.
+    pub completed_round: u32,
 }
 
 impl JobStatus {
@@ -83,6 +85,7 @@ impl JobStatus {
             || self.checkpoint != newer.checkpoint
             || self.stuck != newer.stuck
             || self.attaching != newer.attaching
+            || self.completed_round != newer.completed_round
             || self.failed_checkpoints != newer.failed_checkpoints
             || self.last_checkpoint_failure != newer.last_checkpoint_failure;
         if changed {
@@ -117,6 +120,10 @@ pub(super) fn of(context: &Context, state: Option<&State>) -> JobStatus {
             _ => String::new(),
         },
         attaching: matches!(state, State::Reattaching(_)),
+        completed_round: match state {
+            State::Running(running) => running.completed_round,
+            _ => 0,
+        },
     };
     if let Some(coordinator) = state.coordinator() {
         status.failed_checkpoints += coordinator.failed;

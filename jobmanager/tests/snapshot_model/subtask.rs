@@ -7,8 +7,8 @@ use std::hash::{Hash, Hasher};
 
 use bytes::Bytes;
 use weir_common::ids::{AttemptId, CheckpointId, LeaderTerm};
+use weir_dataflow::state::COMMITTABLES_LIST;
 use weir_operators::committables::Committables;
-use weir_operators::sink::COMMITTABLES;
 use weir_proto::v1;
 use weir_snapshot::SharedFiles;
 use weir_snapshot::shared::may_be_shared;
@@ -282,7 +282,7 @@ impl Subtask {
             }),
             states: vec![
                 list(POSITION, vec![Bytes::copy_from_slice(&[position])]),
-                list(COMMITTABLES, held),
+                list(COMMITTABLES_LIST, held),
             ],
             ..Default::default()
         };
@@ -340,7 +340,7 @@ pub fn committables(manifest: &v1::Manifest, index: u32) -> Vec<Bytes> {
     let parts = manifest.operators.iter();
     let own = parts.filter(|part| part.subtask == index);
     let states = own.flat_map(|part| &part.states);
-    let lists = states.filter(|state| state.name == COMMITTABLES);
+    let lists = states.filter(|state| state.name == COMMITTABLES_LIST);
     lists.flat_map(|state| state.items.clone()).collect()
 }
 

@@ -76,6 +76,7 @@ pub fn rule(path: &str) -> Option<Rule> {
             }
             "GetOperation" | "ReadLogs" => (Viewer, Wait, Application),
             "DeployApplication"
+            | "CancelBackfill"
             | "StartApplication"
             | "StopApplication"
             | "RollbackApplication"

@@ -7,11 +7,13 @@
 //! Output stays exact because of three rules:
 //!
 //! 1. A job is submitted in the log entry that records it, and only after the job before it ended.
+//!    The replay of a backfill starts earlier, but writes only from then on.
 //! 2. Sinks commit only checkpoints that are in the log, and a cancelled job completes no more. The
 //!    last checkpoint of an ended job therefore matches the committed output.
 //! 3. An update is rolled back only if its job has ended without a checkpoint.
 
 mod accept;
+mod backfill;
 mod capture;
 pub mod change;
 mod draft;
@@ -34,13 +36,13 @@ use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::operation_progress::Step;
 
-pub use accept::{Accepted, accept, check_precondition};
+pub use accept::{Accepted, accept, check_no_backfill, check_precondition};
 use draft::Draft;
 pub use metadata::{MetadataChange, check_tags, check_version_annotations};
 pub use record::{RecordExt, VersionExt};
 pub use request::{Command, Deploy, Refusal, Request};
 use world::Pass;
-pub use world::{Decision, Effect, Limits, Observation, Outcome, PlannedVersion};
+pub use world::{Decision, Effect, Limits, Observation, Outcome, PlannedVersion, Round};
 
 /// Steps that one log entry may combine. Any further ones follow in the next entry.
 const STEPS_PER_ENTRY: usize = 32;
@@ -53,11 +55,16 @@ pub fn step(record: &v1::ApplicationRecord, observation: &Observation<'_>) -> De
         return pass.step_remainder(record);
     }
     pass.follow_job();
+    pass.follow_replay();
     pass.advance_captures();
     pass.follow_schedule();
     for _ in 0..STEPS_PER_ENTRY {
         // After a submission, the observed job is no longer the application's.
-        if pass.submission.is_some() || pass.is_deleted || !pass.advance_queue() {
+        if pass.submission.is_some()
+            || pass.is_deleted
+            || pass.has_stray_replay()
+            || !pass.advance_queue()
+        {
             break;
         }
     }
@@ -123,6 +130,10 @@ impl Pass<'_> {
             (_, Step::Abort) => self.abort(it),
             (_, Step::Snapshot) => self.await_snapshot(it),
             (_, Step::Remove) => self.remove(it),
+            (_, Step::Replay) => self.replay(it),
+            (_, Step::CutOver) => self.cut_over(it),
+            (_, Step::Write) => self.write(it),
+            (_, Step::Abandon) => self.after_replay(it),
         }
         match self.draft.state.queue.first_mut() {
             Some(first) if first.operation_id == progress.operation_id => {

@@ -9,6 +9,7 @@
 //! A caller inside a job manager has only the first layer, on top of that job manager's own services.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod backfill;
 mod leader;
 mod methods;
 mod retry;
@@ -36,6 +37,7 @@ use weir_proto::v1::monitor_service_client::MonitorServiceClient;
 use weir_proto::v1::program_service_client::ProgramServiceClient;
 use weir_proto::v1::sql_service_client::SqlServiceClient;
 
+pub use backfill::{BackfillStartError, backfill_from};
 pub use leader::{LeaderChange, Leaders, leader_of, name_leader};
 pub use retry::Outage;
 use retry::Patience;

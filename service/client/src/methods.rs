@@ -43,8 +43,12 @@ impl Method {
     /// Whether a second call with this request has no further effect.
     pub fn is_idempotent(&self, frame: &[u8]) -> bool {
         let input = self.0.input();
-        let id = ["request_id", "trigger_id"].map(|name| input.get_field_by_name(name));
-        match (id.into_iter().flatten().next(), self.0.name()) {
+        let names: &[&str] = match self.0.name() {
+            "CancelBackfill" => &["operation_id"],
+            _ => &["request_id", "trigger_id"],
+        };
+        let id = names.iter().find_map(|name| input.get_field_by_name(name));
+        match (id, self.0.name()) {
             (Some(id), _) if !self.is_read() => {
                 let message = frame.get(FRAME_HEADER_BYTES..).unwrap_or_default();
                 DynamicMessage::decode(input, message).is_ok_and(|message| message.has_field(&id))

@@ -12,8 +12,8 @@ mod application;
 mod snapshot;
 
 pub use application::{
-    ApplicationSpec, ApplicationStatus, Attempt, ConfigMapKey, DesiredState, Outcome, Restore,
-    Step, WeirApplication,
+    ApplicationSpec, ApplicationStatus, Attempt, Backfill, ConfigMapKey, DesiredState, Outcome,
+    Restore, Step, WeirApplication,
 };
 pub use snapshot::{SnapshotPhase, SnapshotSpec, SnapshotStatus, WeirSnapshot};
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use weir_common::ids::REPLAY_NAME_SUFFIX;
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1::{JobState, JobSummary};
 
@@ -89,7 +90,9 @@ pub fn select<'a>(jobs: &'a [JobSummary], wanted: &str) -> Result<&'a JobSummary
         return Err(LookupError::Empty);
     }
     // An upgrade leaves ended jobs with the same name behind. Only the newest one can be meant.
-    let has_name = |job: &&JobSummary| job.name == wanted || job.application == wanted;
+    let has_name = |job: &&JobSummary| {
+        job.name == wanted || (job.application == wanted && !job.name.ends_with(REPLAY_NAME_SUFFIX))
+    };
     let named = || jobs.iter().filter(has_name);
     let newest_ended = named().next_back().filter(|_| named().all(has_ended));
     let matches = |job: &&JobSummary| {

@@ -15,6 +15,7 @@ use weir_connectors_api::{
     ConnectorRegistry, JobManagers, LookupContext, SinkContext, SourceContext,
 };
 use weir_dataflow::schema::decode_schema;
+use weir_dataflow::state::SPLITS_LIST;
 use weir_dataflow::{
     Batch, Error, KeyedState, LookupTable, OpenContext, Operator, OperatorInfo, OperatorStates,
     Result, SinkWriter, SlotWaker, SourceReader,
@@ -22,7 +23,7 @@ use weir_dataflow::{
 use weir_layout::Migration;
 use weir_operators::lookup_join::LookupJoinOperator;
 use weir_operators::sink::SinkOperator;
-use weir_operators::source::{SPLITS, SourceOperator};
+use weir_operators::source::SourceOperator;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 use weir_snapshot::rescale::{keyed_parts, range_from_proto};
@@ -385,11 +386,16 @@ impl Site {
 
     fn open_source(&self, spec: &v1::Source, context: &OpenContext) -> Result<Box<SourceOperator>> {
         let schema = decode_schema(&spec.read_schema)?;
-        let splits = context.restored.get(SPLITS).to_vec();
+        let splits = context.restored.get(SPLITS_LIST).to_vec();
         let (access, runtime) = (self.job_access.clone(), self.runtime.clone());
         let source = SourceContext::new(context, schema, splits, &self.graph, access, runtime);
         let reader = self.connectors.open_source(spec, source)?;
-        let mut operator = Box::new(SourceOperator::new(spec.clone(), reader));
+        let replay = self
+            .graph
+            .replay
+            .as_ref()
+            .and_then(|replay| replay.sources.get(&*context.info.uid));
+        let mut operator = Box::new(SourceOperator::new(spec.clone(), reader).with_replay(replay));
         match operator.open(context) {
             Ok(()) => Ok(operator),
             Err(error) => {
@@ -436,7 +442,8 @@ impl Site {
                 let writer = self.connectors.open_sink(sink, own)?;
                 let restore = self.restore.as_ref();
                 let status = restore.map(|from| from.manifest.commit_status());
-                let operator = SinkOperator::new(sink.clone(), writer)?;
+                let operator = SinkOperator::new(sink.clone(), writer)?
+                    .with_replay(self.graph.replay.as_deref(), &spec.uid);
                 Box::new(operator.with_commit_status(status.unwrap_or_default()))
             }
             Some(Kind::LookupJoin(join)) => {

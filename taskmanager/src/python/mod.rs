@@ -42,7 +42,13 @@ pub(crate) fn open(site: &Site, kind: &Kind, context: &OpenContext) -> Result<Py
         ));
     };
     let calls = Calls::new(kind, input, &context.output_schema)?;
-    let environment = site.graph.python.clone().unwrap_or_default();
+    let environment = match &site.graph.replay {
+        Some(replay) if context.info.uid.starts_with(weir_layout::REPLAY_UID_PREFIX) => {
+            &replay.previous_python
+        }
+        _ => &site.graph.python,
+    };
+    let environment = environment.clone().unwrap_or_default();
     let interpreter = site.python.interpreter(&environment.executable);
     let local = code::localize(site, &environment, &interpreter)?;
     let mut pickles = Vec::new();

@@ -326,6 +326,11 @@ impl Subtask {
 
     fn handle_events(&mut self, now_ms: i64) -> Result<()> {
         while !self.gate_events.is_empty() && !self.is_emitting() && !self.waits_for_pipeline() {
+            if matches!(self.gate_events.first(), Some(GateEvent::Barrier { .. }))
+                && self.chain.delays_barrier()
+            {
+                break;
+            }
             let event = self.gate_events.remove(0);
             self.handle(event, now_ms)?;
         }
@@ -435,6 +440,10 @@ impl Subtask {
     fn announce_end(&mut self) -> Result<()> {
         self.chain.outputs.broadcast(&Element::EndOfData)?;
         self.ended = true;
+        self.report_end()
+    }
+
+    fn report_end(&self) -> Result<()> {
         self.meter.set_state(SubtaskState::EndOfData);
         self.tell(EventKind::EndOfData)
     }

@@ -32,7 +32,7 @@ impl Subtask {
         else {
             return false;
         };
-        let counts = !(self.ended || *idle || source.is_stopped());
+        let counts = !(self.ended || *idle || source.is_stopped() || source.is_at_limit());
         alignment.is_ahead(counts.then(|| source.watermark().unwrap_or(i64::MIN)))
     }
 
@@ -46,6 +46,7 @@ impl Subtask {
         // Nobody is idle while nothing can be read: a split whose rows wait behind backpressure is not to be passed by the watermark (as in
         // Flink since FLINK-35886).
         let reading_ms = self.turned_ms - self.blocked_ms;
+        let was_at_limit = source.is_at_limit();
         let status = self
             .chain
             .in_source(now_ms, |out| source.poll(out, reading_ms))?;
@@ -57,6 +58,7 @@ impl Subtask {
         let is_idle = (*idle || may_begin) && source.is_idle(reading_ms);
         let was_idle = std::mem::replace(idle, is_idle);
         let complete = !source.is_stopped();
+        let has_reached_limit = source.is_at_limit() && !was_at_limit;
         if let Some(watermark) = watermark {
             self.forward_watermark(watermark, now_ms)?;
             self.emit_all(now_ms)?;
@@ -69,6 +71,8 @@ impl Subtask {
         }
         match status {
             SourceStatus::Emitted => Ok(true),
+            // Only the job manager is told. The input of the operators goes on in the next round.
+            SourceStatus::Pending if has_reached_limit => self.report_end().map(|()| false),
             SourceStatus::Pending => Ok(false),
             SourceStatus::EndOfData => {
                 if complete {

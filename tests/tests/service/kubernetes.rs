@@ -3,6 +3,7 @@
 //! The job manager and the operator use the tokens of the chart's service accounts, so these tests
 //! also show that the chart's RBAC rules are sufficient.
 
+mod backfill;
 mod ledger;
 mod life_cycle;
 mod obstacles;

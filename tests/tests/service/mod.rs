@@ -2,6 +2,7 @@
 
 mod access;
 mod autoscaling;
+mod backfill;
 mod backups;
 mod catalog;
 mod failover;

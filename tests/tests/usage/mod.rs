@@ -1,5 +1,6 @@
 //! What users and operators see: commands, errors, metrics, TLS and the Helm chart.
 
+mod backfill;
 mod bad_input;
 mod bad_setup;
 mod chart;

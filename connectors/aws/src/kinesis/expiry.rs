@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use super::frontier::{Position, compare_sequence_numbers};
 
 /// The shortest retention period that a stream can have.
-const MIN_RETENTION_MS: i64 = 24 * 3_600_000;
+pub(super) const MIN_RETENTION_MS: i64 = 24 * 3_600_000;
 /// After so long without records, the expiry of the last one no longer suggests that others were missed.
 const QUIET_MS: i64 = 3_600_000;
 /// Allows for clock differences.
-const MARGIN_MS: i64 = 60_000;
+pub(super) const MARGIN_MS: i64 = 60_000;
 
 /// The times that belong to a position, in milliseconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +22,13 @@ pub(super) struct Progress {
     read_until_ms: i64,
     /// When the record at the position was read. `None` if the position is not that of a record.
     record_read_ms: Option<i64>,
+}
+
+impl Progress {
+    /// Whether the position is the sequence number of a record.
+    pub(super) fn is_at_record(self) -> bool {
+        self.record_read_ms.is_some()
+    }
 }
 
 /// Follows the responses for one shard.

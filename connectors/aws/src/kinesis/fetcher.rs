@@ -15,9 +15,10 @@ use weir_connectors_support::start_positions::Resolver;
 use weir_dataflow::{Error, OperatorInfo, Result};
 
 use super::client::{Kinesis, OUTAGE, Shards, of_listed};
-use super::frontier::{Shard, Slice, first_keys, place};
+use super::frontier::{Position, Shard, Slice, first_keys, place};
 use super::hash_range::HashRange;
 use super::options::{SourceOptions, Stream};
+use super::replay::Replay;
 use super::retention::Retentions;
 use super::shard::{Fetched, Reading, ShardReader, Shared};
 
@@ -56,6 +57,7 @@ impl Fetcher {
         options: SourceOptions,
         format: &Format,
         unread: Vec<Unread>,
+        replays: Vec<Replay>,
         resolver: Resolver<Vec<Vec<Slice>>>,
         context: &SourceContext,
     ) -> Self {
@@ -72,6 +74,8 @@ impl Fetcher {
             registry: format.schema_registry().cloned(),
             options,
             unread,
+            replays,
+            retentions: Retentions::default(),
         };
         let waker = context.waker.clone();
         let fetch = async move {
@@ -148,6 +152,9 @@ struct Work {
     registry: Option<Arc<Registry>>,
     options: SourceOptions,
     unread: Vec<Unread>,
+    /// For each stream. Empty in an ordinary job.
+    replays: Vec<Replay>,
+    retentions: Retentions,
 }
 
 impl Work {
@@ -168,7 +175,7 @@ impl Work {
         let shared = Arc::new(Shared {
             clock: self.clock,
             registry: self.registry,
-            retentions: Retentions::default(),
+            retentions: self.retentions,
             kinesis,
             answers: Semaphore::new(ANSWERS.min(self.options.max_concurrency)),
             options: self.options,
@@ -207,7 +214,7 @@ impl Work {
 
     async fn find(&self, kinesis: &Kinesis) -> Result<Vec<Vec<Slice>>> {
         let mut found = Vec::new();
-        for (stream, unread) in self.options.streams.iter().zip(&self.unread) {
+        for (index, (stream, unread)) in self.options.streams.iter().zip(&self.unread).enumerate() {
             let keys = match unread {
                 Unread::Keys(keys) => keys.clone(),
                 Unread::Share {
@@ -219,7 +226,11 @@ impl Work {
                     first_keys(&shards, *subtask, *parallelism, *first)
                 }
             };
-            found.push(self.begin(kinesis, stream, &keys).await?);
+            let position = self.options.start.position(self.start_ms);
+            found.push(match self.replays.get(index) {
+                Some(replay) => self.begin_replay(kinesis, stream, &keys, replay).await?,
+                None => Self::begin(kinesis, stream, &keys, position).await?,
+            });
         }
         Ok(found)
     }
@@ -252,17 +263,35 @@ impl Work {
         first.map(of_listed).collect()
     }
 
-    /// Where keys that nobody has read begin.
-    async fn begin(
+    /// Where keys that the replay has not read begin.
+    async fn begin_replay(
         &self,
         kinesis: &Kinesis,
         stream: &Stream,
         keys: &[HashRange],
+        replay: &Replay,
+    ) -> Result<Vec<Slice>> {
+        let (mut slices, unrecorded) = replay.recorded(keys);
+        if !unrecorded.is_empty() {
+            let position = replay.unrecorded(self.options.start, self.start_ms)?;
+            slices.extend(Self::begin(kinesis, stream, &unrecorded, position).await?);
+        }
+        if replay.may_have_expired(&slices, None) {
+            replay.check_retention(&slices, self.retentions.of(kinesis, stream).await)?;
+        }
+        Ok(slices)
+    }
+
+    /// Where keys that nobody has read begin.
+    async fn begin(
+        kinesis: &Kinesis,
+        stream: &Stream,
+        keys: &[HashRange],
+        position: Position,
     ) -> Result<Vec<Slice>> {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        let position = self.options.start.position(self.start_ms);
         let mut backoff = Retry::CALLS.timeout(OUTAGE).backoff();
         loop {
             let listed = kinesis.shards(stream, &Shards::All).await?;

@@ -13,6 +13,7 @@ mod hash_range;
 pub(crate) mod legacy;
 mod options;
 mod records;
+mod replay;
 mod retention;
 mod shard;
 mod sink;

@@ -13,17 +13,23 @@ use super::options::Stream;
 /// Operators extend the retention period of a stream whose reader falls behind.
 const MAX_AGE: Duration = Duration::from_secs(300);
 
+/// How far back a stream can have records.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Retention {
+    pub(super) period_ms: i64,
+    pub(super) created_ms: i64,
+}
+
 /// Shared by the shard readers of a subtask.
 #[derive(Default)]
-pub(super) struct Retentions(Mutex<HashMap<Stream, (Instant, Option<i64>)>>);
+pub(super) struct Retentions(Mutex<HashMap<Stream, (Instant, Option<Retention>)>>);
 
 impl Retentions {
-    /// In milliseconds. `None` if the service does not say: reading does not require the permission to describe a stream.
-    pub(super) async fn of(&self, kinesis: &Kinesis, stream: &Stream) -> Option<i64> {
+    /// `None` if the service does not say: reading does not require the permission to describe a stream.
+    pub(super) async fn of(&self, kinesis: &Kinesis, stream: &Stream) -> Option<Retention> {
         let mut known = self.0.lock().await;
-        if let Some((_, retention_ms)) = known.get(stream).filter(|(at, _)| at.elapsed() < MAX_AGE)
-        {
-            return *retention_ms;
+        if let Some((_, retention)) = known.get(stream).filter(|(at, _)| at.elapsed() < MAX_AGE) {
+            return *retention;
         }
         let call = || {
             let request = kinesis.client.describe_stream_summary();
@@ -42,9 +48,14 @@ impl Retentions {
                 None
             }
         };
-        let hours = summary.map(|summary| i64::from(summary.retention_period_hours));
-        let retention_ms = hours.map(|hours| hours * 3_600_000);
-        known.insert(stream.clone(), (Instant::now(), retention_ms));
-        retention_ms
+        let retention = summary.map(|summary| Retention {
+            period_ms: i64::from(summary.retention_period_hours) * 3_600_000,
+            created_ms: summary
+                .stream_creation_timestamp
+                .to_millis()
+                .unwrap_or_default(),
+        });
+        known.insert(stream.clone(), (Instant::now(), retention));
+        retention
     }
 }

@@ -25,6 +25,7 @@ use super::expiry::{Expiry, Progress};
 use super::frontier::{Position, Shard, Slice};
 use super::options::{ConsumerOptions, SourceOptions, Stream};
 use super::records::{Filter, UserRecord};
+use super::replay::{Bound, Outcome, Stop};
 use super::retention::Retentions;
 
 const EXPIRED: &str = "ExpiredIteratorException";
@@ -43,6 +44,8 @@ const RECORDS: usize = 4096;
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// The service refuses a start time that lies in its future. This close to the local time, the cause is a clock difference.
 const CLOCK_DIFFERENCE_MS: u64 = 60_000;
+/// How long a replay waits for the children of a shard that has ended.
+const CHILDREN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What is handed over to the slot's thread.
 pub(super) enum Fetched {
@@ -59,6 +62,8 @@ pub(super) enum Fetched {
     },
     /// All of the shard was read. Its keys are in `next` now.
     Ended { number: u32, next: Vec<Shard> },
+    /// A replay has read the shard up to the bound.
+    Stopped { number: u32, bound: Bound },
 }
 
 /// What the readers of all shards of a subtask share.
@@ -84,6 +89,8 @@ pub(super) struct Reading {
     pub(super) shard: Shard,
     /// Those of the subtask in the shard.
     pub(super) slices: Vec<Slice>,
+    /// Set in a replay.
+    pub(super) stop: Option<Stop>,
     pub(super) millis_behind_latest: weir_connectors_support::lag_gauge::LagGauge,
     pub(super) expired_positions: metrics::Counter,
 }
@@ -151,6 +158,8 @@ enum Pass {
     Ended(Vec<types::ChildShard>),
     /// The shard is not there any more.
     Expired,
+    /// At the bound of a replay.
+    Stopped,
     /// The reader has closed.
     Closed,
 }
@@ -192,11 +201,15 @@ impl ShardReader {
             Some(consumer) => self.subscribe(&consumer).await?,
             None => self.poll().await?,
         };
+        let is_replay = self.reading.stop.is_some();
         let named = match pass {
             Pass::Closed => return Ok(()),
             Pass::Ended(children) => children,
+            Pass::Stopped => return self.stop().await,
+            // The start time was checked against the retention period, so the shard had ended before it.
+            Pass::Expired if is_replay && matches!(self.position, Position::Time(_)) => Vec::new(),
             Pass::Expired => {
-                self.report_expiry("the shard expired before it was fully read");
+                self.report_expiry("the shard expired before it was fully read")?;
                 Vec::new()
             }
         };
@@ -208,7 +221,14 @@ impl ShardReader {
             named,
             options.discovery_interval,
         );
-        let next = next.await?;
+        let next = if !is_replay {
+            next.await?
+        } else if let Ok(next) = timeout(CHILDREN_TIMEOUT, next).await {
+            next?
+        } else {
+            self.report_expiry("the shards that followed it no longer exist")?;
+            return self.stop().await;
+        };
         reading.millis_behind_latest.set(0.0);
         let number = reading.number;
         drop(
@@ -219,7 +239,26 @@ impl ShardReader {
         Ok(())
     }
 
-    fn report_expiry(&self, what: &str) {
+    async fn stop(&self) -> Result<()> {
+        if let Some(stop) = &self.reading.stop {
+            self.reading.millis_behind_latest.set(0.0);
+            let (number, bound) = (self.reading.number, stop.bound.clone());
+            drop(
+                self.shared
+                    .hand_over(Ok(Fetched::Stopped { number, bound }))
+                    .await,
+            );
+        }
+        Ok(())
+    }
+
+    fn report_expiry(&self, what: &str) -> Result<()> {
+        if let Some(stop) = &self.reading.stop {
+            let (stream, shard) = (&self.reading.stream.name, &self.reading.shard.id);
+            return stop.missing_input.report(format!(
+                "kinesis: cannot replay all of stream '{stream}', shard '{shard}': {what}"
+            ));
+        }
         self.reading.expired_positions.increment(1);
         tracing::warn!(
             stream = self.reading.stream.id(),
@@ -227,6 +266,7 @@ impl ShardReader {
             "kinesis: {what}, so records may have been lost; continuing with the oldest available \
              records. Increase the stream's retention period to avoid this"
         );
+        Ok(())
     }
 
     /// Where the next iterator or subscription starts.
@@ -310,7 +350,7 @@ impl ShardReader {
             let request = request
                 .set_stream_arn(self.reading.stream.arn.clone())
                 .limit(shared.options.records_per_call);
-            let answer = match request.send().await {
+            let mut answer = match request.send().await {
                 Ok(answer) => answer,
                 Err(error) => {
                     drop(permit);
@@ -334,8 +374,19 @@ impl ShardReader {
             self.gap = self.gap.mul_f64(0.9).max(SHORTEST_GAP);
             let is_empty = answer.records.is_empty();
             let behind = answer.millis_behind_latest.unwrap_or_default();
+            let is_last = answer.next_shard_iterator.is_none();
+            let outcome = match &mut self.reading.stop {
+                Some(stop) => stop.cut(&mut answer.records, &self.position, behind, is_last),
+                None => Outcome::Ahead,
+            };
+            if outcome == Outcome::Missing {
+                self.report_expiry("records that the application read no longer exist")?;
+            }
             if let Err(closed) = self.deliver(answer.records, None, behind).await {
                 return Ok(closed.into());
+            }
+            if outcome != Outcome::Ahead {
+                return Ok(Pass::Stopped);
             }
             drop(permit);
             let Some(next) = answer.next_shard_iterator else {
@@ -428,7 +479,10 @@ impl ShardReader {
         behind_ms: i64,
     ) -> std::result::Result<(), Closed> {
         self.reading.millis_behind_latest.set(behind_ms as f64);
-        self.check_expiry(&mut fetched, behind_ms).await;
+        if let Err(error) = self.check_expiry(&mut fetched, behind_ms).await {
+            self.shared.hand_over(Err(error)).await?;
+            return Err(Closed);
+        }
         let last = fetched.last().map(|record| record.sequence_number.clone());
         // A subscription that resumes at a record can name that position again.
         let is_new = |number: &String| Position::After(number.clone()) > self.position;
@@ -466,16 +520,22 @@ impl ShardReader {
         self.hand_over(records, end, is_behind).await
     }
 
-    async fn check_expiry(&mut self, fetched: &mut Vec<types::Record>, behind_ms: i64) {
+    async fn check_expiry(
+        &mut self,
+        fetched: &mut Vec<types::Record>,
+        behind_ms: i64,
+    ) -> Result<()> {
         let (shared, stream) = (&self.shared, &self.reading.stream);
         let now_ms = shared.clock.now_ms();
-        let retention_ms = match self.expiry.needs_retention(now_ms) {
+        let retention = match self.expiry.needs_retention(now_ms) {
             true => shared.retentions.of(&shared.kinesis, stream).await,
             false => None,
         };
+        let retention_ms = retention.map(|retention| retention.period_ms);
         if self.expiry.check(fetched, behind_ms, retention_ms, now_ms) {
-            self.report_expiry("the read position has expired");
+            self.report_expiry("the read position has expired")?;
         }
+        Ok(())
     }
 
     async fn hand_over(

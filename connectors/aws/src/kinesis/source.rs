@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::array::{ArrayRef, StringArray, TimestampMillisecondArray};
 use arrow::datatypes::Field;
@@ -20,6 +21,7 @@ use super::fetcher::{Fetcher, Unread};
 use super::frontier::{Frontier, Shard, Slice, restored};
 use super::options::{SourceOptions, Stream};
 use super::records::UserRecord;
+use super::replay::{Bound, Replay};
 use super::shard::{Fetched, Reading};
 use super::state;
 
@@ -42,6 +44,10 @@ pub(super) struct KinesisSource {
     fetcher: Fetcher,
     /// For each stream.
     frontiers: Vec<Frontier>,
+    /// For each stream. Empty in an ordinary job.
+    replays: Vec<Replay>,
+    /// For each stream: the slices that have left its frontier, because they are at the limit of the replay.
+    at_limit: Vec<Vec<Slice>>,
     splits: Vec<Split>,
     events: VecDeque<SourceEvent>,
     /// Numbers of the shards that are behind or have not responded yet.
@@ -60,7 +66,18 @@ impl KinesisSource {
         spec: &v1::Source,
         context: &SourceContext,
     ) -> Result<Self> {
-        let options = SourceOptions::read(&reader)?;
+        let mut options = SourceOptions::read(&reader)?;
+        let mut replays = Vec::new();
+        if let Some(replay) = &context.replay {
+            replays = Replay::read(
+                replay,
+                &spec.connector,
+                &options.streams,
+                context.clock.now_ms(),
+            )?;
+            // Only polling stops at a limit, and it has no new records to wait for.
+            (options.consumer, options.empty_interval) = (None, Duration::ZERO);
+        }
         let format = Format::required(&reader, "")?;
         let layout = Layout::with_partitions(&context.schema);
         let table = Layout::new(&decode_schema(&spec.table_schema)?);
@@ -85,7 +102,9 @@ impl KinesisSource {
             layout,
             decoder,
             streams: options.streams.clone(),
-            fetcher: Fetcher::start(options, &format, unread, resolver, context),
+            at_limit: vec![Vec::new(); options.streams.len()],
+            fetcher: Fetcher::start(options, &format, unread, replays.clone(), resolver, context),
+            replays,
             frontiers,
             splits: Vec::new(),
             events: VecDeque::new(),
@@ -100,6 +119,12 @@ impl KinesisSource {
         match fetched {
             Fetched::Found(found) => {
                 extend(&mut self.frontiers, found);
+                for (replay, frontier) in self.replays.iter().zip(&mut self.frontiers) {
+                    replay.limit.align(frontier);
+                }
+                for stream in 0..self.streams.len() {
+                    self.set_aside(stream, None);
+                }
                 self.is_discovered = true;
                 self.start_splits();
             }
@@ -131,12 +156,36 @@ impl KinesisSource {
                 if let Some(split) = self.splits.get_mut(number as usize) {
                     split.behind = None;
                 }
+                self.set_aside(stream, None);
                 // Children first: otherwise the watermark would pass what is in them.
                 self.start_splits();
-                self.events.push_back(SourceEvent::SplitFinished(number));
+                let mut at_limit = self.at_limit.get(stream).into_iter().flatten();
+                if !at_limit.any(|slice| slice.shard.id == id) {
+                    self.events.push_back(SourceEvent::SplitFinished(number));
+                }
+            }
+            Fetched::Stopped { number, bound } => {
+                self.backlogged.retain(|other| *other != number);
+                let (stream, id) = self.split(number)?;
+                self.set_aside(stream, Some((id.as_str(), &bound)));
+                // Other keys of the shard may have a later limit.
+                if let Some(split) = self.splits.get_mut(number as usize) {
+                    split.is_read = false;
+                }
+                self.start_splits();
             }
         }
         Ok(())
+    }
+
+    /// Moves the slices that have reached the limit of a replay out of a stream's frontier.
+    fn set_aside(&mut self, stream: usize, stopped: Option<(&str, &Bound)>) {
+        if let Some(replay) = self.replays.get(stream)
+            && let Some(frontier) = self.frontiers.get_mut(stream)
+            && let Some(at_limit) = self.at_limit.get_mut(stream)
+        {
+            at_limit.extend(replay.limit.take_reached(frontier, stopped));
+        }
     }
 
     fn split(&self, number: u32) -> Result<(usize, String)> {
@@ -147,8 +196,9 @@ impl KinesisSource {
 
     /// Numbers the shards that are new, and begins to read those whose parents are read.
     fn start_splits(&mut self) {
-        for (stream, frontier) in self.frontiers.iter().enumerate() {
-            for slice in &frontier.slices {
+        for (stream, (frontier, at_limit)) in self.frontiers.iter().zip(&self.at_limit).enumerate()
+        {
+            for slice in frontier.slices.iter().chain(at_limit) {
                 let shard = &slice.shard;
                 let mut known = self.splits.iter();
                 if !known.any(|split| split.stream == stream && split.shard.id == shard.id) {
@@ -170,6 +220,10 @@ impl KinesisSource {
             if split.is_read || !frontier.is_complete(&split.shard) {
                 continue;
             }
+            let slices: Vec<Slice> = frontier.of_shard(&split.shard.id).cloned().collect();
+            if slices.is_empty() {
+                continue;
+            }
             split.is_read = true;
             self.backlogged.push(number);
             // The shard may have turned idle while it waited for its other parent.
@@ -187,7 +241,11 @@ impl KinesisSource {
                 number,
                 stream: stream.clone(),
                 shard: split.shard.clone(),
-                slices: frontier.of_shard(&split.shard.id).cloned().collect(),
+                stop: self
+                    .replays
+                    .get(split.stream)
+                    .map(|replay| replay.stop(&slices)),
+                slices,
                 millis_behind_latest: behind,
                 expired_positions: self.expired_positions.clone(),
             });
@@ -226,7 +284,7 @@ impl KinesisSource {
     }
 }
 
-/// Adds the slices that the fetcher has found for each stream.
+/// Adds slices for each stream.
 fn extend(frontiers: &mut [Frontier], found: Vec<Vec<Slice>>) {
     for (frontier, slices) in frontiers.iter_mut().zip(found) {
         frontier.slices.extend(slices);
@@ -301,7 +359,9 @@ impl SourceReader for KinesisSource {
     }
 
     fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {
-        state::encode(&self.streams, &self.frontiers)
+        let mut frontiers = self.frontiers.clone();
+        extend(&mut frontiers, self.at_limit.clone());
+        state::encode(&self.streams, &frontiers)
     }
 
     fn start_positions(&mut self) -> Option<Deferred<Vec<Bytes>>> {
@@ -344,6 +404,11 @@ impl SourceReader for KinesisSource {
         splits
             .filter_map(|split| split.behind.as_ref()?.get())
             .max()
+    }
+
+    fn has_reached_limit(&self) -> bool {
+        let is_read = |frontier: &Frontier| frontier.slices.is_empty();
+        !self.replays.is_empty() && self.is_discovered && self.frontiers.iter().all(is_read)
     }
 
     fn close(&mut self) {

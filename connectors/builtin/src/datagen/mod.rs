@@ -8,7 +8,7 @@ mod nested;
 mod options;
 mod source;
 
-use arrow::datatypes::Schema;
+use arrow::datatypes::{FieldRef, Schema};
 use weir_connectors_api::{OptionReader, SourceContext, SourceDescription};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Result, SourceReader};
@@ -22,6 +22,17 @@ pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<Sour
         emits_upserts: false,
         metadata: Vec::new(),
     })
+}
+
+/// Whether another job would read the same rows. Random values depend on the job, and times on the clock.
+pub(crate) fn is_repeatable(spec: &v1::Source) -> bool {
+    let is_sequence = |field: &FieldRef| {
+        let option = |name: &str| spec.options.get(&format!("fields.{}.{name}", field.name()));
+        option("kind").is_some_and(|kind| kind.eq_ignore_ascii_case("sequence"))
+            && option("null-rate").is_none_or(|rate| rate.parse::<f64>() == Ok(0.0))
+            && option("expression").is_none()
+    };
+    decode_schema(&spec.read_schema).is_ok_and(|read| read.fields().iter().all(is_sequence))
 }
 
 pub(crate) fn open(

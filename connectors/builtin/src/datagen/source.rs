@@ -11,6 +11,7 @@ use weir_dataflow::{Batch, Error, Result, SourceEvent, SourceReader};
 
 use super::columns::Generator;
 use super::options::{DatagenOptions, row_bytes};
+use crate::replay::Limit;
 
 /// More splits than subtasks leave room for a higher parallelism later.
 const LEAST_SPLITS: u32 = 8;
@@ -31,6 +32,13 @@ struct SplitState {
 }
 
 impl SplitState {
+    fn rewound(&self) -> Self {
+        Self {
+            next: u64::from(self.split) * self.block,
+            ..*self
+        }
+    }
+
     fn block_end(&self) -> u64 {
         (self.next / self.block + 1) * self.block
     }
@@ -52,7 +60,9 @@ pub(super) struct DatagenSource {
     splits: Vec<SplitState>,
     announced: usize,
     finished: Vec<u32>,
-    pacer: Pacer,
+    limit: Limit,
+    /// A replay is not paced.
+    pacer: Option<Pacer>,
     /// Row from which on the pacer counts.
     start: u64,
     clock: Clock,
@@ -61,9 +71,30 @@ pub(super) struct DatagenSource {
 impl DatagenSource {
     pub fn open(options: DatagenOptions, context: SourceContext) -> Result<Self> {
         let info = &context.info;
-        let all = match context.restored.is_empty() {
-            true => first_states(&options, info.parallelism.max(1)),
-            false => restored_states(&context.restored)?,
+        let positions = context
+            .replay
+            .as_ref()
+            .and_then(|replay| replay.limit.as_ref());
+        let limits = positions
+            .map(|limit| restored_states(&limit.items))
+            .transpose()?;
+        let all = match &limits {
+            _ if !context.restored.is_empty() => restored_states(&context.restored)?,
+            // The limit's splits and blocks, which this job might choose differently.
+            Some(limits) if !limits.is_empty() => limits.iter().map(SplitState::rewound).collect(),
+            _ => first_states(&options, info.parallelism.max(1)),
+        };
+        let limit = match limits {
+            Some(limits) => Limit::Rows(
+                limits
+                    .iter()
+                    .map(|state| (state.split, state.next))
+                    .collect(),
+            ),
+            None if context.replay.is_some() => {
+                Limit::existing(options.rows, options.rows_per_second)
+            }
+            None => Limit::None,
         };
         let start = all.iter().map(|state| state.next).min().unwrap_or(0);
         let pacer = Pacer::new(
@@ -87,7 +118,8 @@ impl DatagenSource {
                 .collect(),
             announced: 0,
             finished: Vec::new(),
-            pacer,
+            limit,
+            pacer: context.replay.is_none().then_some(pacer),
             start,
             clock: context.clock,
         })
@@ -99,7 +131,7 @@ impl DatagenSource {
             .splits
             .iter()
             .enumerate()
-            .filter(|(_, state)| state.next < self.end);
+            .filter(|(_, state)| state.next < self.end.min(self.limit.of(state.split)));
         open.min_by_key(|(_, state)| state.next)
             .map(|(index, _)| index)
     }
@@ -148,19 +180,29 @@ impl SourceReader for DatagenSource {
             return Ok(SourceEvent::SplitFinished(split));
         }
         let Some(index) = self.next_split() else {
-            return Ok(SourceEvent::EndOfData);
+            let has_ended = self.splits.iter().all(|state| state.next >= self.end);
+            return Ok(if has_ended {
+                SourceEvent::EndOfData
+            } else {
+                SourceEvent::Pending
+            });
         };
         let allowed = self
             .start
-            .saturating_add(self.pacer.allowed())
+            .saturating_add(self.pacer.as_ref().map_or(u64::MAX, Pacer::allowed))
             .min(self.end);
         let Some(state) = self.splits.get_mut(index) else {
             return Ok(SourceEvent::EndOfData);
         };
-        let until = state.block_end().min(allowed);
+        let until = state
+            .block_end()
+            .min(allowed)
+            .min(self.limit.of(state.split));
         let until = until.min(state.next + self.batch_rows);
-        if until <= state.next {
-            self.pacer.wake_later();
+        if let Some(pacer) = &mut self.pacer
+            && until <= state.next
+        {
+            pacer.wake_later();
             return Ok(SourceEvent::Pending);
         }
         let (split, rows) = (state.split, until - state.next);
@@ -175,6 +217,12 @@ impl SourceReader for DatagenSource {
             split,
             batch: Batch::inserts(data),
         })
+    }
+
+    fn has_reached_limit(&self) -> bool {
+        self.splits
+            .iter()
+            .all(|state| state.next >= self.end.min(self.limit.of(state.split)))
     }
 
     fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {

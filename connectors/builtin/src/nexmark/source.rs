@@ -12,6 +12,7 @@ use weir_dataflow::{Batch, Error, Result, SourceEvent, SourceReader};
 
 use super::columns::{Generator, Plan};
 use super::options::NexmarkOptions;
+use crate::replay::Limit;
 
 /// Base time of a source with an end, so that its events are the same in every run: 2026-01-01 00:00:00 UTC.
 const FIXED_BASE_TIME_MS: i64 = 1_767_225_600_000;
@@ -31,6 +32,13 @@ struct SplitState {
 }
 
 impl SplitState {
+    fn rewound(&self) -> Self {
+        Self {
+            next: u64::from(self.split) * self.block,
+            ..*self
+        }
+    }
+
     /// Moves `next` behind `rows` events, which lie in one block.
     fn advance(&mut self, rows: u64) {
         self.next += rows;
@@ -47,6 +55,7 @@ impl SplitState {
 pub(super) struct NexmarkReader {
     generator: Generator,
     end: u64,
+    limit: Limit,
     splits: Vec<SplitState>,
     /// Splits that are still to be announced, then those that have ended.
     announced: usize,
@@ -57,15 +66,38 @@ pub(super) struct NexmarkReader {
 impl NexmarkReader {
     pub(super) fn open(options: NexmarkOptions, context: SourceContext) -> Result<Self> {
         let plan = Plan::new(&context.schema)?;
-        let all = if context.restored.is_empty() {
-            first_states(&options, &context)
+        let rate = if options.paced {
+            options.rate
         } else {
-            restored_states(&context.restored)?
+            u64::MAX
+        };
+        let positions = context
+            .replay
+            .as_ref()
+            .and_then(|replay| replay.limit.as_ref());
+        let limits = positions
+            .map(|limit| restored_states(&limit.items))
+            .transpose()?;
+        let all = match &limits {
+            _ if !context.restored.is_empty() => restored_states(&context.restored)?,
+            // The limit's splits, blocks and base time, which this job might choose differently.
+            Some(limits) if !limits.is_empty() => limits.iter().map(SplitState::rewound).collect(),
+            _ => first_states(&options, &context),
+        };
+        let limit = match limits {
+            Some(limits) => Limit::Rows(
+                limits
+                    .iter()
+                    .map(|state| (state.split, state.next))
+                    .collect(),
+            ),
+            None if context.replay.is_some() => Limit::existing(options.events, rate),
+            None => Limit::None,
         };
         let base_time_ms = all.first().map_or(0, |split| split.base_time_ms);
         // Pacing counts from the same event in all subtasks.
         let start = all.iter().map(|split| split.next).min().unwrap_or(0);
-        let pacer = options.paced.then(|| {
+        let pacer = (options.paced && context.replay.is_none()).then(|| {
             let (clock, waker) = (context.clock.clone(), context.waker.clone());
             let pacer = Pacer::new(options.rate, clock, waker, context.runtime.clone());
             (pacer, start)
@@ -81,6 +113,7 @@ impl NexmarkReader {
             splits,
             announced: 0,
             finished: Vec::new(),
+            limit,
             pacer,
         })
     }
@@ -146,14 +179,25 @@ impl SourceReader for NexmarkReader {
             self.announced += 1;
             return Ok(SourceEvent::SplitStarted(state.split));
         }
-        let active = self.splits.iter().filter(|state| state.next < self.end);
+        let active = self
+            .splits
+            .iter()
+            .filter(|state| state.next < self.end.min(self.limit.of(state.split)));
         let Some(next) = active.map(|state| (state.next, state.split)).min() else {
-            return Ok(self.finish());
+            let has_ended = self.splits.iter().all(|state| state.next >= self.end);
+            return Ok(if has_ended {
+                self.finish()
+            } else {
+                SourceEvent::Pending
+            });
         };
         let Some(state) = self.splits.iter_mut().find(|state| state.split == next.1) else {
             return Ok(SourceEvent::EndOfData);
         };
-        let mut stop = state.block_end().min(self.end);
+        let mut stop = state
+            .block_end()
+            .min(self.end)
+            .min(self.limit.of(state.split));
         if let Some((pacer, start)) = &mut self.pacer {
             stop = stop.min(start.saturating_add(pacer.allowed()));
             if stop <= state.next {
@@ -168,6 +212,12 @@ impl SourceReader for NexmarkReader {
             split: state.split,
             batch: Batch::inserts(data),
         })
+    }
+
+    fn has_reached_limit(&self) -> bool {
+        self.splits
+            .iter()
+            .all(|state| state.next >= self.end.min(self.limit.of(state.split)))
     }
 
     fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {

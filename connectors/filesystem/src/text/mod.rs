@@ -8,6 +8,8 @@ mod options;
 #[cfg(test)]
 mod tests;
 
+use std::ops::Range;
+
 use arrow::datatypes::Schema;
 use encoding_rs::{Encoding, UTF_8};
 use weir_connectors_formats::DecodeError;
@@ -93,6 +95,8 @@ pub(super) struct TextFile<'a> {
     source: TextSource<'a>,
     /// `None` after the end of the file.
     pieces: Option<Pieces>,
+    /// The bytes before the end of the range that is read.
+    left: u64,
     encoding: &'static Encoding,
     transcoder: Option<Transcoder>,
     framer: Framer,
@@ -108,24 +112,24 @@ pub(super) struct TextFile<'a> {
 }
 
 impl<'a> TextFile<'a> {
-    /// Opens the file at `offset`, the start of a record. `columns` are those that the file holds.
+    /// Opens a range of the file, which starts and ends between records. `columns` are those that the file holds.
     pub(super) fn open(
         source: TextSource<'a>,
         options: &TextOptions,
         columns: &Schema,
-        offset: u64,
+        offsets: Range<u64>,
     ) -> Result<Self> {
         let mut pieces = source.files.read(source.file, source.is_closed)?;
         let mut start = Vec::new();
         while start.len() <= HEAD_BYTES && pieces.next(|piece| start.extend_from_slice(piece))? {}
         let head = Head::examine(&start, options).map_err(|reason| source.refused(&reason))?;
-        let preamble = match (&options.syntax, offset) {
+        let preamble = match (&options.syntax, offsets.start) {
             (Syntax::Csv(csv), 0) => head.check_csv(csv, columns),
             _ => Ok(Preamble::default()),
         };
         let preamble = preamble.map_err(|reason| source.refused(&reason))?;
         let to_skip = preamble.lines + usize::from(preamble.has_header);
-        let offset = Transcoder::aligned(head.encoding, offset);
+        let offset = Transcoder::aligned(head.encoding, offsets.start);
         let read = start.len() as u64;
         if offset > read {
             let files = source.files;
@@ -135,6 +139,7 @@ impl<'a> TextFile<'a> {
         let mut file = Self {
             source,
             pieces: Some(pieces),
+            left: Transcoder::aligned(head.encoding, offsets.end).saturating_sub(offset),
             encoding: head.encoding,
             transcoder: (head.encoding != UTF_8).then(|| Transcoder::new(head.encoding, offset)),
             framer: Framer::new(head.rules, offset).with_plain_lines(preamble.lines),
@@ -147,7 +152,7 @@ impl<'a> TextFile<'a> {
             header_line: to_skip + 1,
             requires_valid_text: is_parsed && options.charset.is_none(),
         };
-        let unread = &start[offset.min(read) as usize..];
+        let unread = take(&start[offset.min(read) as usize..], &mut file.left);
         feed(&mut file.framer, file.transcoder.as_mut(), unread, false);
         Ok(file)
     }
@@ -184,7 +189,10 @@ impl<'a> TextFile<'a> {
             return Ok(false);
         };
         let (framer, transcoder) = (&mut self.framer, &mut self.transcoder);
-        if !pieces.next(|piece| feed(framer, transcoder.as_mut(), piece, false))? {
+        let left = &mut self.left;
+        if *left == 0
+            || !pieces.next(|piece| feed(framer, transcoder.as_mut(), take(piece, left), false))?
+        {
             feed(framer, transcoder.as_mut(), &[], true);
             framer.end();
             self.pieces = None;
@@ -274,6 +282,13 @@ impl<'a> TextFile<'a> {
         );
         error.at(self.source.table, &place)
     }
+}
+
+/// Up to `left` bytes of a piece, which are deducted.
+fn take<'a>(piece: &'a [u8], left: &mut u64) -> &'a [u8] {
+    let length = (*left).min(piece.len() as u64);
+    *left -= length;
+    &piece[..length as usize]
 }
 
 fn feed(framer: &mut Framer, transcoder: Option<&mut Transcoder>, piece: &[u8], last: bool) {

@@ -1,6 +1,7 @@
 //! Requests to transaction coordinators that librdkafka cannot make: listing and describing
 //! transactions, and committing or aborting one whose producer is gone.
 
+mod compaction;
 mod connection;
 mod request;
 

@@ -96,6 +96,11 @@ pub(crate) fn find(name: &str) -> Option<&'static Function> {
     function.inner().downcast_ref::<Function>()
 }
 
+/// Whether a function can return different results for the same arguments.
+pub fn is_volatile(name: &str) -> bool {
+    find(name).is_some_and(Function::is_volatile)
+}
+
 /// A function by its name or an alias, in any case.
 pub fn lookup(name: &str) -> Option<Arc<ScalarUDF>> {
     BY_NAME.get(&name.to_ascii_uppercase()).cloned()

@@ -42,7 +42,7 @@ pub use keys::BatchKeys;
 pub use operator::{Context, Keyed, KeyedOperator, TimerSource};
 pub use rows::{RowCodec, RowId, RowTable, Shape, rows_of};
 pub use timers::Timers;
-pub use values::{Value, ValueTable};
+pub use values::{Scan, Value, ValueTable};
 
 /// Entries per step of writing a snapshot: about a millisecond's work. Tests take many steps for few rows.
 pub const FROZEN_ENTRIES: usize = if cfg!(test) { 4 } else { 1024 };

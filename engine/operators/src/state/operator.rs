@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use weir_common::ids::CheckpointId;
 use weir_common::key_group::{KeyGroup, KeyGroupRange};
-use weir_dataflow::state::{LAYOUT_LIST, TIMERS_LIST};
+use weir_dataflow::state::{EVENT_TIME_LIST, LAYOUT_LIST, TIMERS_LIST, event_time};
 use weir_dataflow::{
     Batch, Context as Runtime, Error, KeyedState, MemoryLease, OpenContext, Operator,
     OperatorStates, Output, Result, SnapshotPart, StateTable, StateWrites,
@@ -81,6 +81,8 @@ pub trait KeyedOperator: Send + Sized + 'static {
         Ok(watermark_ms)
     }
 
+    fn before_barrier(&mut self) {}
+
     fn has_more(&self) -> bool {
         false
     }
@@ -111,6 +113,8 @@ pub struct Keyed<O: KeyedOperator> {
     /// The layer's own lists in every snapshot.
     lists: OperatorStates,
     repeats_watermark: bool,
+    /// For [`EVENT_TIME_LIST`]. `None` while it is unknown, after a restore from a snapshot without that list.
+    event_time_ms: Option<i64>,
 }
 
 impl<O: KeyedOperator> Keyed<O> {
@@ -125,6 +129,7 @@ impl<O: KeyedOperator> Keyed<O> {
             fingerprint: String::new(),
             lists: OperatorStates::default(),
             repeats_watermark: false,
+            event_time_ms: None,
         })
     }
 
@@ -177,6 +182,12 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
     fn open(&mut self, context: OpenContext, backend: &mut dyn KeyedState) -> Result<()> {
         let mut operator = O::new(&self.spec, &context)?;
         self.inputs = context.input_schemas.len();
+        self.event_time_ms = match event_time(context.restored.get(EVENT_TIME_LIST)) {
+            // What a job reads after the end of an earlier job's input is not late.
+            Some(i64::MAX) => Some(i64::MIN),
+            None if context.restored_at_ms.is_none() => Some(i64::MIN),
+            restored => restored,
+        };
         self.fingerprint = operator.fingerprint(&self.spec, &context);
         let tables = operator.tables().len();
         if O::LISTS_FINGERPRINT && tables > 0 {
@@ -221,9 +232,16 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
     }
 
     fn watermark(&mut self, watermark_ms: i64, runtime: &mut Runtime<'_>) -> Result<i64> {
+        self.event_time_ms = self.event_time_ms.max(Some(watermark_ms));
         self.run(runtime, |operator, context| {
             operator.watermark(watermark_ms, context)
         })
+    }
+
+    fn before_barrier(&mut self) {
+        if let Some((operator, ..)) = &mut self.open {
+            operator.before_barrier();
+        }
     }
 
     fn has_more(&self) -> bool {
@@ -260,6 +278,10 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
 
     fn snapshot(&mut self, _: CheckpointId, runtime: &mut Runtime<'_>) -> Result<SnapshotPart> {
         let mut states = self.lists.clone();
+        if let Some(time_ms) = self.event_time_ms {
+            let item = Bytes::copy_from_slice(&time_ms.to_be_bytes());
+            states.put(EVENT_TIME_LIST, Redistribution::Union, vec![item]);
+        }
         self.call(runtime, |operator, context| {
             operator.snapshot(&mut states, context)?;
             let mut tables = operator.tables();

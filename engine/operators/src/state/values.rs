@@ -2,9 +2,9 @@
 
 use weir_dataflow::{OpenContext, Result, StateTable, StateWrites};
 
-use super::backend::Lookups;
+use super::backend::{Cursor, Lookups};
 use super::keys::KeyCache;
-use super::{BatchKeys, DirtySet, State, Table, is_sparse};
+use super::{BatchKeys, DirtySet, State, Table, WRITE_CHUNK, is_sparse};
 use crate::codec::{Reader, VERSION};
 
 /// The value of a [`ValueTable`]. The default value is empty, and empty values are not stored.
@@ -29,6 +29,17 @@ pub struct ValueTable<V> {
     thawed: StateWrites,
     filled: usize,
     bytes: usize,
+}
+
+/// Encoded keys with their values.
+type Entries<V> = Vec<(Vec<u8>, V)>;
+
+/// A position in [`ValueTable::scan`].
+#[derive(Default)]
+pub struct Scan {
+    cursor: Cursor,
+    /// The size of the next page, which adapts to that of the entries. 0 before the first.
+    entries: usize,
 }
 
 impl<V: Value> ValueTable<V> {
@@ -95,6 +106,27 @@ impl<V: Value> ValueTable<V> {
         self.bytes += value.memory();
         self.filled += usize::from(!value.is_empty());
         result
+    }
+
+    /// The next page of all keys and values, and whether more follow. This must be the operator's only table, and it must not
+    /// change during the scan.
+    pub fn scan(&mut self, scan: &mut Scan, state: &mut State<'_>) -> Result<(Entries<V>, bool)> {
+        if scan.entries == 0 {
+            state.write_all(&mut [self as &mut dyn Table])?;
+            scan.entries = 1;
+        }
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        let limits = (scan.entries, usize::MAX);
+        let has_more = scan
+            .cursor
+            .page(self.table, limits, state, &mut |_, key, value| {
+                bytes += key.len() + value.len() + size_of::<(Vec<u8>, V)>();
+                page.push((key.to_vec(), V::decode(&mut Reader::new(value)?)?));
+                Ok(true)
+            })?;
+        let fitting = state.page_bytes() * page.len() / bytes.max(1);
+        scan.entries = fitting.min(scan.entries * 8).clamp(1, WRITE_CHUNK);
+        Ok((page, has_more))
     }
 
     fn grow(&mut self) {

@@ -5,6 +5,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod backfill_plans;
+mod backfills;
 mod edit;
 mod edits;
 mod expr;

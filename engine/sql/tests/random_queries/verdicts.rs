@@ -8,7 +8,7 @@ use super::job::Snapshot;
 use super::restore::hand_over;
 use super::{execute, session};
 
-const TABLES: &str = "
+pub const TABLES: &str = "
 CREATE TABLE sales (shop INT, amount INT, code STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts)
 WITH ('connector' = 'kafka', 'topic' = 'a;b', 'properties.bootstrap.servers' = 'eu:1', 'scan.startup.mode' = 'earliest-offset', 'format' = 'json');
 CREATE TABLE returns (shop INT, amount INT) WITH ('connector' = 'filesystem', 'path' = '/returns', 'format' = 'json');
@@ -26,7 +26,7 @@ const TOTALS: &str = "INSERT INTO keyed SELECT shop, SUM(amount) FROM sales GROU
 
 const COUNTS: &str = "INSERT INTO wide SELECT shop, COUNT(amount), CAST(NULL AS INT), CAST(NULL AS BIGINT) FROM sales GROUP BY shop";
 
-fn plan(script: &str) -> JobGraph {
+pub fn plan(script: &str) -> JobGraph {
     match execute(&mut session(""), script) {
         Ok(StatementResult::Job(job)) => job.graph,
         other => panic!("{script}\n{other:?}"),

@@ -2,7 +2,9 @@
 
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::schema::decode_schema;
-use weir_dataflow::state::{LAYOUT_LIST, TIMERS_LIST};
+use weir_dataflow::state::{
+    EVENT_TIME_LIST, FIRST_SPLITS_LIST, LAYOUT_LIST, TIMERS_LIST, holds_state,
+};
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 use weir_snapshot::rescale;
@@ -179,7 +181,7 @@ fn operator(
         part.keyed.is_some()
             || part.in_flight.is_some()
             || part.hosted_state.is_some()
-            || part.states.iter().any(|state| !state.items.is_empty())
+            || part.states.iter().any(holds_state)
     };
     if !parts.iter().any(|part| has_state(&part)) {
         return Ok(None);
@@ -196,7 +198,9 @@ fn operator(
         .iter()
         .flat_map(|part| &part.states)
         .map(|state| state.name.as_str())
-        .filter(|name| ![LAYOUT_LIST, TIMERS_LIST].contains(name))
+        .filter(|name| {
+            ![LAYOUT_LIST, TIMERS_LIST, EVENT_TIME_LIST, FIRST_SPLITS_LIST].contains(name)
+        })
         .filter(|_| description.kind != weir_layout::hosted::KIND)
         .collect();
     names.sort_unstable();

@@ -2,16 +2,19 @@
 //! can be refused is refused before the Raft log.
 
 use tonic::Status;
-use weir_application::reconcile::{Command, Deploy, RecordExt, Refusal, check_version_annotations};
+use weir_application::reconcile::{
+    Command, Deploy, RecordExt, Refusal, check_no_backfill, check_version_annotations,
+};
 use weir_application::spec::{self, PARALLELISM_SETTING, SpecExt};
-use weir_common::problem::ErrorCode;
+use weir_common::problem::{Action, ErrorCode};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::deploy_application_response::Change;
 
+use super::backfill::RUN_BACKFILL;
 use super::preconditions::check_preconditions;
 use super::resume::check_isolation;
-use super::{Call, find, refused, snapshots};
+use super::{Call, backfill, find, refused, snapshots};
 use crate::application::planning::candidate::{Latest, Planned, invalid};
 use crate::application::planning::compatibility::{State, effects, is_latest, with_settings};
 use crate::application::planning::kept_plan::{Verdict, affects_planning};
@@ -30,6 +33,7 @@ struct Checked {
     same_plan_as: u64,
     effects: Vec<v1::StateEffect>,
     verdict: Option<v1::EditVerdict>,
+    backfill: Option<(v1::Backfill, v1::BackfillPlan)>,
     warnings: Vec<String>,
 }
 
@@ -49,6 +53,7 @@ pub async fn deploy(
 ) -> Result<v1::DeployApplicationResponse, Status> {
     let leader = &call.leader;
     spec::validate(&spec).map_err(invalid)?;
+    backfill::check_request(&request, leader.clock.now_ms())?;
     let record = leader.raft.view().read().application(&spec.name);
     let site = Site {
         leader,
@@ -110,6 +115,7 @@ async fn unchecked(
         same_plan_as: 0,
         effects: Vec::new(),
         verdict: None,
+        backfill: None,
         warnings: Vec::new(),
     })
 }
@@ -148,9 +154,12 @@ async fn check(
     };
     if let Some(state) = &mut state {
         state.may_drop &= checked.change == Change::None;
-        checked.verdict = check_state(state, plan, &checked.restore)?;
+        check_edit(site, state, plan, checked, request).await?;
     }
-    checked.effects = effects(&plan.graph, state.as_ref())?;
+    checked.effects = effects(
+        &plan.graph,
+        state.as_ref().filter(|_| checked.backfill.is_none()),
+    )?;
     if checked.restore.kind() == v1::restore::Kind::None {
         // Starting without state must also work if the state is unreadable.
         let latest = State::find(leader, record, &v1::Restore::default()).await;
@@ -208,6 +217,8 @@ async fn submit(
 ) -> Result<v1::DeployApplicationResponse, Status> {
     let is_new = checked.change != Change::None;
     let restarts = !is_latest(&checked.restore) && record.is_some_and(|it| it.state().job_active);
+    let (backfill, backfill_plan) = checked.backfill.unzip();
+    let restarts = restarts || backfill.is_some();
     let mut response = v1::DeployApplicationResponse {
         change: if restarts {
             Change::Update
@@ -222,6 +233,7 @@ async fn submit(
             .verdict
             .filter(|_| restarts || matches!(checked.change, Change::Update | Change::Create)),
         warnings: checked.warnings,
+        backfill: backfill_plan,
     };
     if request.dry_run {
         return Ok(response);
@@ -236,6 +248,7 @@ async fn submit(
         create_only: request.create_only,
         always_new_version: request.always_new_version,
         tags: request.tags,
+        backfill,
     };
     let (request, artifacts) = (
         call.request(Command::Deploy(Box::new(deploy))),
@@ -281,19 +294,59 @@ pub async fn rescale(
     })
 }
 
-fn check_state(
+/// Decides whether the plan takes over the state or rebuilds it, and gives the verdict.
+async fn check_edit(
+    site: &Site<'_>,
     state: &State,
     plan: &Plan,
-    restore: &v1::Restore,
-) -> Result<Option<v1::EditVerdict>, Status> {
-    state.check(&plan.graph, restore).map_err(|reasons| {
-        let origin = &state.origin;
-        refusal_status(reasons.explain("deploy").wrapped(|reasons| {
+    checked: &mut Checked,
+    request: &v1::DeployApplicationRequest,
+) -> Result<(), Status> {
+    if let Some(refusal) = site
+        .record
+        .and_then(|record| check_no_backfill(record).err())
+    {
+        // Deploying the same definition again follows the backfill in progress.
+        let mut queue = site.record.iter().flat_map(|record| &record.state().queue);
+        let is_same = request.backfill.is_none()
+            || queue.any(|progress| progress.backfill == request.backfill);
+        return if checked.change == Change::None && is_same {
+            Ok(())
+        } else {
+            Err(refused(refusal))
+        };
+    }
+    let verdict = state.check(&plan.graph, &checked.restore);
+    let is_exact = |verdict: &v1::EditVerdict| verdict.kind() == v1::edit_verdict::Kind::Exact;
+    let is_needed = checked.change == Change::Update
+        && !verdict
+            .as_ref()
+            .is_ok_and(|verdict| verdict.as_ref().is_none_or(is_exact));
+    let replayable = site.record.filter(|_| is_latest(&checked.restore));
+    if let Some(record) = replayable
+        && request
+            .backfill
+            .is_some_and(|options| is_needed || !options.only_if_needed)
+    {
+        let approved = backfill::approve(site.leader, record, &plan.graph, request).await?;
+        checked.warnings.extend(approved.warnings);
+        checked.verdict = Some(approved.verdict);
+        checked.backfill = Some((approved.options, approved.plan));
+        return Ok(());
+    }
+    checked.verdict = verdict.map_err(|reasons| {
+        let (origin, remedy) = (&state.origin, Action::Backfill.worded(RUN_BACKFILL));
+        let mut problem = reasons.explain("deploy").wrapped(|reasons| {
             format!(
                 "the new version cannot start from {origin}, so nothing was changed:\n{reasons}"
             )
-        }))
-    })
+        });
+        if replayable.is_some() && plan.graph.hosted.is_none() {
+            problem = problem.wrapped(|text| format!("{text}\nfor exact results, {remedy}"));
+        }
+        refusal_status(problem.marking(remedy))
+    })?;
+    Ok(())
 }
 
 fn compare(
@@ -355,7 +408,7 @@ fn repeated(
         .is_some_and(|(from, to)| from.number != to.number && from.plan_sha256 == to.plan_sha256);
     let change = match operation.kind() {
         Kind::Create if is_same => Change::Create,
-        Kind::Update if is_same && keeps_plan => Change::Policy,
+        Kind::Update if is_same && keeps_plan && !operation.backfill => Change::Policy,
         Kind::Update if is_same => Change::Update,
         Kind::Rescale if is_same => Change::Rescale,
         Kind::Start if is_same => Change::None,

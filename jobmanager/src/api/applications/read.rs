@@ -72,6 +72,10 @@ pub fn details(
         job: job.map(|job| job_status::details(leader, &job)),
         latest_snapshot: ready.max_by_key(|it| it.created_ms).cloned(),
         autoscaling: report.map(|it| it.decision).unwrap_or_default(),
+        progress: record
+            .active_operation()
+            .map(|_| progress(leader, record))
+            .unwrap_or_default(),
         now_ms: leader.clock.now_ms(),
         target_version: record
             .target_version()
@@ -189,13 +193,22 @@ fn progress(leader: &Leadership, record: &v1::ApplicationRecord) -> String {
     let waiting = leader.applications.waiting_for(&record.name);
     let state = record.state();
     let job = leader.raft.view().read().job(&state.job_id);
-    let Some(job) = job.filter(|_| state.job_active && waiting.is_empty()) else {
+    let is_stopping = state
+        .queue
+        .first()
+        .is_some_and(|first| first.step() == v1::operation_progress::Step::CutOver);
+    let replay = crate::application::backfill::replay_job(leader, record).filter(|_| !is_stopping);
+    let job = replay.or(job.filter(|_| state.job_active));
+    let Some(job) = job.filter(|_| waiting.is_empty()) else {
         return waiting;
     };
     let details = job_status::details(leader, &job);
     if !details.waiting.is_empty() {
         return crate::cluster::provisioning::explain(leader, &job.job_id)
             .unwrap_or(details.waiting);
+    }
+    if let Some(progress) = super::backfill::progress(&job, &details) {
+        return progress;
     }
     if let Some(pending) = &details.pending_checkpoint {
         return match pending.phase() {

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use tonic::Status;
-use weir_application::reconcile::{Command, RecordExt, VersionExt as _};
+use weir_application::reconcile::{Command, RecordExt, VersionExt as _, check_no_backfill};
 use weir_application::spec::SpecExt;
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1;
 
-use super::{Call, find, snapshots};
+use super::backfill::RUN_BACKFILL;
+use super::{Call, find, refused, snapshots};
 use crate::application::planning::compatibility::{State, effects, with_settings};
 use crate::application::{inherit_allowances, refusal_status, storage};
 use crate::cluster::leadership::Leadership;
@@ -54,6 +55,7 @@ pub async fn rollback(
     let (mut to_version, mut restore) = (request.to_version, v1::Restore::default());
     let mut response = v1::RollbackApplicationResponse::default();
     if !call.is_retry(&record)? {
+        check_no_backfill(&record).map_err(refused)?;
         let version = rollback_target(&record, to_version)?;
         to_version = version.number;
         // Otherwise the operation plans the version and checks the state.
@@ -94,7 +96,7 @@ async fn check_rollback(
     if let Some(Err(misfit)) = state.as_ref().map(|it| it.check(&graph, &restore)) {
         let rewind = match Rewind::to(record, version, &graph, leader.clock.now_ms()) {
             Some(rewind) if request.allow_repeated_output => rewind,
-            other => return Err(refusal(version.number, misfit.reasons(), other)),
+            other => return Err(refusal(version.number, &graph, misfit.reasons(), other)),
         };
         restore.set_kind(v1::restore::Kind::Snapshot);
         restore.source = rewind.snapshot;
@@ -207,7 +209,7 @@ impl Rewind {
     }
 }
 
-fn refusal(version: u64, reasons: Problem, rewind: Option<Rewind>) -> Status {
+fn refusal(version: u64, graph: &v1::JobGraph, reasons: Problem, rewind: Option<Rewind>) -> Status {
     let rewinding = match rewind {
         Some(rewind) => format!(
             "with --allow-repeated-output, the rollback {}",
@@ -217,11 +219,17 @@ fn refusal(version: u64, reasons: Problem, rewind: Option<Rewind>) -> Status {
     };
     let remedy = Action::RedeployDroppingState
         .worded("deploy that version's code with `weir app deploy --allow-non-restored-state`");
-    let problem = reasons.wrapped(|reasons| {
+    let mut problem = reasons.wrapped(|reasons| {
         format!(
             "version {version} cannot continue from the current state, so nothing was changed:\n\
              {reasons}\n{rewinding}\nto drop the state that does not fit instead, {remedy}"
         )
     });
-    refusal_status(problem.marking(remedy))
+    let backfill = Action::Backfill.worded(RUN_BACKFILL);
+    if graph.hosted.is_none() {
+        problem = problem.wrapped(|text| {
+            format!("{text}\nfor exact results, take that version's code and {backfill}")
+        });
+    }
+    refusal_status(problem.marking(remedy).marking(backfill))
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weir_proto::v1;
+use weir_proto::v1::meta_command::Command;
 
 use super::failed::Failed;
 use super::scheduling::Scheduling;
@@ -68,15 +69,24 @@ impl Restarting {
     /// The next attempt follows at once, at another parallelism, from the checkpoint that was just completed.
     pub(super) fn rescale(context: &mut Context, rescale: &Rescale) -> State {
         let entry = command::rescale(&context.job_id, context.attempt, rescale);
-        context.ask(Action::Record(v1::JobState::Restarting, Box::new(entry)));
         let mut graph = v1::JobGraph::clone(&context.graph);
         rescale.apply(&mut graph);
+        Self::with_graph(context, entry, Arc::new(graph))
+    }
+
+    /// The next attempt follows at once, with the graph that the entry gives the job.
+    pub(super) fn with_graph(
+        context: &mut Context,
+        entry: Command,
+        graph: Arc<v1::JobGraph>,
+    ) -> State {
+        context.ask(Action::Record(v1::JobState::Restarting, Box::new(entry)));
         State::Restarting(Self {
             recorded: false,
             torn_down: false,
             until_ms: context.now_ms,
             until_if_lost_ms: context.now_ms,
-            graph: Some(Arc::new(graph)),
+            graph: Some(graph),
         })
     }
 

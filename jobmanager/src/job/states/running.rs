@@ -1,10 +1,13 @@
 //! RUNNING: subtasks report, snapshots are taken; ends when all data has ended, when something fails, or when a user says so.
 
+use std::sync::Arc;
+
 use weir_proto::v1;
 use weir_snapshot::recovery::Verify;
 
 use super::finished::Finished;
 use super::handing_over::HandingOver;
+use super::restarting::Restarting;
 use super::suspending::Suspending;
 use super::{
     Action, Context, Execution, Failure, Hit, Input, Kept, Output, State, fail_beside,
@@ -25,6 +28,8 @@ pub struct Running {
     pub(super) coordinator: Coordinator,
     probation: Option<Probation>,
     ending: bool,
+    /// The round of a replay after which it waits for the next one; 0 if it does not.
+    pub(in crate::job) completed_round: u32,
     /// What the checkpoint is for that is wanted or under way.
     next: Option<Change>,
     /// State is being brought to where it will be needed.
@@ -97,6 +102,7 @@ impl Running {
             coordinator,
             probation,
             ending: false,
+            completed_round: 0,
             next: None,
             is_bringing: false,
             scale_up: ScaleUp::new(context.now_ms),
@@ -160,7 +166,13 @@ impl Running {
 
     /// Looks whether the job has to leave a task manager, or can have more slots.
     fn tick(mut self, context: &mut Context) -> State {
-        if self.ending || self.next.is_some() {
+        // The first checkpoint of a replay's last round must be the final one.
+        let is_writing = context
+            .graph
+            .replay
+            .as_ref()
+            .is_some_and(|replay| replay.is_last);
+        if self.ending || self.next.is_some() || is_writing {
             return self.coordinate(context, Event::Tick);
         }
         let more = self.could_take_more(context);
@@ -210,6 +222,10 @@ impl Running {
         }
         let result = match input {
             Input::Tick => return self.tick(context),
+            Input::NextRound(graph) => return self.next_round(context, graph),
+            Input::CheckpointNow if self.needs_request_for_checkpoint(context) => {
+                return self.coordinate(context, Event::Wanted(Purpose::Periodic));
+            }
             Input::CheckpointNow => {
                 self.coordinator.hasten();
                 return self.tick(context);
@@ -229,9 +245,31 @@ impl Running {
         }
     }
 
+    /// Whether the job is free to take a checkpoint, but has no periodic one that could be hastened.
+    fn needs_request_for_checkpoint(&self, context: &Context) -> bool {
+        let is_free = self.is_quiet() && self.busy().is_none() && context.graph.replay.is_none();
+        is_free
+            && context.has_checkpoint_directory()
+            && Settings::of(&context.graph).interval_ms == 0
+    }
+
+    fn next_round(self, context: &mut Context, graph: Arc<v1::JobGraph>) -> State {
+        let round = graph.replay.as_ref().map_or(0, |replay| replay.round);
+        if self.completed_round == 0 || round != self.completed_round + 1 {
+            return State::Running(self);
+        }
+        give_up_snapshots(
+            context,
+            self.coordinator,
+            "the replay begins its next round",
+        );
+        let entry = command::begin_round(&context.job_id, context.attempt, &graph);
+        Restarting::with_graph(context, entry, graph)
+    }
+
     /// When all data has ended, one more checkpoint makes everything final; without a place for it there is nothing to wait for.
     pub(super) fn after_report(mut self, context: &mut Context) -> State {
-        if self.ending || !self.execution.all_ended() {
+        if self.ending || !self.execution.has_read_all(&context.graph) {
             return State::Running(self);
         }
         self.ending = true;
@@ -266,7 +304,14 @@ impl Running {
     }
 
     /// Behind the checkpoint that the next attempt starts from, or that was the last one.
-    fn leave(self, context: &mut Context) -> State {
+    fn leave(mut self, context: &mut Context) -> State {
+        if let Some(replay) = &context.graph.replay
+            && !replay.is_last
+            && self.next.is_none()
+        {
+            self.completed_round = replay.round;
+            return State::Running(self);
+        }
         let why = match self.next {
             Some(Change::Parallelism(_)) => "the job is being rescaled",
             Some(Change::Place | Change::Slots) => "the job is moving to other task managers",
@@ -278,6 +323,10 @@ impl Running {
             Some(Change::Place | Change::Slots) => None,
             None => return Finished::enter(context, None, true),
         };
+        // Nothing waits for the output of a replay.
+        if context.graph.replay.is_some() {
+            return Restarting::relocate(context);
+        }
         // Flink's sinks commit what they restore, which rules out a handover.
         match context.is_hosted() {
             true => Suspending::enter(context, self.execution, wanted),

@@ -62,6 +62,15 @@ pub fn rescale(job_id: &str, attempt: u64, rescale: &Rescale) -> Command {
     })
 }
 
+/// The next attempt of a replay runs this graph.
+pub fn begin_round(job_id: &str, attempt: u64, graph: &v1::JobGraph) -> Command {
+    Command::BeginRound(v1::BeginRoundCommand {
+        job_id: job_id.to_owned(),
+        attempt,
+        graph: Some(graph.clone()),
+    })
+}
+
 /// The job has ended before its data.
 pub fn end(job_id: &str, state: v1::JobState, error: &str) -> Command {
     Command::EndJob(v1::EndJobCommand {

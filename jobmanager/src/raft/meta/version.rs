@@ -18,7 +18,7 @@ pub const FIRST_CLUSTER_VERSION: u32 = 1;
 /// Adds job graph format 2 with Flink programs, request digests, `JobRecord.restored_from`,
 /// fallbacks, applications and the shared catalog.
 pub const CLUSTER_VERSION_2: u32 = 2;
-/// Adds job graph format 3.
+/// Adds job graph format 3 and backfills.
 pub const CLUSTER_VERSION_3: u32 = 3;
 /// The newest cluster version that this build supports.
 pub const MAX_CLUSTER_VERSION: u32 = CLUSTER_VERSION_3;
@@ -89,13 +89,21 @@ pub fn required_version(command: &Command) -> u32 {
         }
         Command::RaiseClusterVersion(v1::RaiseClusterVersionCommand { version }) => *version,
         Command::ChangeApplication(v1::ChangeApplicationCommand {
-            change: _,
+            change,
             job,
             first_checkpoint_delay_ms: _,
         }) => job
             .iter()
             .map(required_by_job)
-            .fold(CLUSTER_VERSION_2, u32::max),
+            .fold(required_by_change(change.as_ref()), u32::max),
+        Command::BeginRound(v1::BeginRoundCommand {
+            job_id: _,
+            attempt: _,
+            graph,
+        }) => graph
+            .iter()
+            .map(required_by_graph)
+            .fold(CLUSTER_VERSION_3, u32::max),
         Command::UpdateCatalog(v1::UpdateCatalogCommand {
             request_id: _,
             expected_revision: _,
@@ -158,6 +166,25 @@ pub fn required_version(command: &Command) -> u32 {
         | Command::SavepointDeleted(v1::SavepointDeletedCommand { job_id: _, path: _ }) => {
             FIRST_CLUSTER_VERSION
         }
+    }
+}
+
+fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
+    let knows_backfills = |state: &v1::ApplicationState| {
+        state.replay.is_some()
+            || state.sink_contents() != v1::SinkContents::Unknown
+            || state
+                .queue
+                .iter()
+                .any(|progress| progress.backfill.is_some())
+    };
+    if change
+        .and_then(|change| change.state.as_ref())
+        .is_some_and(knows_backfills)
+    {
+        CLUSTER_VERSION_3
+    } else {
+        CLUSTER_VERSION_2
     }
 }
 

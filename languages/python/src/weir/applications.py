@@ -7,6 +7,7 @@ import math
 import warnings
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import date, datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
 from ._target import Setting, StrPath, known_fields
@@ -35,6 +36,8 @@ class ApplicationStatus:
     job_id: str
     lag_ms: int | None
     details: dict[str, Any] = field(repr=False, compare=False)
+    progress: str = field(default="", compare=False)
+    """Of the operation in progress, such as a backfill. Only `Application.status()` reports it."""
 
 
 @dataclass(frozen=True)
@@ -50,6 +53,7 @@ class Operation:
     error: str
     rolled_back: bool
     snapshot: str
+    backfill: bool = False
 
 
 @dataclass(frozen=True)
@@ -95,6 +99,8 @@ class Deployment:
     """`"exact"` or `"from-now-on"` if a SQL job continues from state."""
     verdict_summary: str | None = None
     """Which results cover only new rows."""
+    backfill: list[str] | None = None
+    """If the input is replayed, a sentence for each sink that says what it receives."""
 
 
 def _status(values: dict[str, Any]) -> ApplicationStatus:
@@ -108,6 +114,14 @@ def _operation(values: dict[str, Any] | None) -> Operation | None:
 
 def _waiting(wait: bool, timeout: float | None) -> dict[str, object]:
     return {"no_wait": not wait, "timeout": f"{math.ceil(timeout * 1000)}ms" if wait and timeout is not None else None}
+
+
+def _backfill_start(start: str | date | timedelta | None) -> str | None:
+    if isinstance(start, timedelta):
+        return f"{start // timedelta(milliseconds=1)}ms"
+    if isinstance(start, datetime):
+        return datetime.fromtimestamp(start.timestamp(), timezone.utc).isoformat()
+    return None if start is None else str(start)
 
 
 class Application:
@@ -157,6 +171,10 @@ class Application:
     def rollback(self, to: int | None = None, *, allow_repeated_output: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
         """Returns to an earlier version, by default the one that ran before."""
         return self._operate("rollback", to=to, allow_repeated_output=allow_repeated_output, wait=wait, timeout=timeout)
+
+    def cancel_backfill(self) -> Operation:
+        """Cancels the backfill in progress and returns its operation. The current version keeps running."""
+        return Operation(**known_fields(Operation, self._run("cancel")[0]["operation"]))
 
     def delete(self, *, keep_snapshots: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
         """Stops the application and deletes its versions, checkpoints and snapshots."""
@@ -208,12 +226,18 @@ class Applications:
         from_savepoint: StrPath | None = None,
         no_state: bool = False,
         allow_non_restored_state: bool = False,
+        backfill: bool = False,
+        backfill_from: str | date | timedelta | None = None,
         dry_run: bool = False,
         start: bool = True,
         wait: bool = True,
         timeout: float | None = None,
     ) -> Deployment:
-        """Creates or updates an application from an application file, a SQL script or a notebook."""
+        """Creates or updates an application from an application file, a SQL script or a notebook.
+
+        `backfill` rebuilds the state by replaying the input. `backfill_from` implies it, and accepts an inexact replay from
+        `"oldest"`, a `datetime` (local time if naive), a `date` (UTC) or a `timedelta` before now.
+        """
         values = self._session._run(
             ["app", "deploy"],
             file,
@@ -225,6 +249,8 @@ class Applications:
             from_savepoint=from_savepoint,
             no_state=no_state,
             allow_non_restored_state=allow_non_restored_state,
+            backfill=backfill,
+            backfill_from=_backfill_start(backfill_from),
             dry_run=dry_run,
             no_start=not start,
             **_waiting(wait, timeout),
@@ -233,4 +259,5 @@ class Applications:
             warnings.warn(warning, WeirWarning, stacklevel=2)
         application = Application(self._session, values["name"])
         operation, verdict = _operation(values["operation"]), (values.get("verdict"), values.get("verdict_summary"))
-        return Deployment(application, values["change"], values["version"], values["effects"], operation, values.get("skipped", []), *verdict)
+        plan = values["backfill"]["sinks"] if values.get("backfill") else None
+        return Deployment(application, values["change"], values["version"], values["effects"], operation, values.get("skipped", []), *verdict, plan)

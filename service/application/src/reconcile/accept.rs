@@ -1,5 +1,6 @@
 //! Turns a request into a queued operation, or refuses it.
 
+mod backfill;
 mod precondition;
 mod snapshots;
 mod versions;
@@ -13,6 +14,7 @@ use weir_proto::v1::restore::Kind as RestoreKind;
 use super::draft::{Draft, shortened};
 use super::record::{changes_job, is_latest};
 use super::{Command, RecordExt as _, Refusal, Request, VersionExt as _};
+pub use backfill::check_no_backfill;
 pub use precondition::check_precondition;
 
 const QUEUE_MAX: usize = 8;
@@ -56,7 +58,12 @@ pub fn accept(
     };
     let operation = match intake.answer()? {
         Answer::Queue(progress) => intake.begin(*progress)?,
-        Answer::Existing(id) => record.operation(id).cloned(),
+        Answer::Existing(id) => intake
+            .draft
+            .operations
+            .iter()
+            .find(|operation| operation.id == id)
+            .cloned(),
         Answer::Nothing => None,
     };
     intake.draft.keep_versions_increasing(now_ms);
@@ -157,6 +164,7 @@ impl Intake<'_> {
             Command::UpdateMetadata(change) => {
                 self.draft.change_metadata(change).map(|()| Answer::Nothing)
             }
+            Command::CancelBackfill { operation } => self.cancel_backfill(*operation),
             Command::Rescale(parallelism) => self.rescale(*parallelism),
             Command::Isolate => self.isolate(),
         }
@@ -239,11 +247,14 @@ impl Intake<'_> {
 
     fn cancel_all(&mut self, reason: &str) {
         for progress in &self.record.state().queue {
-            let id = progress.operation_id;
-            self.draft
-                .add_error(id, &Problem::new(ErrorCode::Cancelled, reason));
-            self.draft.end(id, Status::Cancelled, self.now_ms);
+            self.cancel(progress.operation_id, reason);
         }
+    }
+
+    fn cancel(&mut self, id: u64, reason: &str) {
+        self.draft
+            .add_error(id, &Problem::new(ErrorCode::Cancelled, reason));
+        self.draft.end(id, Status::Cancelled, self.now_ms);
     }
 
     fn rescale(&mut self, parallelism: u32) -> Result<Answer, Refusal> {

@@ -70,6 +70,10 @@ pub fn needs_job(record: &v1::ApplicationRecord, job_id: &str) -> bool {
     let state = record.state();
     let mut points = state.resume.iter().chain(&state.started_from);
     state.job_id == job_id
+        || state
+            .replay
+            .as_ref()
+            .is_some_and(|replay| replay.job_id == job_id)
         || points.any(|point| point.job_id == job_id)
         || state.captures.iter().any(|it| it.job_id == job_id)
 }

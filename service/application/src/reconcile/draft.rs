@@ -86,6 +86,7 @@ impl Draft {
         self.state.last_operation_id += 1;
         operation.id = self.state.last_operation_id;
         operation.kind = progress.kind;
+        operation.backfill = progress.backfill.is_some();
         operation.set_status(Status::InProgress);
         progress.operation_id = operation.id;
         self.state.queue.push(progress);
@@ -114,6 +115,13 @@ impl Draft {
                 operation.error.push_str("; ");
             }
             operation.error.push_str(&shortened(&error.to_string()));
+        });
+    }
+
+    pub fn clear_error(&mut self, id: u64) {
+        self.edit(id, |operation| {
+            operation.error.clear();
+            operation.error_detail = None;
         });
     }
 

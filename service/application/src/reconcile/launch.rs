@@ -32,7 +32,9 @@ impl Pass<'_> {
         let restore = progress.restore.clone().unwrap_or_default();
         let point = record::resolve(&self.draft.state, &self.draft.snapshots, &restore, None);
         match (point, self.prepare(progress, restore)) {
-            (Ok(point), Outcome::Prepared(graph)) => {
+            (Ok(point), Outcome::Prepared { graph, contents }) => {
+                let contents = contents.min(self.contents_at(point.as_ref()));
+                self.draft.state.set_sink_contents(contents);
                 self.submit(progress, v1::JobGraph::clone(&graph), point);
             }
             (Err(refusal), _) => self.fail_launch(progress, &refusal.into()),
@@ -42,6 +44,17 @@ impl Pass<'_> {
                     self.supersede(progress, successor);
                 }
             }
+        }
+    }
+
+    /// What is known of the sinks in relation to the state that a job starts from.
+    fn contents_at(&self, point: Option<&v1::RestorePoint>) -> v1::SinkContents {
+        match (point, &self.draft.state.resume) {
+            (None, None) => v1::SinkContents::Complete,
+            (Some(point), Some(latest)) if point.path == latest.path => {
+                self.draft.state.sink_contents()
+            }
+            _ => v1::SinkContents::Unknown,
         }
     }
 
@@ -206,10 +219,7 @@ impl Pass<'_> {
         if !self.job_has_checkpoint() {
             return self.roll_back(progress);
         }
-        self.draft.edit(progress.operation_id, |operation| {
-            operation.error.clear();
-            operation.error_detail = None;
-        });
+        self.draft.clear_error(progress.operation_id);
         progress.fallback = None;
         progress.restore = Some(latest_state());
         let description = format!(
@@ -225,7 +235,7 @@ impl Pass<'_> {
         self.roll_back(progress);
     }
 
-    fn roll_back(&mut self, progress: &mut v1::OperationProgress) {
+    pub(super) fn roll_back(&mut self, progress: &mut v1::OperationProgress) {
         let state = &mut self.draft.state;
         let Some(fallback) = progress.fallback.take() else {
             // The application ran before this operation, so it is not merely stopped.

@@ -55,6 +55,10 @@ pub enum Command {
         destination: String,
     },
     UpdateMetadata(Box<MetadataChange>),
+    /// Operation 0 is the backfill in progress.
+    CancelBackfill {
+        operation: u64,
+    },
     /// The autoscaler's change of parallelism. It creates no version and waits for no operation.
     Rescale(u32),
     /// Gives the application task managers of its own. A later version with `isolation: shared`
@@ -79,6 +83,8 @@ pub struct Deploy {
     pub always_new_version: bool,
     /// Added to the application's tags.
     pub tags: BTreeMap<String, String>,
+    /// Set if the deployment replays the input.
+    pub backfill: Option<v1::Backfill>,
 }
 
 /// A refused request has changed nothing.
@@ -94,6 +100,14 @@ pub enum Refusal {
     Deleting(String),
     #[error("application '{0}' has operations in progress; try again when they have ended")]
     Busy(String),
+    #[error("application '{0}' is being backfilled; wait for that, or {cancel}", cancel = cancel_command(.0))]
+    Backfilling(String),
+    #[error("application '{0}' has no backfill in progress")]
+    NoBackfill(String),
+    #[error(
+        "the backfill of application '{0}' is switching to the new version, and can no longer be cancelled"
+    )]
+    BackfillSwitching(String),
     #[error("another deployment has changed the version from {expected} to {current}; try again")]
     VersionMismatch { expected: u64, current: u64 },
     #[error(
@@ -145,6 +159,9 @@ impl Refusal {
             Self::ApplicationExists(_) => ErrorCode::ApplicationExists,
             Self::OtherOwner(..) => ErrorCode::OtherOwner,
             Self::Deleting(_)
+            | Self::Backfilling(_)
+            | Self::NoBackfill(_)
+            | Self::BackfillSwitching(_)
             | Self::WrongStatus { .. }
             | Self::NotRunning(_)
             | Self::AlreadyRunning(_) => ErrorCode::WrongStatus,
@@ -173,6 +190,7 @@ impl Refusal {
             Self::NoCode(_) => Action::AddCode.worded(ADD_CODE),
             Self::NoPreviousVersion => Action::ChooseVersion.worded(CHOOSE_VERSION),
             Self::NotRunning(name) => Action::StartApplication.worded(start_command(name)),
+            Self::Backfilling(name) => Action::CancelBackfill.worded(cancel_command(name)),
             _ => return None,
         })
     }
@@ -187,4 +205,8 @@ impl From<Refusal> for Problem {
 
 fn start_command(name: &str) -> String {
     format!("`weir app start {name}`")
+}
+
+fn cancel_command(name: &str) -> String {
+    format!("run `weir app cancel {name}`")
 }

@@ -19,6 +19,11 @@ impl Pass<'_> {
     }
 
     pub(super) fn enter_suspend(&mut self, progress: &mut v1::OperationProgress) {
+        self.enter_stop(progress, Step::Suspend);
+    }
+
+    /// Enters a step that stops the job, and notes what runs again if the operation fails.
+    pub(super) fn enter_stop(&mut self, progress: &mut v1::OperationProgress, step: Step) {
         let state = &self.draft.state;
         progress.fallback = Some(v1::Fallback {
             version: state.version,
@@ -27,7 +32,7 @@ impl Pass<'_> {
         });
         progress.restarts_job = progress.kind() != Kind::Stop;
         let description = format!("stopping version {}", state.version);
-        self.enter(progress, Step::Suspend, &description);
+        self.enter(progress, step, &description);
     }
 
     /// Stops at a final checkpoint, which is incremental and so shortens the pause. The snapshot is

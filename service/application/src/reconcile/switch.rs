@@ -8,7 +8,7 @@ use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::record::{VersionExt as _, is_latest};
-use super::world::{GRACE_MS, Pass};
+use super::world::{GRACE_MS, Pass, slots_of};
 use super::{Effect, Outcome, PlannedVersion};
 use crate::spec::SpecExt as _;
 
@@ -77,6 +77,9 @@ impl Pass<'_> {
         if !progress.background {
             progress.parallelism = self.draft.parallelism_for(version);
         }
+        if progress.backfill.is_some() {
+            return self.enter_replay(progress);
+        }
         if !self.draft.state.job_active {
             return self.job_has_ended(progress);
         }
@@ -116,7 +119,7 @@ impl Pass<'_> {
             restore.set_kind(RestoreKind::None);
         }
         let graph = match self.prepare(progress, restore) {
-            Outcome::Prepared(graph) => graph,
+            Outcome::Prepared { graph, .. } => graph,
             Outcome::Failed(error) => return self.fail(progress, &error),
             _ => {
                 if let Some(successor) = self.gives_way_to(progress) {
@@ -125,8 +128,7 @@ impl Pass<'_> {
                 return;
             }
         };
-        let widths = graph.vertices.iter().map(|it| it.parallelism);
-        progress.slots = widths.max().unwrap_or(1);
+        progress.slots = slots_of(&graph);
         progress.in_place &= graph.adaptive.is_none();
         if graph.adaptive.is_some() || self.job_state() != v1::JobState::Running {
             // An adaptive job takes what there is, and a job that is down has nothing to lose.
@@ -154,7 +156,7 @@ impl Pass<'_> {
         self.want_in_time(effect, progress.step_started_ms)
     }
 
-    fn reservation(&self, progress: &v1::OperationProgress) -> Effect {
+    pub(super) fn reservation(&self, progress: &v1::OperationProgress) -> Effect {
         let spec = self.draft.spec(progress.version);
         Effect::Reserve {
             operation: progress.operation_id,

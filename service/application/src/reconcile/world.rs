@@ -40,6 +40,9 @@ pub enum Effect {
         parallelism: u32,
         restore: v1::Restore,
     },
+    /// Plans a round of a replay up to the application's newest positions. The graph of the first round is the outcome. Later
+    /// ones go to the replay job, whose record shows the result.
+    BeginRound(Round),
     /// Obtains slots, and keeps them while the effect is wanted.
     Reserve {
         operation: u64,
@@ -74,6 +77,18 @@ pub enum Effect {
     },
 }
 
+/// One round of the replay for a backfill.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Round {
+    pub operation: u64,
+    pub version: u64,
+    pub parallelism: u32,
+    pub options: v1::Backfill,
+    /// From 1.
+    pub number: u32,
+    pub is_last: bool,
+}
+
 /// How far an effect has come under this leader.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Outcome {
@@ -81,7 +96,11 @@ pub enum Outcome {
     Pending(String),
     Done,
     Planned(PlannedVersion),
-    Prepared(Arc<v1::JobGraph>),
+    Prepared {
+        graph: Arc<v1::JobGraph>,
+        /// The most that is known of the sinks once the graph has run.
+        contents: v1::SinkContents,
+    },
     /// Repeating it will not help.
     Failed(Problem),
 }
@@ -96,6 +115,16 @@ impl Outcome {
 /// An operation's error that has no code of its own.
 pub(super) fn failure(message: impl Into<String>) -> Problem {
     Problem::new(ErrorCode::OperationFailed, message)
+}
+
+/// Slot k of a job runs subtask k of every vertex.
+pub(super) fn slots_of(graph: &v1::JobGraph) -> u32 {
+    graph
+        .vertices
+        .iter()
+        .map(|vertex| vertex.parallelism)
+        .max()
+        .unwrap_or(1)
 }
 
 /// The result of [`Effect::Plan`].
@@ -133,6 +162,10 @@ pub struct Observation<'a> {
     pub job: Option<&'a v1::JobRecord>,
     /// The job waits for slots.
     pub job_waits: bool,
+    /// The replay job of a backfill.
+    pub replay: Option<&'a v1::JobRecord>,
+    /// The round after which that job waits; 0 if it does not.
+    pub completed_round: u32,
     pub outcomes: &'a [(Effect, Outcome)],
     /// The paths of snapshots that are being deleted, and that another application starts from.
     pub borrowed: &'a [String],

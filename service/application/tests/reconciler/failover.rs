@@ -216,6 +216,8 @@ fn random_command(world: &mut World, uses_extensions: bool) -> Command {
     version.no_start = world.random.random_ratio(1, 8);
     if uses_extensions {
         version = deferred(version);
+    } else if !version.no_start && world.random.random() {
+        version.backfill = Some(Default::default());
     }
     match world.random.random_range(0..10) {
         8 if uses_extensions && flag => export(&name),

@@ -53,6 +53,8 @@ pub struct Outside {
     pub committed: u64,
     /// Rows that were committed twice, or skipped.
     pub inexact: u64,
+    /// Replays that have committed their result.
+    pub backfills: u64,
 }
 
 impl Outside {
@@ -66,6 +68,8 @@ impl Outside {
 pub struct Job {
     pub record: v1::JobRecord,
     pub code: Code,
+    /// The round after which a replay waits.
+    pub completed_round: u32,
     /// The position of its latest restore point, and the current one.
     saved: u64,
     position: u64,
@@ -88,6 +92,7 @@ impl Job {
                 from_savepoint: new.from_savepoint.clone(),
                 ..Default::default()
             },
+            completed_round: 0,
             saved,
             position: saved,
         }
@@ -109,6 +114,49 @@ impl Job {
 
     pub fn parallelism(&self) -> u32 {
         self.record.graph.as_ref().unwrap().vertices[0].parallelism
+    }
+
+    /// 0 unless it is a replay.
+    pub fn round(&self) -> u32 {
+        let replay = self.record.graph.as_ref().unwrap().replay.as_ref();
+        replay.map_or(0, |replay| replay.round)
+    }
+
+    pub fn begin_round(&mut self, graph: v1::JobGraph) {
+        self.record.last_round = graph
+            .replay
+            .as_ref()
+            .unwrap()
+            .is_last
+            .then_some(v1::LastRound {
+                is_atomic: false,
+                first_checkpoint_id: 1,
+                is_exact: true,
+            });
+        self.record.graph = Some(graph);
+        self.record.set_state(JobState::Restarting);
+        self.completed_round = 0;
+    }
+
+    /// The last round takes its checkpoint in one step, and finishes in the next.
+    fn replay(&mut self, outside: &mut Outside) {
+        if self.record.last_round.is_none() {
+            self.completed_round = self.round();
+        } else if self.record.checkpoints.is_empty() {
+            let limit = self.record.graph.as_ref().unwrap().options["limit"]
+                .parse()
+                .unwrap();
+            let path = format!("{}/chk-1", self.directory());
+            outside.files.insert(path.clone(), limit);
+            outside.backfills += 1;
+            self.record.checkpoints.push(v1::CheckpointInfo {
+                checkpoint_id: 1,
+                path,
+                ..Default::default()
+            });
+        } else {
+            self.record.set_state(JobState::Finished);
+        }
     }
 
     pub fn directory(&self) -> String {
@@ -141,8 +189,12 @@ impl Job {
                 self.record.error = "bad row".to_owned();
                 self.record.set_state(JobState::Failed);
             }
-            Code::CrashLoop => self.crash(),
+            Code::CrashLoop => {
+                self.record.restarted_ms = now_ms;
+                self.crash();
+            }
             Code::Flaky if self.record.restarts == 0 => self.crash(),
+            _ if self.round() > 0 => self.replay(outside),
             Code::Hanging => {}
             Code::Bounded => self.finish(outside, now_ms),
             _ => self.snapshot(outside, None, now_ms),
@@ -150,6 +202,7 @@ impl Job {
     }
 
     pub fn crash(&mut self) {
+        self.completed_round = 0;
         self.position = self.saved;
         self.record.restarts += 1;
         self.record.error = "connection lost".to_owned();

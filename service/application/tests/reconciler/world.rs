@@ -6,7 +6,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use weir_application::reconcile::{
     self, Command, Decision, Effect, Limits, Observation, Outcome, PlannedVersion, RecordExt as _,
-    Refusal, Request, VersionExt as _, change, layout,
+    Refusal, Request, Round, VersionExt as _, change, layout,
 };
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
@@ -144,7 +144,13 @@ impl World {
             return false;
         };
         if command.job.is_some() || after.is_none() {
-            assert!(self.active_job().is_none(), "a job is still active");
+            let is_replay = command
+                .job
+                .iter()
+                .flat_map(|job| &job.graph)
+                .any(|graph| graph.replay.is_some());
+            let may_stay = |job: &Job| job.has_ended() || (is_replay && job.round() == 0);
+            assert!(self.jobs.iter().all(may_stay), "a job is still active");
         }
         let target = |it: &v1::ApplicationRecord| it.target_version().unwrap().number;
         if let Some(after) = after.as_ref().filter(|it| it.state().increasing_versions) {
@@ -195,6 +201,11 @@ impl World {
         let record = self.record.as_ref()?;
         let mut jobs = self.jobs.iter();
         let job = jobs.find(|job| job.record.job_id == record.state().job_id);
+        let replay_id = record.state().replay.as_ref().map(|replay| &replay.job_id);
+        let replay = self
+            .jobs
+            .iter()
+            .find(|job| Some(&job.record.job_id) == replay_id);
         let observation = Observation {
             now_ms: self.now_ms,
             term: self.term,
@@ -202,6 +213,8 @@ impl World {
             limits: LIMITS,
             job: job.map(|job| &job.record),
             job_waits: job.is_some_and(|job| !job.has_ended() && job.parallelism() > self.slots),
+            replay: replay.map(|job| &job.record),
+            completed_round: replay.map_or(0, |job| job.completed_round),
             outcomes: &self.effects,
             borrowed: &self.borrowed,
             new_job_id: &format!("job-{}", self.counter),
@@ -260,6 +273,7 @@ impl World {
         match effect {
             Effect::Plan { .. }
             | Effect::Prepare { .. }
+            | Effect::BeginRound(_)
             | Effect::Copy { .. }
             | Effect::Remove { .. }
                 if self.storage_is_down =>
@@ -273,6 +287,7 @@ impl World {
                 restore,
                 ..
             } => return self.prepare(*version, *parallelism, restore),
+            Effect::BeginRound(round) => return self.begin_round(round),
             Effect::Reserve { slots, .. } if *slots > self.slots => return pending,
             Effect::Reserve { .. } => {}
             Effect::Copy { from, to } => match self.outside.files.get(from) {
@@ -363,7 +378,7 @@ impl World {
         {
             return Outcome::failed("the state does not fit");
         }
-        Outcome::Prepared(Arc::new(v1::JobGraph {
+        let graph = Arc::new(v1::JobGraph {
             name: code.clone(),
             vertices: vec![v1::Vertex {
                 parallelism,
@@ -375,7 +390,54 @@ impl World {
                 ..Default::default()
             }),
             ..Default::default()
-        }))
+        });
+        Outcome::Prepared {
+            graph,
+            contents: v1::SinkContents::Complete,
+        }
+    }
+
+    fn begin_round(&mut self, round: &Round) -> Outcome {
+        let empty = v1::Restore {
+            kind: v1::restore::Kind::None.into(),
+            ..Default::default()
+        };
+        let (mut graph, contents) = match self.prepare(round.version, round.parallelism, &empty) {
+            Outcome::Prepared { graph, contents } => (Arc::unwrap_or_clone(graph), contents),
+            failed => return failed,
+        };
+        let current = self
+            .jobs
+            .iter()
+            .find(|job| job.record.job_id == self.state().job_id);
+        let has_ended = current.is_none_or(Job::has_ended);
+        let point = self
+            .record()
+            .latest_restore_point(current.map(|job| &job.record));
+        let Some(limit) = point.and_then(|point| self.outside.files.get(&point.path)) else {
+            return Outcome::failed("there is no checkpoint");
+        };
+        graph.options.insert("limit".to_owned(), limit.to_string());
+        graph.replay = Some(Box::new(v1::Replay {
+            round: round.number,
+            is_last: round.is_last,
+            ..Default::default()
+        }));
+        if round.number == 1 {
+            return Outcome::Prepared {
+                graph: Arc::new(graph),
+                contents,
+            };
+        }
+        if let Some(job) = self
+            .jobs
+            .iter_mut()
+            .find(|job| job.runs() && job.completed_round + 1 == round.number)
+        {
+            assert!(has_ended || !round.is_last, "two jobs write");
+            job.begin_round(graph);
+        }
+        Outcome::Pending(String::new())
     }
 
     pub fn run_until(&mut self, condition: impl Fn(&Self) -> bool) {
@@ -396,6 +458,7 @@ impl World {
             let is_busy = |it: &v1::SnapshotOperation| it.status() == Status::InProgress;
             let is_leaving = record.is_remainder() && record.snapshots.is_empty();
             state.queue.is_empty()
+                && state.replay.is_none()
                 && !is_leaving
                 && !snapshots.any(|it| it.operations.iter().any(is_busy))
         })

@@ -75,7 +75,7 @@ function Content({ application, detail, onAction }: ContentProps) {
   ];
   return (
     <>
-      <Notices application={application} operation={detail.operation} />
+      <Notices application={application} operation={detail.operation} progress={detail.progress} />
       <RouteTabs tabs={tabs} path={(tab) => applicationPath(name, tab)} />
     </>
   );

@@ -9,8 +9,10 @@ import {
   type DeployApplicationResponse,
   type StateEffect,
 } from "../gen/weir/v1/application_pb";
+import { BackfillPreview, type PreviewProps } from "./backfill/BackfillPreview";
 
-function describeChange({ change, version }: DeployApplicationResponse): string {
+function describeChange({ change, version, backfill }: DeployApplicationResponse): string {
+  if (backfill) return `Version ${version} replays the input and then takes over. A running job continues until then.`;
   switch (change) {
     case Change.NONE:
       return `Version ${version} is unchanged, so no new version is created.`;
@@ -26,14 +28,15 @@ function describeChange({ change, version }: DeployApplicationResponse): string 
 }
 
 /** What a deployment would do, from its dry run. */
-export function ChangePreview({ response }: { response: DeployApplicationResponse }) {
+export function ChangePreview({ response, onBackfill }: PreviewProps) {
   // Without any state, every operator of a new application starts empty.
   const obvious = response.change === Change.CREATE && response.effects.every(({ action }) => action === "rebuild");
   return (
     <Stack gap="sm">
       <Text size="sm">{describeChange(response)}</Text>
       <Verdict verdict={response.verdict} />
-      <StateEffects effects={obvious ? [] : response.effects} />
+      <BackfillPreview response={response} onBackfill={onBackfill} />
+      <StateEffects effects={obvious || response.backfill ? [] : response.effects} />
       <Warnings warnings={response.warnings} />
     </Stack>
   );

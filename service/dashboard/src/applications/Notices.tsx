@@ -12,6 +12,7 @@ import {
   type ApplicationSummary,
 } from "../gen/weir/v1/application_pb";
 import { applicationPath, jobPath } from "../paths";
+import { CancelBackfill } from "./backfill/CancelBackfill";
 import { isInProgress, operationTitle } from "./operations";
 import { healthLabel, healthTone, needsAttention } from "./status";
 
@@ -19,14 +20,15 @@ interface NoticesProps {
   application: ApplicationSummary;
   /** The one in progress, or else the latest. */
   operation: ApplicationOperation | undefined;
+  progress: string;
 }
 
 /** What the user should know before anything else. */
-export function Notices({ application, operation }: NoticesProps) {
+export function Notices({ application, operation, progress }: NoticesProps) {
   return (
     <>
       {needsAttention(application) && <HealthNotice application={application} />}
-      {operation && <OperationNotice name={application.name} operation={operation} />}
+      {operation && <OperationNotice name={application.name} operation={operation} progress={progress} />}
       {application.owner && (
         <Alert role="note" color="gray" py="xs" icon={<InfoIcon />}>
           {application.owner} manages this application, and may undo changes that you make here.
@@ -67,7 +69,13 @@ function HealthNotice({ application }: { application: ApplicationSummary }) {
   );
 }
 
-function OperationNotice({ name, operation }: { name: string; operation: ApplicationOperation }) {
+interface OperationNoticeProps {
+  name: string;
+  operation: ApplicationOperation;
+  progress: string;
+}
+
+function OperationNotice({ name, operation, progress }: OperationNoticeProps) {
   const running = isInProgress(operation);
   if (!running && operation.status !== Status.FAILED) return null;
   const outcome = running ? "in progress" : operation.rolledBack ? "failed and was rolled back" : "failed";
@@ -88,7 +96,9 @@ function OperationNotice({ name, operation }: { name: string; operation: Applica
             ? (operation.steps.at(-1)?.description ?? "")
             : inDashboardTerms(operation.error, operation.errorDetail)}
         </Prose>
+        {running && progress && ` (${progress})`}
       </Text>
+      <CancelBackfill name={name} operation={operation} />
     </Alert>
   );
 }

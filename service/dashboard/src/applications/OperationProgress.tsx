@@ -3,9 +3,11 @@ import { AlertIcon, CheckCircleIcon } from "@primer/octicons-react";
 import { useQuery, useQueryClient } from "@tanstack/react-query";
 import { useEffect, useEffectEvent } from "react";
 import { api } from "../api/clients";
+import { inDashboardTerms } from "../api/remedies";
 import { Prose } from "../components/Prose";
 import { ErrorAlert } from "../components/states";
 import { ApplicationOperation_Status as Status, type ApplicationOperation } from "../gen/weir/v1/application_pb";
+import { CancelBackfill } from "./backfill/CancelBackfill";
 import { isInProgress, OperationSteps, operationTitle } from "./operations";
 
 const INTERVAL_MS = 500;
@@ -39,6 +41,7 @@ export function OperationProgress({ name, operation: begun, onEnd }: OperationPr
     <Stack gap="sm">
       {!ended && operation.steps.length === 0 && <Text size="sm">Waiting to begin…</Text>}
       <OperationSteps operation={operation} progress={query.data?.progress} />
+      <CancelBackfill name={name} operation={operation} />
       {query.isError && <ErrorAlert title="Cannot read the progress" error={query.error} />}
       {ended && <Outcome operation={operation} />}
     </Stack>
@@ -46,7 +49,7 @@ export function OperationProgress({ name, operation: begun, onEnd }: OperationPr
 }
 
 function Outcome({ operation }: { operation: ApplicationOperation }) {
-  const { status, error, rolledBack, fromVersion, snapshot } = operation;
+  const { status, error, errorDetail, rolledBack, fromVersion, snapshot } = operation;
   const title = operationTitle(operation);
   if (status === Status.SUCCESSFUL) {
     return (
@@ -57,7 +60,7 @@ function Outcome({ operation }: { operation: ApplicationOperation }) {
   }
   return (
     <Alert color="red" icon={<AlertIcon />} title={`${title} ${status === Status.FAILED ? "failed" : "was cancelled"}`}>
-      <Prose>{error}</Prose>
+      <Prose>{inDashboardTerms(error, errorDetail)}</Prose>
       {rolledBack && <Text size="sm" mt="xs">{`Weir has rolled back to version ${fromVersion}.`}</Text>}
     </Alert>
   );

@@ -13,9 +13,9 @@ export function isInProgress({ status }: ApplicationOperation): boolean {
 }
 
 /** Such as "Update to version 3". */
-export function operationTitle({ kind, fromVersion, toVersion }: ApplicationOperation): string {
+export function operationTitle({ kind, fromVersion, toVersion, backfill }: ApplicationOperation): string {
   const changesVersion = fromVersion > 0 && toVersion > 0 && fromVersion !== toVersion;
-  const label = enumLabel(Kind[kind]);
+  const label = backfill ? "Backfill" : enumLabel(Kind[kind]);
   return changesVersion ? `${label} ${kind === Kind.RESCALE ? "as" : "to"} version ${toVersion}` : label;
 }
 

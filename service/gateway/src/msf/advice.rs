@@ -28,6 +28,10 @@ fn word(remedy: &Remedy, run: &str) -> Option<String> {
             "set {run}.ApplicationRestoreConfiguration.ApplicationRestoreType to \
              SKIP_RESTORE_FROM_SNAPSHOT"
         ),
+        // This API has no backfill.
+        Action::Backfill => "deploy with a backfill in the dashboard".to_owned(),
+        Action::AcceptInexact => "accept an inexact backfill in the dashboard".to_owned(),
+        Action::CancelBackfill => "cancel the backfill in the dashboard".to_owned(),
         Action::ChooseState | Action::UseSavepoint => {
             format!("choose other state with {run}.ApplicationRestoreConfiguration")
         }

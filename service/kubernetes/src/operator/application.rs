@@ -25,8 +25,8 @@ use attempt::{Call, Observed};
 use desired::Desired;
 pub(super) use desired::{application_name, owner};
 
-/// An operation can wait for capacity for minutes.
-const STUCK_INTERVAL: Duration = Duration::from_secs(2);
+/// An operation can wait for capacity for minutes, and a backfill can take hours.
+const SLOW_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) async fn reconcile(context: Arc<Context>, name: String) -> Result<Action, Error> {
     let Some(resource) = context.read::<WeirApplication>(&name).await? else {
@@ -37,7 +37,8 @@ pub(super) async fn reconcile(context: Arc<Context>, name: String) -> Result<Act
     }
     let resource = context.set_finalizer(resource, true).await?;
     let config_map = read_config_map(&context, &resource).await?;
-    let desired = Desired::new(&resource, config_map.as_ref());
+    let now_ms = Timestamp::now().as_millisecond();
+    let desired = Desired::new(&resource, config_map.as_ref(), now_ms);
     Pass::new(&context, resource).apply(&desired).await
 }
 
@@ -84,6 +85,14 @@ impl<'a> Pass<'a> {
             return self.pause(conflict).await;
         }
         let (mut attempt, call) = attempt::advance(self.attempt(), desired, &observed);
+        if let Some(id) = attempt::superseded_backfill(&attempt, desired, &observed) {
+            match self.context.service.cancel_backfill(&self.name, id).await {
+                Ok(()) => return Ok(Action::requeue(BUSY_INTERVAL)),
+                // The switch has begun, so the new spec waits as for any other update.
+                Err(CallError::Refused(_)) => {}
+                Err(CallError::Temporary(finding)) => return self.pause(finding).await,
+            }
+        }
         // The attempt is stored before its call is sent. A replica with an older view fails here,
         // and a retry after a crash has the same request ID. A stored attempt is not reported
         // again, so that a call that keeps failing does not make the conditions alternate.
@@ -103,10 +112,11 @@ impl<'a> Pass<'a> {
             return Ok(Action::requeue(Duration::ZERO));
         }
         let is_busy = attempt.outcome.is_none() || observed.is_changing();
+        let is_slow = observed.is_stuck() || observed.backfill().is_some();
         let poll_interval = self.context.poll_interval;
-        Ok(Action::requeue(match (is_busy, observed.is_stuck()) {
+        Ok(Action::requeue(match (is_busy, is_slow) {
             (true, false) => BUSY_INTERVAL,
-            (true, true) => STUCK_INTERVAL.min(poll_interval),
+            (true, true) => SLOW_INTERVAL.min(poll_interval),
             (false, _) => poll_interval,
         }))
     }

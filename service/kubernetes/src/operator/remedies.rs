@@ -2,6 +2,8 @@
 
 use weir_common::problem::{Action, Problem, Remedy};
 
+use crate::resources::REDEPLOY_ANNOTATION;
+
 /// The message for a condition. It ends with the error's code.
 pub(super) fn in_resource_terms(problem: Problem) -> String {
     let problem = problem.reworded(word);
@@ -12,6 +14,14 @@ fn word(remedy: &Remedy) -> Option<String> {
     let text = match remedy.action {
         Action::DropState => "set restore.allow_non_restored_state: true",
         Action::SkipState => "set restore.no_state: true",
+        Action::Backfill => "set backfill: {} with state: running",
+        Action::AcceptInexact => "set backfill.from to oldest or a time",
+        // The operator cancels its own backfills, so another client has begun this one.
+        Action::CancelBackfill => {
+            return Some(format!(
+                "{remedy}, then change the annotation {REDEPLOY_ANNOTATION}"
+            ));
+        }
         Action::ChooseState => {
             "choose other state with restore.from_snapshot, restore.from_savepoint or restore.no_state"
         }

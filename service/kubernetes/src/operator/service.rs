@@ -95,6 +95,13 @@ impl Service {
         Ok(operations.find(|operation| operation.request_id == request_id))
     }
 
+    pub async fn cancel_backfill(&self, name: &str, operation_id: u64) -> Result<(), CallError> {
+        let name = name.to_owned();
+        let request = v1::CancelBackfillRequest { name, operation_id };
+        self.api().cancel_backfill(request).await?;
+        Ok(())
+    }
+
     pub async fn snapshot(
         &self,
         name: &str,

@@ -61,6 +61,9 @@ pub struct ApplicationSpec {
     /// The state to start from. Default: the latest snapshot or checkpoint.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore: Option<Restore>,
+    /// Replays the input for an edit that would otherwise be refused or apply only from now on. Off if absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backfill: Option<Backfill>,
     /// Leave the snapshots' files in storage when this resource is deleted. Default: true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_snapshots: Option<bool>,
@@ -80,6 +83,13 @@ pub struct ConfigMapKey {
 pub enum DesiredState {
     Running,
     Stopped,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Backfill {
+    /// Accepts an inexact replay from 'oldest', an RFC 3339 time, a date in UTC, or a duration ago such as 3d.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

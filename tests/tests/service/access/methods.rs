@@ -44,7 +44,7 @@ const EXPECTED: &[(&str, &str, &str)] = &[
     ),
     (
         "ApplicationService",
-        "RescaleApplication UpdateMetadata ExportSnapshot",
+        "RescaleApplication UpdateMetadata ExportSnapshot CancelBackfill",
         "oa",
     ),
     (

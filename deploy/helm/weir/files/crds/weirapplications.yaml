@@ -81,6 +81,15 @@ spec:
                     nullable: true
                     type: integer
                 type: object
+              backfill:
+                description: Replays the input for an edit that would otherwise be refused or apply only from now on. Off if absent.
+                nullable: true
+                properties:
+                  from:
+                    description: Accepts an inexact replay from 'oldest', an RFC 3339 time, a date in UTC, or a duration ago such as 3d.
+                    nullable: true
+                    type: string
+                type: object
               checkpoints:
                 description: Periodic checkpoints, from which the application recovers after a failure.
                 nullable: true

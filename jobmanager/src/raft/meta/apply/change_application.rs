@@ -19,8 +19,15 @@ pub(super) fn apply(
     let name = &change.name;
     let before = state.application(name);
     let after = change::apply(before.as_deref(), change).map_err(|it| Refusal(it.to_string()))?;
-    let last_job = before.and_then(|record| state.job(&record.state.as_ref()?.job_id));
-    let is_running = last_job.as_ref().is_some_and(|job| !has_ended(job.state()));
+    let before = before.as_ref().and_then(|record| record.state.as_ref());
+    let last_job = before.and_then(|before| state.job(&before.job_id));
+    let replay = before.and_then(|before| state.job(&before.replay.as_ref()?.job_id));
+    let graph = command.job.as_ref().and_then(|job| job.graph.as_ref());
+    // Only a replay runs beside the application's job.
+    let rivals = last_job
+        .iter()
+        .filter(|_| graph.is_none_or(|graph| graph.replay.is_none()));
+    let is_running = rivals.chain(&replay).any(|job| !has_ended(job.state()));
     if is_running && (command.job.is_some() || after.is_none()) {
         return Err(Refusal(format!("application '{name}' still has a job")));
     }

@@ -1,6 +1,7 @@
 //! One file a command. Each is a function of the state, the command and the time in it.
 
 mod begin_checkpoint;
+mod begin_round;
 mod change_application;
 mod complete_checkpoint;
 mod end_job;
@@ -31,6 +32,7 @@ impl MetaState {
             Some(Command::CompleteCheckpoint(c)) => complete_checkpoint::apply(self, c),
             Some(Command::EndJob(c)) => end_job::apply(self, c, now_ms),
             Some(Command::JobCleaned(c)) => job_cleaned::apply(self, c),
+            Some(Command::BeginRound(c)) => begin_round::apply(self, c),
             Some(Command::RescaleJob(c)) => rescale_job::apply(self, c),
             Some(Command::SavepointDeleted(c)) => savepoint_deleted::apply(self, c),
             Some(Command::RaiseClusterVersion(c)) => raise_cluster_version::apply(self, c),

@@ -3,7 +3,7 @@
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 
-use super::{Answer, Intake};
+use super::{Answer, Intake, check_no_backfill};
 use crate::reconcile::draft::shortened;
 use crate::reconcile::record::is_latest;
 use crate::reconcile::{Deploy, RecordExt as _, Refusal, check_tags};
@@ -29,8 +29,13 @@ impl Intake<'_> {
         let is_latest = is_latest(&deploy.restore);
         let mut progress = self.switch(Kind::Update, &deploy.restore)?;
         progress.no_start = deploy.no_start;
+        progress.backfill = deploy.backfill;
+        if deploy.version.is_some() || deploy.backfill.is_some() || !is_latest {
+            check_no_backfill(self.record)?;
+        }
         let Some(version) = &deploy.version else {
             return match (self.will_run(), deploy.no_start) {
+                _ if deploy.backfill.is_some() => Ok(Answer::Queue(progress)),
                 (false, false) => self.start(&deploy.restore),
                 _ if is_latest => Ok(self.in_progress()),
                 _ => Ok(Answer::Queue(progress)),
@@ -42,7 +47,9 @@ impl Intake<'_> {
         self.draft.state.increasing_versions |= deploy.always_new_version;
         if is_new {
             progress.set_kind(Kind::Create);
-        } else if let Some(target) = target.filter(|it| it.number == deploy.same_plan_as) {
+        } else if let Some(target) = target.filter(|it| it.number == deploy.same_plan_as)
+            && deploy.backfill.is_none()
+        {
             progress.same_plan_as = target.number;
             if is_latest && self.will_run() && target.parallelism != version.parallelism {
                 progress.set_kind(Kind::Rescale);
@@ -79,6 +86,7 @@ impl Intake<'_> {
         restore: &v1::Restore,
         always_new_version: bool,
     ) -> Result<Answer, Refusal> {
+        check_no_backfill(self.record)?;
         let state = self.record.state();
         let version = match (to_version, state.previous_version) {
             (0, 0) => return Err(Refusal::NoPreviousVersion),

@@ -12,11 +12,13 @@ import { formatShare } from "../../format";
 import type { GetApplicationResponse } from "../../gen/weir/v1/application_pb";
 import { applicationPath } from "../../paths";
 import { OperationDialog } from "../actions/OperationDialog";
+import { BackfillInput } from "../backfill/BackfillInput";
+import { EXACT_BACKFILL } from "../backfill/choice";
 import { ChangePreview } from "../ChangePreview";
 import { NoSuchApplication } from "../Notices";
 import { isStopped } from "../status";
 import { codeKind, duplicateKey, initialForm, isProgram, type DeployForm } from "./form";
-import { currentKind, prepareRequest } from "./request";
+import { canBackfill, currentKind, prepareRequest } from "./request";
 import { CodeSection, PropertiesSection, ScalingSection, StateSection } from "./sections";
 
 const WIDTH = 820;
@@ -56,7 +58,7 @@ function Form({ existing }: { existing?: GetApplicationResponse }) {
   const [uploaded, setUploaded] = useState(1);
   const review = useMutation({
     gcTime: 0,
-    mutationFn: async () => {
+    mutationFn: async (form: DeployForm) => {
       const duplicate = duplicateKey(form.properties) ?? duplicateKey(form.settings);
       if (duplicate) throw new Error(`Remove one of the two rows for ${duplicate}.`);
       if (form.source === "file" && !form.file) throw new Error("Choose a file with the application's code.");
@@ -66,6 +68,11 @@ function Form({ existing }: { existing?: GetApplicationResponse }) {
     onSettled: () => setUploaded(1),
   });
   const set = (changes: Partial<DeployForm>) => setForm((old) => ({ ...old, ...changes }));
+  const offersBackfill = canBackfill(form, existing);
+  const reviewBackfill = () => {
+    set({ backfill: EXACT_BACKFILL });
+    review.mutate({ ...form, backfill: EXACT_BACKFILL });
+  };
   const section = { form, set, isNew: !existing };
   const kind = codeKind(form, currentKind(existing));
   const name = form.name.trim();
@@ -79,7 +86,7 @@ function Form({ existing }: { existing?: GetApplicationResponse }) {
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          review.mutate();
+          review.mutate(form);
         }}
       >
         <Fieldset variant="unstyled" m={0} disabled={denial !== undefined || review.isPending}>
@@ -95,6 +102,7 @@ function Form({ existing }: { existing?: GetApplicationResponse }) {
                 onChange={(event) => set({ start: event.currentTarget.checked })}
               />
             )}
+            {offersBackfill && <BackfillInput value={form.backfill} onChange={(backfill) => set({ backfill })} />}
             {review.isError && (
               <ErrorAlert
                 title={outdated ? "This form is out of date. Reload the page." : "Cannot deploy"}
@@ -125,7 +133,7 @@ function Form({ existing }: { existing?: GetApplicationResponse }) {
           onClose={review.reset}
           onLeave={() => void navigate(applicationPath(name))}
         >
-          <ChangePreview response={review.data.preview} />
+          <ChangePreview response={review.data.preview} onBackfill={offersBackfill ? reviewBackfill : undefined} />
         </OperationDialog>
       )}
     </>

@@ -10,6 +10,7 @@ import {
 } from "../../gen/weir/v1/application_pb";
 import { Program_Kind } from "../../gen/weir/v1/hosted_pb";
 import { DEFAULT_RESTORE, type RestoreChoice } from "../actions/RestoreInput";
+import { NO_BACKFILL, type BackfillChoice } from "../backfill/choice";
 import { propertyRows } from "../spec";
 
 /** The value of a number input. An empty one means the default, which a spec stores as 0. */
@@ -37,6 +38,7 @@ export interface DeployForm {
   properties: string[][];
   settings: string[][];
   restore: RestoreChoice;
+  backfill: BackfillChoice;
   start: boolean;
 }
 
@@ -67,6 +69,7 @@ export function initialForm(current: ApplicationSpec | undefined, start: boolean
     properties: propertyRows(spec),
     settings: Object.entries(spec.settings),
     restore: DEFAULT_RESTORE,
+    backfill: NO_BACKFILL,
     start,
   };
 }

@@ -2,12 +2,14 @@ import { create, fromJsonString } from "@bufbuild/protobuf";
 import { responseError } from "../../api/http";
 import {
   DeployApplicationRequestSchema,
+  Restore_Kind,
   type DeployApplicationRequest,
   type GetApplicationResponse,
 } from "../../gen/weir/v1/application_pb";
 import { Program_Kind, ProgramSchema } from "../../gen/weir/v1/hosted_pb";
 import { ArtifactSchema, type Artifact } from "../../gen/weir/v1/python_pb";
 import { sameVersion } from "../actions/action";
+import { toBackfill } from "../backfill/choice";
 import { codeKind, isProgram, toSpec, type DeployForm } from "./form";
 
 /** Uploads the form's program, if it has one. `onProgress` gets the uploaded share. */
@@ -21,6 +23,7 @@ export async function prepareRequest(
   const request = create(DeployApplicationRequestSchema, {
     spec: toSpec(form, kind, targetVersion?.spec),
     restore: form.restore,
+    backfill: canBackfill(form, existing) ? toBackfill(form.backfill) : undefined,
     noStart: !form.start,
     createOnly: !application,
     precondition: application && sameVersion(application),
@@ -36,6 +39,12 @@ export async function prepareRequest(
     else request.code = await readScript(form.file);
   }
   return request;
+}
+
+/** Whether the form runs a script from the application's latest state. */
+export function canBackfill(form: DeployForm, existing: GetApplicationResponse | undefined): boolean {
+  const isScript = !isProgram(codeKind(form, currentKind(existing)));
+  return existing !== undefined && isScript && form.start && form.restore.kind === Restore_Kind.UNSPECIFIED;
 }
 
 export function currentKind(existing: GetApplicationResponse | undefined): Program_Kind {

@@ -1,5 +1,6 @@
 import { Stack, Table, Text, UnstyledButton } from "@mantine/core";
 import { ChevronDownIcon, ChevronRightIcon } from "@primer/octicons-react";
+import { inDashboardTerms } from "../../api/remedies";
 import { Facts } from "../../components/Facts";
 import { Panel } from "../../components/Panel";
 import { Prose } from "../../components/Prose";
@@ -58,7 +59,8 @@ interface RowProps {
 }
 
 function Row({ operation, now, open, onToggle }: RowProps) {
-  const { id, requestedBy, startedMs, endedMs, error, reason, snapshot } = operation;
+  const { id, requestedBy, startedMs, endedMs, reason, snapshot } = operation;
+  const error = inDashboardTerms(operation.error, operation.errorDetail);
   return (
     <>
       <Table.Tr>

@@ -5,6 +5,7 @@ import { useState, type ReactNode } from "react";
 import { Link } from "react-router";
 import { api } from "../../api/clients";
 import { usePoll } from "../../api/usePoll";
+import { EXACT_BACKFILL, NO_BACKFILL, type BackfillChoice } from "../../applications/backfill/choice";
 import { ChangePreview } from "../../applications/ChangePreview";
 import { OperationProgress } from "../../applications/OperationProgress";
 import { ConfirmForm, Dialog } from "../../components/ConfirmDialog";
@@ -29,7 +30,12 @@ interface DeployDialogProps {
 
 /** Asks for the settings, shows the effect of a dry run, and then deploys. */
 export function DeployDialog({ application, draft, lacksInsert, onProperties, onClose }: DeployDialogProps) {
-  const [settings, setSettings] = useState<Settings>({ name: application, parallelism: "", withoutState: false });
+  const [settings, setSettings] = useState<Settings>({
+    name: application,
+    parallelism: "",
+    withoutState: false,
+    backfill: NO_BACKFILL,
+  });
   const { name, parallelism, withoutState } = settings;
   const [deployed, setDeployed] = useState<DeployApplicationResponse>();
   const list = usePoll(["sql", "applications"], (options) => api.applications.listApplications({}, options), {
@@ -38,7 +44,7 @@ export function DeployDialog({ application, draft, lacksInsert, onProperties, on
   const existing = list.data?.applications.find((it) => it.name === name);
   const { sql, properties, version: baseVersion } = draft;
   const dryRun = useMutation({
-    mutationFn: () =>
+    mutationFn: (backfill: BackfillChoice) =>
       review({
         name,
         sql,
@@ -46,15 +52,20 @@ export function DeployDialog({ application, draft, lacksInsert, onProperties, on
         baseVersion,
         parallelism: Number(parallelism),
         withoutState: withoutState && !!existing,
+        backfill,
       }),
   });
+  const reviewBackfill = () => {
+    setSettings({ ...settings, backfill: EXACT_BACKFILL });
+    dryRun.mutate(EXACT_BACKFILL);
+  };
   const invalid = !name || propertiesProblem(properties) !== undefined;
 
   const form = (
     <form
       onSubmit={(event) => {
         event.preventDefault();
-        if (!invalid) dryRun.mutate();
+        if (!invalid) dryRun.mutate(settings.backfill);
       }}
     >
       <Stack gap="sm">
@@ -85,7 +96,9 @@ export function DeployDialog({ application, draft, lacksInsert, onProperties, on
       onClose={onClose}
     >
       {!dryRun.data && form}
-      {dryRun.data && !deployed && <Confirmation review={dryRun.data} onBack={dryRun.reset} onDone={setDeployed} />}
+      {dryRun.data && !deployed && (
+        <Confirmation review={dryRun.data} onBack={dryRun.reset} onBackfill={reviewBackfill} onDone={setDeployed} />
+      )}
       {deployed && <Progress name={name} response={deployed} onClose={onClose} />}
     </Dialog>
   );
@@ -94,10 +107,16 @@ export function DeployDialog({ application, draft, lacksInsert, onProperties, on
 interface ConfirmationProps {
   review: Review;
   onBack: () => void;
+  onBackfill: () => void;
   onDone: (response: DeployApplicationResponse) => void;
 }
 
-function Confirmation({ review: { request, preview, losesState, cautions }, onBack, onDone }: ConfirmationProps) {
+function Confirmation({
+  review: { request, preview, losesState, cautions },
+  onBack,
+  onBackfill,
+  onDone,
+}: ConfirmationProps) {
   const [accepted, setAccepted] = useState(false);
   return (
     <ConfirmForm
@@ -115,7 +134,7 @@ function Confirmation({ review: { request, preview, losesState, cautions }, onBa
         </Alert>
       ))}
       <FocusOnEntry>
-        <ChangePreview response={preview} />
+        <ChangePreview response={preview} onBackfill={onBackfill} />
       </FocusOnEntry>
       {losesState && (
         <Checkbox

@@ -1,5 +1,7 @@
 import { Checkbox, Group, NumberInput, TextInput } from "@mantine/core";
 import type { ReactNode } from "react";
+import { BackfillInput } from "../../applications/backfill/BackfillInput";
+import type { BackfillChoice } from "../../applications/backfill/choice";
 import { MAX_PARALLELISM } from "../../applications/spec";
 import type { ApplicationSummary } from "../../gen/weir/v1/application_pb";
 
@@ -7,6 +9,7 @@ export interface Settings {
   name: string;
   parallelism: string | number;
   withoutState: boolean;
+  backfill: BackfillChoice;
 }
 
 interface SettingsFieldsProps {
@@ -57,6 +60,9 @@ export function SettingsFields({ settings, existing, nameFixed, onChange, childr
           checked={settings.withoutState}
           onChange={(event) => onChange({ ...settings, withoutState: event.currentTarget.checked })}
         />
+      )}
+      {existing && !settings.withoutState && (
+        <BackfillInput value={settings.backfill} onChange={(backfill) => onChange({ ...settings, backfill })} />
       )}
     </>
   );

@@ -1,5 +1,6 @@
 import { create } from "@bufbuild/protobuf";
 import { api } from "../../api/clients";
+import { toBackfill, type BackfillChoice } from "../../applications/backfill/choice";
 import {
   ApplicationSpecSchema,
   ApplicationStatus,
@@ -22,6 +23,7 @@ export interface Deployment {
   /** The version that the script was opened from. If 0, the properties are added to the application's. */
   baseVersion: number;
   withoutState: boolean;
+  backfill: BackfillChoice;
 }
 
 /** A request that has passed a dry run. */
@@ -36,11 +38,12 @@ export async function review(deployment: Deployment): Promise<Review> {
   const { applications } = await api.applications.listApplications({});
   const existing = applications.find(({ name }) => name === deployment.name);
   const request = existing ? await updateRequest(deployment, existing) : createRequest(deployment);
+  if (existing && !deployment.withoutState) request.backfill = toBackfill(deployment.backfill);
   const kind = deployment.withoutState ? Restore_Kind.NONE : Restore_Kind.UNSPECIFIED;
   // Allowing it makes the dry run list the state that does not fit, instead of refusing.
-  const restore = create(RestoreSchema, { kind, allowNonRestoredState: true });
+  const restore = create(RestoreSchema, { kind, allowNonRestoredState: !request.backfill });
   const preview = await api.applications.deployApplication({ ...request, restore, dryRun: true });
-  const drops = preview.effects.some(({ action }) => action === "drop");
+  const drops = !preview.backfill && preview.effects.some(({ action }) => action === "drop");
   return {
     request: { ...request, restore: { ...restore, allowNonRestoredState: drops } },
     preview,

@@ -43,6 +43,13 @@ impl Observed {
         !matches!(self.status(), None | Some(v1::ApplicationStatus::Ready))
     }
 
+    /// The ID of the stored attempt's operation, while that is a running backfill.
+    pub fn backfill(&self) -> Option<u64> {
+        let operation = self.operation.as_ref()?;
+        let is_in_progress = operation.status() == OperationStatus::InProgress;
+        (operation.backfill && is_in_progress).then_some(operation.id)
+    }
+
     /// The application has a job that cannot run.
     pub fn is_stuck(&self) -> bool {
         let condition = self.health().map(v1::ApplicationHealth::condition);
@@ -89,6 +96,18 @@ pub(super) fn advance(
     }
     let call = next_call(&mut attempt, desired, observed);
     (attempt, call)
+}
+
+/// The backfill of an earlier spec, which is cancelled because it may take hours. An invalid spec,
+/// such as one whose ConfigMap is being replaced, does not discard that work.
+pub(super) fn superseded_backfill(
+    attempt: &Attempt,
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<u64> {
+    let is_usable = desired.is_stopped || desired.request.is_ok();
+    let is_superseded = is_usable && attempt.fingerprint != desired.fingerprint;
+    observed.backfill().filter(|_| is_superseded)
 }
 
 /// Whether a new spec cancels the operation of the previous one instead of waiting for it.
@@ -138,6 +157,10 @@ fn next_call(attempt: &mut Attempt, desired: &Desired, observed: &Observed) -> O
     if let (None, Some(restore)) = (&attempt.restoring, &mut request.restore) {
         restore.set_kind(v1::restore::Kind::Latest);
         restore.source.clear();
+    }
+    // The field stays in the spec, so it must not stand in the way of a stop or of other state.
+    if desired.is_stopped || attempt.restoring.is_some() {
+        request.backfill = None;
     }
     Some(Call::Deploy(Box::new(request)))
 }

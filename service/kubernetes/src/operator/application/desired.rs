@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
 use weir_application::spec::SpecError;
+use weir_client::backfill_from;
 use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
 
@@ -20,8 +21,8 @@ pub(super) struct Desired {
 
 impl Desired {
     /// `config_map` is the one that the spec names, if it exists.
-    pub fn new(resource: &WeirApplication, config_map: Option<&ConfigMap>) -> Self {
-        let request = request(resource, config_map);
+    pub fn new(resource: &WeirApplication, config_map: Option<&ConfigMap>, now_ms: i64) -> Self {
+        let request = request(resource, config_map, now_ms);
         let input = match &request {
             Ok(request) => request.code.clone(),
             Err(error) => error.to_string().into_bytes(),
@@ -64,6 +65,7 @@ pub(crate) fn owner(resource: &WeirApplication) -> String {
 fn request(
     resource: &WeirApplication,
     config_map: Option<&ConfigMap>,
+    now_ms: i64,
 ) -> Result<v1::DeployApplicationRequest, SpecError> {
     let mut file = resource.spec.file.clone();
     file.name = Some(application_name(resource));
@@ -89,6 +91,7 @@ fn request(
         spec: Some(file.to_spec()?),
         code,
         restore: Some(restore(resource)?),
+        backfill: backfill(resource, now_ms)?,
         no_start: resource.spec.state == Some(DesiredState::Stopped),
         owner: owner(resource),
         ..Default::default()
@@ -116,6 +119,21 @@ fn script(source: &ConfigMapKey, config_map: Option<&ConfigMap>) -> Result<Vec<u
         )),
         Some(content) => Ok(content.to_vec()),
     }
+}
+
+fn backfill(resource: &WeirApplication, now_ms: i64) -> Result<Option<v1::Backfill>, SpecError> {
+    let Some(given) = &resource.spec.backfill else {
+        return Ok(None);
+    };
+    let backfill = match &given.from {
+        Some(start) => backfill_from(start, now_ms)
+            .map_err(|error| SpecError::new(&["backfill", "from"], error.to_string()))?,
+        None => v1::Backfill::default(),
+    };
+    Ok(Some(v1::Backfill {
+        only_if_needed: true,
+        ..backfill
+    }))
 }
 
 fn restore(resource: &WeirApplication) -> Result<v1::Restore, SpecError> {

@@ -109,7 +109,7 @@ fn synced(attempt: &Attempt, desired: &Desired, observed: &Observed) -> Finding 
         Finding::bad(reason, message.clone() + &remark.unwrap_or_default())
     };
     match attempt.outcome {
-        None => in_progress(attempt, observed),
+        None => in_progress(attempt, desired, observed),
         Some(Outcome::Refused) => not_applied("Refused"),
         Some(Outcome::RolledBack) => not_applied("RolledBack"),
         Some(Outcome::Failed) => not_applied("Failed"),
@@ -128,7 +128,7 @@ fn synced(attempt: &Attempt, desired: &Desired, observed: &Observed) -> Finding 
     }
 }
 
-fn in_progress(attempt: &Attempt, observed: &Observed) -> Finding {
+fn in_progress(attempt: &Attempt, desired: &Desired, observed: &Observed) -> Finding {
     let (reason, default) = match attempt.step {
         Step::Stop | Step::ForceStop => ("Stopping", "stopping the application"),
         Step::Deploy => ("Deploying", "deploying the application"),
@@ -138,7 +138,22 @@ fn in_progress(attempt: &Attempt, observed: &Observed) -> Finding {
         .as_ref()
         .filter(|it| Some(it.id) == attempt.operation);
     let step = operation.and_then(|it| it.steps.last());
-    Finding::waiting(reason, step.map_or(default, |it| it.description.as_str()))
+    let step = step.map_or(default, |step| step.description.as_str());
+    if operation.is_some_and(|operation| operation.backfill) {
+        return backfilling(step, desired, observed);
+    }
+    Finding::waiting(reason, step)
+}
+
+fn backfilling(step: &str, desired: &Desired, observed: &Observed) -> Finding {
+    let mut message = match &observed.application {
+        Some(current) if !current.progress.is_empty() => format!("{step}: {}", current.progress),
+        _ => step.to_owned(),
+    };
+    if let Err(error) = &desired.request {
+        message += &format!("; the latest spec is invalid: {error}");
+    }
+    Finding::waiting("Backfilling", message)
 }
 
 /// A change that was made through the API after the spec was applied.

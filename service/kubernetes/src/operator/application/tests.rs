@@ -8,10 +8,12 @@ use weir_proto::v1::application_health::Condition as Health;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::restore::Kind;
 
-use super::attempt::{Call, Observed, accept, advance, refuse};
+use super::attempt::{Call, Observed, accept, advance, refuse, superseded_backfill};
 use super::desired::Desired;
 use super::report;
 use crate::resources::{Attempt, Outcome, REDEPLOY_ANNOTATION, WeirApplication};
+
+const NOW_MS: i64 = 10_000;
 
 fn resource(generation: i64, spec: Value) -> WeirApplication {
     let metadata = json!({"name": "orders", "namespace": "shop", "generation": generation});
@@ -20,7 +22,7 @@ fn resource(generation: i64, spec: Value) -> WeirApplication {
 
 fn desired(generation: i64, mut spec: Value) -> Desired {
     spec["sql"] = json!("INSERT INTO a SELECT * FROM b");
-    Desired::new(&resource(generation, spec), None)
+    Desired::new(&resource(generation, spec), None, NOW_MS)
 }
 
 fn config_map(script: &str) -> ConfigMap {
@@ -108,6 +110,10 @@ fn invalid_specs_are_refused_without_a_call() {
         (json!({"config_map": source("job.jar")}), "config_map.key: "),
         (json!({"sql": " "}), "sql: is empty"),
         (
+            json!({"sql": "x", "backfill": {"from": "soon"}}),
+            "backfill.from: expected 'oldest'",
+        ),
+        (
             json!({"sql": "x", "checkpoints": {"interval": "soon"}}),
             "checkpoints.interval: ",
         ),
@@ -116,7 +122,7 @@ fn invalid_specs_are_refused_without_a_call() {
             "at most one",
         ),
     ] {
-        let desired = Desired::new(&resource(1, spec), Some(&config_map("")));
+        let desired = Desired::new(&resource(1, spec), Some(&config_map("")), NOW_MS);
         let (attempt, call) = advance(None, &desired, &Observed::default());
         assert_eq!((attempt.outcome, call), (Some(Outcome::Refused), None));
         assert!(
@@ -129,11 +135,13 @@ fn invalid_specs_are_refused_without_a_call() {
 #[test]
 fn the_config_map_and_the_annotation_change_the_fingerprint() {
     let mut resource = resource(1, json!({"config_map": {"name": "jobs", "key": "job.sql"}}));
-    let of = |it: &WeirApplication, script| Desired::new(it, Some(&config_map(script))).fingerprint;
+    let of = |it: &WeirApplication, script| {
+        Desired::new(it, Some(&config_map(script)), NOW_MS).fingerprint
+    };
     let first = of(&resource, "a");
     assert_eq!(of(&resource, "a"), first);
     assert_ne!(of(&resource, "b"), first);
-    assert_ne!(Desired::new(&resource, None).fingerprint, first);
+    assert_ne!(Desired::new(&resource, None, NOW_MS).fingerprint, first);
     resource.metadata.annotations = Some([(REDEPLOY_ANNOTATION.to_owned(), "1".to_owned())].into());
     assert_ne!(of(&resource, "a"), first);
 }
@@ -296,4 +304,62 @@ fn only_the_creator_owns_an_application() {
     );
     current.application.as_mut().unwrap().owner.clear();
     assert!(report::conflict(&resource, Some(&current)).is_some());
+}
+
+#[test]
+fn a_backfill_is_requested_unless_the_spec_stops_or_chooses_other_state() {
+    let exact = v1::Backfill {
+        only_if_needed: true,
+        ..Default::default()
+    };
+    let recent = v1::Backfill {
+        allow_inexact: true,
+        from_ms: Some(NOW_MS - 3000),
+        ..exact
+    };
+    let (first, _) = apply(None, &desired(1, json!({})), &Observed::default());
+    for (spec, expected) in [
+        (json!({}), None),
+        (json!({"backfill": {}}), Some(exact)),
+        (json!({"backfill": {"from": "3s"}}), Some(recent)),
+        (json!({"backfill": {}, "state": "stopped"}), None),
+        (json!({"backfill": {}, "restore": {"no_state": true}}), None),
+    ] {
+        let (_, calls) = apply(Some(&first), &desired(2, spec), &running());
+        assert!(
+            matches!(calls.last(), Some(Call::Deploy(request)) if request.backfill == expected),
+            "{calls:?}"
+        );
+    }
+}
+
+fn with_backfill(status: Status) -> Observed {
+    let mut observed = with_operation(running(), status);
+    observed.operation.as_mut().unwrap().backfill = true;
+    observed.application.as_mut().unwrap().progress = "5 rows".to_owned();
+    observed
+}
+
+#[test]
+fn a_backfill_reports_progress_and_gives_way_to_a_valid_edit() {
+    let spec = desired(1, json!({"backfill": {}}));
+    let replaying = with_backfill(Status::InProgress);
+    let (sent, _) = advance(None, &spec, &running());
+    let (attempt, _) = advance(Some(&sent), &spec, &replaying);
+    let resource = resource(1, json!({}));
+    let (status, _) = report::progress(&resource, &attempt, &spec, &replaying, Timestamp::MAX);
+    assert_eq!(status.conditions[0].reason, "Backfilling");
+    assert!(status.conditions[0].message.ends_with(": 5 rows"));
+
+    let edit = desired(2, json!({}));
+    let invalid = desired(2, json!({"backfill": {"from": "soon"}}));
+    for (next, expected) in [(&spec, None), (&invalid, None), (&edit, Some(7))] {
+        let (waiting, call) = advance(Some(&attempt), next, &replaying);
+        assert_eq!(call, None);
+        assert_eq!(superseded_backfill(&waiting, next, &replaying), expected);
+    }
+    for ended in [Status::Cancelled, Status::Failed].map(with_backfill) {
+        assert_eq!(advance(Some(&attempt), &spec, &ended).1, None);
+        assert!(advance(Some(&attempt), &edit, &ended).1.is_some());
+    }
 }

@@ -1,0 +1,57 @@
+//! What `weir app` says about a backfill, and `weir app cancel`.
+
+use std::io::{Write, stdout};
+
+use serde_json::json;
+use weir_common::config::Config;
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Status;
+use weir_proto::v1::edit_verdict::Kind;
+
+use super::api::Api;
+use super::args::NameArgs;
+use super::{json, text};
+use crate::args::OutputFormat;
+
+pub fn is_in_progress(operation: &v1::ApplicationOperation) -> bool {
+    operation.backfill && operation.status() == Status::InProgress
+}
+
+/// The lines after a deployment's verdict: the plan of its backfill, or the offer of one.
+pub fn plan_or_hint(response: &v1::DeployApplicationResponse) -> Vec<String> {
+    let verdict = response.verdict.as_ref().map(v1::EditVerdict::kind);
+    let mut lines = Vec::new();
+    if let Some(plan) = &response.backfill {
+        lines.push("Backfill: the new version replays the input, then takes over.".to_owned());
+        lines.extend(plan.sinks.iter().map(|sentence| format!("  {sentence}")));
+    } else if verdict == Some(Kind::FromNowOn) {
+        lines.push("To cover the earlier rows too, deploy with --backfill.".to_owned());
+    }
+    lines
+}
+
+pub async fn cancel(config: &Config, args: NameArgs) -> anyhow::Result<()> {
+    let NameArgs { name, cluster } = args;
+    let mut api = Api::new(config, &cluster)?;
+    // With the ID, the call can be repeated after a change of leader.
+    let latest = api.application(&name).await?.operation;
+    let backfill = latest.filter(is_in_progress);
+    let request = v1::CancelBackfillRequest {
+        name: name.clone(),
+        operation_id: backfill.map_or(0, |operation| operation.id),
+    };
+    let operation = api.cancel_backfill(request).await?.operation;
+    let outcome = match cluster.format {
+        OutputFormat::Json => {
+            let operation = operation.as_ref().map(json::operation);
+            json!({ "name": name, "operation": operation }).to_string()
+        }
+        OutputFormat::Text => {
+            let summary = api.application(&name).await?.application;
+            let headline = text::headline(&summary.unwrap_or_default());
+            let result = text::result(&operation.unwrap_or_default());
+            format!("{headline}, backfill {result}")
+        }
+    };
+    Ok(writeln!(stdout(), "{outcome}")?)
+}

@@ -1,0 +1,204 @@
+use std::io::Write;
+use std::ops::Range;
+use std::path::Path;
+
+use arrow::datatypes::{DataType, SchemaRef};
+use bytes::Bytes;
+use flate2::write::GzEncoder;
+use weir_connectors_api::testing::{sink, sink_context, source, source_context};
+use weir_dataflow::SourceEvent;
+use weir_dataflow::testing::{batch, format_rows, schema};
+
+use super::*;
+use crate::factory::CONNECTORS;
+
+const CSV: &[(&str, &str)] = &[("format", "csv")];
+
+fn table() -> SchemaRef {
+    schema(&[("a", DataType::Int32)])
+}
+
+#[derive(Debug)]
+struct Round {
+    rows: Vec<String>,
+    state: Vec<Bytes>,
+    has_ended: bool,
+}
+
+fn run(
+    dir: &Path,
+    options: &[(&str, &str)],
+    state: &[Bytes],
+    replay: Option<v1::SourceReplay>,
+) -> Result<Round> {
+    let options = [&[("path", dir.to_str().unwrap())], options].concat();
+    let mut context = source_context(table(), 0, 1, state);
+    context.replay = replay;
+    let mut reader = CONNECTORS.open_source(&source("filesystem", &options), context)?;
+    let mut rows = Vec::new();
+    let has_ended = loop {
+        match reader.poll()? {
+            SourceEvent::Batch { batch, .. } => rows.extend(format_rows(&batch).unwrap()),
+            SourceEvent::EndOfData => break true,
+            SourceEvent::Pending if reader.has_reached_limit() => break false,
+            _ => std::thread::yield_now(),
+        }
+    };
+    Ok(Round {
+        rows,
+        state: reader.snapshot(1)?,
+        has_ended,
+    })
+}
+
+fn up_to(items: Vec<Bytes>) -> v1::SourceReplay {
+    v1::SourceReplay {
+        limit: Some(v1::SourcePositions { items }),
+        ..Default::default()
+    }
+}
+
+fn at(path: &str, offset: u64) -> v1::SourceReplay {
+    let files = [(path.to_owned(), Position::At(offset))].into();
+    up_to(
+        Positions {
+            files,
+            ..Positions::default()
+        }
+        .encode()
+        .unwrap(),
+    )
+}
+
+fn lines(numbers: Range<i32>) -> String {
+    numbers.map(|number| format!("{number}\n")).collect()
+}
+
+fn rows(numbers: Range<i32>) -> Vec<String> {
+    numbers.map(|number| format!("+I {number}")).collect()
+}
+
+/// The file has the numbers 0 to 8, and each advances the offset by `width`.
+fn assert_rounds(dir: &Path, format: &str, name: &str, start: u64, width: u64) {
+    let (options, mut state) = ([("format", format)], Vec::new());
+    for numbers in [0..3, 3..3, 3..7] {
+        let replay = at(name, start + width * numbers.end as u64);
+        let round = run(dir, &options, &state, Some(replay)).unwrap();
+        assert_eq!(
+            (round.rows, round.has_ended),
+            (rows(numbers), false),
+            "{name}"
+        );
+        state = round.state;
+    }
+    assert_eq!(
+        run(dir, &options, &state, None).unwrap().rows,
+        rows(7..9),
+        "{name}"
+    );
+}
+
+#[test]
+fn rounds_end_in_the_middle_of_a_text_file() {
+    let text = lines(0..9);
+    let mut gzip = GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    gzip.write_all(text.as_bytes()).unwrap();
+    let utf16 = format!("\u{feff}{text}")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    for (name, content, start, width) in [
+        ("plain", text.into_bytes(), 0, 2),
+        ("a.gz", gzip.finish().unwrap(), 0, 2),
+        ("utf16", utf16, 2, 4),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(name), content).unwrap();
+        assert_rounds(dir.path(), "csv", name, start, width);
+    }
+}
+
+#[test]
+fn rounds_end_in_the_middle_of_a_container() {
+    for format in ["avro", "parquet"] {
+        let dir = tempfile::tempdir().unwrap();
+        let spec = sink(
+            "filesystem",
+            &[("path", dir.path().to_str().unwrap()), ("format", format)],
+        );
+        let mut writer = CONNECTORS
+            .open_sink(&spec, sink_context(table(), 0, 1))
+            .unwrap();
+        writer
+            .write(&batch(&table(), lines(0..9).trim()).unwrap())
+            .unwrap();
+        let prepared = writer.prepare(1).unwrap()().unwrap();
+        writer.committer().unwrap().commit(&prepared).unwrap();
+        let state = run(dir.path(), &[("format", format)], &[], None)
+            .unwrap()
+            .state;
+        let (name, _) = Positions::decode(&state, |_| true)
+            .unwrap()
+            .files
+            .pop_first()
+            .unwrap();
+        assert_rounds(dir.path(), format, &name, 0, 1);
+    }
+}
+
+#[test]
+fn what_was_added_after_the_limit_is_not_replayed() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name, numbers| std::fs::write(dir.path().join(name), lines(numbers)).unwrap();
+    write("b", 0..30_000);
+    let limit = run(dir.path(), CSV, &[], None).unwrap().state;
+    let replay = || run(dir.path(), CSV, &[], Some(up_to(limit.clone()))).unwrap();
+    assert!(replay().has_ended);
+    write("a", 0..3);
+    write("b", 0..30_005);
+    let round = replay();
+    assert!(round.rows == rows(0..30_000) && !round.has_ended);
+    assert_eq!(round.state, limit);
+}
+
+#[test]
+fn a_file_that_is_shorter_or_gone_is_missing_input() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("a");
+    std::fs::write(&file, lines(0..5)).unwrap();
+    let limit = run(dir.path(), CSV, &[], None).unwrap().state;
+    let assert_missing = |cause: &str, left| {
+        let mut replay = up_to(limit.clone());
+        let error = run(dir.path(), CSV, &[], Some(replay.clone())).unwrap_err();
+        assert!(
+            error.is_fatal() && error.to_string().contains(cause),
+            "{error}"
+        );
+        replay.accepts_missing_input = true;
+        let round = run(dir.path(), CSV, &[], Some(replay)).unwrap();
+        assert_eq!((round.rows, &round.state), (rows(left), &limit));
+    };
+    std::fs::write(&file, lines(0..2)).unwrap();
+    assert_missing("shorter", 0..2);
+    std::fs::remove_file(&file).unwrap();
+    assert_missing("no longer exists", 0..0);
+}
+
+#[test]
+fn only_a_monitored_directory_skips_old_files() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("a"), lines(0..5)).unwrap();
+    let replay = v1::SourceReplay {
+        not_before_ms: Some(i64::MAX),
+        ..at("a", 6)
+    };
+    let monitored = [("format", "csv"), ("source.monitor-interval", "1 h")];
+    for (options, expected) in [(CSV, 0..3), (&monitored[..], 0..0)] {
+        let round = run(dir.path(), options, &[], Some(replay.clone())).unwrap();
+        assert_eq!(round.rows, rows(expected));
+        assert_eq!(
+            run(dir.path(), CSV, &round.state, None).unwrap().rows,
+            rows(3..5)
+        );
+    }
+}

@@ -1,0 +1,161 @@
+//! What a backfill promises each sink, and what it refuses.
+
+use weir_backfill::Backfill;
+use weir_proto::v1::SinkContents;
+use weir_proto::v1::source_replay::Start;
+
+use super::backfills::{checkpoint, request};
+use super::verdicts::{TABLES, plan};
+
+const TOTALS: &str = "INSERT INTO keyed SELECT shop, SUM(amount) FROM sales GROUP BY shop";
+const LOG: &str = "INSERT INTO log SELECT shop FROM sales";
+const WINDOWS: &str = "INSERT INTO log SELECT COUNT(*) FROM TABLE(TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '1' HOUR)) GROUP BY window_start, window_end";
+
+fn outcome(insert: &str, (from, to): (&str, &str), contents: SinkContents) -> String {
+    let script = format!("{TABLES}{insert};");
+    assert!(script.contains(from), "{from}");
+    let (old, new) = (plan(&script), plan(&script.replace(from, to)));
+    let mut request = request(&old, &new);
+    request.contents = contents;
+    match Backfill::plan(request) {
+        Ok(backfill) => format!(
+            "{}. {}",
+            backfill.summary().sinks.join("; "),
+            backfill.verdict().summary
+        ),
+        Err(error) => format!("refused: {error}"),
+    }
+}
+
+#[test]
+fn each_kind_of_sink_gets_its_part() {
+    for (insert, edit, expected) in [
+        (
+            TOTALS,
+            ("SUM", "MAX"),
+            "table 'keyed' receives the difference. ",
+        ),
+        (
+            TOTALS,
+            ("'topic' = 'keyed'", "'topic' = 'other'"),
+            "table 'keyed' receives the whole result. ",
+        ),
+        (
+            TOTALS,
+            ("v DOUBLE", "v BIGINT"),
+            "table 'keyed' receives the whole result, and deletions of the keys that disappear. ",
+        ),
+        (
+            LOG,
+            ("SELECT shop", "SELECT amount"),
+            "table 'log' receives only the rows that follow the switch. ",
+        ),
+        (
+            LOG,
+            ("/log", "/other"),
+            "table 'log' receives the whole result. ",
+        ),
+        (
+            WINDOWS,
+            ("AS ts)", "AS ts - INTERVAL '5' SECOND)"),
+            "table 'log' receives only the rows that follow the switch. ",
+        ),
+        (
+            WINDOWS,
+            ("COUNT(*)", "SUM(amount)"),
+            "table 'log' receives only the rows that follow the switch. ",
+        ),
+    ] {
+        assert_eq!(outcome(insert, edit, SinkContents::Complete), expected);
+    }
+}
+
+#[test]
+fn what_cannot_be_exact_is_refused_with_its_reason() {
+    let ttl = "SET 'table.exec.state.ttl' = '1 d'; INSERT";
+    for (insert, edit, expected) in [
+        (
+            TOTALS,
+            ("v DOUBLE, PRIMARY KEY (k)", "v DOUBLE, PRIMARY KEY (k, v)"),
+            "its primary key has changed",
+        ),
+        (TOTALS, ("INSERT", ttl), "has a TTL"),
+        (
+            TOTALS,
+            ("GROUP BY", "WHERE ts < LOCALTIMESTAMP GROUP BY"),
+            "LOCALTIMESTAMP() returns other values",
+        ),
+        (LOG, ("'a;b'", "'c'"), "read table 'sales' differently"),
+        (
+            WINDOWS,
+            ("'a;b'", "'a;b;c'"),
+            "reads topic 'c' only after the switch",
+        ),
+        (
+            WINDOWS,
+            (
+                "ts TIMESTAMP(3),",
+                "sent TIMESTAMP(3), ts AS sent + INTERVAL '1' DAY,",
+            ),
+            "the watermark of table 'sales' has changed",
+        ),
+        (
+            LOG,
+            ("SELECT shop", "SELECT COUNT(shop) OVER (ORDER BY ts)"),
+            "holds rows back",
+        ),
+    ] {
+        let found = outcome(insert, edit, SinkContents::Complete);
+        assert!(
+            found.starts_with("refused") && found.contains(expected),
+            "{found}"
+        );
+    }
+}
+
+#[test]
+fn rows_are_rewritten_unless_the_table_is_known_to_have_the_previous_result() {
+    let rewrites =
+        "table 'keyed' receives the whole result, and deletions of the keys that disappear. ";
+    assert_eq!(
+        outcome(TOTALS, ("SUM", "SUM"), SinkContents::Partial),
+        rewrites
+    );
+    let unknown = outcome(TOTALS, ("SUM", "SUM"), SinkContents::Unknown);
+    assert!(
+        unknown.starts_with(rewrites) && unknown.contains("keeps any keys"),
+        "{unknown}"
+    );
+}
+
+#[test]
+fn a_topic_under_another_name_is_not_read_from_the_group_offsets() {
+    let script = format!("{TABLES}{TOTALS};");
+    let (old, new) = (
+        plan(&script),
+        plan(&script.replace("'topic' = 'a;b'", "'topic-pattern' = 'a|b'")),
+    );
+    let graph = Backfill::plan(request(&old, &new))
+        .unwrap()
+        .graph(1, false, &checkpoint(&old));
+    let sources = graph.unwrap().replay.unwrap().sources;
+    assert_eq!(
+        Vec::from_iter(sources.values().map(|source| source.start())),
+        [Start::Unknown; 2]
+    );
+}
+
+#[test]
+fn appended_windows_need_the_previous_watermark() {
+    let graph = plan(&format!("{TABLES}{WINDOWS};"));
+    let round =
+        Backfill::plan(request(&graph, &graph))
+            .unwrap()
+            .graph(1, false, &checkpoint(&graph));
+    assert!(
+        round
+            .unwrap_err()
+            .to_string()
+            .contains("the watermark of table 'sales' is unknown")
+    );
+}

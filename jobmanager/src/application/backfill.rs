@@ -1,0 +1,189 @@
+//! The I/O of a backfill: reads the application's positions, and gives the replay job its rounds.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use prost::Message as _;
+use weir_application::reconcile::{Outcome, RecordExt as _, Round};
+use weir_backfill::{Backfill, Request};
+use weir_common::limits::CONTROL_MESSAGE_BYTES;
+use weir_common::problem::{ErrorCode, Problem};
+use weir_proto::v1;
+
+use super::effects::Setback;
+use super::prepare;
+use super::storage::StorageError;
+use crate::cluster::leadership::Leadership;
+use crate::job::driver::Message;
+use crate::job::parallelism::Rescale;
+use crate::job::{Input, validate};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// A deployment also has the restored positions, which are as large as those in the graph.
+const GRAPH_BYTES_MAX: usize = CONTROL_MESSAGE_BYTES / 4;
+
+pub fn replay_job(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+) -> Option<Arc<v1::JobRecord>> {
+    let replay = record.state().replay.as_ref()?;
+    leader.raft.view().read().job(&replay.job_id)
+}
+
+/// The version that has written the latest state, and with it the sinks.
+pub fn previous_version(
+    record: &v1::ApplicationRecord,
+) -> Result<&v1::ApplicationVersion, Problem> {
+    let state = record.state();
+    let number = if state.job_active {
+        Some(state.version)
+    } else {
+        state.resume.as_ref().map(|point| point.version)
+    };
+    let is_replaced = state
+        .pending_restore
+        .as_ref()
+        .is_some_and(|restore| !super::planning::compatibility::is_latest(restore));
+    let version = number
+        .filter(|_| !is_replaced)
+        .and_then(|number| record.version(number));
+    version.ok_or_else(|| {
+        let message = "a backfill needs the plan that has written the application's state; start the application first";
+        Problem::new(ErrorCode::WrongStatus, message)
+    })
+}
+
+/// Checks a backfill from one plan of the application to another.
+pub fn plan<'a>(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    (previous, new): (&'a v1::JobGraph, &'a v1::JobGraph),
+    options: v1::Backfill,
+) -> Result<Backfill<'a>, Problem> {
+    let state = record.state();
+    let job = leader.raft.view().read().job(&state.job_id);
+    let has_finished = job.is_some_and(|job| job.state() == v1::JobState::Finished);
+    Ok(Backfill::plan(Request {
+        previous,
+        new,
+        options,
+        contents: state.sink_contents(),
+        was_interrupted: !state.job_active && !has_finished,
+        connectors: leader.connectors,
+    })?)
+}
+
+/// The reconciler abandons this when the job has begun the round, or after the step timeout.
+pub(super) async fn begin_round(
+    leader: &Leadership,
+    name: &str,
+    round: &Round,
+) -> Result<Outcome, Setback> {
+    let record = prepare::read(leader, name)
+        .0
+        .ok_or_else(|| prepare::no_version(round.version))?;
+    let graph = Arc::new(graph(leader, &record, round).await?);
+    let Some(replay) = record.state().replay.as_ref().filter(|_| round.number > 1) else {
+        return Ok(Outcome::Prepared {
+            graph,
+            contents: v1::SinkContents::Unknown,
+        });
+    };
+    // A job that restarts or changes its leader meanwhile ignores the graph.
+    while let Some(job) = leader
+        .job(&replay.job_id)
+        .filter(|_| replay.operation_id == round.operation)
+    {
+        let sent = job
+            .send(Message::Input(Input::NextRound(Arc::clone(&graph))))
+            .await;
+        sent.map_err(|error| Setback::Transient(error.to_string()))?;
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Err(Setback::Transient(
+        "the replay job is not available".to_owned(),
+    ))
+}
+
+async fn graph(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    round: &Round,
+) -> Result<v1::JobGraph, Setback> {
+    let version = previous_version(record).map_err(Setback::Final)?;
+    let new = prepare::graph(leader, record, round.version, round.parallelism).await?;
+    let mut previous = prepare::graph(leader, record, version.number, version.parallelism).await?;
+    // Its key groups and sinks do not limit the replay, whose graph is validated as a whole.
+    if round.parallelism != version.parallelism {
+        Rescale::whole(round.parallelism).apply(&mut previous);
+    }
+    let manifest = newest_checkpoint(leader, record).await?;
+    let backfill =
+        plan(leader, record, (&previous, &new), round.options).map_err(Setback::Final)?;
+    let graph = backfill
+        .graph(round.number, round.is_last, &manifest)
+        .map_err(|error| Setback::Final(error.into()))?;
+    validate::graph(&graph).map_err(|reason| {
+        Setback::failed(format!("cannot replay both versions in one job: {reason}"))
+    })?;
+    if graph.encoded_len() > GRAPH_BYTES_MAX {
+        let limit_mib = GRAPH_BYTES_MAX >> 20;
+        return Err(Setback::failed(format!(
+            "the source positions, such as the names of the files read, exceed {limit_mib} MiB"
+        )));
+    }
+    Ok(graph)
+}
+
+async fn newest_checkpoint(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+) -> Result<v1::Manifest, Setback> {
+    let state = record.state();
+    if !state.job_active {
+        let path = state.resume.as_ref().map_or("", |point| &point.path);
+        return Ok(read_manifest(leader, path).await?);
+    }
+    let path = take_checkpoint(leader, &state.job_id).await?;
+    // The job may have replaced the checkpoint meanwhile.
+    read_manifest(leader, &path)
+        .await
+        .map_err(|error| Setback::Transient(error.to_string()))
+}
+
+async fn read_manifest(leader: &Leadership, path: &str) -> Result<v1::Manifest, StorageError> {
+    let mut found = weir_snapshot::locate(path, &leader.s3).await?;
+    let status = weir_snapshot::commit::read_status(
+        &found.base,
+        &found.candidate.manifest_path,
+        &found.manifest,
+    )
+    .await?;
+    found.manifest.set_commit_status(status);
+    Ok(found.manifest)
+}
+
+/// Returns the path of a checkpoint that has begun after this call.
+async fn take_checkpoint(leader: &Leadership, job_id: &str) -> Result<String, Setback> {
+    let running = || {
+        let record = leader.raft.view().read().job(job_id);
+        let found = record
+            .filter(|record| record.state() == v1::JobState::Running)
+            .zip(leader.job(job_id));
+        found.ok_or_else(|| Setback::Transient("waiting for the current version to run".to_owned()))
+    };
+    let first_id = running()?.0.next_checkpoint_id;
+    loop {
+        let (record, handle) = running()?;
+        if let Some(checkpoint) = record
+            .checkpoints
+            .last()
+            .filter(|last| last.checkpoint_id >= first_id)
+        {
+            return Ok(checkpoint.path.clone());
+        }
+        let sent = handle.send(Message::Input(Input::CheckpointNow)).await;
+        sent.map_err(|error| Setback::Transient(error.to_string()))?;
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}

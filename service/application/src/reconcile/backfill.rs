@@ -1,0 +1,369 @@
+//! The steps of a backfill: a replay job catches up with the running job, which then stops, and the replay writes to the sinks.
+//!
+//! The replay writes only in its last round, which begins after the application's job has ended and takes a single checkpoint.
+//! The new version is current exactly if that checkpoint is in the log.
+
+use weir_common::problem::{ACCEPT_INEXACT, Action, ErrorCode, Problem};
+use weir_proto::v1;
+use weir_proto::v1::application_snapshot::Trigger;
+use weir_proto::v1::application_state::Ending;
+use weir_proto::v1::operation_progress::Step;
+
+use super::world::{GRACE_MS, Pass, failure, slots_of};
+use super::{Effect, Outcome, Round, record};
+
+/// Output pauses while the last round reads what has arrived during the round before it.
+const SHORT_ROUND_MS: i64 = 1500;
+const ROUNDS_MAX: u32 = 100;
+/// Failures in a row after which a replay is given up. One that may have written gets more tries.
+const REPLAY_FAILURES_MAX: u32 = 5;
+const WRITE_FAILURES_MAX: u32 = 10;
+/// Failures are in a row unless they are this far apart.
+const FAILURES_APART_MS: i64 = 300_000;
+
+impl<'a> Pass<'a> {
+    fn replay_job(&self, replay: &v1::ReplayProgress) -> Option<&'a v1::JobRecord> {
+        self.world.replay.filter(|job| job.job_id == replay.job_id)
+    }
+
+    /// Whether a replay is left whose operation has ended or given up. The queue waits for its end.
+    pub(super) fn has_stray_replay(&self) -> bool {
+        let state = &self.draft.state;
+        let owner = state
+            .queue
+            .first()
+            .filter(|progress| progress.step() != Step::Abandon);
+        let owner = owner.map(|progress| progress.operation_id);
+        state
+            .replay
+            .as_ref()
+            .is_some_and(|replay| Some(replay.operation_id) != owner)
+    }
+
+    /// Cancels a stray replay, and records the end of any. Its operation then has an error unless the sinks were written.
+    pub(super) fn follow_replay(&mut self) {
+        use v1::JobState::{Canceled, Failed, Finished};
+        let Some(replay) = self.draft.state.replay.clone() else {
+            return;
+        };
+        let job = self.replay_job(&replay);
+        if job.is_some_and(|job| !matches!(job.state(), Finished | Canceled | Failed)) {
+            if self.has_stray_replay() {
+                self.want(Effect::Cancel {
+                    job_id: replay.job_id,
+                });
+            }
+            return;
+        }
+        self.draft.state.replay = None;
+        let last_round = job.and_then(|job| job.last_round);
+        if let Some((job, round)) = job.zip(last_round)
+            && job
+                .checkpoints
+                .last()
+                .is_some_and(|last| last.checkpoint_id >= round.first_checkpoint_id)
+        {
+            return self.adopt_replay(&replay, job, round.is_exact);
+        }
+        let (id, version) = (replay.operation_id, replay.version);
+        if !self.draft.has_error(id) {
+            self.draft.add_error(id, &replay_failure(job));
+        }
+        if last_round.is_some_and(|round| !round.is_atomic) {
+            self.draft
+                .state
+                .set_sink_contents(v1::SinkContents::Unknown);
+            let warning = format!(
+                "sinks without transactions may have a part of the result of version {version}; repeat the backfill to complete it"
+            );
+            self.draft.add_error(id, &failure(warning));
+        }
+    }
+
+    fn adopt_replay(&mut self, replay: &v1::ReplayProgress, job: &v1::JobRecord, is_exact: bool) {
+        debug_assert!(!self.draft.state.job_active);
+        self.draft.adopt(&v1::OperationProgress {
+            version: replay.version,
+            parallelism: replay.parallelism,
+            ..Default::default()
+        });
+        self.draft.clear_error(replay.operation_id);
+        let state = &mut self.draft.state;
+        state.job_id.clone_from(&job.job_id);
+        state.resume = record::latest_of_job(job, replay.version);
+        state.pending_restore = None;
+        state.set_ending(Ending::Stopped);
+        state.error.clear();
+        state.set_sink_contents(if is_exact {
+            v1::SinkContents::Complete
+        } else {
+            v1::SinkContents::Unknown
+        });
+    }
+
+    pub(super) fn enter_replay(&mut self, progress: &mut v1::OperationProgress) {
+        let description = format!("replaying the input for version {}", progress.version);
+        self.enter(progress, Step::Replay, &description);
+    }
+
+    pub(super) fn replay(&mut self, progress: &mut v1::OperationProgress) {
+        if let Some(successor) = self.successor() {
+            return self.supersede(progress, successor);
+        }
+        let Some(mut replay) = self.draft.state.replay.take() else {
+            return if self.draft.has_error(progress.operation_id) {
+                self.after_replay(progress)
+            } else {
+                self.begin_replay(progress)
+            };
+        };
+        if self.job_state() != v1::JobState::Running || self.job_restarts() != progress.restarts {
+            (replay.steady_since_ms, progress.restarts) = (0, self.job_restarts());
+        } else if replay.steady_since_ms == 0 {
+            replay.steady_since_ms = self.world.now_ms;
+        }
+        if let Some(error) = self.run_round(progress, &mut replay) {
+            self.abandon(progress, &error);
+        } else if self.world.completed_round == replay.round {
+            self.after_round(progress, &mut replay);
+        }
+        self.draft.state.replay = Some(replay);
+    }
+
+    /// Submits the job with the graph of the first round, once there are slots for both jobs.
+    fn begin_replay(&mut self, progress: &mut v1::OperationProgress) {
+        let since_ms = progress.step_started_ms;
+        let graph = match self.want_in_time(round_effect(progress, 1), since_ms) {
+            Outcome::Prepared { graph, .. } => graph,
+            Outcome::Failed(error) => return self.fail(progress, &error),
+            _ => return,
+        };
+        let running = self.job().and_then(|job| job.graph.as_ref());
+        progress.slots = slots_of(&graph)
+            + running
+                .filter(|_| self.draft.state.job_active)
+                .map_or(0, slots_of);
+        match self.want_in_time(self.reservation(progress), since_ms) {
+            Outcome::Pending(_) => return,
+            Outcome::Failed(error) => {
+                let error = error
+                    .wrapped(|text| format!("a backfill needs slots for both versions: {text}"));
+                return self.fail(progress, &error);
+            }
+            _ => {}
+        }
+        let job = v1::NewJob {
+            job_id: self.world.new_job_id.to_owned(),
+            graph: Some(v1::JobGraph::clone(&graph)),
+            ..Default::default()
+        };
+        self.draft.state.replay = Some(v1::ReplayProgress {
+            job_id: job.job_id.clone(),
+            operation_id: progress.operation_id,
+            version: progress.version,
+            parallelism: progress.parallelism,
+            round: 1,
+            round_started_ms: since_ms,
+            previous_round_ms: i64::MAX,
+            restarts: 0,
+            steady_since_ms: self.job().map_or(0, last_restore_ms),
+        });
+        self.submission = Some((job, 0));
+    }
+
+    /// Has the job begin the round, and returns the error if it must be given up.
+    fn run_round(
+        &mut self,
+        progress: &v1::OperationProgress,
+        replay: &mut v1::ReplayProgress,
+    ) -> Option<Problem> {
+        let job = self.replay_job(replay)?;
+        if job.graph.as_ref()?.replay.as_ref()?.round < replay.round
+            && let Outcome::Failed(error) = self.want_in_time(
+                round_effect(progress, replay.round),
+                replay.round_started_ms,
+            )
+        {
+            return Some(error);
+        }
+        if self.world.now_ms - job.restarted_ms >= FAILURES_APART_MS
+            || self.world.completed_round == replay.round
+        {
+            replay.restarts = job.restarts;
+        }
+        let limit = if progress.step() == Step::Write {
+            WRITE_FAILURES_MAX
+        } else {
+            REPLAY_FAILURES_MAX
+        };
+        (job.restarts.saturating_sub(replay.restarts) >= limit).then(|| replay_failure(Some(job)))
+    }
+
+    /// Rounds get shorter as the replay catches up. It switches when another one would not help.
+    fn after_round(
+        &mut self,
+        progress: &mut v1::OperationProgress,
+        replay: &mut v1::ReplayProgress,
+    ) {
+        if !self.draft.state.job_active {
+            return self.enter_write(progress, replay);
+        }
+        let round_ms = self.world.now_ms - replay.round_started_ms;
+        let has_levelled_off = round_ms >= replay.previous_round_ms / 5 * 4
+            && round_ms / 2 <= replay.previous_round_ms
+            && round_ms <= self.world.limits.stop_timeout_ms;
+        if !self.has_recovered(replay) {
+            // Another round costs little, and their number bounds the wait.
+            if round_ms < self.world.limits.stop_timeout_ms {
+                return;
+            }
+        } else if round_ms <= SHORT_ROUND_MS || has_levelled_off {
+            return self.enter_stop(progress, Step::CutOver);
+        }
+        if replay.round >= ROUNDS_MAX {
+            let error = format!(
+                "the replay has not caught up after {ROUNDS_MAX} rounds; check that the running version is healthy, and raise the parallelism or applications.stop_timeout_ms, which limits the last round"
+            );
+            return self.abandon(progress, &failure(error));
+        }
+        replay.previous_round_ms = round_ms;
+        self.next_round(replay);
+    }
+
+    /// After a failure, a job repeats up to one checkpoint interval. Until it has, its sinks have rows from beyond its positions,
+    /// which a replay of it would not delete.
+    fn has_recovered(&self, replay: &v1::ReplayProgress) -> bool {
+        let checkpoints = self
+            .job()
+            .and_then(|job| job.graph.as_ref()?.checkpoint.as_ref());
+        let needed_ms =
+            GRACE_MS.saturating_add_unsigned(checkpoints.map_or(0, |config| config.interval_ms));
+        replay.steady_since_ms > 0 && self.world.now_ms - replay.steady_since_ms >= needed_ms
+    }
+
+    fn next_round(&self, replay: &mut v1::ReplayProgress) {
+        replay.round += 1;
+        replay.round_started_ms = self.world.now_ms;
+    }
+
+    /// Unlike other updates, it never cancels the job: only a final checkpoint matches what all sinks have received.
+    pub(super) fn cut_over(&mut self, progress: &mut v1::OperationProgress) {
+        if !self.draft.state.job_active {
+            self.draft.state.set_ending(Ending::Stopped);
+            let Some(mut replay) = self.draft.state.replay.take() else {
+                return self.after_replay(progress);
+            };
+            self.enter_write(progress, &mut replay);
+            self.draft.state.replay = Some(replay);
+            return;
+        }
+        let is_stuck =
+            self.job_restarts() > progress.restarts || self.is_overdue(progress.step_started_ms);
+        if is_stuck && self.job_state() != v1::JobState::Stopping {
+            if let Some(replay) = &mut self.draft.state.replay {
+                replay.steady_since_ms = 0;
+            }
+            return self.enter(
+                progress,
+                Step::Replay,
+                "replaying further, because the job did not stop at a checkpoint",
+            );
+        }
+        let job_id = self.job_id();
+        self.want(Effect::Suspend { job_id });
+    }
+
+    fn enter_write(
+        &mut self,
+        progress: &mut v1::OperationProgress,
+        replay: &mut v1::ReplayProgress,
+    ) {
+        self.capture_checkpoint(progress, Trigger::Update);
+        self.next_round(replay);
+        self.enter(progress, Step::Write, "writing the result of the replay");
+    }
+
+    pub(super) fn write(&mut self, progress: &mut v1::OperationProgress) {
+        debug_assert!(!self.draft.state.job_active);
+        let Some(mut replay) = self.draft.state.replay.take() else {
+            return self.after_replay(progress);
+        };
+        if let Some(error) = self.run_round(progress, &mut replay) {
+            self.abandon(progress, &error);
+        } else if self.is_write_stalled(&replay) {
+            let error = self.timed_out(
+                "the replay has not read the remaining input; check its sources and the free slots",
+            );
+            self.abandon(progress, &failure(error));
+        }
+        self.draft.state.replay = Some(replay);
+    }
+
+    /// Output is paused, so only the final checkpoint, which writes the result, may exceed the step timeout.
+    fn is_write_stalled(&self, replay: &v1::ReplayProgress) -> bool {
+        self.replay_job(replay).is_some_and(|job| {
+            let is_writing = job.state() == v1::JobState::Running
+                && job
+                    .last_round
+                    .is_some_and(|round| job.next_checkpoint_id > round.first_checkpoint_id);
+            !is_writing && self.is_overdue(replay.round_started_ms.max(job.restarted_ms))
+        })
+    }
+
+    /// The job is cancelled first, because it may complete its last round until then.
+    fn abandon(&mut self, progress: &mut v1::OperationProgress, error: &Problem) {
+        self.draft.add_error(progress.operation_id, error);
+        self.enter(progress, Step::Abandon, "cancelling the replay");
+    }
+
+    pub(super) fn after_replay(&mut self, progress: &mut v1::OperationProgress) {
+        debug_assert!(self.draft.state.replay.is_none());
+        if self.draft.state.job_active {
+            return self.fail(progress, &failure("the running version is unchanged"));
+        }
+        if self.draft.has_error(progress.operation_id) {
+            return self.roll_back(progress);
+        }
+        // The sinks have the new version's rows, so there is no way back.
+        progress.fallback = None;
+        progress.slots = progress.slots.min(progress.parallelism);
+        let description = format!("starting version {}", progress.version);
+        self.enter(progress, Step::Launch, &description);
+    }
+}
+
+/// At least 1. A job that has started from a snapshot may repeat what a failed predecessor has written.
+fn last_restore_ms(job: &v1::JobRecord) -> i64 {
+    let started_ms = if job.restored_from.is_empty() {
+        1
+    } else {
+        job.submitted_ms
+    };
+    job.restarted_ms.max(started_ms)
+}
+
+fn round_effect(progress: &v1::OperationProgress, round: u32) -> Effect {
+    Effect::BeginRound(Round {
+        operation: progress.operation_id,
+        version: progress.version,
+        parallelism: progress.parallelism,
+        options: progress.backfill.unwrap_or_default(),
+        number: round,
+        is_last: progress.step() == Step::Write,
+    })
+}
+
+fn replay_failure(job: Option<&v1::JobRecord>) -> Problem {
+    let cause = job
+        .map(|job| job.error.as_str())
+        .filter(|error| !error.is_empty());
+    let message = format!(
+        "the replay failed: {}",
+        cause.unwrap_or("its job was cancelled")
+    );
+    let mut problem = failure(message).marking(Action::AcceptInexact.worded(ACCEPT_INEXACT));
+    if problem.offers(Action::AcceptInexact) {
+        problem.code = ErrorCode::InexactBackfill;
+    }
+    problem
+}

@@ -1,0 +1,47 @@
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { Editor } from "./sql-editor";
+import { expect, test } from "./support/fixtures";
+
+const script = (input: string, value: string) => `CREATE TEMPORARY TABLE numbers (n BIGINT) WITH (
+  'connector' = 'filesystem', 'path' = '${input}', 'format' = 'csv', 'source.monitor-interval' = '200 ms');
+CREATE TEMPORARY TABLE totals (k BIGINT, total BIGINT) WITH ('connector' = 'print');
+INSERT INTO totals SELECT n % 2, ${value} FROM numbers GROUP BY n % 2;`;
+
+test("offers a backfill, cancels it, and completes another", async ({ page, startWeir }) => {
+  const weir = await startWeir({ conf: { "provisioner.max_task_managers": "1", "taskmanager.slots": "4" } });
+  const input = join(weir.directory, "input");
+  mkdirSync(input);
+  weir.write("input/1.csv", "100\n200\n400\n");
+  await weir.deploy("sums", script(input, "SUM(n)"));
+  const editor = new Editor(page);
+  const dialog = page.getByRole("dialog");
+
+  await page.goto(`${weir.url}/ui/sql?application=sums`);
+  await expect(editor.text).toContainText("SUM(n)");
+  await editor.write(script(input, "SUM(n) + MAX(n)"));
+  await editor.button("Deploy update").click();
+  // The replay cannot get this many slots, so it lasts until it is cancelled.
+  await dialog.getByLabel("Parallelism").fill("4");
+  await editor.button("Review").click();
+  await editor.button("Review with a backfill").click();
+  await expect(dialog.getByRole("alert", { name: "Backfill" })).toContainText("totals");
+  await editor.button("Deploy").click();
+  await expect(editor.button("Cancel backfill")).toBeVisible();
+
+  await dialog.getByRole("link", { name: "Open application" }).click();
+  const notice = page.getByRole("note").filter({ hasText: "Backfill to version 2 in progress" });
+  await expect(notice).toContainText(/\(.+\)/);
+  await editor.button("Cancel backfill").click();
+  await editor.button("Discard the replay").click();
+  await expect(notice).toBeHidden();
+  expect((await weir.application("sums")).operation.status).toBe("STATUS_CANCELLED");
+
+  await editor.button("Update").click();
+  await page.getByLabel("Backfill").check();
+  await page.getByLabel("Accept an inexact result").check();
+  await page.getByLabel("Replay from").fill("2020-01-01T08:00");
+  await editor.button("Review").click();
+  await editor.button("Deploy").click();
+  await expect(dialog).toContainText(/Backfill.* succeeded/);
+});
