@@ -149,7 +149,7 @@ pub fn selects_by_order(kind: &Kind) -> bool {
         }
         Kind::WindowAggregate(spec) => spec
             .window
-            .is_some_and(|window| window.kind() == v1::window::Kind::Session),
+            .is_some_and(|window| window.kind() == v1::WindowKind::Session),
         _ => false,
     }
 }

@@ -1,21 +1,89 @@
 //! The tables of aggregations: accumulators by group, distinct values, values that aggregates keep, and how far
-//! event time had come. `weir-operators`' aggregate_store.rs and slices.rs write them.
+//! event time had come.
 
-use arrow::datatypes::{DataType, Field, Schema};
+mod accumulators;
+
+use std::sync::Arc;
+
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use weir_dataflow::agg::{CallPlan, Decomposition, Primitive, PrimitiveKind};
-use weir_dataflow::nested::is_nested;
-use weir_dataflow::{Error, Result};
+use weir_dataflow::{Error, Result, StateTable};
 use weir_proto::v1::{self, StateEncoding};
 
-use crate::describe::{
-    Placed, VALUE_VERSION, all_fields, clock_text, constant, field, input_field, input_fields,
-    schema_of, time_field,
-};
+use crate::describe::{clock_text, constant, field, input_field, schema_of, time_field};
+use crate::tables::number::{DISTINCT, GROUPS, PROGRESS, VALUES};
+use crate::tables::{Columns, Declaration, Describe, VALUE_VERSION, extended, schemas};
+pub use accumulators::{Aggregates, Layout, Placement};
 
-const GROUPS: u32 = 0;
-const DISTINCT: u32 = 1;
-const VALUES: u32 = 2;
-const PROGRESS: u32 = 3;
+/// The tables of an aggregation.
+pub struct Groups {
+    pub key: Columns,
+    pub aggregates: Aggregates,
+    scope: Scope,
+}
+
+/// The span of time that a group covers. Its times precede the group's key.
+enum Scope {
+    Unbounded,
+    Window,
+    Slice,
+    /// Released manifests describe a session's accumulators as if its input were insert-only, and omit its other tables. A
+    /// restore would take any other description for a changed query.
+    Session {
+        described: Box<Aggregates>,
+    },
+}
+
+impl Groups {
+    pub(crate) fn new(key: Columns, aggregates: Aggregates) -> Self {
+        Self {
+            key,
+            aggregates,
+            scope: Scope::Unbounded,
+        }
+    }
+
+    fn declare(self, operator: &str) -> Declaration<Self> {
+        let (keys, accumulators) = (self.key.types(), self.aggregates.fingerprint());
+        Declaration {
+            fingerprint: format!(
+                "{operator}, layout 1, keys ({keys}), accumulators ({accumulators})"
+            ),
+            tables: self,
+        }
+    }
+}
+
+impl Describe for Groups {
+    fn describe(&self) -> Result<Vec<v1::StateTable>> {
+        let mut calls = Calls {
+            aggregates: &self.aggregates,
+            keys: self.key.fields(),
+        };
+        let times = match &self.scope {
+            Scope::Unbounded => return calls.tables(&Prefix::of(&[])),
+            Scope::Session { described } => {
+                calls.aggregates = described;
+                return Ok(vec![calls.groups(&Prefix::of(&["session"]))?]);
+            }
+            Scope::Window => ["window_end", "window_start"],
+            Scope::Slice => ["slice_end", "slice_start"],
+        };
+        let mut tables = calls.tables(&Prefix::of(&times))?;
+        tables.push(v1::StateTable {
+            name: "progress".to_owned(),
+            number: PROGRESS.0.into(),
+            schema: schema_of(vec![
+                Field::new("key_group", DataType::Int32, false),
+                Field::new("progress_ms", DataType::Int64, false),
+            ]),
+            key: vec![field(StateEncoding::KeyGroup, 1)],
+            value: vec![constant(VALUE_VERSION), field(StateEncoding::Varint, 1)],
+            key_columns: Vec::new(),
+        });
+        Ok(tables)
+    }
+}
 
 /// What must stay the same: how time is cut.
 pub(crate) fn window_detail(spec: &v1::WindowAggregate) -> String {
@@ -39,92 +107,111 @@ pub(crate) fn window_detail(spec: &v1::WindowAggregate) -> String {
     )
 }
 
-/// Of an aggregation in windows.
-pub(crate) fn window_tables(
+/// Of an aggregation in windows of any kind.
+pub fn window_aggregate(
     spec: &v1::WindowAggregate,
-    placed: &Placed<'_>,
-) -> Result<Vec<v1::StateTable>> {
-    let window = spec.window.unwrap_or_default();
+    inputs: &[SchemaRef],
+) -> Result<Declaration<Groups>> {
+    let ([input], window) = (schemas(inputs)?, spec.window.unwrap_or_default());
     if window.kind() == v1::WindowKind::Session {
-        return session_tables(spec, placed);
+        let operator = format!("sessions with a gap of {} ms", window.size_ms);
+        return Ok(sessions(spec, input)?.declare(&operator));
     }
     let one_slice = spec.window_end_column.is_some()
         || spec.firing.is_some()
         || window.kind() == v1::WindowKind::Tumble;
-    let name = if one_slice { "window" } else { "slice" };
-    let time = |suffix: &str| time_field(&format!("{name}_{suffix}"));
-    let prefix = Prefix {
-        fields: vec![field(StateEncoding::OrderedTime, 1); 2],
-        columns: vec![time("end"), time("start")],
+    let groups = Groups {
+        key: Columns::new(input, &spec.key_columns)?,
+        aggregates: Aggregates::in_phase(
+            spec.phase(),
+            &spec.aggregates,
+            input,
+            spec.input_retracts,
+        )?,
+        scope: if one_slice {
+            Scope::Window
+        } else {
+            Scope::Slice
+        },
     };
-    let retracts = spec.input_retracts;
-    let calls = Calls::new(&spec.aggregates, &spec.key_columns, retracts, placed)?;
-    let mut tables = calls.tables(&prefix)?;
-    tables.push(v1::StateTable {
-        name: "progress".to_owned(),
-        number: PROGRESS,
-        schema: schema_of(vec![
-            Field::new("key_group", DataType::Int32, false),
-            Field::new("progress_ms", DataType::Int64, false),
-        ]),
-        key: vec![field(StateEncoding::KeyGroup, 1)],
-        value: vec![constant(VALUE_VERSION), field(StateEncoding::Varint, 1)],
-        key_columns: Vec::new(),
-    });
-    Ok(tables)
+    Ok(groups.declare(&if spec.firing.is_some() {
+        format!("firing window aggregation {}", slicing_text(&window))
+    } else if spec.window_end_column.is_some() {
+        "window aggregation Attached".to_owned()
+    } else {
+        format!("window aggregation {}", slicing_text(&window))
+    }))
 }
 
-/// Of an aggregation in sessions: the session's name stands in front of the key, its first and last time are the last accumulators. Distinct values
-/// have no description: they are kept as they are.
-fn session_tables(spec: &v1::WindowAggregate, placed: &Placed<'_>) -> Result<Vec<v1::StateTable>> {
-    let input = placed.input("an aggregation without input")?;
-    let mut fields = all_fields(input);
-    fields.push(Field::new("$time", DataType::Int64, false));
-    let timed = Schema::new(fields);
+/// A window as it appears in fingerprints.
+fn slicing_text(window: &v1::WindowSpec) -> String {
+    let (size, slide, offset) = (window.size_ms, window.slide_ms, window.offset_ms);
+    match window.kind() {
+        v1::WindowKind::Hop => {
+            let slice = hop_slice_ms(size, slide);
+            format!("Hop {{ size: {size}, slide: {slide}, slice: {slice}, offset: {offset} }}")
+        }
+        v1::WindowKind::Cumulate => {
+            format!("Cumulate {{ size: {size}, step: {slide}, offset: {offset} }}")
+        }
+        _ => format!("Tumble {{ size: {size}, offset: {offset} }}"),
+    }
+}
+
+/// The length of the slices that a HOP window is stored in: the greatest common divisor.
+pub fn hop_slice_ms(size_ms: i64, slide_ms: i64) -> i64 {
+    size_ms
+        .checked_rem(slide_ms)
+        .map_or(size_ms, |rest| hop_slice_ms(slide_ms, rest))
+}
+
+/// The last two calls are the session's first and last time, which the operator appends to its input as a column.
+fn sessions(spec: &v1::WindowAggregate, input: &SchemaRef) -> Result<Groups> {
+    let time = input.fields().len();
+    let timed = extended(input, &[Field::new("$time", DataType::Int64, false)]);
     let mut calls = spec.aggregates.clone();
     calls.extend(["MIN", "MAX"].map(|function| v1::AggregateCall {
         function: function.to_owned(),
-        arguments: vec![input.fields().len() as u32],
+        arguments: vec![time as u32],
         ..Default::default()
     }));
-    let calls = Calls {
-        parts: Decomposition::of(&calls)?,
-        keys: input_fields(input, &spec.key_columns)?,
-        input: &timed,
-        retracts: false,
-    };
-    let prefix = Prefix {
-        fields: vec![field(StateEncoding::OrderedTime, 1)],
-        columns: vec![time_field("session")],
-    };
-    Ok(vec![calls.groups(&prefix)?])
+    Ok(Groups {
+        key: Columns::new(input, &spec.key_columns)?,
+        aggregates: Aggregates {
+            // A session does not shrink when rows of it are taken back, as in Flink.
+            lasting: Some(time),
+            ..Aggregates::new(&calls, &timed, spec.input_retracts)?
+        },
+        scope: Scope::Session {
+            described: Box::new(Aggregates::new(&calls, &timed, false)?),
+        },
+    })
 }
 
 /// Of an aggregation without a window.
-pub(crate) fn group_tables(
+pub fn group_aggregate(
     spec: &v1::GroupAggregate,
-    placed: &Placed<'_>,
-) -> Result<Vec<v1::StateTable>> {
-    let calls = Calls::new(
-        &spec.aggregates,
-        &spec.key_columns,
-        spec.input_retracts,
-        placed,
-    )?;
-    calls.tables(&Prefix::default())
+    inputs: &[SchemaRef],
+) -> Result<Declaration<Groups>> {
+    let [input] = schemas(inputs)?;
+    let key = Columns::new(input, &spec.key_columns)?;
+    let aggregates =
+        Aggregates::in_phase(spec.phase(), &spec.aggregates, input, spec.input_retracts)?;
+    Ok(Groups::new(key, aggregates).declare("group aggregation"))
 }
 
-/// Of calls with OVER whose frames begin with the partition. Ranks are counts of rows.
-pub(crate) fn running_tables(
-    spec: &v1::OverAggregate,
-    placed: &Placed<'_>,
-) -> Result<Vec<v1::StateTable>> {
-    let calls = Calls::new(&running_calls(spec), &spec.partition_columns, false, placed)?;
-    calls.tables(&Prefix::default())
+/// Of calls with OVER whose frames begin with the partition.
+pub fn running_aggregates(calls: &[v1::OverCall], input: &SchemaRef) -> Result<Aggregates> {
+    Aggregates::new(&as_aggregates(calls), input, false)
 }
 
 pub(crate) fn running_calls(spec: &v1::OverAggregate) -> Vec<v1::AggregateCall> {
-    let calls = spec.calls.iter().map(|over| {
+    as_aggregates(&spec.calls)
+}
+
+/// Ranks are counts: rows that sort the same share the count of the last of them, in Flink, too.
+fn as_aggregates(calls: &[v1::OverCall]) -> Vec<v1::AggregateCall> {
+    let calls = calls.iter().map(|over| {
         let mut call = over.call.clone().unwrap_or_default();
         if matches!(call.function.as_str(), "ROW_NUMBER" | "RANK" | "DENSE_RANK") {
             call.function = "COUNT".to_owned();
@@ -134,15 +221,13 @@ pub(crate) fn running_calls(spec: &v1::OverAggregate) -> Vec<v1::AggregateCall> 
     calls.collect()
 }
 
-/// Whether a session window keeps distinct or collected values, which are numbered by the order of its calls.
+/// Whether a session window stores more than its description says: a row count, or values that are numbered by the order of its calls.
 pub(crate) fn has_undescribed_entries(spec: &v1::WindowAggregate) -> bool {
-    let has_entries = |primitive: &Primitive| {
-        primitive.distinct || primitive.kind.keeps_values() || spec.input_retracts
-    };
+    let has_entries = |primitive: &Primitive| primitive.distinct || primitive.kind.keeps_values();
     spec.window
         .is_some_and(|window| window.kind() == v1::WindowKind::Session)
         && Decomposition::of(&spec.aggregates)
-            .is_ok_and(|parts| parts.primitives.iter().any(has_entries))
+            .is_ok_and(|parts| spec.input_retracts || parts.primitives.iter().any(has_entries))
 }
 
 /// What restored state has of an aggregate call.
@@ -164,10 +249,8 @@ pub(crate) fn stored_calls(
     is_stored: impl Fn(&str) -> bool,
 ) -> Result<Vec<Stored>> {
     let calls = Calls {
-        parts: Decomposition::of(calls)?,
+        aggregates: &Aggregates::new(calls, &Arc::new(input.clone()), false)?,
         keys: Vec::new(),
-        input,
-        retracts: false,
     };
     let has = |primitive: &Primitive| -> Result<bool> {
         let name = calls.name(primitive, calls.argument(primitive)?)?;
@@ -181,7 +264,7 @@ pub(crate) fn stored_calls(
         | CallPlan::Values(main)
         | CallPlan::Multiset { bag: main, .. }
         | CallPlan::SquaredDistances(main)) = call;
-        let main = &calls.parts.primitives[*main];
+        let main = &calls.aggregates.parts.primitives[*main];
         if has(main)? {
             return Ok(Stored::Whole);
         }
@@ -199,78 +282,51 @@ pub(crate) fn stored_calls(
             _ => Stored::Nothing,
         })
     };
-    calls.parts.calls.iter().map(stored).collect()
+    calls.aggregates.parts.calls.iter().map(stored).collect()
 }
 
 /// What stands in front of the group's key.
-#[derive(Default)]
 struct Prefix {
     fields: Vec<v1::StateField>,
     columns: Vec<Field>,
 }
 
-struct Calls<'a> {
-    parts: Decomposition,
-    keys: Vec<Field>,
-    /// What arguments and filters are columns of.
-    input: &'a Schema,
-    retracts: bool,
+impl Prefix {
+    fn of(times: &[&str]) -> Self {
+        Self {
+            fields: vec![field(StateEncoding::OrderedTime, 1); times.len()],
+            columns: times.iter().copied().map(time_field).collect(),
+        }
+    }
 }
 
-impl<'a> Calls<'a> {
-    fn new(
-        calls: &[v1::AggregateCall],
-        keys: &[u32],
-        retracts: bool,
-        placed: &'a Placed<'_>,
-    ) -> Result<Self> {
-        let input = placed.input("an aggregation without input")?;
-        let mut parts = Decomposition::of(calls)?;
-        if retracts {
-            parts.place(Primitive {
-                kind: PrimitiveKind::Count,
-                argument: None,
-                filter: None,
-                distinct: false,
-            });
-        }
-        Ok(Self {
-            parts,
-            keys: input_fields(input, keys)?,
-            input,
-            retracts,
-        })
-    }
+struct Calls<'a> {
+    aggregates: &'a Aggregates,
+    keys: Vec<Field>,
+}
 
+impl Calls<'_> {
     fn tables(&self, prefix: &Prefix) -> Result<Vec<v1::StateTable>> {
         let mut tables = vec![self.groups(prefix)?];
-        for (number, (argument, filters)) in self.parts.distinct_sets().iter().enumerate() {
+        for (number, (argument, filters)) in
+            self.aggregates.parts.distinct_sets().iter().enumerate()
+        {
             tables.push(self.distinct(prefix, number, *argument, filters)?);
         }
-        for (number, primitive) in self.parts.primitives.iter().enumerate() {
-            if self.is_multiset(primitive) {
-                tables.push(self.multiset(prefix, number, primitive)?);
-            } else if self.is_collection(primitive) {
-                tables.push(self.collection(prefix, number, primitive)?);
+        for (number, primitive) in self.aggregates.parts.primitives.iter().enumerate() {
+            match self.aggregates.placement(primitive) {
+                Placement::Inline => {}
+                Placement::Multiset => tables.push(self.multiset(prefix, number, primitive)?),
+                Placement::Collection => tables.push(self.collection(prefix, number, primitive)?),
             }
         }
         Ok(tables)
     }
 
-    /// Each value has a place of its own.
-    fn is_collection(&self, primitive: &Primitive) -> bool {
-        let picks = matches!(primitive.kind, PrimitiveKind::First | PrimitiveKind::Last);
-        primitive.kind.keeps_values() || (self.retracts && picks)
-    }
-
-    fn is_multiset(&self, primitive: &Primitive) -> bool {
-        self.retracts && matches!(primitive.kind, PrimitiveKind::Min | PrimitiveKind::Max)
-    }
-
     fn groups(&self, prefix: &Prefix) -> Result<v1::StateTable> {
         let (mut columns, mut value) = (self.keyed_columns(prefix), vec![constant(VALUE_VERSION)]);
-        for primitive in &self.parts.primitives {
-            if self.is_multiset(primitive) || self.is_collection(primitive) {
+        for primitive in &self.aggregates.parts.primitives {
+            if self.aggregates.placement(primitive) != Placement::Inline {
                 continue;
             }
             if primitive.kind == PrimitiveKind::SquaredDistances {
@@ -293,13 +349,13 @@ impl<'a> Calls<'a> {
         argument: usize,
         filters: &[Option<usize>],
     ) -> Result<v1::StateTable> {
-        let argument = input_field(self.input, argument)?;
+        let argument = input_field(&self.aggregates.input, argument)?;
         let mut columns = self.keyed_columns(prefix);
-        let (data_type, encoding) = match kept_as(argument.data_type()) {
-            Kept::Int => (argument.data_type(), StateEncoding::Int64),
-            Kept::Float => (&DataType::Float64, StateEncoding::Float64),
-            Kept::Wide => (argument.data_type(), StateEncoding::Int128),
-            Kept::Bytes => (&DataType::Binary, StateEncoding::Hash128),
+        let (data_type, encoding) = match Layout::of(argument.data_type()) {
+            Layout::Int => (argument.data_type(), StateEncoding::Int64),
+            Layout::Float => (&DataType::Float64, StateEncoding::Float64),
+            Layout::Wide => (argument.data_type(), StateEncoding::Int128),
+            Layout::Bytes => (&DataType::Binary, StateEncoding::Hash128),
         };
         let name = match encoding {
             StateEncoding::Hash128 => format!("xxh3_128({})", argument.name()),
@@ -309,17 +365,20 @@ impl<'a> Calls<'a> {
         let mut value = vec![constant(VALUE_VERSION)];
         for filter in filters {
             let name = match filter {
-                Some(filter) => format!("FILTER ({})", input_field(self.input, *filter)?.name()),
+                Some(filter) => format!(
+                    "FILTER ({})",
+                    input_field(&self.aggregates.input, *filter)?.name()
+                ),
                 None => "all".to_owned(),
             };
-            if self.retracts {
+            if self.aggregates.retracts() {
                 columns.push(Field::new(name, DataType::Int64, false));
                 value.push(field(StateEncoding::Varint, 1));
             } else {
                 columns.push(Field::new(name, DataType::Boolean, false));
             }
         }
-        if !self.retracts {
+        if !self.aggregates.retracts() {
             value.push(field(StateEncoding::Bits, filters.len()));
         }
         let mut key = self.entry_key(prefix, number);
@@ -335,11 +394,11 @@ impl<'a> Calls<'a> {
         primitive: &Primitive,
     ) -> Result<v1::StateTable> {
         let (accumulator, _) = self.accumulator(primitive)?;
-        let encoding = match kept_as(accumulator.data_type()) {
-            Kept::Int => StateEncoding::Varint,
-            Kept::Float => StateEncoding::OrderedFloat,
-            Kept::Wide => StateEncoding::Int128,
-            Kept::Bytes => StateEncoding::Rest,
+        let encoding = match Layout::of(accumulator.data_type()) {
+            Layout::Int => StateEncoding::Varint,
+            Layout::Float => StateEncoding::OrderedFloat,
+            Layout::Wide => StateEncoding::Int128,
+            Layout::Bytes => StateEncoding::Rest,
         };
         let name = accumulator.name().clone();
         let mut columns = self.keyed_columns(prefix);
@@ -398,21 +457,21 @@ impl<'a> Calls<'a> {
     fn argument(&self, primitive: &Primitive) -> Result<Option<&Field>> {
         primitive
             .argument
-            .map(|column| input_field(self.input, column))
+            .map(|column| input_field(&self.aggregates.input, column))
             .transpose()
     }
 
     fn table(
         &self,
         name: String,
-        number: u32,
+        table: StateTable,
         prefix: &Prefix,
         (columns, key, value): (Vec<Field>, Vec<v1::StateField>, Vec<v1::StateField>),
     ) -> v1::StateTable {
         let first = prefix.columns.len() as u32;
         v1::StateTable {
             name,
-            number,
+            number: table.0.into(),
             schema: schema_of(columns),
             key,
             value,
@@ -437,14 +496,14 @@ impl<'a> Calls<'a> {
         let argument = self.argument(primitive)?;
         let storage = primitive.storage_type(argument.map(Field::data_type))?;
         let picks = !matches!(primitive.kind, PrimitiveKind::Count | PrimitiveKind::Sum);
-        let encoding = match (kept_as(&storage), picks) {
-            (Kept::Int, false) => StateEncoding::Varint,
-            (Kept::Float, false) => StateEncoding::Float64,
-            (Kept::Wide, false) => StateEncoding::DecimalSum,
-            (Kept::Int, true) => StateEncoding::OptionalVarint,
-            (Kept::Float, true) => StateEncoding::OptionalFloat64,
-            (Kept::Wide, true) => StateEncoding::OptionalInt128,
-            (Kept::Bytes, _) => StateEncoding::OptionalBytes,
+        let encoding = match (Layout::of(&storage), picks) {
+            (Layout::Int, false) => StateEncoding::Varint,
+            (Layout::Float, false) => StateEncoding::Float64,
+            (Layout::Wide, false) => StateEncoding::DecimalSum,
+            (Layout::Int, true) => StateEncoding::OptionalVarint,
+            (Layout::Float, true) => StateEncoding::OptionalFloat64,
+            (Layout::Wide, true) => StateEncoding::OptionalInt128,
+            (Layout::Bytes, _) => StateEncoding::OptionalBytes,
         };
         let name = self.name(primitive, argument)?;
         let column = match argument.filter(|_| picks) {
@@ -476,27 +535,12 @@ impl<'a> Calls<'a> {
         let distinct = if primitive.distinct { "DISTINCT " } else { "" };
         let argument = argument.map_or("*", |field| field.name());
         let filter = match primitive.filter {
-            Some(filter) => format!(" FILTER ({})", input_field(self.input, filter)?.name()),
+            Some(filter) => format!(
+                " FILTER ({})",
+                input_field(&self.aggregates.input, filter)?.name()
+            ),
             None => String::new(),
         };
         Ok(format!("{function}({distinct}{argument}){filter}"))
-    }
-}
-
-/// How aggregates keep values of a type.
-enum Kept {
-    Int,
-    Float,
-    Wide,
-    Bytes,
-}
-
-fn kept_as(data_type: &DataType) -> Kept {
-    match data_type {
-        DataType::Float32 | DataType::Float64 => Kept::Float,
-        DataType::Decimal128(_, _) => Kept::Wide,
-        DataType::Utf8 | DataType::Binary => Kept::Bytes,
-        nested if is_nested(nested) => Kept::Bytes,
-        _ => Kept::Int,
     }
 }

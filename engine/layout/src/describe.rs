@@ -7,9 +7,11 @@ use weir_dataflow::schema::encode_schema;
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
+use weir_proto::v1::window_aggregate::Phase;
 
 use crate::flow::Flow;
 use crate::origin::origins;
+use crate::tables::Describe;
 use crate::{aggregate, identity, join, match_recognize, over, row_store};
 
 /// An operator of a graph with the schemas of its inputs.
@@ -18,14 +20,6 @@ pub(crate) struct Placed<'a> {
     /// See [`crate::stage::Stage::kind`].
     pub kind: &'a Kind,
     pub inputs: Vec<SchemaRef>,
-}
-
-impl Placed<'_> {
-    /// The first input. `missing` is the message if there is none.
-    pub fn input(&self, missing: &str) -> Result<&Schema> {
-        let first = self.inputs.first().map(AsRef::as_ref);
-        first.ok_or_else(|| Error::Config(missing.to_owned()))
-    }
 }
 
 /// Describes every operator of a graph that can have state, in the graph's order.
@@ -73,78 +67,101 @@ pub fn describe(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescription>> {
 
 /// The parts of a description that depend only on the operator and its input schemas.
 pub(crate) fn describe_operator(placed: &Placed<'_>) -> Result<v1::OperatorDescription> {
+    let inputs = &placed.inputs;
+    // A GLOBAL phase is described by the input of its LOCAL phase, whose columns name the accumulators.
+    let phase = Phase::Single.into();
     let (kind, detail, tables) = match placed.kind {
         Kind::Source(source) => ("source", source.connector.clone(), Vec::new()),
         Kind::Sink(sink) => ("sink", sink.connector.clone(), Vec::new()),
         Kind::WindowAggregate(spec) => (
             "window-aggregate",
             aggregate::window_detail(spec),
-            aggregate::window_tables(spec, placed)?,
+            aggregate::window_aggregate(
+                &v1::WindowAggregate {
+                    phase,
+                    ..spec.clone()
+                },
+                inputs,
+            )?
+            .tables
+            .describe()?,
         ),
         Kind::GroupAggregate(spec) => (
             "group-aggregate",
             String::new(),
-            aggregate::group_tables(spec, placed)?,
+            aggregate::group_aggregate(
+                &v1::GroupAggregate {
+                    phase,
+                    ..spec.clone()
+                },
+                inputs,
+            )?
+            .tables
+            .describe()?,
         ),
         Kind::WindowJoin(spec) => (
             "window-join",
             join::kind_text(spec.kind()),
-            join::window_join_tables(spec, placed)?,
+            join::window_join(spec, inputs)?.tables.describe()?,
         ),
         Kind::Join(spec) => (
             "join",
             join::kind_text(spec.kind()),
-            join::join_tables(spec, placed)?,
+            join::join(spec, inputs)?.tables.describe()?,
         ),
         Kind::IntervalJoin(spec) => (
             "interval-join",
             join::interval_join_detail(spec),
-            join::interval_join_tables(spec, placed)?,
+            join::interval_join(spec, inputs)?.tables.describe()?,
         ),
         Kind::MultiJoin(spec) => (
             "multi-join",
             String::new(),
-            join::multi_join_tables(spec, placed)?,
+            join::multi_join(spec, inputs)?.tables.describe()?,
         ),
         Kind::TemporalJoin(spec) => (
             "temporal-join",
             join::join_detail(spec.join.as_ref()),
-            row_store::temporal_join_tables(spec, placed)?,
+            row_store::temporal_join(spec, inputs)?.tables.describe()?,
         ),
         Kind::OverAggregate(spec) => (
             "over-aggregate",
             over::over_detail(spec, placed)?,
-            over::over_tables(spec, placed)?,
+            over::describe(spec, inputs)?,
         ),
         Kind::Deduplicate(spec) => (
             "deduplicate",
             row_store::deduplicate_detail(spec),
-            row_store::deduplicate_tables(spec, placed)?,
+            row_store::deduplicate(spec, inputs)?.tables.describe()?,
         ),
         Kind::ChangelogNormalize(spec) => (
             "changelog-normalize",
             String::new(),
-            row_store::one_row(&spec.key_columns, false, placed)?,
+            row_store::changelog_normalize(spec, inputs)?
+                .tables
+                .describe()?,
         ),
         Kind::WindowRank(spec) => (
             "window-rank",
             row_store::order_text(&spec.order, placed)?,
-            row_store::waiting_rows(&spec.partition_columns, placed)?,
+            row_store::window_rank(spec, inputs)?.tables.describe()?,
         ),
         Kind::Sort(spec) => (
             "sort",
             row_store::order_text(&spec.order, placed)?,
-            row_store::waiting_rows(&[], placed)?,
+            row_store::sort(spec, inputs)?.tables.describe()?,
         ),
         Kind::Rank(spec) => (
             "rank",
             row_store::rank_detail(spec, placed)?,
-            row_store::all_rows(&spec.partition_columns, placed)?,
+            row_store::rank(spec, inputs)?.tables.describe()?,
         ),
         Kind::MatchRecognize(spec) => (
             "match-recognize",
             match_recognize::match_detail(spec),
-            match_recognize::match_tables(spec, placed)?,
+            match_recognize::match_recognize(spec, inputs)?
+                .tables
+                .describe()?,
         ),
         Kind::Calc(_)
         | Kind::Unnest(_)
@@ -172,9 +189,6 @@ pub(crate) fn describe_operator(placed: &Placed<'_>) -> Result<v1::OperatorDescr
         ..Default::default()
     })
 }
-
-/// First byte of every value.
-pub(crate) const VALUE_VERSION: u8 = 1;
 
 /// A piece of a key or value.
 pub(crate) fn field(encoding: v1::StateEncoding, columns: usize) -> v1::StateField {
@@ -221,12 +235,6 @@ pub(crate) fn input_field(schema: &Schema, column: usize) -> Result<&Field> {
     }
 }
 
-/// Some columns of an operator's input.
-pub(crate) fn input_fields(schema: &Schema, columns: &[u32]) -> Result<Vec<Field>> {
-    let field = |column: &u32| input_field(schema, *column as usize).cloned();
-    columns.iter().map(field).collect()
-}
-
 pub(crate) fn all_fields(schema: &Schema) -> Vec<Field> {
     schema.fields().iter().map(|f| f.as_ref().clone()).collect()
 }
@@ -234,23 +242,6 @@ pub(crate) fn all_fields(schema: &Schema) -> Vec<Field> {
 pub(crate) fn time_field(name: &str) -> Field {
     let data_type = DataType::Timestamp(TimeUnit::Millisecond, None);
     Field::new(name, data_type, false)
-}
-
-/// A table whose values are batches of whole rows.
-pub(crate) fn stream_table(
-    name: &str,
-    number: u32,
-    columns: Vec<Field>,
-    keys: &[u32],
-) -> v1::StateTable {
-    v1::StateTable {
-        name: name.to_owned(),
-        number,
-        value: vec![field(v1::StateEncoding::ArrowStream, columns.len())],
-        schema: schema_of(columns),
-        key: vec![field(v1::StateEncoding::Ignored, 0)],
-        key_columns: keys.to_vec(),
-    }
 }
 
 /// What an operator's detail says about its clock.

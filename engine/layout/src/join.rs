@@ -1,13 +1,16 @@
-//! The tables of joins: the rows that wait for their partners. `weir-operators`' window_join writes them.
+//! The tables of joins: the rows that wait for their partners.
 
-use arrow::datatypes::{DataType, Field, Schema};
-use weir_dataflow::{Error, Result};
+use arrow::datatypes::{DataType, Field, SchemaRef};
+use weir_dataflow::{Error, Result, StateTable};
 use weir_proto::v1::{self, JoinKind, StateEncoding};
 
-use crate::describe::{
-    Placed, VALUE_VERSION, all_fields, clock_text, constant, field, input_fields, schema_of,
-    stream_table, time_field,
+use crate::describe::{clock_text, constant, field, schema_of, time_field};
+use crate::tables::number::JOIN_TIMES;
+use crate::tables::{
+    Batches, Columns, Declaration, Describe, VALUE_VERSION, schemas, wrong_inputs,
 };
+
+const SIDES: [&str; 2] = ["left", "right"];
 
 /// The column that says how many equal rows an entry stands for.
 pub(crate) const COUNT: &str = "$count";
@@ -24,74 +27,157 @@ pub(crate) fn join_detail(spec: Option<&v1::Join>) -> String {
     spec.map(|spec| kind_text(spec.kind())).unwrap_or_default()
 }
 
-/// One table a side.
-pub(crate) fn join_tables(spec: &v1::Join, placed: &Placed<'_>) -> Result<Vec<v1::StateTable>> {
-    let [left, right] = placed.inputs.as_slice() else {
-        return Err(Error::Config("a join has two inputs".to_owned()));
-    };
-    let kind = spec.kind();
-    let half = matches!(kind, JoinKind::Semi | JoinKind::Anti);
-    let both = kind == JoinKind::Full;
-    let left = Kept {
-        name: "left".to_owned(),
-        input: left,
-        keys: &spec.left_keys,
-        counted: spec.left_retracts,
-        tracks_matches: both || half || kind == JoinKind::Left,
-    };
-    let right = Kept {
-        name: "right".to_owned(),
-        input: right,
-        keys: &spec.right_keys,
-        counted: spec.right_retracts || half,
-        tracks_matches: both || kind == JoinKind::Right,
-    };
-    Ok(vec![left.table(0)?, right.table(1)?])
+pub(crate) fn required(join: Option<&v1::Join>) -> Result<&v1::Join> {
+    join.ok_or_else(|| Error::Config("the job graph has a join without keys and kind".to_owned()))
 }
 
-/// One table an input.
-pub(crate) fn multi_join_tables(
+/// Whether unmatched rows of an input are in the result.
+#[inline]
+pub fn preserves(kind: JoinKind, input: usize) -> bool {
+    match input {
+        0 => matches!(kind, JoinKind::Left | JoinKind::Full),
+        _ => matches!(kind, JoinKind::Right | JoinKind::Full),
+    }
+}
+
+/// Whether the number of matching rows is kept with each row of an input.
+#[inline]
+pub fn tracks_matches(kind: JoinKind, input: usize) -> bool {
+    preserves(kind, input) || (input == 0 && matches!(kind, JoinKind::Semi | JoinKind::Anti))
+}
+
+pub fn join(spec: &v1::Join, inputs: &[SchemaRef]) -> Result<Declaration<Vec<JoinSide>>> {
+    let kind = spec.kind();
+    // Of equal right rows a semi join only needs to know how many there are.
+    let half = matches!(kind, JoinKind::Semi | JoinKind::Anti);
+    let title = format!("join v1 {}", kind.as_str_name());
+    two_sides(&title, spec, inputs, |input| JoinFormat {
+        counted: [spec.left_retracts, spec.right_retracts || half][input],
+        tracks_matches: tracks_matches(kind, input),
+        time_index: None,
+    })
+}
+
+fn two_sides(
+    title: &str,
+    spec: &v1::Join,
+    inputs: &[SchemaRef],
+    format: impl Fn(usize) -> JoinFormat,
+) -> Result<Declaration<Vec<JoinSide>>> {
+    let (inputs, keys) = (schemas::<2>(inputs)?, [&spec.left_keys, &spec.right_keys]);
+    let side = |input: usize| {
+        JoinSide::new(
+            SIDES[input],
+            input,
+            &inputs[input],
+            keys[input],
+            format(input),
+        )
+    };
+    let (left, right) = (side(0)?, side(1)?);
+    Ok(Declaration {
+        fingerprint: format!(
+            "{title} keys {:?}={:?} left ({}) right ({})",
+            left.key.indexes(),
+            right.key.indexes(),
+            left.row.types(),
+            right.row.types()
+        ),
+        tables: vec![left, right],
+    })
+}
+
+pub fn multi_join(
     spec: &v1::MultiJoin,
-    placed: &Placed<'_>,
-) -> Result<Vec<v1::StateTable>> {
-    let inputs = spec.inputs.iter().zip(&placed.inputs).zip(0..);
-    let tables = inputs.map(|((input, schema), number)| {
-        let kept = Kept {
-            name: format!("input {}", number + 1),
-            input: schema,
-            keys: &input.keys,
+    inputs: &[SchemaRef],
+) -> Result<Declaration<Vec<JoinSide>>> {
+    if inputs.len() != spec.inputs.len() {
+        return Err(wrong_inputs(inputs, spec.inputs.len()));
+    }
+    let (mut tables, mut texts) = (Vec::new(), Vec::new());
+    for (index, (input, schema)) in spec.inputs.iter().zip(inputs).enumerate() {
+        let format = JoinFormat {
             counted: input.retracts,
-            tracks_matches: false,
+            ..JoinFormat::default()
         };
-        kept.table(number)
-    });
-    tables.collect()
+        let name = format!("input {}", index + 1);
+        let side = JoinSide::new(&name, index, schema, &input.keys, format)?;
+        texts.push(format!(
+            "({}) by {:?}",
+            side.row.types(),
+            side.key.indexes()
+        ));
+        tables.push(side);
+    }
+    Ok(Declaration {
+        tables,
+        fingerprint: format!("multi join v1 {}", texts.join(", ")),
+    })
+}
+
+/// Each input has the table with its own number.
+fn table_of(input: usize) -> Result<StateTable> {
+    let too_many = |_| Error::Config("a join has more than 256 inputs".to_owned());
+    u8::try_from(input).map(StateTable).map_err(too_many)
+}
+
+/// How the rows of a join's input are stored.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct JoinFormat {
+    /// Equal rows share an entry, which can be taken back.
+    pub counted: bool,
+    /// The number of matching rows of the other input is kept with each row.
+    pub tracks_matches: bool,
+    /// The table that lists the entries by their time.
+    pub time_index: Option<StateTable>,
 }
 
 /// The rows of an input that a join keeps.
-struct Kept<'a> {
+pub struct JoinSide {
     name: String,
-    input: &'a Schema,
-    keys: &'a [u32],
-    counted: bool,
-    tracks_matches: bool,
+    pub table: StateTable,
+    pub key: Columns,
+    pub row: Columns,
+    pub format: JoinFormat,
 }
 
-impl Kept<'_> {
+impl Describe for Vec<JoinSide> {
+    fn describe(&self) -> Result<Vec<v1::StateTable>> {
+        let times = self.iter().filter_map(JoinSide::times);
+        Ok(self.iter().map(JoinSide::entries).chain(times).collect())
+    }
+}
+
+impl JoinSide {
+    fn new(
+        name: &str,
+        input: usize,
+        schema: &SchemaRef,
+        key: &[u32],
+        format: JoinFormat,
+    ) -> Result<Self> {
+        Ok(Self {
+            name: name.to_owned(),
+            table: table_of(input)?,
+            key: Columns::new(schema, key)?,
+            row: Columns::all(schema),
+            format,
+        })
+    }
+
     /// The join key, then the row, in the entry's key if equal rows are counted, else in its value.
-    fn table(self, number: u32) -> Result<v1::StateTable> {
-        let mut columns = input_fields(self.input, self.keys)?;
-        let rows = all_fields(self.input);
-        let mut key = vec![field(StateEncoding::SizedRowKey, self.keys.len())];
+    fn entries(&self) -> v1::StateTable {
+        let (mut columns, rows) = (self.key.fields(), self.row.fields());
+        let mut key = vec![field(StateEncoding::SizedRowKey, self.key.len())];
         let row = field(StateEncoding::RowKey, rows.len());
         let number_column = |name: &str| Field::new(name, DataType::Int64, false);
         let mut numbers = vec![number_column("$touched_ms"), number_column(COUNT)];
-        if self.tracks_matches {
+        if self.format.tracks_matches {
             numbers.push(number_column("$matches"));
         }
         let mut value = vec![constant(VALUE_VERSION)];
         value.extend(numbers.iter().map(|_| field(StateEncoding::Varint, 1)));
-        if self.counted {
+        if self.format.counted {
             key.push(row);
             columns.extend(rows);
             columns.extend(numbers);
@@ -101,13 +187,28 @@ impl Kept<'_> {
             columns.extend(numbers);
             columns.extend(rows);
         }
-        Ok(v1::StateTable {
-            name: self.name,
-            number,
+        v1::StateTable {
+            name: self.name.clone(),
+            number: self.table.0.into(),
             schema: schema_of(columns),
             key,
             value,
-            key_columns: (0..self.keys.len() as u32).collect(),
+            key_columns: (0..self.key.len() as u32).collect(),
+        }
+    }
+
+    fn times(&self) -> Option<v1::StateTable> {
+        Some(v1::StateTable {
+            number: self.format.time_index?.0.into(),
+            name: format!("{} times", self.name),
+            schema: schema_of([vec![time_field("$until")], self.key.fields()].concat()),
+            key: vec![
+                field(StateEncoding::OrderedTime, 1),
+                field(StateEncoding::SizedRowKey, self.key.len()),
+                field(StateEncoding::Ignored, 0),
+            ],
+            value: vec![constant(VALUE_VERSION)],
+            key_columns: (1..=self.key.len() as u32).collect(),
         })
     }
 }
@@ -123,60 +224,53 @@ pub(crate) fn interval_join_detail(spec: &v1::IntervalJoin) -> String {
 }
 
 /// As of a regular join. A side whose rows are in the result without a partner, too, has an index of them by time.
-pub(crate) fn interval_join_tables(
+pub fn interval_join(
     spec: &v1::IntervalJoin,
-    placed: &Placed<'_>,
-) -> Result<Vec<v1::StateTable>> {
-    let join = spec
-        .join
-        .as_ref()
-        .ok_or_else(|| Error::Config("an interval join without a join".to_owned()))?;
-    let mut tables = join_tables(join, placed)?;
-    let preserved = [
-        matches!(join.kind(), JoinKind::Left | JoinKind::Full),
-        matches!(join.kind(), JoinKind::Right | JoinKind::Full),
-    ];
-    let keys = [&join.left_keys, &join.right_keys];
-    for (side, input) in placed.inputs.iter().enumerate().take(2) {
-        if !preserved[side] {
-            continue;
-        }
-        let mut columns = vec![time_field("$until")];
-        columns.extend(input_fields(input, keys[side])?);
-        let width = keys[side].len();
-        tables.push(v1::StateTable {
-            name: ["left times", "right times"][side].to_owned(),
-            number: side as u32 + 2,
-            schema: schema_of(columns),
-            key: vec![
-                field(StateEncoding::OrderedTime, 1),
-                field(StateEncoding::SizedRowKey, width),
-                field(StateEncoding::Ignored, 0),
-            ],
-            value: vec![constant(VALUE_VERSION)],
-            key_columns: (1..=width as u32).collect(),
-        });
-    }
-    Ok(tables)
+    inputs: &[SchemaRef],
+) -> Result<Declaration<Vec<JoinSide>>> {
+    let join = required(spec.join.as_ref())?;
+    let kind = join.kind();
+    let title = format!(
+        "interval join v1 {} from {} to {} ms,",
+        kind.as_str_name(),
+        spec.lower_ms,
+        spec.upper_ms
+    );
+    two_sides(&title, join, inputs, |input| JoinFormat {
+        counted: false,
+        tracks_matches: preserves(kind, input),
+        time_index: preserves(kind, input).then_some(JOIN_TIMES[input]),
+    })
 }
 
-/// One table a side. The window's times and a number stand in the key; the rows have the window's times themselves.
-pub(crate) fn window_join_tables(
+pub fn window_join(
     spec: &v1::WindowJoin,
-    placed: &Placed<'_>,
-) -> Result<Vec<v1::StateTable>> {
-    let [left, right] = placed.inputs.as_slice() else {
-        return Err(Error::Config("a join has two inputs".to_owned()));
+    inputs: &[SchemaRef],
+) -> Result<Declaration<(Batches, Batches)>> {
+    let inputs = schemas::<2>(inputs)?;
+    let side = |input: usize, keys: &[u32], window: [u32; 2]| {
+        // Without join keys, the exchange partitions by window.
+        let partition = if keys.is_empty() { &window[..] } else { keys };
+        Batches::new(SIDES[input], table_of(input)?, &inputs[input], partition)
     };
-    let table = |name, number, input: &Schema, keys: &[u32], window: [u32; 2]| -> Result<_> {
-        let keys = if keys.is_empty() { &window[..] } else { keys };
-        input_fields(input, keys)?;
-        Ok(stream_table(name, number, all_fields(input), keys))
-    };
-    let left_window = [spec.left_window_start, spec.left_window_end];
-    let right_window = [spec.right_window_start, spec.right_window_end];
-    Ok(vec![
-        table("left", 0, left, &spec.left_keys, left_window)?,
-        table("right", 1, right, &spec.right_keys, right_window)?,
-    ])
+    let left = side(
+        0,
+        &spec.left_keys,
+        [spec.left_window_start, spec.left_window_end],
+    )?;
+    let right = side(
+        1,
+        &spec.right_keys,
+        [spec.right_window_start, spec.right_window_end],
+    )?;
+    Ok(Declaration {
+        fingerprint: format!(
+            "window join v1 keys {:?}={:?} left ({}) right ({})",
+            spec.left_keys,
+            spec.right_keys,
+            left.fingerprint(),
+            right.fingerprint()
+        ),
+        tables: (left, right),
+    })
 }

@@ -2,7 +2,7 @@
 //! from one layout to another. Pure: it works on entries that somebody else read.
 //!
 //! A description ([`weir_proto::v1::OperatorDescription`]) travels in every snapshot's manifest and says for each kind of entries what the
-//! bytes of its key and value are. Everything here but [`describe`] knows only descriptions, no operators: a snapshot can be read
+//! bytes of its key and value are. Everything here but [`describe`] and [`tables`] knows only descriptions, no operators: a snapshot can be read
 //! and compared without the job that wrote it.
 //!
 //! Must never know: RocksDB, the object store, operators' code.
@@ -32,8 +32,10 @@ mod over;
 mod parts;
 mod row_store;
 pub mod rows;
+mod sink_gate;
 mod stage;
 mod stored_row;
+pub mod tables;
 mod types;
 
 pub use compare::check_operator;

@@ -1,15 +1,12 @@
-//! The tables of MATCH_RECOGNIZE: the runs of each partition, and the rows that wait for the watermark. `weir-operators`' match_recognize writes them.
+//! The tables of MATCH_RECOGNIZE: the runs of each partition, and the rows that wait for the watermark.
 
-use weir_dataflow::Result;
+use arrow::datatypes::SchemaRef;
+use weir_dataflow::{Result, StateTable};
 use weir_proto::v1::{self, StateEncoding};
 
-use crate::describe::{
-    Placed, VALUE_VERSION, all_fields, clock_text, constant, field, input_fields, schema_of,
-    stream_table,
-};
-
-const RUNS: u32 = 0;
-const PENDING: u32 = 1;
+use crate::describe::{clock_text, constant, field, schema_of};
+use crate::tables::number::{PENDING, ROWS};
+use crate::tables::{Batches, Columns, Declaration, Describe, VALUE_VERSION, place, schemas};
 
 /// What must stay the same: what a run means.
 pub(crate) fn match_detail(spec: &v1::MatchRecognize) -> String {
@@ -38,25 +35,46 @@ pub(crate) fn match_detail(spec: &v1::MatchRecognize) -> String {
     )
 }
 
-/// The runs of a partition as bytes, and in event time the rows that wait.
-pub(crate) fn match_tables(
-    spec: &v1::MatchRecognize,
-    placed: &Placed<'_>,
-) -> Result<Vec<v1::StateTable>> {
-    let input = placed.input("a MATCH_RECOGNIZE without input")?;
-    let keys = input_fields(input, &spec.partition_columns)?;
-    let width = keys.len();
-    let mut tables = vec![v1::StateTable {
-        name: "runs".to_owned(),
-        number: RUNS,
-        schema: schema_of(keys),
-        key: vec![field(StateEncoding::RowKey, width)],
-        value: vec![constant(VALUE_VERSION), field(StateEncoding::Ignored, 0)],
-        key_columns: (0..width as u32).collect(),
-    }];
-    if !spec.processing_time {
-        let (columns, keys) = (all_fields(input), &spec.partition_columns);
-        tables.push(stream_table("pending", PENDING, columns, keys));
+/// The partial matches of each partition with their rows, as one opaque value.
+pub struct Runs {
+    pub table: StateTable,
+    pub key: Columns,
+    /// The columns that conditions and measures read.
+    pub row: Columns,
+}
+
+impl Describe for Runs {
+    fn describe(&self) -> Result<Vec<v1::StateTable>> {
+        Ok(vec![v1::StateTable {
+            name: "runs".to_owned(),
+            number: self.table.0.into(),
+            schema: schema_of(self.key.fields()),
+            key: vec![field(StateEncoding::RowKey, self.key.len())],
+            value: vec![constant(VALUE_VERSION), field(StateEncoding::Ignored, 0)],
+            key_columns: (0..self.key.len() as u32).collect(),
+        }])
     }
-    Ok(tables)
+}
+
+/// The runs, and in event time the rows that wait.
+pub fn match_recognize(
+    spec: &v1::MatchRecognize,
+    inputs: &[SchemaRef],
+) -> Result<Declaration<(Runs, Option<Batches>)>> {
+    let [input] = schemas(inputs)?;
+    let mut read = Vec::new();
+    for column in spec.values.iter().flat_map(|value| &value.columns) {
+        place(&mut read, *column);
+    }
+    let runs = Runs {
+        table: ROWS,
+        key: Columns::new(input, &spec.partition_columns)?,
+        row: Columns::new(input, &read)?,
+    };
+    let pending = Batches::new("pending", PENDING, input, &spec.partition_columns)?;
+    let (keys, rows) = (runs.key.types(), runs.row.types());
+    Ok(Declaration {
+        fingerprint: format!("MATCH_RECOGNIZE, layout 1, keys ({keys}), rows ({rows})"),
+        tables: (runs, (!spec.processing_time).then_some(pending)),
+    })
 }

@@ -1,18 +1,16 @@
-//! The tables of calls with OVER: rows that wait for the watermark, and what later rows need of earlier ones. `weir-operators`' over writes them.
+//! The tables of calls with OVER: rows that wait for the watermark, and what later rows need of earlier ones.
 
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::datatypes::{DataType, Field, SchemaRef};
 use weir_dataflow::Result;
-use weir_proto::v1::{self, StateEncoding};
+use weir_proto::v1;
 
-use crate::aggregate::running_tables;
-use crate::describe::{
-    Placed, VALUE_VERSION, all_fields, clock_text, constant, field, input_fields, schema_of,
-    stream_table, time_field,
+use crate::describe::{Placed, clock_text};
+use crate::row_store::order_text;
+use crate::tables::number::{OVER_PAST, OVER_PENDING, ROWS};
+use crate::tables::{
+    Batches, Columns, Declaration, Describe, Groups, Rows, Shape, extended, place,
+    running_aggregates, schemas,
 };
-use crate::row_store::{all_rows, order_text};
-
-const PAST: u32 = 3;
-const PENDING: u32 = 4;
 
 /// The detail of the operator that computes OVER in batch mode.
 pub(crate) const BATCH_DETAIL: &str = "all rows of a batch job";
@@ -33,57 +31,102 @@ pub(crate) fn over_detail(spec: &v1::OverAggregate, placed: &Placed<'_>) -> Resu
     })
 }
 
-/// Accumulators or past rows, and in event time the rows that wait.
-pub(crate) fn over_tables(
-    spec: &v1::OverAggregate,
-    placed: &Placed<'_>,
-) -> Result<Vec<v1::StateTable>> {
-    let input = placed.input("an OVER without input")?;
-    let (mut columns, keys) = (all_fields(input), &spec.partition_columns);
-    if spec.batch.is_some() {
-        columns.push(Field::new("$retracted", DataType::Boolean, false));
-        return Ok(vec![stream_table("rows", 0, columns, keys)]);
-    }
-    if spec.order.is_some() {
-        return all_rows(keys, placed);
-    }
-    let mut tables = match spec.preceding {
-        None => running_tables(spec, placed)?,
-        Some(_) => vec![past_table(spec, input)?],
-    };
-    if !spec.processing_time {
-        tables.push(stream_table("pending", PENDING, columns, keys));
-    }
-    Ok(tables)
+/// The tables of OVER ordered by time.
+pub struct OverTables {
+    pub key: Columns,
+    /// The columns that the calls read.
+    pub arguments: Columns,
+    /// The calls, with indexes into `arguments`.
+    pub calls: Vec<v1::OverCall>,
+    pub frames: OverFrames,
+    /// In event time, the rows that wait for the watermark.
+    pub pending: Option<Batches>,
 }
 
-/// The partition, the time, and the columns that the calls read.
-fn past_table(spec: &v1::OverAggregate, input: &Schema) -> Result<v1::StateTable> {
-    let mut columns = input_fields(input, &spec.partition_columns)?;
-    columns.push(time_field("time"));
-    let mut read: Vec<u32> = Vec::new();
-    for call in spec.calls.iter().filter_map(|over| over.call.as_ref()) {
-        for column in call.arguments.iter().chain(&call.filter) {
-            if !read.contains(column) {
-                read.push(*column);
-            }
+/// What later rows need of earlier ones.
+pub enum OverFrames {
+    Running(Groups),
+    Bounded(Rows),
+}
+
+impl Describe for OverTables {
+    fn describe(&self) -> Result<Vec<v1::StateTable>> {
+        let frames = match &self.frames {
+            OverFrames::Running(groups) => groups.describe()?,
+            OverFrames::Bounded(past) => past.describe()?,
+        };
+        Ok([frames, self.pending.describe()?].concat())
+    }
+}
+
+pub(crate) fn describe(
+    spec: &v1::OverAggregate,
+    inputs: &[SchemaRef],
+) -> Result<Vec<v1::StateTable>> {
+    if spec.batch.is_some() {
+        batch_over(spec, inputs)?.tables.describe()
+    } else if spec.order.is_some() {
+        sorted_over(spec, inputs)?.tables.describe()
+    } else {
+        over(spec, inputs)?.tables.describe()
+    }
+}
+
+pub fn batch_over(spec: &v1::OverAggregate, inputs: &[SchemaRef]) -> Result<Declaration<Batches>> {
+    let [input] = schemas(inputs)?;
+    let marked = extended(input, &[Field::new("$retracted", DataType::Boolean, false)]);
+    Ok(Batches::new("rows", ROWS, &marked, &spec.partition_columns)?.declare("batch over"))
+}
+
+pub fn sorted_over(spec: &v1::OverAggregate, inputs: &[SchemaRef]) -> Result<Declaration<Rows>> {
+    let [input] = schemas(inputs)?;
+    Ok(Rows::new(Shape::List, input, &spec.partition_columns)?.declare("sorted over"))
+}
+
+pub fn over(spec: &v1::OverAggregate, inputs: &[SchemaRef]) -> Result<Declaration<OverTables>> {
+    let [input] = schemas(inputs)?;
+    let key = Columns::new(input, &spec.partition_columns)?;
+    let (arguments, calls) = narrow(spec, input)?;
+    let (kept, frames) = if spec.preceding.is_some() {
+        let past = Rows {
+            name: "past",
+            table: OVER_PAST,
+            shape: Shape::Log,
+            key: key.clone(),
+            rest: arguments.clone(),
+        };
+        (
+            format!("rows ({})", past.rest.types()),
+            OverFrames::Bounded(past),
+        )
+    } else {
+        let aggregates = running_aggregates(&calls, &arguments.projected()?)?;
+        (
+            aggregates.fingerprint(),
+            OverFrames::Running(Groups::new(key.clone(), aggregates)),
+        )
+    };
+    let pending = Batches::new("pending", OVER_PENDING, input, &spec.partition_columns)?;
+    let (keys, columns) = (key.types(), Columns::all(input).types());
+    Ok(Declaration {
+        fingerprint: format!("OVER, layout 1, keys ({keys}), columns ({columns}), {kept}"),
+        tables: OverTables {
+            key,
+            arguments,
+            calls,
+            frames,
+            pending: (!spec.processing_time).then_some(pending),
+        },
+    })
+}
+
+/// The columns that the calls read, and the calls with indexes into those.
+pub fn narrow(spec: &v1::OverAggregate, input: &SchemaRef) -> Result<(Columns, Vec<v1::OverCall>)> {
+    let (mut read, mut calls) = (Vec::new(), spec.calls.clone());
+    for call in calls.iter_mut().filter_map(|over| over.call.as_mut()) {
+        for column in call.arguments.iter_mut().chain(call.filter.as_mut()) {
+            *column = place(&mut read, *column) as u32;
         }
     }
-    columns.extend(input_fields(input, &read)?);
-    let keys = spec.partition_columns.len();
-    Ok(v1::StateTable {
-        name: "past".to_owned(),
-        number: PAST,
-        schema: schema_of(columns),
-        key: vec![
-            field(StateEncoding::SizedRowKey, keys),
-            field(StateEncoding::OrderedTime, 1),
-            field(StateEncoding::Ignored, 0),
-        ],
-        value: vec![
-            constant(VALUE_VERSION),
-            field(StateEncoding::RowKey, read.len()),
-        ],
-        key_columns: (0..keys as u32).collect(),
-    })
+    Ok((Columns::new(input, &read)?, calls))
 }

@@ -1,9 +1,7 @@
 //! Numbers and bytes in values of keyed state.
 
 use weir_dataflow::{Error, Result};
-
-/// First byte of every value: the layout of what follows.
-pub const VERSION: u8 = 1;
+pub use weir_layout::tables::VALUE_VERSION as VERSION;
 
 /// An unsigned number, LEB128.
 pub fn put_unsigned(mut value: u64, out: &mut Vec<u8>) {

@@ -1,8 +1,6 @@
 //! Checks and conversions that most operators need for their inputs.
 
-use std::borrow::Borrow;
-
-use arrow::datatypes::{DataType, Schema, SchemaRef};
+use arrow::datatypes::SchemaRef;
 use weir_dataflow::{Batch, Error, OpenContext, Result};
 
 /// The schemas of an operator with `N` inputs.
@@ -28,15 +26,4 @@ pub fn check_kinds(batch: &Batch, may_update: bool, operator: &str) -> Result<()
             "{operator} planned for an insert-only input got an updating one"
         ))),
     }
-}
-
-/// Types as they appear in fingerprints.
-pub fn type_list(types: impl IntoIterator<Item = impl Borrow<DataType>>) -> String {
-    let names = types.into_iter().map(|it| it.borrow().to_string());
-    names.collect::<Vec<_>>().join(", ")
-}
-
-/// The [`type_list`] of a schema.
-pub fn column_types(schema: &Schema) -> String {
-    type_list(schema.fields().iter().map(|field| field.data_type()))
 }

@@ -7,3 +7,4 @@ mod match_watermark;
 mod plans;
 mod random_queries;
 mod refusals;
+mod stored_layouts;

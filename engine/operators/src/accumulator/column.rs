@@ -5,6 +5,7 @@ use arrow::buffer::NullBuffer;
 use arrow::datatypes::{DataType, Int64Type};
 use weir_dataflow::agg::PrimitiveKind;
 use weir_dataflow::{Error, Result};
+use weir_layout::tables::Placement;
 
 use super::collection::Collection;
 use super::distances::{self, Distances};
@@ -85,23 +86,23 @@ pub(super) fn mismatch() -> Error {
 }
 
 impl Column {
-    /// Empty. `storage` is [`weir_dataflow::agg::Primitive::storage_type`]; `retracts`: rows may be taken back.
+    /// Empty. `storage` is [`weir_dataflow::agg::Primitive::storage_type`].
     ///
     /// # Errors
     /// If values of this type can't be kept.
-    pub fn new(kind: PrimitiveKind, storage: &DataType, retracts: bool) -> Result<Self> {
+    pub fn new(kind: PrimitiveKind, storage: &DataType, placement: Placement) -> Result<Self> {
         Ok(match (kind, Layout::of(storage)) {
             (PrimitiveKind::Count, _) => Self::Count(Vec::new()),
             (PrimitiveKind::Sum, Layout::Int) => Self::SumInt(Vec::new()),
             (PrimitiveKind::Sum, Layout::Float) => Self::SumFloat(Vec::new()),
             (PrimitiveKind::Sum, _) => Self::SumWide(Vec::new(), storage.clone()),
-            (PrimitiveKind::Min | PrimitiveKind::Max, _) if retracts => {
+            _ if placement == Placement::Multiset => {
                 Self::Multiset(Multiset::new(kind == PrimitiveKind::Max, storage.clone()))
             }
             (PrimitiveKind::SquaredDistances, _) => {
                 Self::SquaredDistances(Vec::new(), storage.clone())
             }
-            (kind, _) if retracts || kind.keeps_values() => {
+            _ if placement == Placement::Collection => {
                 Self::Collection(Collection::new(kind, storage)?)
             }
             (_, layout) => Self::Pick(Pick {

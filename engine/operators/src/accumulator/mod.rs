@@ -20,7 +20,7 @@ use weir_dataflow::{Error, Result};
 pub use collection::Collection;
 pub use column::{Column, Weights};
 pub use distinct::{DistinctSet, NO_ENTRY};
-pub use plan::{AggregatePlan, PlanInput};
+pub use plan::AggregatePlan;
 pub use result::results;
 pub use values::from_ints;
 
@@ -110,7 +110,8 @@ impl Accumulators {
         slots: &[u32],
     ) -> Result<Prepared> {
         let weights = plan.selections.iter().map(|selection| {
-            let lasts = plan.lasting.is_some() && selection.argument == plan.lasting;
+            let lasts =
+                plan.declared.lasting.is_some() && selection.argument == plan.declared.lasting;
             weigh(batch, *selection, signs.filter(|_| !lasts))
         });
         let weights = weights.collect::<Result<Vec<_>>>()?;
@@ -184,7 +185,7 @@ impl Accumulators {
                 Weighing::Selection(selection) => prepared.weights[selection].as_deref(),
                 Weighing::Distinct { set, variant } => Some(deltas[set][variant].as_slice()),
             };
-            let argument = plan.parts.primitives[index]
+            let argument = plan.declared.parts.primitives[index]
                 .argument
                 .map(|c| column(batch, c))
                 .transpose()?;
@@ -278,7 +279,7 @@ impl Accumulators {
             .collect()
     }
 
-    /// Number of all rows of a slot; `column` is [`AggregatePlan::row_count`].
+    /// Number of all rows of a slot; `column` is [`weir_layout::tables::Aggregates::row_count`].
     pub fn count(&self, column: usize, slot: u32) -> i64 {
         match self.columns.get(column) {
             Some(Column::Count(counts)) => counts[slot as usize],
@@ -292,7 +293,7 @@ impl Accumulators {
         plan: &AggregatePlan,
         primitive: usize,
     ) -> Result<(&Collection, usize)> {
-        let argument = plan.parts.primitives.get(primitive);
+        let argument = plan.declared.parts.primitives.get(primitive);
         let argument = argument.and_then(|primitive| primitive.argument);
         match (self.columns.get(primitive), argument) {
             (Some(Column::Collection(values)), Some(argument)) => Ok((values, argument)),

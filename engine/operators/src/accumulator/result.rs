@@ -12,7 +12,7 @@ use super::{collected, distances};
 
 /// Results of all calls out of partial results (one array a primitive).
 pub fn results(plan: &AggregatePlan, partials: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
-    let calls = plan.parts.calls.iter().zip(&plan.outputs);
+    let calls = plan.declared.parts.calls.iter().zip(&plan.outputs);
     calls
         .map(|(call, output)| match *call {
             CallPlan::Value(value) if partials[value].data_type() == output => {

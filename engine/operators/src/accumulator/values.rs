@@ -9,28 +9,7 @@ use arrow::array::{
 use arrow::buffer::{Buffer, NullBuffer};
 use arrow::datatypes::*;
 use weir_dataflow::{Error, Result, nested};
-
-/// How values of a type are kept.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Layout {
-    Int,
-    Float,
-    Wide,
-    Bytes,
-}
-
-impl Layout {
-    /// Of an Arrow type.
-    pub fn of(data_type: &DataType) -> Self {
-        match data_type {
-            DataType::Float32 | DataType::Float64 => Self::Float,
-            DataType::Decimal128(_, _) => Self::Wide,
-            DataType::Utf8 | DataType::Binary => Self::Bytes,
-            other if nested::is_nested(other) => Self::Bytes,
-            _ => Self::Int,
-        }
-    }
-}
+pub use weir_layout::tables::Layout;
 
 /// One a row; what stands at a NULL is meaningless.
 pub enum Values<'a> {

@@ -10,12 +10,13 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::compute::{filter_record_batch, not};
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use arrow::datatypes::SchemaRef;
 use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::{Batch, Error, OpenContext, Result};
+use weir_layout::tables::{self, Batches, Declare};
 use weir_proto::v1;
 
-use crate::input::{indexes, schemas};
+use crate::input::schemas;
 use crate::rank::order::SortOrder;
 use crate::sort::without;
 use crate::state::{BufferTable, Context, KeyedOperator, Table, rows_of};
@@ -72,32 +73,27 @@ impl BatchOver {
 
 impl KeyedOperator for BatchOver {
     type Spec = v1::OverAggregate;
+    type Tables = Batches;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::batch_over;
     const LISTS_FINGERPRINT: bool = false;
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
+    fn new(spec: &Self::Spec, waiting: Self::Tables, context: &OpenContext) -> Result<Self> {
         let ([input], Some(window)) = (schemas(context)?, &spec.batch) else {
             return Err(Error::Config(
                 "the job graph has an invalid OVER aggregation".to_owned(),
             ));
         };
-        let mut fields = input.fields().to_vec();
-        fields.push(Arc::new(Field::new("$retracted", DataType::Boolean, false)));
-        let marked = Arc::new(Schema::new(fields));
         Ok(Self {
             output: context.output_schema.clone(),
             order: SortOrder::new(input, &window.order)?,
             functions: Functions::new(&spec.calls, window, input, &context.output_schema)?,
-            waiting: BufferTable::new(0, &marked, &indexes(&spec.partition_columns), context)?,
-            marked,
+            waiting: BufferTable::new(&waiting, context)?,
+            marked: waiting.schema().clone(),
         })
     }
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.waiting]
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        format!("batch over v1 ({})", self.waiting.shape())
     }
 
     fn process(&mut self, _: usize, batch: Batch, _: &mut Context<'_>) -> Result<()> {

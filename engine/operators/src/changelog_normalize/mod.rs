@@ -5,12 +5,10 @@
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::key::EncodedKeys;
 use weir_dataflow::{Batch, OpenContext, Result, RowKind};
+use weir_layout::tables::{self, Declare, Rows};
 use weir_proto::v1;
 
-use crate::input::{indexes, schemas};
-use crate::state::{
-    BatchKeys, Context, KeyedOperator, RowCodec, RowId, RowTable, Shape, Table, rows_of,
-};
+use crate::state::{BatchKeys, Context, KeyedOperator, RowId, RowTable, Table, rows_of};
 
 /// See [`v1::ChangelogNormalize`].
 pub struct ChangelogNormalize {
@@ -53,12 +51,12 @@ impl Changes {
 
 impl KeyedOperator for ChangelogNormalize {
     type Spec = v1::ChangelogNormalize;
+    type Tables = Rows;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::changelog_normalize;
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
-        let [input] = schemas(context)?;
-        let codec = RowCodec::new(input, &indexes(&spec.key_columns))?;
+    fn new(spec: &Self::Spec, declared: Self::Tables, context: &OpenContext) -> Result<Self> {
         Ok(Self {
-            rows: RowTable::new(0, Shape::Value, codec, context).with_ttl(spec.state_ttl_ms),
+            rows: RowTable::new(&declared, context)?.with_ttl(spec.state_ttl_ms),
             output: context.output_schema.clone(),
             emit_update_before: spec.emit_update_before,
             has_ttl: spec.state_ttl_ms > 0,
@@ -70,13 +68,6 @@ impl KeyedOperator for ChangelogNormalize {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.rows]
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        format!(
-            "changelog normalisation, layout 1, {}",
-            self.rows.codec().fingerprint()
-        )
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {

@@ -6,6 +6,7 @@ use arrow::array::{RecordBatch, new_null_array};
 use arrow::datatypes::Schema;
 use weir_dataflow::Result;
 use weir_dataflow::key::EncodedKeys;
+use weir_layout::tables::Rows;
 
 use crate::state::RowCodec;
 
@@ -17,9 +18,8 @@ pub struct Emitted {
 }
 
 impl Emitted {
-    /// For rows of `schema` with this key.
-    pub fn new(schema: &Schema, key: &[usize]) -> Result<Self> {
-        let fields = schema.fields().iter();
+    pub fn new(declared: &Rows) -> Result<Self> {
+        let fields = declared.rest.schema().fields().iter();
         let nullable: Vec<_> = fields
             .map(|field| field.as_ref().clone().with_nullable(true))
             .collect();
@@ -29,7 +29,7 @@ impl Emitted {
             .collect();
         let row = RecordBatch::try_new(Arc::new(Schema::new(nullable)), nulls)?;
         let mut encoded = EncodedKeys::default();
-        RowCodec::new(&row.schema(), key)?.encode(&row, &mut encoded)?;
+        RowCodec::new(declared)?.encode(&row, &mut encoded)?;
         Ok(Self {
             bytes: [encoded.get(0), &[0]].concat(),
         })

@@ -9,20 +9,17 @@ use arrow::buffer::ScalarBuffer;
 use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::key::EncodedKeys;
-use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, RowKind, StateTable};
+use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, RowKind};
+use weir_layout::tables::{self, Declare, Rows, number};
 use weir_proto::v1;
 
 use crate::codec::{Reader, ordered};
-use crate::input::{check_kinds, indexes, schemas};
+use crate::input::check_kinds;
 use crate::progress::{Progress, late_records};
 use crate::state::{
-    BatchKeys, Context, KeyedOperator, RowCodec, RowId, RowTable, Shape, State, Table, TimerSource,
-    Timers, rows_of,
+    BatchKeys, Context, KeyedOperator, RowId, RowTable, State, Table, TimerSource, Timers, rows_of,
 };
 use emitted::Emitted;
-
-const ROWS: u8 = 0;
-const TIMERS: u8 = 10;
 
 /// See [`v1::Deduplicate`].
 pub struct Deduplicate {
@@ -40,17 +37,13 @@ pub struct Deduplicate {
 
 impl KeyedOperator for Deduplicate {
     type Spec = v1::Deduplicate;
+    type Tables = Rows;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::deduplicate;
 
-    fn new(spec: &v1::Deduplicate, context: &OpenContext) -> Result<Self> {
-        let ([input], key) = (schemas(context)?, indexes(&spec.key_columns));
-        let codec = match spec.keep_last || spec.time_column.is_some() {
-            true => RowCodec::new(input, &key)?,
-            false => RowCodec::keys_only(input, &key)?,
-        };
+    fn new(spec: &v1::Deduplicate, declared: Self::Tables, context: &OpenContext) -> Result<Self> {
         let waits = !spec.keep_last && spec.time_column.is_some();
-        let emitted = waits.then(|| Emitted::new(input, &key)).transpose()?;
-        let mut rows =
-            RowTable::new(ROWS, Shape::Value, codec, context).with_ttl(spec.state_ttl_ms);
+        let emitted = waits.then(|| Emitted::new(&declared)).transpose()?;
+        let mut rows = RowTable::new(&declared, context)?.with_ttl(spec.state_ttl_ms);
         if let Some(column) = spec.time_column {
             let emitted = emitted.clone();
             rows = rows.with_notes(move |columns, rows| {
@@ -69,7 +62,7 @@ impl KeyedOperator for Deduplicate {
             } else {
                 rows
             },
-            timers: Timers::new(TIMERS, context),
+            timers: Timers::new(number::TIMERS, context),
             emitted,
             output: context.output_schema.clone(),
             progress: Progress::restore(context)?,
@@ -82,13 +75,6 @@ impl KeyedOperator for Deduplicate {
         vec![&mut self.rows, &mut self.timers]
     }
 
-    fn fingerprint(&self, _: &v1::Deduplicate, _: &OpenContext) -> String {
-        format!(
-            "deduplication, layout 1, {}",
-            self.rows.codec().fingerprint()
-        )
-    }
-
     fn timer_source(&self, context: &OpenContext) -> Option<TimerSource> {
         let column = self.spec.time_column.filter(|_| self.emitted.is_some())?;
         let time = context
@@ -97,7 +83,7 @@ impl KeyedOperator for Deduplicate {
             .fields()
             .get(column as usize)?;
         Some(TimerSource {
-            table: StateTable(ROWS),
+            table: self.rows.number(),
             settings: time.name().clone(),
         })
     }

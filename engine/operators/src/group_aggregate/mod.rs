@@ -10,11 +10,12 @@ use arrow::datatypes::{Schema, SchemaRef};
 use weir_dataflow::agg::{CallPlan, LAST_ROW};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 use weir_proto::v1::window_aggregate::Phase;
 
-use crate::accumulator::{AggregatePlan, Collection, PlanInput, results};
-use crate::input::{check_kinds, indexes, schemas};
+use crate::accumulator::{AggregatePlan, Collection, results};
+use crate::input::{check_kinds, indexes};
 use crate::state::{
     AggregateTable, BatchKeys, Context, Keyed, KeyedOperator, State, Table, rows_of,
 };
@@ -41,7 +42,7 @@ pub struct GroupAggregate<const EVERY_CHANGE: bool = false> {
 /// The primitive of a [`LAST_ROW`].
 fn kept_rows(calls: &[v1::AggregateCall], plan: &AggregatePlan) -> Option<usize> {
     let place = calls.iter().position(|call| call.function == LAST_ROW)?;
-    match plan.parts.calls.get(place) {
+    match plan.declared.parts.calls.get(place) {
         Some(CallPlan::Value(primitive)) => Some(*primitive),
         _ => None,
     }
@@ -67,6 +68,8 @@ fn output_types(
 
 impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
     type Spec = v1::GroupAggregate;
+    type Tables = Groups;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::group_aggregate;
 
     fn check(spec: &Self::Spec) -> Result<()> {
         if spec.phase() != Phase::Single && spec.input_retracts {
@@ -77,21 +80,18 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
         Ok(())
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
-        let ([input], columns) = (schemas(context)?, indexes(&spec.key_columns));
-        let encoder = KeyEncoder::new(input, &columns)?;
+    fn new(spec: &Self::Spec, groups: Self::Tables, context: &OpenContext) -> Result<Self> {
+        let encoder = groups.key.encoder()?;
         let phase = spec.phase();
         let outputs = match phase {
             Phase::Local => Vec::new(),
-            _ => output_types(&context.output_schema, columns.len(), spec.aggregates.len())?,
+            _ => output_types(
+                &context.output_schema,
+                spec.key_columns.len(),
+                spec.aggregates.len(),
+            )?,
         };
-        let mut plan = AggregatePlan::new(PlanInput {
-            calls: &spec.aggregates,
-            input,
-            outputs,
-            retracts: spec.input_retracts,
-            global: phase == Phase::Global,
-        })?;
+        let mut plan = AggregatePlan::new(groups.aggregates, outputs)?;
         plan.row_key = spec.row_key.as_ref().map(|key| indexes(&key.columns));
         let ttl_ms = if phase == Phase::Local {
             0
@@ -121,12 +121,6 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
         } else {
             0
         }
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        self.store
-            .plan()
-            .fingerprint_with("group aggregation", &self.encoder)
     }
 
     fn process(&mut self, _: usize, mut batch: Batch, context: &mut Context<'_>) -> Result<()> {
@@ -231,7 +225,7 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
             .count(batch.data(), signs.as_deref(), &self.keys.slots, state)?;
         let after = self.results(touched)?;
         self.store.end_emptied(touched, state)?;
-        let row_count = self.store.plan().row_count;
+        let row_count = self.store.plan().declared.row_count;
         let alive = |store: &AggregateTable, slot| {
             row_count.is_none_or(|c| store.accumulators().count(c, slot) > 0)
         };
@@ -267,7 +261,7 @@ impl<const EVERY_CHANGE: bool> GroupAggregate<EVERY_CHANGE> {
     /// +1 or -1 a row; 0 for a retraction from a group that has no row (Flink passes over it, too). `None`: all +1.
     fn signs(&self, batch: &Batch) -> Result<Option<Vec<i8>>> {
         let plan = self.store.plan();
-        let (Some(kinds), Some(row_count)) = (batch.kinds(), plan.row_count) else {
+        let (Some(kinds), Some(row_count)) = (batch.kinds(), plan.declared.row_count) else {
             return Ok(None);
         };
         if let Some(primitive) = self.kept_rows {

@@ -11,15 +11,14 @@ mod rule;
 
 use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Output, Result};
+use weir_layout::tables::{self, Declare, JoinSide};
 use weir_proto::v1;
 use weir_proto::v1::JoinKind;
 
-use crate::input::column_types;
-use crate::join::changes::preserves;
 use crate::join::joiner::{Input, Joiner};
 use crate::join::probe::decode;
 use crate::progress::Progress;
-use crate::state::{Context, Due, KeyedOperator, NONE, SideSpec, Table, rows_of};
+use crate::state::{Context, Due, KeyedOperator, NONE, Table, Ttl, rows_of};
 use rule::Interval;
 
 /// Padded rows that a call emits without room downstream.
@@ -58,25 +57,18 @@ fn join_of(spec: &v1::IntervalJoin) -> Result<&v1::Join> {
 
 impl KeyedOperator for IntervalJoin {
     type Spec = v1::IntervalJoin;
+    type Tables = Vec<JoinSide>;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::interval_join;
     const LISTS_FINGERPRINT: bool = false;
 
     fn check(spec: &Self::Spec) -> Result<()> {
         join_of(spec).map(drop)
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
+    fn new(spec: &Self::Spec, sides: Self::Tables, context: &OpenContext) -> Result<Self> {
         let join = join_of(spec)?;
-        let inputs = [0, 1].map(|input| Input {
-            side: SideSpec {
-                counted: false,
-                tracks_matches: preserves(join.kind(), input),
-                // What was touched last before the watermark is over.
-                ttl_ms: 1,
-                // All rows have their time, and 0 is one.
-                adopted_ms: 0,
-                by_time: preserves(join.kind(), input),
-            },
-            keys: [&join.left_keys, &join.right_keys][input],
+        let inputs = [0, 1].map(|_| Input {
+            ttl: Some(Ttl::event_time()),
             primary_key: &[],
             retracts: false,
             forwards_unknown: false,
@@ -89,7 +81,7 @@ impl KeyedOperator for IntervalJoin {
             times: Vec::new(),
         };
         let condition = (&join.null_safe[..], join.condition.as_ref());
-        let mut joiner = Joiner::new(rule, &inputs, condition, context)?;
+        let mut joiner = Joiner::new(rule, &sides, &inputs, condition, context)?;
         let progress = Progress::restore(context)?;
         joiner.store.event_time_ms = Some(progress.watermark_ms());
         Ok(Self {
@@ -103,20 +95,6 @@ impl KeyedOperator for IntervalJoin {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.joiner.store]
-    }
-
-    fn fingerprint(&self, spec: &Self::Spec, context: &OpenContext) -> String {
-        let join = spec.join.clone().unwrap_or_default();
-        format!(
-            "interval join v1 {} from {} to {} ms, keys {:?}={:?} left ({}) right ({})",
-            join.kind().as_str_name(),
-            spec.lower_ms,
-            spec.upper_ms,
-            join.left_keys,
-            join.right_keys,
-            column_types(&context.input_schemas[0]),
-            column_types(&context.input_schemas[1])
-        )
     }
 
     fn process(&mut self, input: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {

@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use weir_dataflow::{Error, Result, RowKind};
+use weir_layout::tables::preserves;
 use weir_proto::v1::JoinKind;
 
-use crate::join::changes::preserves;
 use crate::join::joiner::Rule;
 use crate::join::keys::JoinKeys;
 use crate::join::output::Changes;

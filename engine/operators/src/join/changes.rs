@@ -4,6 +4,7 @@
 use std::ops::Range;
 
 use weir_dataflow::RowKind;
+use weir_layout::tables::{preserves, tracks_matches};
 use weir_proto::v1::JoinKind;
 
 use super::joiner::Rule;
@@ -22,14 +23,6 @@ fn sign(comes: bool) -> RowKind {
     }
 }
 
-/// Whether unmatched rows of an input are in the result.
-pub fn preserves(kind: JoinKind, input: usize) -> bool {
-    match input {
-        0 => matches!(kind, JoinKind::Left | JoinKind::Full),
-        _ => matches!(kind, JoinKind::Right | JoinKind::Full),
-    }
-}
-
 /// What a pair is in the result when a row comes or goes. As in Flink, an update stays one, but where an outer join may have padded a row instead.
 fn kind_of_pair(kind: JoinKind, input: usize, row: RowKind) -> RowKind {
     let comes = !row.is_retraction();
@@ -37,11 +30,6 @@ fn kind_of_pair(kind: JoinKind, input: usize, row: RowKind) -> RowKind {
         true => sign(comes),
         false => row,
     }
-}
-
-/// Whether the number of matching rows is kept with each row of an input.
-pub fn tracks_matches(kind: JoinKind, input: usize) -> bool {
-    preserves(kind, input) || (input == 0 && matches!(kind, JoinKind::Semi | JoinKind::Anti))
 }
 
 impl Rule for Regular {

@@ -8,13 +8,14 @@ use std::ops::Range;
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::key::EncodedKeys;
 use weir_dataflow::{Batch, Error, OpenContext, Result, RowKind};
+use weir_layout::tables::JoinSide;
 use weir_proto::v1;
 
 use super::keys::JoinKeys;
 use super::output::Changes;
 use super::primary_key::PrimaryKey;
 use super::probe::{Chunk, Condition, Pairs};
-use crate::state::{Context, JoinTable, Pages, SideSpec, State};
+use crate::state::{Context, JoinTable, Pages, State, Ttl};
 
 /// Steps of a call that need no room downstream. An ordinary batch takes no more, so it never delays an unaligned checkpoint.
 const FREE_STEPS: usize = 5;
@@ -48,8 +49,7 @@ pub trait Rule {
 
 /// An input of a join.
 pub struct Input<'a> {
-    pub side: SideSpec,
-    pub keys: &'a [u32],
+    pub ttl: Option<Ttl>,
     pub primary_key: &'a [u32],
     pub retracts: bool,
     /// Whether the retraction of an unknown primary key is joined.
@@ -82,31 +82,29 @@ impl<R: Rule> Joiner<R> {
     /// If the keys or the condition do not fit the operator's inputs.
     pub fn new(
         rule: R,
+        sides: &[JoinSide],
         inputs: &[Input<'_>],
         (null_safe, condition): (&[bool], Option<&v1::Expr>),
         context: &OpenContext,
     ) -> Result<Self> {
         let schemas = &context.input_schemas;
-        let (expected, found) = (inputs.len(), schemas.len());
-        if expected != found {
-            let message = format!("a join of {expected} inputs has {found}");
-            return Err(Error::Internal(message));
-        }
-        let sides: Vec<SideSpec> = inputs.iter().map(|input| input.side).collect();
-        let primary_keys = inputs.iter().zip(schemas);
-        let primary_keys = primary_keys.map(|(input, schema)| PrimaryKey::new(schema, input));
+        let declared = || sides.iter().zip(inputs);
+        let primary_keys = declared().map(|(side, input)| PrimaryKey::new(&side.key, input));
         Ok(Self {
             rule,
-            store: JoinTable::new(&sides, context)?,
+            store: JoinTable::new(
+                declared().map(|(side, input)| (side, input.ttl.clone())),
+                context,
+            )?,
             output: context.output_schema.clone(),
-            keys: JoinKeys::new(inputs.iter().map(|it| it.keys).zip(schemas), null_safe)?,
+            keys: JoinKeys::new(sides, null_safe)?,
             primary_keys: primary_keys.collect::<Result<_>>()?,
             condition: Condition::new(condition, schemas)?,
             waiting: None,
             chunk_rows: usize::MAX,
             chunk: None,
             pages: None,
-            pairs: Pairs::new(found),
+            pairs: Pairs::new(sides.len()),
             changes: Changes::default(),
             spare: EncodedKeys::default(),
         })

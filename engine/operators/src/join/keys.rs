@@ -1,9 +1,9 @@
 //! The slots of join keys.
 
 use arrow::array::Array;
-use arrow::datatypes::SchemaRef;
 use weir_dataflow::Result;
 use weir_dataflow::key::{EncodedKeys, KeyEncoder};
+use weir_layout::tables::JoinSide;
 
 use super::probe::Chunk;
 use crate::state::{JoinTable, NONE};
@@ -22,15 +22,9 @@ pub struct JoinKeys {
 
 impl JoinKeys {
     /// # Errors
-    /// If an input has no such column.
-    pub fn new<'a>(
-        inputs: impl IntoIterator<Item = (&'a [u32], &'a SchemaRef)>,
-        null_safe: &[bool],
-    ) -> Result<Self> {
-        let encoders = inputs.into_iter().map(|(keys, schema)| {
-            let columns: Vec<usize> = keys.iter().map(|key| *key as usize).collect();
-            KeyEncoder::new(schema, &columns)
-        });
+    /// If a column's type cannot be a key.
+    pub fn new(sides: &[JoinSide], null_safe: &[bool]) -> Result<Self> {
+        let encoders = sides.iter().map(|side| side.key.encoder());
         Ok(Self {
             encoders: encoders.collect::<Result<_>>()?,
             null_safe: null_safe.to_vec(),

@@ -13,12 +13,12 @@ mod primary_key;
 pub(crate) mod probe;
 
 use weir_dataflow::{Batch, Error, OpenContext, Result};
+use weir_layout::tables::{self, Declare, JoinSide};
 use weir_proto::v1;
 use weir_proto::v1::JoinKind;
 
-use crate::input::column_types;
-use crate::state::{Context, KeyedOperator, SideSpec, Table};
-use changes::{Regular, tracks_matches};
+use crate::state::{Context, KeyedOperator, Table, Ttl};
+use changes::Regular;
 use joiner::{Input, Joiner};
 
 /// See [`v1::Join`].
@@ -26,28 +26,18 @@ pub struct Join(Joiner<Regular>);
 
 /// What each input keeps.
 fn inputs(spec: &v1::Join, now_ms: i64) -> [Input<'_>; 2] {
-    let half = matches!(spec.kind(), JoinKind::Semi | JoinKind::Anti);
-    [0, 1].map(|input| {
-        let retracts = [spec.left_retracts, spec.right_retracts][input];
-        Input {
-            side: SideSpec {
-                // Of equal right rows a semi join only needs to know how many there are.
-                counted: retracts || (half && input == 1),
-                tracks_matches: tracks_matches(spec.kind(), input),
-                ttl_ms: [spec.left_ttl_ms, spec.right_ttl_ms][input],
-                adopted_ms: now_ms,
-                by_time: false,
-            },
-            keys: [&spec.left_keys, &spec.right_keys][input],
-            primary_key: [&spec.left_primary_key, &spec.right_primary_key][input],
-            retracts,
-            forwards_unknown: [spec.left_forwards_unknown, spec.right_forwards_unknown][input],
-        }
+    [0, 1].map(|input| Input {
+        ttl: Ttl::exact([spec.left_ttl_ms, spec.right_ttl_ms][input], now_ms),
+        primary_key: [&spec.left_primary_key, &spec.right_primary_key][input],
+        retracts: [spec.left_retracts, spec.right_retracts][input],
+        forwards_unknown: [spec.left_forwards_unknown, spec.right_forwards_unknown][input],
     })
 }
 
 impl KeyedOperator for Join {
     type Spec = v1::Join;
+    type Tables = Vec<JoinSide>;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::join;
     const LISTS_FINGERPRINT: bool = false;
 
     fn check(spec: &v1::Join) -> Result<()> {
@@ -61,10 +51,10 @@ impl KeyedOperator for Join {
         }
     }
 
-    fn new(spec: &v1::Join, context: &OpenContext) -> Result<Self> {
+    fn new(spec: &v1::Join, sides: Self::Tables, context: &OpenContext) -> Result<Self> {
         let inputs = inputs(spec, context.clock.now_ms());
         let condition = (&spec.null_safe[..], spec.condition.as_ref());
-        let joiner = Joiner::new(Regular(spec.kind()), &inputs, condition, context)?;
+        let joiner = Joiner::new(Regular(spec.kind()), &sides, &inputs, condition, context)?;
         let preserved = usize::from(spec.kind() == JoinKind::Right);
         Ok(Self(
             joiner.storing_nulls(spec.stores_null_keys.then_some(preserved)),
@@ -73,17 +63,6 @@ impl KeyedOperator for Join {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.0.store]
-    }
-
-    fn fingerprint(&self, spec: &Self::Spec, context: &OpenContext) -> String {
-        format!(
-            "join v1 {} keys {:?}={:?} left ({}) right ({})",
-            spec.kind().as_str_name(),
-            spec.left_keys,
-            spec.right_keys,
-            column_types(&context.input_schemas[0]),
-            column_types(&context.input_schemas[1])
-        )
     }
 
     fn process(&mut self, input: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {

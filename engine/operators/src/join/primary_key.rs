@@ -12,9 +12,11 @@ use arrow::datatypes::SchemaRef;
 use weir_common::key_group::hash_key;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Result, RowKind};
+use weir_layout::tables::Columns;
 
 use super::joiner::Input;
 use super::probe::Chunk;
+use crate::input::indexes;
 use crate::state::{JoinTable, NONE, Side, State, rows_of};
 
 /// The primary key of one input. Call [`Self::identify`] and [`Self::resolve`] before a chunk is joined, and
@@ -36,13 +38,13 @@ impl PrimaryKey {
     ///
     /// # Errors
     /// If the input has no such column.
-    pub fn new(schema: &SchemaRef, input: &Input<'_>) -> Result<Option<Self>> {
-        let (key, join_key) = (input.primary_key, input.keys);
+    pub fn new(join_key: &Columns, input: &Input<'_>) -> Result<Option<Self>> {
+        let (key, schema) = (input.primary_key, join_key.schema());
         if key.is_empty() {
             return Ok(None);
         }
-        let rest = key.iter().filter(|column| !join_key.contains(column));
-        let rest: Vec<usize> = rest.map(|column| *column as usize).collect();
+        let mut rest = indexes(key);
+        rest.retain(|column| !join_key.indexes().contains(column));
         KeyEncoder::new(schema, &rest)?;
         let end = rest.iter().max().map_or(0, |last| last + 1);
         Ok(Some(Self {
@@ -50,7 +52,7 @@ impl PrimaryKey {
             schema: schema.clone(),
             retracts: input.retracts,
             // The row may have expired here, but its results have not.
-            forwards_unknown: input.forwards_unknown || input.side.ttl_ms > 0,
+            forwards_unknown: input.forwards_unknown || input.ttl.is_some(),
             ids: Vec::new(),
             bytes: Vec::new(),
         }))

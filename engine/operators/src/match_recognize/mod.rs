@@ -16,13 +16,15 @@ use arrow::compute::{
 use arrow::datatypes::SchemaRef;
 use std::sync::Arc;
 use weir_dataflow::key::{EncodedKeys, KeyEncoder};
-use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, StateTable};
+use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
 use weir_expr::eval::Projector;
+use weir_layout::tables::number::{HOLDS, TIMERS};
+use weir_layout::tables::{self, Batches, Declare, Runs};
 use weir_proto::v1;
 use weir_proto::v1::match_recognize::Skip as SkipKind;
 
 use crate::calc::{decode_projection, expression_error};
-use crate::input::{check_kinds, indexes, schemas, type_list};
+use crate::input::{check_kinds, schemas};
 use crate::progress::{Progress, late_records};
 use crate::rank::order::comparable;
 use crate::state::{
@@ -33,13 +35,6 @@ use crate::window::millis;
 use partition::Partition;
 use pattern::{Pattern, Run, Skip, Variable};
 use values::{Condition, Values};
-
-/// Rows and runs, by partition.
-const RUNS: u8 = 0;
-/// Rows that wait for the watermark.
-const PENDING: u8 = 1;
-const TIMEOUTS: u8 = 10;
-const HOLDS: u8 = 11;
 
 /// See [`v1::MatchRecognize`].
 pub struct MatchRecognize {
@@ -97,6 +92,8 @@ fn pattern(spec: &v1::MatchRecognize) -> Result<Pattern> {
 
 impl KeyedOperator for MatchRecognize {
     type Spec = v1::MatchRecognize;
+    type Tables = (Runs, Option<Batches>);
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::match_recognize;
 
     fn check(spec: &Self::Spec) -> Result<()> {
         let is_broken = spec
@@ -111,10 +108,14 @@ impl KeyedOperator for MatchRecognize {
         Ok(())
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
-        let ([input], partition) = (schemas(context)?, indexes(&spec.partition_columns));
-        let encoder = KeyEncoder::new(input, &partition)?;
-        let values = Values::new(spec, input)?;
+    fn new(
+        spec: &Self::Spec,
+        (runs, pending): Self::Tables,
+        context: &OpenContext,
+    ) -> Result<Self> {
+        let [input] = schemas(context)?;
+        let encoder = runs.key.encoder()?;
+        let values = Values::new(spec, &runs.row)?;
         let variables = spec.pattern.iter().enumerate();
         let conditions = variables.map(|(index, variable)| {
             let condition = variable.condition.as_ref();
@@ -124,11 +125,11 @@ impl KeyedOperator for MatchRecognize {
         });
         let conditions = conditions.collect::<Result<Vec<_>>>()?;
         let output = &context.output_schema;
-        let measured: Vec<usize> = (partition.len()..output.fields().len()).collect();
+        let measured: Vec<usize> = (spec.partition_columns.len()..output.fields().len()).collect();
         let measures =
             decode_projection(&spec.measures, &values.schema, &output.project(&measured)?)?;
         let time_column = spec.time_column as usize;
-        let pending = || TimeBuffer::new(PENDING, (input, time_column), &partition, context);
+        let pending = pending.map(|pending| TimeBuffer::new(&pending, time_column, context));
         Ok(Self {
             time_column,
             holds_watermark: spec.holds_watermark,
@@ -139,10 +140,10 @@ impl KeyedOperator for MatchRecognize {
             conditions,
             values,
             measures,
-            partitions: ValueTable::new(RUNS, context),
-            timeouts: Timers::new(TIMEOUTS, context),
+            partitions: ValueTable::new(runs.table, context),
+            timeouts: Timers::new(TIMERS, context),
             holds: Timers::new(HOLDS, context),
-            pending: (!spec.processing_time).then(pending).transpose()?,
+            pending: pending.transpose()?,
             progress: Progress::restore(context)?,
             order: spec.order.clone(),
             forwarded_ms: i64::MIN,
@@ -160,14 +161,9 @@ impl KeyedOperator for MatchRecognize {
         tables
     }
 
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        let (keys, rows) = (type_list(self.encoder.types()), self.values.fingerprint());
-        format!("MATCH_RECOGNIZE, layout 1, keys ({keys}), rows ({rows})")
-    }
-
     fn timer_source(&self, _: &OpenContext) -> Option<TimerSource> {
         (self.pattern.within_ms != 0 || self.holds_watermark).then(|| TimerSource {
-            table: StateTable(RUNS),
+            table: self.partitions.number(),
             settings: format!("{} {}", self.pattern.within_ms, self.holds_watermark),
         })
     }

@@ -10,14 +10,14 @@ use weir_dataflow::agg::MATCH_ROWTIME;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result};
+use weir_layout::tables::{Aggregates, Columns};
 use weir_proto::v1;
 use weir_proto::v1::match_value::Pick;
 
 use super::partition::Partition;
 use super::pattern::Run;
-use crate::accumulator::{Accumulators, AggregatePlan, PlanInput, results};
+use crate::accumulator::{Accumulators, AggregatePlan, results};
 use crate::calc::{decode, expression_error};
-use crate::input::type_list;
 use crate::state::rows_of;
 use crate::window_aggregate::emit::times_of;
 
@@ -58,23 +58,13 @@ pub struct Condition {
 }
 
 impl Values {
-    pub fn new(spec: &v1::MatchRecognize, input: &SchemaRef) -> Result<Self> {
+    pub fn new(spec: &v1::MatchRecognize, row: &Columns) -> Result<Self> {
         // What a condition does not read is left out as NULL.
         let fields = decode_schema(&spec.value_schema)?;
         let fields = fields.fields().iter();
         let nullable = fields.map(|field| field.as_ref().clone().with_nullable(true));
         let schema: SchemaRef = Arc::new(Schema::new(nullable.collect::<Vec<_>>()));
-        let mut columns: Vec<usize> = Vec::new();
-        for column in spec.values.iter().flat_map(|value| &value.columns) {
-            let column = *column as usize;
-            if column >= input.fields().len() {
-                return Err(Error::Config(format!("the input has no column {column}")));
-            }
-            if !columns.contains(&column) {
-                columns.push(column);
-            }
-        }
-        let read: SchemaRef = Arc::new(input.project(&columns)?);
+        let (columns, read) = (row.indexes().to_vec(), row.projected()?);
         let place = |column: u32| {
             let column = column as usize;
             columns.iter().position(|known| *known == column)
@@ -100,13 +90,9 @@ impl Values {
                                 arguments: places.map(|place| place as u32).collect(),
                                 ..v1::AggregateCall::default()
                             };
-                            From::Aggregate(Box::new(AggregatePlan::new(PlanInput {
-                                calls: &[call],
-                                input: &read,
-                                outputs: vec![field.data_type().clone()],
-                                retracts: false,
-                                global: false,
-                            })?))
+                            let aggregates = Aggregates::new(&[call], &read, false)?;
+                            let outputs = vec![field.data_type().clone()];
+                            From::Aggregate(Box::new(AggregatePlan::new(aggregates, outputs)?))
                         }
                         Pick::Unspecified => {
                             return Err(Error::Config("a value of an unknown kind".to_owned()));
@@ -240,11 +226,6 @@ impl Values {
 
     fn decode(&self, rows: &[&[u8]]) -> Result<RecordBatch> {
         rows_of(&self.read, self.encoder.decode(rows)?, rows.len())
-    }
-
-    /// What must stay the same for the kept rows to be read.
-    pub fn fingerprint(&self) -> String {
-        type_list(self.encoder.types())
     }
 }
 

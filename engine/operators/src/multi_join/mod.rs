@@ -4,18 +4,20 @@
 //! The result is the changelog that a chain of joins would give.
 
 use weir_dataflow::{Batch, Error, OpenContext, Result};
+use weir_layout::tables::{self, Declare, JoinSide};
 use weir_proto::v1;
 
-use crate::input::column_types;
 use crate::join::changes::Regular;
 use crate::join::joiner::{Input, Joiner};
-use crate::state::{Context, KeyedOperator, SideSpec, Table};
+use crate::state::{Context, KeyedOperator, Table, Ttl};
 
 /// See [`v1::MultiJoin`].
 pub struct MultiJoin(Joiner<Regular>);
 
 impl KeyedOperator for MultiJoin {
     type Spec = v1::MultiJoin;
+    type Tables = Vec<JoinSide>;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::multi_join;
     const LISTS_FINGERPRINT: bool = false;
 
     fn check(spec: &v1::MultiJoin) -> Result<()> {
@@ -29,33 +31,20 @@ impl KeyedOperator for MultiJoin {
         Ok(())
     }
 
-    fn new(spec: &v1::MultiJoin, context: &OpenContext) -> Result<Self> {
+    fn new(spec: &v1::MultiJoin, sides: Self::Tables, context: &OpenContext) -> Result<Self> {
         let inputs = spec.inputs.iter().map(|input| Input {
-            side: SideSpec {
-                counted: input.retracts,
-                ttl_ms: input.ttl_ms,
-                adopted_ms: context.clock.now_ms(),
-                ..SideSpec::default()
-            },
-            keys: &input.keys,
+            ttl: Ttl::exact(input.ttl_ms, context.clock.now_ms()),
             primary_key: &input.primary_key,
             retracts: input.retracts,
             forwards_unknown: input.forwards_unknown,
         });
         let (rule, inputs) = (Regular(v1::JoinKind::Inner), inputs.collect::<Vec<_>>());
         let condition = (&spec.null_safe[..], spec.condition.as_ref());
-        Joiner::new(rule, &inputs, condition, context).map(Self)
+        Joiner::new(rule, &sides, &inputs, condition, context).map(Self)
     }
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.0.store]
-    }
-
-    fn fingerprint(&self, spec: &Self::Spec, context: &OpenContext) -> String {
-        let inputs = spec.inputs.iter().zip(&context.input_schemas);
-        let inputs =
-            inputs.map(|(input, schema)| format!("({}) by {:?}", column_types(schema), input.keys));
-        format!("multi join v1 {}", inputs.collect::<Vec<_>>().join(", "))
     }
 
     fn process(&mut self, input: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {

@@ -4,22 +4,19 @@ use arrow::array::ArrayRef;
 use arrow::compute::concat_batches;
 use arrow::datatypes::{DataType, SchemaRef};
 use weir_dataflow::key::{EncodedKeys, KeyEncoder};
-use weir_dataflow::{OpenContext, Result, StateTable};
+use weir_dataflow::{OpenContext, Result};
+use weir_layout::tables;
+use weir_layout::tables::number::{CLEANUP, TIMERS};
 use weir_proto::v1;
 
 use super::Rows;
 use super::cleanup::{Cleanup, retention_ms};
 use super::frames::{Evaluation, FrameCalls, Sorted, take_rows};
 use crate::codec::{Reader, ordered};
-use crate::input::type_list;
 use crate::state::{
-    BatchKeys, RowCodec, RowId, RowTable, Shape, State, Table, TimerSource, Timers, ValueTable,
-    rows_of,
+    BatchKeys, RowId, RowTable, State, Table, TimerSource, Timers, ValueTable, rows_of,
 };
 
-const PAST: u8 = 3;
-const TIMERS: u8 = 10;
-const CLEANUP: u8 = 11;
 /// Timers are rounded up to multiples of this, so that many fire together.
 const TIMER_STEP_MS: i64 = 1000;
 
@@ -46,20 +43,21 @@ pub struct Bounded {
 }
 
 impl Bounded {
-    /// `input` are the columns that the calls read; `outputs` the types of their results.
+    /// `outputs` are the types of the calls' results.
     pub fn new(
         spec: &v1::OverAggregate,
         calls: &[v1::OverCall],
-        input: &SchemaRef,
+        declared: &tables::Rows,
         outputs: Vec<DataType>,
         context: &OpenContext,
     ) -> Result<Self> {
+        let input = &declared.rest.projected()?;
         let mut functions = calls.iter().filter_map(|over| over.call.as_ref());
         let takes_late_rows = functions.all(|call| call.function != "LAG");
         let calls = FrameCalls::new(calls, input, outputs, Evaluation::Slide)?;
         let preceding = spec.preceding.unwrap_or_default();
         let all: Vec<usize> = (0..input.fields().len()).collect();
-        let past = RowTable::new(PAST, Shape::Log, RowCodec::new(input, &[])?, context);
+        let past = RowTable::new(declared, context)?;
         Ok(Self {
             // In a RANGE frame, timers drop the rows.
             past: past.with_ttl(if spec.rows { spec.state_ttl_ms } else { 0 }),
@@ -78,11 +76,6 @@ impl Bounded {
         })
     }
 
-    /// What is kept of a row, in words.
-    pub fn fingerprint(&self) -> String {
-        format!("rows ({})", type_list(self.encoder.types()))
-    }
-
     pub fn tables(&mut self) -> Vec<&mut dyn Table> {
         let mut tables: Vec<&mut dyn Table> = vec![&mut self.past, &mut self.timers];
         tables.extend(self.cleanup.as_mut().map(|it| it as _));
@@ -91,7 +84,7 @@ impl Bounded {
 
     pub fn timer_source(&self) -> Option<TimerSource> {
         (!self.rows_frame).then(|| TimerSource {
-            table: StateTable(PAST),
+            table: self.past.number(),
             settings: String::new(),
         })
     }

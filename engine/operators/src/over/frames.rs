@@ -8,9 +8,10 @@ use arrow::compute::{SortOptions, concat, take, take_arrays};
 use arrow::datatypes::{DataType, SchemaRef};
 use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::Result;
+use weir_layout::tables::Aggregates;
 use weir_proto::v1;
 
-use crate::accumulator::{Accumulators, AggregatePlan, PlanInput, results};
+use crate::accumulator::{Accumulators, AggregatePlan, results};
 use crate::rank::order::comparable;
 use crate::state::rows_of;
 
@@ -106,13 +107,8 @@ impl FrameCalls {
         let plan = if aggregates.is_empty() {
             None
         } else {
-            Some(AggregatePlan::new(PlanInput {
-                calls: &aggregates,
-                input,
-                outputs: types,
-                retracts: evaluation == Evaluation::Slide,
-                global: false,
-            })?)
+            let aggregates = Aggregates::new(&aggregates, input, evaluation == Evaluation::Slide)?;
+            Some(AggregatePlan::new(aggregates, types)?)
         };
         Ok(Self {
             found,

@@ -16,9 +16,10 @@ use arrow::compute::{concat_batches, filter_record_batch, take_record_batch};
 use arrow::datatypes::{DataType, SchemaRef};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_layout::tables::{self, Declare, OverFrames, OverTables};
 use weir_proto::v1;
 
-use crate::input::{check_kinds, column_types, indexes, schemas, type_list};
+use crate::input::{check_kinds, schemas};
 use crate::progress::{Progress, late_records};
 use crate::state::{
     BatchKeys, Context, KeyedOperator, State, Table, TimeBuffer, TimerSource, rows_of,
@@ -27,10 +28,6 @@ use crate::window::millis;
 use bounded::Bounded;
 pub(crate) use frames::{Evaluation, FrameCalls, Sorted, take_rows};
 use running::Running;
-pub(crate) use running::running_plan;
-
-/// Rows that wait for the watermark.
-const PENDING: u8 = 4;
 
 /// See [`v1::OverAggregate`].
 pub struct Over {
@@ -60,26 +57,6 @@ struct Rows<'a> {
     times: &'a [i64],
 }
 
-/// The calls over the columns that they read, and which those are.
-pub(crate) fn narrow(spec: &v1::OverAggregate) -> (Vec<usize>, Vec<v1::OverCall>) {
-    let mut columns: Vec<usize> = Vec::new();
-    let mut place = |column: u32| {
-        let column = column as usize;
-        let known = columns.iter().position(|known| *known == column);
-        known.unwrap_or_else(|| {
-            columns.push(column);
-            columns.len() - 1
-        }) as u32
-    };
-    let mut calls = spec.calls.clone();
-    for call in calls.iter_mut().filter_map(|over| over.call.as_mut()) {
-        for argument in call.arguments.iter_mut().chain(call.filter.as_mut()) {
-            *argument = place(*argument);
-        }
-    }
-    (columns, calls)
-}
-
 /// The types of the calls' results, which follow the input's columns.
 pub(crate) fn result_types(
     spec: &v1::OverAggregate,
@@ -98,6 +75,8 @@ pub(crate) fn result_types(
 
 impl KeyedOperator for Over {
     type Spec = v1::OverAggregate;
+    type Tables = OverTables;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::over;
 
     fn check(spec: &Self::Spec) -> Result<()> {
         if spec.calls.is_empty() || spec.preceding.is_some_and(|preceding| preceding < 0) {
@@ -108,30 +87,33 @@ impl KeyedOperator for Over {
         Ok(())
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
-        let ([input], partition) = (schemas(context)?, indexes(&spec.partition_columns));
-        let encoder = KeyEncoder::new(input, &partition)?;
-        let (arguments, calls) = narrow(spec);
-        let read: SchemaRef = input.project(&arguments)?.into();
+    fn new(spec: &Self::Spec, declared: Self::Tables, context: &OpenContext) -> Result<Self> {
+        let [input] = schemas(context)?;
         let outputs = result_types(spec, context)?;
-        let frames = match spec.preceding {
-            None => Frames::Running(Box::new(Running::new(
-                spec, &calls, &read, outputs, context,
-            )?)),
-            Some(_) => Frames::Bounded(Box::new(Bounded::new(
-                spec, &calls, &read, outputs, context,
+        let frames = match declared.frames {
+            OverFrames::Running(groups) => {
+                Frames::Running(Box::new(Running::new(spec, groups, outputs, context)?))
+            }
+            OverFrames::Bounded(past) => Frames::Bounded(Box::new(Bounded::new(
+                spec,
+                &declared.calls,
+                &past,
+                outputs,
+                context,
             )?)),
         };
         let time_column = spec.time_column as usize;
-        let pending = || TimeBuffer::new(PENDING, (input, time_column), &partition, context);
+        let pending = declared
+            .pending
+            .map(|pending| TimeBuffer::new(&pending, time_column, context));
         Ok(Self {
             time_column,
             input: input.clone(),
             output: context.output_schema.clone(),
-            encoder,
-            arguments,
+            encoder: declared.key.encoder()?,
+            arguments: declared.arguments.indexes().to_vec(),
             frames,
-            pending: (!spec.processing_time).then(pending).transpose()?,
+            pending: pending.transpose()?,
             progress: Progress::restore(context)?,
             late: late_records(&context.info),
             keys: BatchKeys::default(),
@@ -145,15 +127,6 @@ impl KeyedOperator for Over {
         };
         tables.extend(self.pending.as_mut().map(|it| &mut it.table as _));
         tables
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        let (keys, columns) = (type_list(self.encoder.types()), column_types(&self.input));
-        let frames = match &self.frames {
-            Frames::Running(running) => running.store.plan().fingerprint(),
-            Frames::Bounded(bounded) => bounded.fingerprint(),
-        };
-        format!("OVER, layout 1, keys ({keys}), columns ({columns}), {frames}")
     }
 
     fn timer_source(&self, _: &OpenContext) -> Option<TimerSource> {

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take_arrays;
-use arrow::datatypes::{DataType, Schema};
+use arrow::datatypes::DataType;
 use weir_dataflow::{OpenContext, Result};
+use weir_layout::tables::Groups;
 use weir_proto::v1;
 
-use crate::accumulator::{AggregatePlan, PlanInput, results};
+use crate::accumulator::{AggregatePlan, results};
 use crate::state::{AggregateTable, BatchKeys, State};
 
 use super::Rows;
@@ -21,15 +22,14 @@ pub struct Running {
 }
 
 impl Running {
-    /// `input` are the columns that the calls read; `outputs` the types of their results.
+    /// `outputs` are the types of the calls' results.
     pub fn new(
         spec: &v1::OverAggregate,
-        calls: &[v1::OverCall],
-        input: &Schema,
+        groups: Groups,
         outputs: Vec<DataType>,
         context: &OpenContext,
     ) -> Result<Self> {
-        let plan = running_plan(calls, input, outputs)?;
+        let plan = AggregatePlan::new(groups.aggregates, outputs)?;
         Ok(Self {
             store: AggregateTable::new(Arc::new(plan), context)?.with_ttl(spec.state_ttl_ms),
             shares_results: !spec.rows && !spec.processing_time,
@@ -53,28 +53,6 @@ impl Running {
         let last = last_peers(&keys.groups, rows.times);
         Ok(take_arrays(&own, &last, None)?)
     }
-}
-
-/// The calls as aggregates. Ranks are counts: rows that sort the same share the count of the last of them, in Flink, too.
-pub fn running_plan(
-    calls: &[v1::OverCall],
-    input: &Schema,
-    outputs: Vec<DataType>,
-) -> Result<AggregatePlan> {
-    let calls = calls.iter().map(|over| {
-        let mut call = over.call.clone().unwrap_or_default();
-        if matches!(call.function.as_str(), "ROW_NUMBER" | "RANK" | "DENSE_RANK") {
-            call.function = "COUNT".to_owned();
-        }
-        call
-    });
-    AggregatePlan::new(PlanInput {
-        calls: &calls.collect::<Vec<_>>(),
-        input,
-        outputs,
-        retracts: false,
-        global: false,
-    })
 }
 
 /// For each row the last row of its partition and time.

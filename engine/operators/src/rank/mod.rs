@@ -13,12 +13,11 @@ use arrow::compute::{cast, take_record_batch};
 use arrow::datatypes::{DataType, Int64Type, SchemaRef};
 use weir_dataflow::key::EncodedKeys;
 use weir_dataflow::{Batch, Error, OpenContext, Result};
+use weir_layout::tables::{self, Declare, Rows};
 use weir_proto::v1;
 
-use crate::input::{check_kinds, indexes, schemas};
-use crate::state::{
-    BatchKeys, Context, KeyedOperator, RowCodec, RowId, RowTable, State, Table, rows_of,
-};
+use crate::input::{check_kinds, schemas};
+use crate::state::{BatchKeys, Context, KeyedOperator, RowId, RowTable, State, Table, rows_of};
 use emission::{Change, Emission};
 use order::SortOrder;
 
@@ -61,18 +60,21 @@ impl Ends {
 
 impl KeyedOperator for Rank {
     type Spec = v1::Rank;
+    type Tables = Rows;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::rank;
 
     fn check(spec: &v1::Rank) -> Result<()> {
         check_start(spec.start)
     }
 
-    fn new(spec: &v1::Rank, context: &OpenContext) -> Result<Self> {
+    fn new(spec: &v1::Rank, declared: Self::Tables, context: &OpenContext) -> Result<Self> {
         let [input] = schemas(context)?;
-        let codec = RowCodec::new(input, &indexes(&spec.partition_columns))?
-            .with_upsert_key(spec.upsert_key.as_ref());
         let order = Arc::new(SortOrder::new(input, &spec.order)?);
         let one_row = spec.end_column.is_none() && spec.start == spec.end;
-        let mut rows = order.table(codec, context).with_ttl(spec.state_ttl_ms);
+        let mut rows = order
+            .table(&declared, context)?
+            .with_upsert_key(spec.upsert_key.as_ref())
+            .with_ttl(spec.state_ttl_ms);
         if spec.input_retracts {
             rows = rows.with_head(Ends::All(spec.end).of(0));
         }
@@ -93,10 +95,6 @@ impl KeyedOperator for Rank {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.rows]
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        format!("rank, layout 1, {}", self.rows.codec().fingerprint())
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {

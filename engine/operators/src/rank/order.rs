@@ -8,9 +8,10 @@ use arrow::datatypes::{DataType, Float32Type, Float64Type, Schema};
 use arrow::row::{RowConverter, Rows, SortField};
 use weir_dataflow::key::EncodedKeys;
 use weir_dataflow::{Batch, Error, OpenContext, Result};
+use weir_layout::tables;
 use weir_proto::v1;
 
-use crate::state::{RowCodec, RowTable, Shape, State};
+use crate::state::{RowTable, State};
 
 /// Makes keys whose order is that of the rows.
 pub struct SortOrder {
@@ -47,13 +48,18 @@ impl SortOrder {
         })
     }
 
-    /// State table 0, with the rows of each key in this order. A row's note is its sort key.
-    pub fn table(self: &Arc<Self>, codec: RowCodec, context: &OpenContext) -> RowTable {
+    /// A table with the rows of each key in this order. A row's note is its sort key.
+    pub fn table(
+        self: &Arc<Self>,
+        declared: &tables::Rows,
+        context: &OpenContext,
+    ) -> Result<RowTable> {
         let order = Arc::clone(self);
-        RowTable::new(0, Shape::List, codec, context).with_notes(move |columns, rows| {
+        let table = RowTable::new(declared, context)?;
+        Ok(table.with_notes(move |columns, rows| {
             let keys = order.keys(columns)?;
             Ok((0..rows.len()).map(|row| keys.get(row)).collect())
-        })
+        }))
     }
 
     /// Inserts and retracts the rows of a batch, whose keys have these `slots` in a [`Self::table`].

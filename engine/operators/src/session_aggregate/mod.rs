@@ -12,27 +12,26 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Array};
-use arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Int64Type, SchemaRef};
 use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_layout::tables::number::{GROUPS, SESSIONS, TIMERS};
+use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 use weir_proto::v1::window_aggregate::Phase;
 
-use crate::accumulator::{AggregatePlan, PlanInput, results};
+use crate::accumulator::{AggregatePlan, results};
 use crate::codec::{Reader, ordered};
-use crate::input::{check_kinds, schemas};
+use crate::input::check_kinds;
 use crate::progress::{Progress, late_records};
 use crate::state::{
-    AggregateTable, BatchKeys, Context, GROUPS, KeyedOperator, State, Table, TimerSource, Timers,
+    AggregateTable, BatchKeys, Context, KeyedOperator, State, Table, TimerSource, Timers,
     ValueTable,
 };
 use crate::window::Span;
 use crate::window_aggregate::emit::{Emitter, output_types};
 use crate::window_aggregate::millis;
 use sessions::{Placed, Session, Sessions};
-
-const TIMERS: u8 = 10;
-const SESSIONS: u8 = 11;
 
 /// Bytes of a session's name in front of a key.
 const NAME: usize = 8;
@@ -66,19 +65,10 @@ pub struct SessionAggregate {
     named: BatchKeys,
 }
 
-/// The calls, and behind them the first and the last time of the session.
-fn calls(spec: &v1::WindowAggregate, time: usize) -> Vec<v1::AggregateCall> {
-    let mut calls = spec.aggregates.clone();
-    calls.extend(["MIN", "MAX"].map(|function| v1::AggregateCall {
-        function: function.to_owned(),
-        arguments: vec![time as u32],
-        ..Default::default()
-    }));
-    calls
-}
-
 impl KeyedOperator for SessionAggregate {
     type Spec = v1::WindowAggregate;
+    type Tables = Groups;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::window_aggregate;
 
     fn check(spec: &Self::Spec) -> Result<()> {
         if spec.window.unwrap_or_default().size_ms <= 0 || spec.phase() != Phase::Single {
@@ -89,23 +79,11 @@ impl KeyedOperator for SessionAggregate {
         Ok(())
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
-        let [input] = schemas(context)?;
-        let mut fields = input.fields().to_vec();
-        fields.push(Arc::new(Field::new("$time", DataType::Int64, false)));
-        let timed: SchemaRef = Arc::new(Schema::new(fields));
+    fn new(spec: &Self::Spec, groups: Self::Tables, context: &OpenContext) -> Result<Self> {
+        let timed = groups.aggregates.input.clone();
         let mut outputs = output_types(&context.output_schema, spec)?;
         outputs.extend([DataType::Int64, DataType::Int64]);
-        let time = input.fields().len();
-        let plan = AggregatePlan::new(PlanInput {
-            calls: &calls(spec, time),
-            input: &timed,
-            outputs,
-            retracts: spec.input_retracts,
-            global: false,
-        })?;
-        // A session does not shrink when rows of it are taken back, as in Flink.
-        let plan = Arc::new(plan.with_lasting(time)?);
+        let plan = Arc::new(AggregatePlan::new(groups.aggregates, outputs)?);
         Ok(Self {
             spec: spec.clone(),
             window: spec.window.unwrap_or_default(),
@@ -113,7 +91,7 @@ impl KeyedOperator for SessionAggregate {
             sessions: ValueTable::new(SESSIONS, context).derived_with_timers(),
             timers: Timers::new(TIMERS, context),
             progress: Progress::restore(context)?,
-            emitter: Emitter::new(spec, context)?,
+            emitter: Emitter::new(spec, &groups.key, context)?,
             timed,
             firing_until_ms: None,
             late: late_records(&context.info),
@@ -124,13 +102,6 @@ impl KeyedOperator for SessionAggregate {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.sessions, &mut self.store, &mut self.timers]
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        let name = format!("sessions with a gap of {} ms", self.window.size_ms);
-        self.store
-            .plan()
-            .fingerprint_with(&name, &self.emitter.encoder)
     }
 
     fn timer_source(&self, _: &OpenContext) -> Option<TimerSource> {
@@ -373,7 +344,7 @@ impl SessionAggregate {
         self.store.resolve(&mut self.named, &mut context.state)?;
         let slots = &self.named.slots;
         let accumulators = self.store.accumulators();
-        let rows = self.store.plan().row_count;
+        let rows = self.store.plan().declared.row_count;
         let has_rows = |slot: u32| rows.is_none_or(|rows| accumulators.count(rows, slot) > 0);
         let (filled, ended): (Vec<u32>, Vec<&Ended>) = slots
             .iter()

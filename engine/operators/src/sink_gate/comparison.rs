@@ -4,11 +4,11 @@ use arrow::datatypes::SchemaRef;
 use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::key::EncodedKeys;
 use weir_dataflow::{Batch, OpenContext, Output, Result};
+use weir_layout::tables::Rows;
 use weir_proto::v1;
 use weir_proto::v1::sink_gate::Mode;
 
 use super::entry::{Change, Entry, Version};
-use crate::input::indexes;
 use crate::state::{BatchKeys, Context, RowCodec, Scan, State, Table, ValueTable, rows_of};
 
 pub struct Comparison {
@@ -26,10 +26,10 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    pub fn new(spec: &v1::SinkGate, context: &OpenContext) -> Result<Self> {
+    pub fn new(spec: &v1::SinkGate, rows: &Rows, context: &OpenContext) -> Result<Self> {
         Ok(Self {
-            entries: ValueTable::new(0, context),
-            codec: RowCodec::new(&context.output_schema, &indexes(&spec.key_columns))?,
+            entries: ValueTable::new(rows.table, context),
+            codec: RowCodec::new(rows)?,
             schema: context.output_schema.clone(),
             is_upsert: spec.mode() == Mode::Upsert,
             skips_unchanged: spec.skips_unchanged,

@@ -8,14 +8,14 @@ mod entry;
 
 use bytes::Bytes;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_layout::tables::{self, Declare, GateTable};
 use weir_proto::v1;
 use weir_proto::v1::operator_state::Redistribution;
-use weir_proto::v1::sink_gate::Mode;
 
 use self::comparison::Comparison;
 use self::entry::Version;
 use crate::codec::VERSION;
-use crate::input::{check_kinds, column_types};
+use crate::input::check_kinds;
 use crate::state::{BufferTable, Context, KeyedOperator, Table};
 use crate::window::WindowKey;
 
@@ -46,14 +46,15 @@ enum Phase {
 
 impl KeyedOperator for SinkGate {
     type Spec = v1::SinkGate;
+    type Tables = GateTable;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::sink_gate;
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
-        let schema = &context.output_schema;
-        let held = match spec.mode() {
-            Mode::Discard => Held::Nothing,
-            Mode::Append => Held::Rows(Box::new(BufferTable::new(0, schema, &[], context)?)),
-            Mode::Upsert | Mode::Changelog => {
-                Held::Results(Box::new(Comparison::new(spec, context)?))
+    fn new(spec: &Self::Spec, declared: GateTable, context: &OpenContext) -> Result<Self> {
+        let held = match declared {
+            GateTable::Nothing => Held::Nothing,
+            GateTable::Rows(rows) => Held::Rows(Box::new(BufferTable::new(&rows, context)?)),
+            GateTable::Results(rows) => {
+                Held::Results(Box::new(Comparison::new(spec, &rows, context)?))
             }
         };
         let is_closed = context.restored.get(OPEN_LIST).is_empty();
@@ -74,17 +75,6 @@ impl KeyedOperator for SinkGate {
             Held::Rows(rows) => vec![rows.as_mut()],
             Held::Results(results) => vec![results.table()],
         }
-    }
-
-    fn fingerprint(&self, spec: &Self::Spec, context: &OpenContext) -> String {
-        let (mode, columns) = (
-            spec.mode().as_str_name(),
-            column_types(&context.output_schema),
-        );
-        format!(
-            "sink gate, layout 1, {mode}, keys {:?} of ({columns})",
-            spec.key_columns
-        )
     }
 
     fn process(&mut self, input: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {

@@ -3,6 +3,7 @@
 use arrow::array::RecordBatch;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Result};
+use weir_layout::tables::number::{SORTED_BY_ORDER, SORTED_BY_ROW};
 
 use super::END_OF_DATA;
 use crate::codec::put_bytes;
@@ -31,8 +32,8 @@ impl ExternalSort {
         state: &mut State<'_>,
     ) -> Result<Self> {
         let mut sort = Self {
-            by_order: Sorter::new(1, &page.schema(), waiting, state)?,
-            by_row: Sorter::new(2, &page.schema(), waiting, state)?,
+            by_order: Sorter::new(SORTED_BY_ORDER, &page.schema(), waiting, state)?,
+            by_row: Sorter::new(SORTED_BY_ROW, &page.schema(), waiting, state)?,
             read: 0,
             retractions: if retracts { u64::MAX } else { 0 },
             unmatched: (Vec::new(), 0),

@@ -11,6 +11,7 @@ use arrow::compute::{filter_record_batch, not, take_record_batch};
 use bytes::Bytes;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_layout::tables::{self, Batches, Declare};
 use weir_proto::v1;
 use weir_proto::v1::operator_state::Redistribution;
 
@@ -153,9 +154,11 @@ impl Sort {
 
 impl KeyedOperator for Sort {
     type Spec = v1::Sort;
+    type Tables = Batches;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::sort;
     const LISTS_FINGERPRINT: bool = false;
 
-    fn new(spec: &v1::Sort, context: &OpenContext) -> Result<Self> {
+    fn new(spec: &v1::Sort, waiting: Self::Tables, context: &OpenContext) -> Result<Self> {
         let [input] = schemas(context)?;
         let broken = |_| Error::State("corrupt timestamp in sort state".to_owned());
         let emitted = context.restored.get(EMITTED_LIST).last();
@@ -164,7 +167,7 @@ impl KeyedOperator for Sort {
             time_column: spec.time_column.map(|column| column as usize),
             emitted_ms: emitted.transpose()?.map_or(i64::MIN, i64::from_be_bytes),
             order: SortOrder::new(input, &spec.order)?,
-            waiting: SparseBuffer::new(BufferTable::new(0, input, &[], context)?),
+            waiting: SparseBuffer::new(BufferTable::new(&waiting, context)?),
             external: None,
             due_ms: None,
             has_ended: false,
@@ -174,10 +177,6 @@ impl KeyedOperator for Sort {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.waiting]
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        format!("sort v1 ({})", self.waiting.table.shape())
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {

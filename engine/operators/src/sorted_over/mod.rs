@@ -10,13 +10,14 @@ use arrow::compute::take_arrays;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, Result, RowKind};
+use weir_layout::tables::{self, Declare, Rows, narrow, running_aggregates};
 use weir_proto::v1;
 
 use crate::accumulator::{Accumulators, AggregatePlan, results};
-use crate::input::{check_kinds, indexes, schemas};
-use crate::over::{Evaluation, FrameCalls, Sorted, narrow, result_types, running_plan, take_rows};
+use crate::input::{check_kinds, schemas};
+use crate::over::{Evaluation, FrameCalls, Sorted, result_types, take_rows};
 use crate::rank::order::SortOrder;
-use crate::state::{BatchKeys, Context, KeyedOperator, RowCodec, RowId, RowTable, Table, rows_of};
+use crate::state::{BatchKeys, Context, KeyedOperator, RowId, RowTable, Table, rows_of};
 
 /// See [`v1::OverAggregate`], with an order.
 pub struct SortedOver {
@@ -54,6 +55,8 @@ type Touched = Vec<(u32, Vec<RowId>)>;
 
 impl KeyedOperator for SortedOver {
     type Spec = v1::OverAggregate;
+    type Tables = Rows;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::sorted_over;
 
     fn check(spec: &Self::Spec) -> Result<()> {
         let broken = spec.preceding.is_some_and(|rows| rows < 0 || !spec.rows);
@@ -65,12 +68,10 @@ impl KeyedOperator for SortedOver {
         Ok(())
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
+    fn new(spec: &Self::Spec, declared: Self::Tables, context: &OpenContext) -> Result<Self> {
         let [input] = schemas(context)?;
-        let codec = RowCodec::new(input, &indexes(&spec.partition_columns))?
-            .with_upsert_key(spec.upsert_key.as_ref());
-        let (arguments, calls) = narrow(spec);
-        let read: SchemaRef = input.project(&arguments)?.into();
+        let (arguments, calls) = narrow(spec, input)?;
+        let read = arguments.projected()?;
         let types = result_types(spec, context)?;
         let fields = types.iter().map(|it| Field::new("", it.clone(), true));
         let compared_schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
@@ -78,10 +79,13 @@ impl KeyedOperator for SortedOver {
         let frames = Frames::new(spec, &calls, &read, types)?;
         let order = Arc::new(SortOrder::new(input, spec.order.as_slice())?);
         Ok(Self {
-            rows: order.table(codec, context).with_ttl(spec.state_ttl_ms),
+            rows: order
+                .table(&declared, context)?
+                .with_upsert_key(spec.upsert_key.as_ref())
+                .with_ttl(spec.state_ttl_ms),
             order,
             frames,
-            arguments,
+            arguments: arguments.indexes().to_vec(),
             read,
             compared: KeyEncoder::new(&compared_schema, &all)?,
             compared_schema,
@@ -94,10 +98,6 @@ impl KeyedOperator for SortedOver {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.rows]
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        format!("sorted over, layout 1, {}", self.rows.codec().fingerprint())
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
@@ -167,7 +167,10 @@ impl Frames {
             });
         }
         Ok(Self::FromStart {
-            plan: Box::new(running_plan(calls, input, outputs)?),
+            plan: Box::new(AggregatePlan::new(
+                running_aggregates(calls, input)?,
+                outputs,
+            )?),
             shares_results: !spec.rows,
         })
     }

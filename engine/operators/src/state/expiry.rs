@@ -1,81 +1,45 @@
 //! The write times of entries with a TTL (`table.exec.state.ttl`).
 //!
-//! Table 13 maps the key of an entry to the version and a time that is not before its last write, so the TTL can change between
+//! Every kind of table expires its entries with a [`Ttl`]. A join stores the times in its entries; the others use [`Expiry`].
+//!
+//! Its table maps the key of an entry to the version and a time that is not before its last write, so the TTL can change between
 //! runs. The time is rounded up to an eighth of the TTL: a busy entry is rarely rewritten, and lives up to an eighth longer than it
 //! must. These writes do not wait for the next snapshot, because they can only make a snapshot's entries live longer.
 
 mod periods;
+mod ttl;
 
 use weir_common::key_group::KeyGroup;
 use weir_dataflow::{OpenContext, Result, StateTable, StateWrites};
+use weir_layout::tables::number::{PERIODS, WRITE_TIMES};
 
 use super::backend::{Cursor, Lookups};
 use super::operator::clear;
 use super::{State, WRITE_CHUNK};
 use crate::codec::{Reader, VERSION, put_signed};
-use periods::PERIODS;
+use periods::Periods;
+pub use ttl::Ttl;
+use ttl::UNKNOWN;
 
-const WRITE_TIMES: StateTable = StateTable(13);
-/// The entries and the key groups that are searched per tick.
-const SWEPT: (usize, usize) = (1 << 13, 64);
+/// The key groups that are searched per tick.
+const SWEPT_GROUPS: usize = 64;
 
 /// The key group and the stored key of an entry.
 pub type EntryKey = (KeyGroup, Vec<u8>);
 
-#[derive(Debug, Clone, Copy)]
-struct Lifetime {
-    ttl_ms: i64,
-    step_ms: i64,
-    /// No restored entry was written after this time.
-    restored_ms: i64,
-    /// The time of the latest write, which is in the future if the clock was set back.
-    latest_ms: i64,
-}
-
-impl Lifetime {
-    /// The time that is stored for a write at `now_ms`.
-    fn stamp(self, now_ms: i64) -> i64 {
-        (now_ms / self.step_ms + 1).saturating_mul(self.step_ms)
-    }
-
-    /// A longer TTL has rounded times further ahead than this one does.
-    fn corrected(self, stored_ms: i64, now_ms: i64) -> i64 {
-        if stored_ms > self.stamp(now_ms.max(self.latest_ms)) {
-            self.stamp(self.restored_ms)
-        } else {
-            stored_ms
-        }
-    }
-
-    fn is_over(self, written_ms: i64, now_ms: i64) -> bool {
-        written_ms.saturating_add(self.ttl_ms) <= now_ms
-    }
-}
-
-/// The write times of the cached entries, by their dense IDs.
+/// Stores the write times of a [`Ttl`] in a table of their own.
 #[derive(Debug)]
 pub struct Expiry {
-    lifetime: Lifetime,
-    /// 0 if the time is unknown.
-    written_ms: Vec<i64>,
+    ttl: Ttl,
     writes: StateWrites,
-    cursor: Cursor,
 }
 
 impl Expiry {
     /// `None` if entries never expire.
     pub fn new(ttl_ms: u64) -> Option<Self> {
-        let ttl_ms = i64::try_from(ttl_ms).unwrap_or(i64::MAX / 4);
-        (ttl_ms > 0).then(|| Self {
-            lifetime: Lifetime {
-                ttl_ms,
-                step_ms: (ttl_ms / 8).max(1),
-                restored_ms: 0,
-                latest_ms: 0,
-            },
-            written_ms: Vec::new(),
+        Some(Self {
+            ttl: Ttl::rounded(ttl_ms)?,
             writes: StateWrites::default(),
-            cursor: Cursor::default(),
         })
     }
 
@@ -89,7 +53,7 @@ impl Expiry {
         context: &OpenContext,
         state: &mut State<'_>,
     ) -> Result<()> {
-        let Some(Self { lifetime, .. }) = expiry else {
+        let Some(lifetime) = expiry.map(|expiry| &mut expiry.ttl.lifetime) else {
             if !state.backend.is_empty() {
                 clear(PERIODS, state)?;
                 clear(WRITE_TIMES, state)?;
@@ -97,7 +61,7 @@ impl Expiry {
             return Ok(());
         };
         lifetime.restored_ms = state.now_ms.max(context.restored_at_ms.unwrap_or(0));
-        lifetime.latest_ms = lifetime.restored_ms;
+        lifetime.advance(lifetime.restored_ms);
         if state.backend.is_empty() {
             return Ok(());
         }
@@ -111,10 +75,14 @@ impl Expiry {
         set_times(table, state, |entry, _| {
             Ok((key(entry)?.to_vec(), lifetime.stamp(snapshot_ms)))
         })?;
+        let mut periods = Periods::new(lifetime, snapshot_ms, now_ms);
+        state.backend.scan(PERIODS, &mut |_, _, value| {
+            periods.observe(Reader::new(value)?.signed()?);
+            Ok(true)
+        })?;
         set_times(PERIODS, state, |entry, value| {
             let period = Reader::new(value)?.signed()?;
-            let written_ms = periods::write_time(period, lifetime, snapshot_ms, now_ms);
-            Ok((entry.to_vec(), written_ms))
+            Ok((entry.to_vec(), periods.write_time(period)))
         })?;
         clear(PERIODS, state)
     }
@@ -127,18 +95,15 @@ impl Expiry {
         is_new: bool,
         put_key: impl FnOnce(&mut Vec<u8>) -> KeyGroup,
     ) {
-        let written_ms = self.lifetime.stamp(now_ms);
-        self.lifetime.latest_ms = self.lifetime.latest_ms.max(now_ms);
-        if std::mem::replace(self.time_of(id), written_ms) != written_ms || is_new {
+        if self.ttl.touch(id, now_ms) || is_new {
             let mut key = Vec::new();
             let group = put_key(&mut key);
-            put(&mut self.writes, (group, key), written_ms);
+            put(&mut self.writes, (group, key), self.ttl.written_ms(id));
         }
     }
 
     pub fn has_ended(&self, id: u32, now_ms: i64) -> bool {
-        let written_ms = self.written_ms.get(id as usize).copied().unwrap_or(0);
-        written_ms != 0 && self.lifetime.is_over(written_ms, now_ms)
+        self.ttl.has_ended(id, now_ms)
     }
 
     /// Reads the write times of entries that were loaded.
@@ -148,15 +113,17 @@ impl Expiry {
         put_key: impl Fn(u32, &mut Vec<u8>) -> KeyGroup,
         state: &mut State<'_>,
     ) -> Result<()> {
+        self.ttl.lifetime.advance(state.now_ms);
         for ids in ids.chunks(WRITE_CHUNK) {
             let values = Lookups::of(ids, &put_key).get(WRITE_TIMES, state)?;
             for (id, value) in ids.iter().zip(values) {
-                let stored_ms = match value {
-                    Some(value) => Reader::new(&value)?.signed()?,
-                    None => 0,
+                let Some(value) = value else {
+                    self.ttl.replace(*id, UNKNOWN);
+                    continue;
                 };
-                let written_ms = self.lifetime.corrected(stored_ms, state.now_ms);
-                *self.time_of(*id) = written_ms;
+                let stored_ms = Reader::new(&value)?.signed()?;
+                self.ttl.load(*id, stored_ms);
+                let written_ms = self.ttl.written_ms(*id);
                 // The next touch may find nothing to change, and must not leave the uncorrected time behind.
                 if written_ms != stored_ms {
                     let mut key = Vec::new();
@@ -168,14 +135,6 @@ impl Expiry {
         Ok(())
     }
 
-    fn time_of(&mut self, id: u32) -> &mut i64 {
-        let index = id as usize;
-        if self.written_ms.len() <= index {
-            self.written_ms.resize(index + 1, 0);
-        }
-        &mut self.written_ms[index]
-    }
-
     /// Writes the changed times. Called once per batch and at barriers.
     pub fn write(&mut self, state: &mut State<'_>) -> Result<()> {
         state.backend.write_behind(std::mem::take(&mut self.writes))
@@ -184,16 +143,8 @@ impl Expiry {
     /// Searches a part of the table for expired entries. Those that are cached may have been touched since.
     pub fn sweep(&mut self, state: &mut State<'_>) -> Result<Vec<EntryKey>> {
         self.write(state)?;
-        let (mut ended, lifetime, now_ms) = (Vec::new(), self.lifetime, state.now_ms);
-        self.cursor
-            .page(WRITE_TIMES, SWEPT, state, &mut |group, key, value| {
-                let written_ms = lifetime.corrected(Reader::new(value)?.signed()?, now_ms);
-                if lifetime.is_over(written_ms, now_ms) {
-                    ended.push((group, key.to_vec()));
-                }
-                Ok(true)
-            })?;
-        Ok(ended)
+        self.ttl
+            .sweep(WRITE_TIMES, SWEPT_GROUPS, state.now_ms, state)
     }
 
     /// Deletes an entry's write time.
@@ -203,12 +154,11 @@ impl Expiry {
 
     /// Keeps only `ids`, which are renumbered from 0.
     pub fn keep(&mut self, ids: &[u32]) {
-        let time = |id: &u32| self.written_ms.get(*id as usize).copied().unwrap_or(0);
-        self.written_ms = ids.iter().map(time).collect();
+        self.ttl = self.ttl.kept(ids);
     }
 
     pub fn memory(&self) -> usize {
-        self.written_ms.capacity() * 8 + self.writes.memory()
+        self.ttl.memory() + self.writes.memory()
     }
 }
 

@@ -1,7 +1,8 @@
 //! The state layer: cached tables over keyed state, and the life cycle of the operators that use them.
 //!
-//! An operator implements [`KeyedOperator`] and declares its tables. [`Keyed`] restores them, freezes and writes them for snapshots,
-//! expires and evicts entries, and checks the order of these steps. Operators cannot reach the backend directly.
+//! An operator implements [`KeyedOperator`] and builds its tables from their declaration in [`weir_layout::tables`]. [`Keyed`]
+//! restores them, freezes and writes them for snapshots, expires and evicts entries, and checks the order of these steps.
+//! Operators cannot reach the backend directly.
 //!
 //! | Table | Content |
 //! | --- | --- |
@@ -36,11 +37,12 @@ pub use aggregates::*;
 pub use backend::State;
 pub use buffer::*;
 pub use dirty::DirtySet;
+pub use expiry::Ttl;
 pub use filter::KeyFilter;
-pub use join::{Due, JoinTable, NONE, Pages, Side, SideSpec};
+pub use join::{Due, JoinTable, NONE, Pages, Side};
 pub use keys::BatchKeys;
 pub use operator::{Context, Keyed, KeyedOperator, TimerSource};
-pub use rows::{RowCodec, RowId, RowTable, Shape, rows_of};
+pub use rows::{RowCodec, RowId, RowTable, rows_of};
 pub use timers::Timers;
 pub use values::{Scan, Value, ValueTable};
 

@@ -8,6 +8,7 @@ use weir_dataflow::{
     Batch, Context as Runtime, Error, KeyedState, MemoryLease, OpenContext, Operator,
     OperatorStates, Output, Result, SnapshotPart, StateTable, StateWrites,
 };
+use weir_layout::tables::Declare;
 use weir_proto::v1::operator_state::Redistribution;
 
 use super::backend::{Cursor, Protocol, State, prefix_range};
@@ -38,6 +39,12 @@ pub trait KeyedOperator: Send + Sized + 'static {
     /// The operator's message in the job graph.
     type Spec: Clone + Send;
 
+    /// What [`Self::DECLARE`] returns.
+    type Tables;
+
+    /// The operator's function in [`weir_layout::tables`].
+    const DECLARE: Declare<Self::Spec, Self::Tables>;
+
     /// Whether snapshots carry the fingerprint as a list, too. Such an operator counts as having state even if its tables are empty.
     const LISTS_FINGERPRINT: bool = true;
 
@@ -47,13 +54,10 @@ pub trait KeyedOperator: Send + Sized + 'static {
     }
 
     /// Creates the operator with empty tables.
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self>;
+    fn new(spec: &Self::Spec, declared: Self::Tables, context: &OpenContext) -> Result<Self>;
 
     /// All tables, the same ones in every call.
     fn tables(&mut self) -> Vec<&mut dyn Table>;
-
-    /// The layout of the state in words. A snapshot without a description restores only into the same layout.
-    fn fingerprint(&self, spec: &Self::Spec, context: &OpenContext) -> String;
 
     /// `Some` if the operator has timers.
     fn timer_source(&self, _: &OpenContext) -> Option<TimerSource> {
@@ -180,7 +184,8 @@ fn fit(operator: &mut impl KeyedOperator, state: &mut State<'_>) -> Result<()> {
 
 impl<O: KeyedOperator> Operator for Keyed<O> {
     fn open(&mut self, context: OpenContext, backend: &mut dyn KeyedState) -> Result<()> {
-        let mut operator = O::new(&self.spec, &context)?;
+        let declaration = O::DECLARE(&self.spec, &context.input_schemas)?;
+        let mut operator = O::new(&self.spec, declaration.tables, &context)?;
         self.inputs = context.input_schemas.len();
         self.event_time_ms = match event_time(context.restored.get(EVENT_TIME_LIST)) {
             // What a job reads after the end of an earlier job's input is not late.
@@ -188,7 +193,7 @@ impl<O: KeyedOperator> Operator for Keyed<O> {
             None if context.restored_at_ms.is_none() => Some(i64::MIN),
             restored => restored,
         };
-        self.fingerprint = operator.fingerprint(&self.spec, &context);
+        self.fingerprint = declaration.fingerprint;
         let tables = operator.tables().len();
         if O::LISTS_FINGERPRINT && tables > 0 {
             check_fingerprint(&context, &self.fingerprint)?;

@@ -83,10 +83,9 @@ fn stored_key(time_ms: i64, key: &[u8]) -> Vec<u8> {
 }
 
 impl Timers {
-    /// Uses the state table `number`.
-    pub fn new(number: u8, context: &OpenContext) -> Self {
+    pub fn new(table: StateTable, context: &OpenContext) -> Self {
         Self {
-            table: StateTable(number),
+            table,
             max_parallelism: context.info.max_parallelism,
             fresh: Queue::default(),
             frozen: Queue::default(),

@@ -43,10 +43,9 @@ pub struct Scan {
 }
 
 impl<V: Value> ValueTable<V> {
-    /// Uses the state table `number`.
-    pub fn new(number: u8, context: &OpenContext) -> Self {
+    pub fn new(table: StateTable, context: &OpenContext) -> Self {
         Self {
-            table: StateTable(number),
+            table,
             is_derived: false,
             keys: KeyCache::new(context.info.max_parallelism),
             values: Vec::new(),
@@ -56,6 +55,10 @@ impl<V: Value> ValueTable<V> {
             filled: 0,
             bytes: 0,
         }
+    }
+
+    pub fn number(&self) -> StateTable {
+        self.table
     }
 
     /// Makes the table an index that the operator derives together with its timers.

@@ -11,24 +11,23 @@ use arrow::array::{
     ArrayRef, AsArray, Int8Array, Int64Array, RecordBatch, UInt32Array, new_null_array,
 };
 use arrow::compute::{concat_batches, take_record_batch};
-use arrow::datatypes::{DataType, Field, Int8Type, Int64Type, Schema, SchemaRef};
+use arrow::datatypes::{Int8Type, Int64Type, SchemaRef};
 use bytes::Bytes;
 use datafusion_physical_expr::PhysicalExpr;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result, RowKind};
+use weir_layout::tables::{self, Batches, Declare, Rows};
 use weir_proto::v1;
 use weir_proto::v1::JoinKind;
 use weir_proto::v1::operator_state::Redistribution;
 
 use crate::calc::{decode, expression_error};
-use crate::input::{check_kinds, column_types, indexes, schemas};
+use crate::input::{check_kinds, schemas};
 use crate::join::probe::{joined_schema, take_all};
 use crate::state::{Context, KeyedOperator, RowId, Table, TimeBuffer, rows_of};
 use crate::window::millis;
 use versions::Versions;
 
-/// Left rows that wait.
-const PENDING: u8 = 1;
 /// A list in the snapshot: the number of the next row of an updated left input, 8 bytes big-endian.
 const NEXT_ROW: &str = "next row";
 
@@ -63,35 +62,34 @@ fn join_of(spec: &v1::TemporalJoin) -> Result<&v1::Join> {
 
 impl KeyedOperator for TemporalJoin {
     type Spec = v1::TemporalJoin;
+    type Tables = (Rows, Batches);
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::temporal_join;
     const LISTS_FINGERPRINT: bool = false;
 
     fn check(spec: &Self::Spec) -> Result<()> {
         join_of(spec).map(drop)
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
-        let (inputs @ [left, right], join) = (schemas(context)?, join_of(spec)?);
+    fn new(
+        spec: &Self::Spec,
+        (versions, pending): Self::Tables,
+        context: &OpenContext,
+    ) -> Result<Self> {
+        let (inputs, join) = (schemas::<2>(context)?, join_of(spec)?);
         let joined = joined_schema(inputs);
         let condition = join.condition.as_ref().map(|expr| decode(expr, &joined));
-        let mut fields = left.fields().to_vec();
-        if join.left_retracts {
-            fields.push(Arc::new(Field::new("$kind", DataType::Int8, false)));
-            fields.push(Arc::new(Field::new("$number", DataType::Int64, false)));
-        }
-        let waiting: SchemaRef = Arc::new(Schema::new(fields));
-        let (left_keys, right_keys) = (indexes(&join.left_keys), indexes(&join.right_keys));
         let (left_time, right_time) = (spec.left_time as usize, spec.right_time as usize);
         Ok(Self {
             is_left: join.kind() == JoinKind::Left,
             retracts: join.left_retracts,
             left_time,
-            left_keys: KeyEncoder::new(left, &left_keys)?,
+            left_keys: pending.partition.encoder()?,
             condition: condition.transpose()?,
             joined,
             output: Arc::clone(&context.output_schema),
-            pending: TimeBuffer::new(PENDING, (&waiting, left_time), &left_keys, context)?,
-            waiting,
-            versions: Versions::new(right, &right_keys, (right_time, spec.newest_only), context)?,
+            pending: TimeBuffer::new(&pending, left_time, context)?,
+            waiting: pending.schema().clone(),
+            versions: Versions::new(&versions, (right_time, spec.newest_only), context)?,
             next_row: next_row(context)?,
             watermark_ms: i64::MIN,
         })
@@ -99,14 +97,6 @@ impl KeyedOperator for TemporalJoin {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.versions.table, &mut self.pending.table]
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        let (left, versions) = (
-            column_types(&self.waiting),
-            self.versions.table.codec().fingerprint(),
-        );
-        format!("temporal join v1, left ({left}), versions: {versions}")
     }
 
     fn process(&mut self, input: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {

@@ -1,17 +1,18 @@
 //! The versions of a table's rows, by key and time.
 //!
 //! A version holds from its time until the next one's; a deletion is a version without a row. Of those that the watermark has passed only the
-//! last one of each key is needed. State: table 0, with an extra column that marks deletions.
+//! last one of each key is needed. An extra column marks deletions.
 
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use arrow::datatypes::SchemaRef;
 use weir_dataflow::key::{EncodedKeys, KeyEncoder};
 use weir_dataflow::{Batch, Error, OpenContext, Result, RowKind};
+use weir_layout::tables::Rows;
 
 use crate::codec::ordered;
-use crate::state::{BatchKeys, RowCodec, RowId, RowTable, Shape, State, rows_of};
+use crate::state::{BatchKeys, RowId, RowTable, State, rows_of};
 use crate::window::millis;
 
 /// See the module.
@@ -36,17 +37,13 @@ fn note(time_ms: i64, deleted: bool) -> [u8; 9] {
 }
 
 impl Versions {
-    /// Of rows of `schema`, whose key are the columns `key`.
     pub fn new(
-        schema: &Schema,
-        key: &[usize],
+        declared: &Rows,
         (time_column, newest_only): (usize, bool),
         context: &OpenContext,
     ) -> Result<Self> {
-        let mut fields = schema.fields().to_vec();
-        fields.push(Arc::new(Field::new("$deleted", DataType::Boolean, false)));
-        let schema: SchemaRef = Arc::new(Schema::new(fields));
-        let table = RowTable::new(0, Shape::List, RowCodec::new(&schema, key)?, context);
+        let schema = declared.key.schema().clone();
+        let table = RowTable::new(declared, context)?;
         let table = table.with_notes(move |columns, _| {
             let broken = || Error::State("corrupt row version in temporal join state".to_owned());
             let times = millis(columns.get(time_column).ok_or_else(broken)?)?;

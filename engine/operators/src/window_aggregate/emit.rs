@@ -5,11 +5,11 @@ use arrow::datatypes::{DataType, Schema, SchemaRef, TimeUnit};
 use weir_common::limits::BATCH_ROWS;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Error, OpenContext, Result};
+use weir_layout::tables::Columns;
 use weir_proto::v1;
 
 use super::WindowAggregate;
 use crate::accumulator::{from_ints, results};
-use crate::input::{indexes, schemas};
 use crate::state::{Context, WindowReader, WindowTable, rows_of};
 use crate::window::{Span, WindowClock, is_complete};
 
@@ -63,11 +63,10 @@ pub struct Emitter {
 }
 
 impl Emitter {
-    pub fn new(spec: &v1::WindowAggregate, context: &OpenContext) -> Result<Self> {
-        let [input] = schemas(context)?;
+    pub fn new(spec: &v1::WindowAggregate, key: &Columns, context: &OpenContext) -> Result<Self> {
         Ok(Self {
             clock: WindowClock::new(&spec.time_zone)?,
-            encoder: KeyEncoder::new(input, &indexes(&spec.key_columns))?,
+            encoder: key.encoder()?,
             output: context.output_schema.clone(),
             properties: spec.window_properties.clone(),
             current: None,
@@ -117,6 +116,7 @@ impl Emitter {
                 !is_complete(window.end, table.progress.of_hash(keys.hash(*slot)))
                     && table
                         .plan()
+                        .declared
                         .row_count
                         .is_none_or(|rows| accumulators.count(rows, *slot) > 0)
             };

@@ -11,14 +11,14 @@ use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::concat_batches;
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 
 use super::emit::{Emitter, output_types};
 use super::slicing::Slicing;
 use super::{millis, slices};
-use crate::accumulator::{AggregatePlan, PlanInput, results};
+use crate::accumulator::{AggregatePlan, results};
 use crate::group_aggregate::changelog::{Emission, Touched};
-use crate::input::schemas;
 use crate::progress::late_records;
 use crate::state::{
     AggregateTable, BatchKeys, Context, KeyedOperator, Table, WindowReader, WindowTable,
@@ -49,6 +49,8 @@ struct Delayed {
 
 impl KeyedOperator for Firing {
     type Spec = v1::WindowAggregate;
+    type Tables = Groups;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::window_aggregate;
 
     fn check(spec: &Self::Spec) -> Result<()> {
         if spec.phase() != v1::window_aggregate::Phase::Single {
@@ -59,15 +61,9 @@ impl KeyedOperator for Firing {
         Slicing::new(&spec.window.unwrap_or_default()).map(drop)
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
-        let [input] = schemas(context)?;
-        let plan = Arc::new(AggregatePlan::new(PlanInput {
-            calls: &spec.aggregates,
-            input,
-            outputs: output_types(&context.output_schema, spec)?,
-            retracts: spec.input_retracts,
-            global: false,
-        })?);
+    fn new(spec: &Self::Spec, groups: Self::Tables, context: &OpenContext) -> Result<Self> {
+        let outputs = output_types(&context.output_schema, spec)?;
+        let plan = Arc::new(AggregatePlan::new(groups.aggregates, outputs)?);
         let grouped: Vec<usize> = (0..spec.key_columns.len() + spec.aggregates.len()).collect();
         let firing = spec.firing.unwrap_or_default();
         Ok(Self {
@@ -77,7 +73,7 @@ impl KeyedOperator for Firing {
             slicing: Slicing::new(&spec.window.unwrap_or_default())?,
             windows: WindowTable::new(plan, context),
             delayed: BTreeMap::new(),
-            emitter: Emitter::new(spec, context)?,
+            emitter: Emitter::new(spec, &groups.key, context)?,
             grouped: context.output_schema.project(&grouped)?.into(),
             keys: BatchKeys::default(),
             late: late_records(&context.info),
@@ -91,13 +87,6 @@ impl KeyedOperator for Firing {
     fn other_bytes(&self) -> usize {
         let delayed = self.delayed.values().map(|delayed| delayed.bytes);
         delayed.sum::<usize>() + self.emitter.memory()
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        let name = format!("firing window aggregation {:?}", self.slicing);
-        self.windows
-            .plan()
-            .fingerprint_with(&name, &self.emitter.encoder)
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
@@ -317,7 +306,7 @@ fn current(store: &AggregateTable, slots: &[u32]) -> Result<(Vec<bool>, Vec<Arra
 
 fn has_rows(store: &AggregateTable, slot: u32) -> bool {
     let counted = |rows| store.accumulators().count(rows, slot) > 0;
-    store.is_alive(slot) && store.plan().row_count.is_none_or(counted)
+    store.is_alive(slot) && store.plan().declared.row_count.is_none_or(counted)
 }
 
 #[cfg(test)]

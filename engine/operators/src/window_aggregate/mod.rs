@@ -17,10 +17,11 @@ use arrow::datatypes::{
 };
 use weir_dataflow::agg::SLICE_END;
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 use weir_proto::v1::window_aggregate::Phase;
 
-use crate::accumulator::{AggregatePlan, PlanInput};
+use crate::accumulator::AggregatePlan;
 use crate::input::{check_kinds, schemas};
 use crate::progress::late_records;
 use crate::state::{BatchKeys, Context, KeyedOperator, Table, WindowTable};
@@ -110,32 +111,28 @@ impl WindowAggregate {
 
 impl KeyedOperator for WindowAggregate {
     type Spec = v1::WindowAggregate;
+    type Tables = Groups;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::window_aggregate;
 
     fn check(spec: &Self::Spec) -> Result<()> {
         Self::slicing(spec).map(drop)
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
+    fn new(spec: &Self::Spec, groups: Self::Tables, context: &OpenContext) -> Result<Self> {
         let [input] = schemas(context)?;
         let phase = spec.phase();
         let outputs = match phase {
             Phase::Local => Vec::new(),
             _ => emit::output_types(&context.output_schema, spec)?,
         };
-        let plan = Arc::new(AggregatePlan::new(PlanInput {
-            calls: &spec.aggregates,
-            input,
-            outputs,
-            retracts: spec.input_retracts,
-            global: phase == Phase::Global,
-        })?);
+        let plan = Arc::new(AggregatePlan::new(groups.aggregates, outputs)?);
         Ok(Self {
             spec: spec.clone(),
             slices: Slices {
                 slicing: Self::slicing(spec)?,
                 table: WindowTable::new(plan, context),
             },
-            emitter: Emitter::new(spec, context)?,
+            emitter: Emitter::new(spec, &groups.key, context)?,
             time_from: Self::time_from(spec, input)?,
             late: late_records(&context.info),
             keys: BatchKeys::default(),
@@ -155,14 +152,6 @@ impl KeyedOperator for WindowAggregate {
         } else {
             self.emitter.memory()
         }
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        let name = format!("window aggregation {:?}", self.slices.slicing);
-        self.slices
-            .table
-            .plan()
-            .fingerprint_with(&name, &self.emitter.encoder)
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {

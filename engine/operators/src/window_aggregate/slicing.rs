@@ -4,6 +4,7 @@
 //! (Flink's slicing windows; Li et al., "No Pane, No Gain", 2005).
 
 use weir_dataflow::{Error, Result};
+use weir_layout::tables::hop_slice_ms;
 use weir_proto::v1;
 
 use crate::window::Span;
@@ -24,10 +25,6 @@ pub enum Slicing {
     Cumulate { size: i64, step: i64, offset: i64 },
     /// The rows bring their window.
     Attached,
-}
-
-fn gcd(a: i64, b: i64) -> i64 {
-    if b == 0 { a } else { gcd(b, a % b) }
 }
 
 fn floor(time: i64, offset: i64, size: i64) -> i64 {
@@ -55,7 +52,7 @@ impl Slicing {
             v1::WindowKind::Hop => Ok(Self::Hop {
                 size,
                 slide,
-                slice: gcd(size, slide),
+                slice: hop_slice_ms(size, slide),
                 offset,
             }),
             v1::WindowKind::Cumulate if size % slide == 0 => Ok(Self::Cumulate {
@@ -151,7 +148,7 @@ mod tests {
         Slicing::Hop {
             size,
             slide,
-            slice: gcd(size, slide),
+            slice: hop_slice_ms(size, slide),
             offset: 0,
         }
     }

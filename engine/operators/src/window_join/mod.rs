@@ -5,6 +5,7 @@
 mod pairs;
 
 use weir_dataflow::{Batch, Error, OpenContext, OperatorStates, Result};
+use weir_layout::tables::{self, Batches, Declare};
 use weir_proto::v1;
 
 use crate::calc::decode;
@@ -31,6 +32,8 @@ pub struct WindowJoin {
 
 impl KeyedOperator for WindowJoin {
     type Spec = v1::WindowJoin;
+    type Tables = (Batches, Batches);
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::window_join;
     const LISTS_FINGERPRINT: bool = false;
 
     fn check(spec: &Self::Spec) -> Result<()> {
@@ -43,7 +46,7 @@ impl KeyedOperator for WindowJoin {
         WindowClock::new(&spec.time_zone).map(drop)
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
+    fn new(spec: &Self::Spec, (left, right): Self::Tables, context: &OpenContext) -> Result<Self> {
         let inputs = schemas::<2>(context)?;
         let joined = joined_schema(inputs);
         let condition = spec
@@ -62,21 +65,14 @@ impl KeyedOperator for WindowJoin {
                 spec.right_window_end as usize,
             ),
         ];
-        let side = |input: usize| {
-            // Without join keys, the exchange partitions by window.
-            let window = <[usize; 2]>::from(window_columns[input]);
-            let partition = if keys[input].is_empty() {
-                &window[..]
-            } else {
-                &keys[input]
-            };
-            BufferTable::new(input as u8, &inputs[input], partition, context)
-        };
         let output = context.output_schema.clone();
         Ok(Self {
             clock: WindowClock::new(&spec.time_zone)?,
             window_columns,
-            sides: [side(0)?, side(1)?],
+            sides: [
+                BufferTable::new(&left, context)?,
+                BufferTable::new(&right, context)?,
+            ],
             joiner: PairJoiner::new(
                 spec.kind(),
                 inputs.clone(),
@@ -95,16 +91,6 @@ impl KeyedOperator for WindowJoin {
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         let [left, right] = &mut self.sides;
         vec![left, right]
-    }
-
-    fn fingerprint(&self, spec: &Self::Spec, _: &OpenContext) -> String {
-        format!(
-            "window join v1 keys {:?}={:?} left ({}) right ({})",
-            spec.left_keys,
-            spec.right_keys,
-            self.sides[0].shape(),
-            self.sides[1].shape()
-        )
     }
 
     fn process(&mut self, input: usize, batch: Batch, _: &mut Context<'_>) -> Result<()> {

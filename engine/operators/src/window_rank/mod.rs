@@ -10,10 +10,11 @@ use arrow::datatypes::SchemaRef;
 use weir_common::key_group::hash_key;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, OpenContext, OperatorStates, Result};
+use weir_layout::tables::{self, Batches, Declare, number};
 use weir_proto::v1;
 
 use crate::codec::{Reader, put_bytes};
-use crate::input::{check_kinds, indexes, schemas};
+use crate::input::{check_kinds, schemas};
 use crate::key_table::KeyTable;
 use crate::progress::{Progress, late_records};
 use crate::rank::check_start;
@@ -58,6 +59,8 @@ struct Ranking {
 
 impl KeyedOperator for WindowRank {
     type Spec = v1::WindowRank;
+    type Tables = Batches;
+    const DECLARE: Declare<Self::Spec, Self::Tables> = tables::window_rank;
     const LISTS_FINGERPRINT: bool = false;
 
     fn check(spec: &Self::Spec) -> Result<()> {
@@ -65,12 +68,12 @@ impl KeyedOperator for WindowRank {
         WindowClock::new(&spec.time_zone).map(drop)
     }
 
-    fn new(spec: &Self::Spec, context: &OpenContext) -> Result<Self> {
-        let ([input], partition) = (schemas(context)?, indexes(&spec.partition_columns));
+    fn new(spec: &Self::Spec, waiting: Self::Tables, context: &OpenContext) -> Result<Self> {
+        let [input] = schemas(context)?;
         let size = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
         Ok(Self {
             ranking: Ranking {
-                partition: KeyEncoder::new(input, &partition)?,
+                partition: waiting.partition.encoder()?,
                 order: SortOrder::new(input, &spec.order)?,
                 start: size(spec.start - 1),
                 end: size(spec.end),
@@ -82,7 +85,7 @@ impl KeyedOperator for WindowRank {
             ),
             output_rank: spec.output_rank,
             output: context.output_schema.clone(),
-            waiting: BufferTable::new(0, input, &partition, context)?,
+            waiting: BufferTable::new(&waiting, context)?,
             large: None,
             clock: WindowClock::new(&spec.time_zone)?,
             late: late_records(&context.info),
@@ -92,10 +95,6 @@ impl KeyedOperator for WindowRank {
 
     fn tables(&mut self) -> Vec<&mut dyn Table> {
         vec![&mut self.waiting]
-    }
-
-    fn fingerprint(&self, _: &Self::Spec, _: &OpenContext) -> String {
-        format!("window rank v1 ({})", self.waiting.shape())
     }
 
     fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
@@ -148,7 +147,12 @@ impl KeyedOperator for WindowRank {
                     .emit(self.ranked(&take_record_batch(&rows, &picked)?, ranks)?);
             }
             None => self.large.insert(LargeGroup {
-                sorter: Sorter::new(1, &rows.schema(), &mut self.waiting, state)?,
+                sorter: Sorter::new(
+                    number::SORTED_BY_ORDER,
+                    &rows.schema(),
+                    &mut self.waiting,
+                    state,
+                )?,
                 is_read,
                 rows: 0,
                 last: (Vec::new(), 0),

@@ -189,10 +189,8 @@ fn the_table_equals_the_batch_query_after_kills_during_the_replay_and_the_switch
         CREATE TRIGGER hold AFTER DELETE ON totals FOR EACH ROW EXECUTE FUNCTION hold();";
     site.postgres.psql(hold).unwrap();
     let begun = site.deploy(&site.script(BY_REGION), &["--backfill", "--no-wait"]);
-    assert!(
-        begun.fine().contains("receives the difference"),
-        "{begun:?}"
-    );
+    begun.fine();
+    assert!(begun.err.contains("receives the difference"), "{begun:?}");
     site.kill_host_of_replay();
     site.kill_leader();
     site.wait_for_query(

@@ -1,6 +1,7 @@
 //! Random rows, none of them late, against a join that is computed from scratch.
 
 use proptest::prelude::*;
+use weir_layout::tables::preserves;
 
 use super::*;
 use crate::testing::cell;

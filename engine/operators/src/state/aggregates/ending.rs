@@ -58,7 +58,7 @@ impl AggregateTable {
 
     /// Discards those of `slots` that have values but no rows, because rows from before an expiry were retracted.
     pub fn end_emptied(&mut self, slots: &[u32], state: &mut State<'_>) -> Result<()> {
-        let Some(rows) = self.plan.row_count else {
+        let Some(rows) = self.plan.declared.row_count else {
             return Ok(());
         };
         for slot in slots {

@@ -48,6 +48,7 @@ impl AggregateTable {
             whole.retain(|slot| {
                 let rows = self
                     .plan
+                    .declared
                     .row_count
                     .map_or(0, |rows| self.accumulators.count(rows, *slot));
                 match &mut self.accumulators.columns_mut()[number] {
@@ -71,7 +72,7 @@ impl AggregateTable {
         slots: &[u32],
         state: &mut State<'_>,
     ) -> Result<()> {
-        for (number, primitive) in self.plan.parts.primitives.iter().enumerate() {
+        for (number, primitive) in self.plan.declared.parts.primitives.iter().enumerate() {
             let argument = primitive.argument.and_then(|it| batch.columns().get(it));
             let missing = match (&self.accumulators.columns()[number], argument) {
                 (Column::Multiset(values), Some(argument)) => values.missing(slots, argument)?,
@@ -216,7 +217,7 @@ impl AggregateTable {
         let slot = match self.keys.table.find(key, hash(key)?) {
             Some(slot) => slot,
             // A value that was only ever retracted outlives its group if it was not cached when the group ended.
-            None if table == DISTINCT && self.plan.retracts => return Ok(()),
+            None if table == DISTINCT && self.plan.declared.retracts() => return Ok(()),
             None => return Err(corrupt("an entry belongs to a group that does not exist")),
         };
         let mut value = Reader::new(value)?;

@@ -4,9 +4,9 @@
 //!
 //! | Table | Key | Value |
 //! | --- | --- | --- |
-//! | 0 | Key | Accumulators |
-//! | 1 | Length of key, key, number of the distinct set, value | Marks |
-//! | 2 | Length of key, key, number of the primitive, name of the value | A value that an aggregate such as `ARRAY_AGG` keeps |
+//! | [`GROUPS`] | Key | Accumulators |
+//! | [`DISTINCT`] | Length of key, key, number of the distinct set, value | Marks |
+//! | [`VALUES`] | Length of key, key, number of the primitive, name of the value | A value that an aggregate such as `ARRAY_AGG` keeps |
 
 mod ending;
 mod load;
@@ -21,6 +21,7 @@ use arrow::array::{ArrayRef, RecordBatch};
 use weir_common::key_group::KeyGroup;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{OpenContext, Result, StateTable, StateWrites};
+use weir_layout::tables::number::{DISTINCT, GROUPS, VALUES};
 
 use super::expiry::Expiry;
 use super::keys::KeyCache;
@@ -29,11 +30,6 @@ use crate::accumulator::{Accumulators, AggregatePlan};
 use crate::key_table::KeyTable;
 pub use reader::WindowReader;
 pub use windows::WindowTable;
-
-/// The table of accumulators.
-pub const GROUPS: StateTable = StateTable(0);
-const DISTINCT: StateTable = StateTable(1);
-const VALUES: StateTable = StateTable(2);
 
 /// Whether the backend can have entries of a cached group.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -181,7 +177,7 @@ impl AggregateTable {
         state: &mut State<'_>,
     ) -> Result<()> {
         self.thaw_groups(slots);
-        if let Some(columns) = &self.plan.partials {
+        if let Some(columns) = &self.plan.declared.partials {
             let partials: Vec<ArrayRef> =
                 columns.iter().map(|c| batch.column(*c).clone()).collect();
             return self.accumulators.merge(slots, &partials);

@@ -1,6 +1,6 @@
 //! An [`AggregateTable`] for each window or slice of time, and how far event time has advanced.
 //!
-//! The entries of a slice have the prefix (end, start), both order-preserving, so that a slice is a range of keys. Table 3 holds the
+//! The entries of a slice have the prefix (end, start), both order-preserving, so that a slice is a range of keys. [`PROGRESS`] holds the
 //! time of each key group: a window that fired before a snapshot does not fire again after a restore.
 
 use std::collections::btree_map::Entry;
@@ -9,7 +9,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use weir_common::key_group::KeyGroupRange;
-use weir_dataflow::{OpenContext, Result, StateTable, StateWrites};
+use weir_dataflow::{OpenContext, Result, StateWrites};
+use weir_layout::tables::number::PROGRESS;
 
 use super::{AggregateTable, GROUPS, tables};
 use crate::accumulator::AggregatePlan;
@@ -18,8 +19,6 @@ use crate::progress::Progress;
 use crate::state::backend::prefix_range;
 use crate::state::{State, Table};
 use crate::window::{Span, is_complete};
-
-const PROGRESS: StateTable = StateTable(3);
 
 /// See the module.
 pub struct WindowTable {

@@ -8,10 +8,10 @@ mod time;
 use std::collections::BTreeMap;
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::SchemaRef;
 use weir_common::key_group::KeyGroup;
 use weir_dataflow::key::KeyEncoder;
-use weir_dataflow::{OpenContext, Result, StateTable, StateWrites};
+use weir_dataflow::{OpenContext, Result, StateWrites};
+use weir_layout::tables::Batches;
 
 use super::{State, Table};
 use crate::window::WindowKey;
@@ -45,18 +45,12 @@ struct Draining {
 }
 
 impl BufferTable {
-    /// Uses the state table `number`. The `partition` columns decide the key group, as in the exchange.
-    pub fn new(
-        number: u8,
-        schema: &SchemaRef,
-        partition: &[usize],
-        context: &OpenContext,
-    ) -> Result<Self> {
+    pub fn new(declared: &Batches, context: &OpenContext) -> Result<Self> {
         Ok(Self {
             codec: RowsCodec {
-                table: StateTable(number),
-                schema: schema.clone(),
-                encoder: KeyEncoder::new(schema, partition)?,
+                table: declared.table,
+                schema: declared.schema().clone(),
+                encoder: declared.partition.encoder()?,
                 max_parallelism: context.info.max_parallelism,
             },
             windows: BTreeMap::new(),
@@ -70,13 +64,6 @@ impl BufferTable {
     /// Encodes the partition columns.
     pub fn keys(&self) -> &KeyEncoder {
         &self.codec.encoder
-    }
-
-    /// The columns in words.
-    pub fn shape(&self) -> String {
-        let fields = self.codec.schema.fields().iter();
-        let fields = fields.map(|field| format!("{} {}", field.name(), field.data_type()));
-        fields.collect::<Vec<_>>().join(", ")
     }
 
     pub fn add(&mut self, key: WindowKey, rows: RecordBatch) {

@@ -22,9 +22,9 @@ pub struct Sorter {
 }
 
 impl Sorter {
-    /// Uses the state table `number`. `only_table` is the operator's table, whose snapshot has to be finished first.
+    /// `only_table` is the operator's table, whose snapshot has to be finished first.
     pub fn new(
-        number: u8,
+        table: StateTable,
         schema: &SchemaRef,
         only_table: &mut dyn Table,
         state: &mut State<'_>,
@@ -33,7 +33,7 @@ impl Sorter {
         let fields = schema.fields().iter();
         let fields = fields.map(|field| SortField::new(field.data_type().clone()));
         Ok(Self {
-            table: StateTable(number),
+            table,
             schema: schema.clone(),
             converter: RowConverter::new(fields.collect())?,
             from: None,

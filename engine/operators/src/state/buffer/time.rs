@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, not};
-use arrow::datatypes::SchemaRef;
 use weir_dataflow::{Error, OpenContext, Result};
+use weir_layout::tables::Batches;
 
 use super::BufferTable;
 use crate::state::State;
@@ -33,13 +33,8 @@ pub struct TimeBuffer {
 }
 
 impl TimeBuffer {
-    /// As [`BufferTable::new`].
-    pub fn new(
-        number: u8,
-        (schema, time_column): (&SchemaRef, usize),
-        partition: &[usize],
-        context: &OpenContext,
-    ) -> Result<Self> {
+    pub fn new(declared: &Batches, time_column: usize, context: &OpenContext) -> Result<Self> {
+        let schema = declared.schema();
         if time_column >= schema.fields().len() {
             return Err(Error::Config(format!(
                 "time column index {time_column} is out of range for {} columns",
@@ -47,7 +42,7 @@ impl TimeBuffer {
             )));
         }
         Ok(Self {
-            table: BufferTable::new(number, schema, partition, context)?,
+            table: BufferTable::new(declared, context)?,
             time_column,
             bucket_ms: BUCKET_MS,
             stepped_ms: None,
@@ -158,7 +153,9 @@ mod tests {
         let column = std::sync::Arc::new(TimestampMillisecondArray::from(times.to_vec()));
         let rows = RecordBatch::try_from_iter([("t", column as _)]).unwrap();
         let mut rig = Rig::new(1, 0);
-        let mut buffer = TimeBuffer::new(0, (&rows.schema(), 0), &[], &context()).unwrap();
+        let declared =
+            Batches::new("rows", weir_dataflow::StateTable(0), &rows.schema(), &[]).unwrap();
+        let mut buffer = TimeBuffer::new(&declared, 0, &context()).unwrap();
         buffer.add(&rows, &times).unwrap();
         assert_eq!(buffer.step_towards(1000), 1000);
         rig.state().fit(&mut [&mut buffer.table], 0).unwrap();

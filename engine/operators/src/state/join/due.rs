@@ -1,9 +1,9 @@
 //! Ends the entries of an interval join by their time.
 //!
-//! Tables 2 and 3 index the entries of the left and the right input: time (order-preserving), the entry's key → version.
+//! An input may have an index of its entries: time (order-preserving), the entry's key → version.
 
 use weir_common::key_group::KeyGroup;
-use weir_dataflow::{Result, StateTable};
+use weir_dataflow::Result;
 
 use super::JoinTable;
 use super::entry::decode;
@@ -33,12 +33,9 @@ impl Due {
     }
 }
 
-/// The table and the key under which an entry is indexed.
-pub(super) fn index_entry(table: StateTable, time_ms: i64, key: &[u8]) -> (StateTable, Vec<u8>) {
-    (
-        StateTable(table.0 + 2),
-        [&ordered(time_ms)[..], key].concat(),
-    )
+/// The key under which an entry is indexed.
+pub(super) fn index_key(time_ms: i64, key: &[u8]) -> Vec<u8> {
+    [&ordered(time_ms)[..], key].concat()
 }
 
 impl JoinTable {
@@ -48,7 +45,7 @@ impl JoinTable {
         let side = &mut self.sides[input];
         let mut ending = std::mem::take(&mut side.ending);
         ending.learn(side);
-        let mut due = ending.take(now_ms, side.spec.by_time, LOOKED_AT);
+        let mut due = ending.take(now_ms, side.spec.time_index.is_some(), LOOKED_AT);
         side.ending = ending;
         if due.is_empty() {
             return None;
@@ -60,15 +57,15 @@ impl JoinTable {
 
     /// Loads the next stored entries that are due, once the cached ones are taken. Returns `false` if the search is over.
     pub fn load_due(&mut self, due: &mut Due, state: &mut State<'_>) -> Result<bool> {
-        let is_searched = |input: &usize| {
-            let side = &self.sides[*input];
-            side.spec.by_time && !side.complete
+        let searched = |input: usize| {
+            let side = &self.sides[input];
+            (!side.complete).then_some((input, side.spec.time_index?))
         };
-        let Some(input) = (due.input..self.sides.len()).find(is_searched) else {
+        let Some((input, index)) = (due.input..self.sides.len()).find_map(searched) else {
             return Ok(false);
         };
         let (groups, table) = (state.backend.key_groups(), self.sides[input].table);
-        let (index, first) = index_entry(table, due.span_ms.0, &[]);
+        let first = index_key(due.span_ms.0, &[]);
         let (group, from) = due.from.take().unwrap_or((groups.first, first.clone()));
         let mut keys = Vec::new();
         let mut visit = |_, entry: &[u8], _: &[u8]| {

@@ -5,18 +5,19 @@
 //! partners if that is tracked, and the row unless the key has it.
 
 use weir_dataflow::{Error, Result, StateWrites};
+use weir_layout::tables::JoinFormat;
 
 use super::due;
-use super::side::{Entry, Side, SideSpec};
+use super::side::{Entry, Side};
 use crate::codec::{Reader, VERSION, put_signed};
 use crate::state::keys::KeyCache;
 
 /// `suffix` is the key without the join key.
-pub(super) fn decode<'a>(spec: SideSpec, suffix: &'a [u8], value: &'a [u8]) -> Result<Entry<'a>> {
+pub(super) fn decode<'a>(spec: JoinFormat, suffix: &'a [u8], value: &'a [u8]) -> Result<Entry<'a>> {
     let broken = || Error::State("corrupt entry in join state".to_owned());
     let mut value = Reader::new(value)?;
     let number = |value: i64| u32::try_from(value).map_err(|_| broken());
-    let touched_ms = spec.touched_ms(value.signed()?);
+    let touched_ms = value.signed()?;
     let count = number(value.signed()?)?;
     let matches = match spec.tracks_matches {
         true => number(value.signed()?)?,
@@ -38,7 +39,7 @@ pub(super) fn decode<'a>(spec: SideSpec, suffix: &'a [u8], value: &'a [u8]) -> R
     })
 }
 
-fn encode(spec: SideSpec, entry: &Entry<'_>, value: &mut Vec<u8>) {
+fn encode(spec: JoinFormat, entry: &Entry<'_>, value: &mut Vec<u8>) {
     value.push(VERSION);
     put_signed(entry.touched_ms, value);
     put_signed(i64::from(entry.count), value);
@@ -79,8 +80,10 @@ impl Side {
             true => key.extend_from_slice(entry.row),
             false => key.extend_from_slice(&entry.sequence.to_be_bytes()),
         }
-        if spec.by_time && exists != was_stored {
-            let (table, key) = due::index_entry(self.table, entry.touched_ms, &key);
+        if let Some(table) = spec.time_index
+            && exists != was_stored
+        {
+            let key = due::index_key(entry.touched_ms, &key);
             match exists {
                 true => writes.put(table, group, key, [VERSION]),
                 false => writes.delete(table, group, key),

@@ -11,13 +11,14 @@ mod rows;
 mod side;
 mod table;
 
-use weir_dataflow::key::KeyEncoder;
-use weir_dataflow::{OpenContext, Result, StateTable, StateWrites};
+use weir_dataflow::{OpenContext, Result, StateWrites};
+use weir_layout::tables::JoinSide;
 
+use super::Ttl;
 use super::keys::KeyCache;
 pub use due::Due;
 pub use load::Pages;
-pub use side::{NONE, Side, SideSpec};
+pub use side::{NONE, Side};
 
 /// See the module.
 pub struct JoinTable {
@@ -36,17 +37,12 @@ pub struct JoinTable {
 }
 
 impl JoinTable {
-    /// With one spec for each of the operator's inputs.
-    pub fn new(specs: &[SideSpec], context: &OpenContext) -> Result<Self> {
-        let inputs = specs.iter().zip(&context.input_schemas).zip(0..);
-        let sides = inputs.map(|((spec, schema), number)| {
-            let all: Vec<usize> = (0..schema.fields().len()).collect();
-            Ok(Side::new(
-                *spec,
-                StateTable(number),
-                KeyEncoder::new(schema, &all)?,
-            ))
-        });
+    pub fn new<'a>(
+        inputs: impl Iterator<Item = (&'a JoinSide, Option<Ttl>)>,
+        context: &OpenContext,
+    ) -> Result<Self> {
+        let sides = inputs
+            .map(|(side, ttl)| Ok(Side::new(side.format, side.table, side.row.encoder()?, ttl)));
         Ok(Self {
             sides: sides.collect::<Result<_>>()?,
             event_time_ms: None,

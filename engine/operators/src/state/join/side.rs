@@ -6,48 +6,22 @@
 
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Result, StateTable};
+use weir_layout::tables::JoinFormat;
 
 use super::ending::Ending;
 use super::entry::decode;
 use super::index::KeyIndex;
 use super::rows::Rows;
-use crate::state::backend::Cursor;
-use crate::state::{DirtySet, KeyFilter};
+use crate::state::{DirtySet, KeyFilter, Ttl};
 
 /// No slot, no entry, the end of a list.
 pub const NONE: u32 = u32::MAX;
 /// In `next`: the entry is in no list.
 const UNLINKED: u32 = u32::MAX - 1;
 
-/// What an input needs of its rows.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct SideSpec {
-    /// Equal rows share an entry, which can be taken back.
-    pub counted: bool,
-    /// The number of matching rows of the other input is kept with each row.
-    pub tracks_matches: bool,
-    /// An entry that was not touched for this long is gone; 0: never.
-    pub ttl_ms: u64,
-    /// When an entry counts as touched that was stored without a time, by a job that had no time to live.
-    pub adopted_ms: i64,
-    /// The state has an index of the entries by the time of their last touch: whoever ends them finds those whose time has come by
-    /// [`super::JoinTable::load_due`].
-    pub by_time: bool,
-}
-
-impl SideSpec {
-    /// The last touch of an entry, from the time that is stored with it.
-    pub fn touched_ms(self, stored_ms: i64) -> i64 {
-        match stored_ms {
-            0 => self.adopted_ms,
-            _ => stored_ms,
-        }
-    }
-}
-
 /// See the module.
 pub struct Side {
-    pub spec: SideSpec,
+    pub spec: JoinFormat,
     pub(super) table: StateTable,
     pub encoder: KeyEncoder,
     pub(super) rows: Rows,
@@ -57,8 +31,7 @@ pub struct Side {
     matches: Vec<u32>,
     /// Listed rows only.
     sequences: Vec<u64>,
-    /// When the entry was touched last, milliseconds UTC; empty without a TTL.
-    touched_ms: Vec<i64>,
+    pub(super) ttl: Option<Ttl>,
     pub(super) slots: Vec<u32>,
     next: Vec<u32>,
     /// The state has something under the entry's key.
@@ -77,9 +50,6 @@ pub struct Side {
     /// How often entries were found since the last eviction.
     pub(super) reads: usize,
     pub(super) key_buffer: Vec<u8>,
-    /// Where the searches for expired entries continue, in the cache and in the backend.
-    pub(super) expired_to: usize,
-    pub(super) swept_to: Cursor,
     pub(super) ending: Ending,
     pub(super) next_sequence: u64,
     /// Of the state's entries those from this sequence number on are in memory.
@@ -98,7 +68,12 @@ pub struct Entry<'a> {
 }
 
 impl Side {
-    pub(super) fn new(spec: SideSpec, table: StateTable, encoder: KeyEncoder) -> Self {
+    pub(super) fn new(
+        spec: JoinFormat,
+        table: StateTable,
+        encoder: KeyEncoder,
+        ttl: Option<Ttl>,
+    ) -> Self {
         Self {
             rows: Rows::default(),
             spec,
@@ -107,7 +82,7 @@ impl Side {
             counts: Vec::new(),
             matches: Vec::new(),
             sequences: Vec::new(),
-            touched_ms: Vec::new(),
+            ttl,
             slots: Vec::new(),
             next: Vec::new(),
             stored: Vec::new(),
@@ -119,8 +94,6 @@ impl Side {
             has_large_keys: false,
             reads: 0,
             key_buffer: Vec::new(),
-            expired_to: 0,
-            swept_to: Cursor::default(),
             ending: Ending::default(),
             next_sequence: 0,
             first_in_memory: 0,
@@ -131,10 +104,11 @@ impl Side {
 
     /// An empty one that goes on with the sequence.
     pub(super) fn emptied(&mut self) -> Self {
-        let mut side = Self::new(self.spec, self.table, self.encoder.clone());
+        let ttl = self.ttl.as_ref().map(|ttl| ttl.kept(&[]));
+        let mut side = Self::new(self.spec, self.table, self.encoder.clone(), ttl);
         side.next_sequence = self.next_sequence;
         side.first_in_memory = self.first_in_memory;
-        (side.complete, side.swept_to) = (self.complete, self.swept_to.clone());
+        side.complete = self.complete;
         (side.evicted, side.reads) = (self.evicted.take(), self.reads);
         side.has_large_keys = self.has_large_keys;
         side.ending.ended_ms = self.ending.ended_ms;
@@ -203,13 +177,15 @@ impl Side {
 
     /// When an entry was touched last; 0 without a TTL.
     pub fn touched_ms(&self, entry: u32) -> i64 {
-        self.touched_ms.get(entry as usize).copied().unwrap_or(0)
+        self.ttl.as_ref().map_or(0, |ttl| ttl.written_ms(entry))
     }
 
     /// An entry that was not touched for longer than the TTL.
     #[inline]
     pub fn is_expired(&self, entry: u32, now_ms: i64) -> bool {
-        self.spec.ttl_ms > 0 && self.touched_ms(entry) + self.spec.ttl_ms as i64 <= now_ms
+        self.ttl
+            .as_ref()
+            .is_some_and(|ttl| ttl.has_ended(entry, now_ms))
     }
 
     /// Calls `found` for the entries of a join key that are there, with the time of their last touch; gone ones leave the list.
@@ -304,7 +280,7 @@ impl Side {
     /// Adds a stored entry, unless it is cached or has been ended by its time: then the stored one is out of date.
     pub(super) fn load(&mut self, slot: u32, suffix: &[u8], value: &[u8]) -> Result<()> {
         let entry = decode(self.spec, suffix, value)?;
-        if !self.spec.by_time || Some(entry.touched_ms) >= self.ending.ended_ms {
+        if self.spec.time_index.is_none() || Some(entry.touched_ms) >= self.ending.ended_ms {
             self.load_entry(slot, &entry);
         }
         Ok(())
@@ -348,8 +324,8 @@ impl Side {
         if self.spec.tracks_matches {
             self.matches[index] = entry.matches;
         }
-        if self.spec.ttl_ms > 0 {
-            self.touched_ms[index] = entry.touched_ms;
+        if let Some(ttl) = &mut self.ttl {
+            ttl.load(index as u32, entry.touched_ms);
         }
     }
 
@@ -371,9 +347,6 @@ impl Side {
         if self.spec.tracks_matches {
             self.matches.push(0);
         }
-        if self.spec.ttl_ms > 0 {
-            self.touched_ms.push(0);
-        }
         self.dirty.grow(self.counts.len());
     }
 
@@ -384,8 +357,8 @@ impl Side {
     }
 
     fn touch(&mut self, entry: u32, now_ms: i64) {
-        if self.spec.ttl_ms > 0 {
-            self.touched_ms[entry as usize] = now_ms;
+        if let Some(ttl) = &mut self.ttl {
+            ttl.touch(entry, now_ms);
         }
         self.dirty.mark(entry);
     }
@@ -399,7 +372,8 @@ impl Side {
                 + self.next.capacity()
                 + self.heads.capacity())
                 * 4
-            + (self.sequences.capacity() + self.touched_ms.capacity()) * 8
+            + self.sequences.capacity() * 8
+            + self.ttl.as_ref().map_or(0, Ttl::memory)
             + self.stored.capacity()
             + self.loaded.capacity()
             + self.dirty.memory()

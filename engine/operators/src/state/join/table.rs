@@ -19,10 +19,8 @@ const RARELY_READ: usize = 64;
 const FILTER_PART: usize = 8;
 /// Entries that are brought into the CPU cache together before they are written.
 const PREFETCHED: usize = 64;
-/// Cached entries that are checked for expiry per tick.
-const EXPIRED_A_TICK: usize = 1 << 16;
-/// The stored entries and the key groups that are searched per tick.
-const SWEPT: (usize, usize) = (1 << 13, 1);
+/// The key groups that are searched for expired entries per tick.
+const SWEPT_GROUPS: usize = 1;
 
 impl Table for JoinTable {
     /// Of a large state, this still loads the small inputs.
@@ -229,15 +227,8 @@ impl JoinTable {
     }
 
     fn expire_cached(&mut self, input: usize, now_ms: i64) {
-        let side = &mut self.sides[input];
-        if side.spec.ttl_ms == 0 {
-            return;
-        }
-        let from = side.expired_to;
-        let end = (from + EXPIRED_A_TICK).min(side.len());
-        side.expired_to = if end == side.len() { 0 } else { end };
-        for entry in from as u32..end as u32 {
-            if self.sides[input].is_expired(entry, now_ms) {
+        if let Some(ttl) = &mut self.sides[input].ttl {
+            for entry in ttl.sweep_cached(now_ms) {
                 self.end(input, entry);
             }
         }
@@ -245,17 +236,23 @@ impl JoinTable {
 
     /// Deletes some stored entries that have expired. A cached version of an entry is newer, and is written later.
     fn sweep(&mut self, now_ms: i64, state: &mut State<'_>) -> Result<()> {
-        let is_swept =
-            |side: &&mut Side| side.spec.ttl_ms > 0 && !side.spec.by_time && !side.complete;
+        let is_swept = |side: &&mut Side| side.spec.time_index.is_none() && !side.complete;
         for side in self.sides.iter_mut().filter(is_swept) {
-            let start = side.swept_to.clone();
-            if side.find_expired(now_ms, state)?.is_empty() {
+            let Some(ttl) = &mut side.ttl else { continue };
+            let start = ttl.swept_to.clone();
+            if ttl
+                .sweep(side.table, SWEPT_GROUPS, now_ms, state)?
+                .is_empty()
+            {
                 continue;
             }
             // The last snapshot may have renewed them with writes that reads have not seen yet.
             state.write(StateWrites::default())?;
-            side.swept_to = start;
-            let deletions = side.find_expired(now_ms, state)?;
+            ttl.swept_to = start;
+            let mut deletions = StateWrites::default();
+            for (group, key) in ttl.sweep(side.table, SWEPT_GROUPS, now_ms, state)? {
+                deletions.delete(side.table, group, key);
+            }
             state.write(deletions)?;
         }
         Ok(())
@@ -275,17 +272,5 @@ impl Side {
         for entry in self.live().filter(|entry| self.has_all(self.slot(*entry))) {
             weights[self.slot(entry) as usize] += self.row(entry).len() + 32;
         }
-    }
-
-    fn find_expired(&mut self, now_ms: i64, state: &mut State<'_>) -> Result<StateWrites> {
-        let (spec, table, mut deletions) = (self.spec, self.table, StateWrites::default());
-        self.swept_to
-            .page(table, SWEPT, state, &mut |group, key, value| {
-                if spec.touched_ms(Reader::new(value)?.signed()?) + spec.ttl_ms as i64 <= now_ms {
-                    deletions.delete(table, group, key);
-                }
-                Ok(true)
-            })?;
-        Ok(deletions)
     }
 }

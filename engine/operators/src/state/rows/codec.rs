@@ -1,14 +1,12 @@
 //! Rows as bytes: the columns of the key, and the others.
 
 use arrow::array::{ArrayRef, RecordBatch};
-use arrow::datatypes::Schema;
 use weir_dataflow::key::{EncodedKeys, KeyEncoder};
 pub use weir_dataflow::schema::rows_of;
 use weir_dataflow::{Error, Result};
+use weir_layout::tables::Rows;
 use weir_proto::v1;
 use xxhash_rust::xxh3::xxh3_128;
-
-use crate::input::type_list;
 
 /// Takes rows of one schema apart and puts them together again. Both parts have the encoding of keys.
 #[derive(Debug, Clone)]
@@ -20,26 +18,10 @@ pub struct RowCodec {
 }
 
 impl RowCodec {
-    /// For rows of `schema` whose key are the columns `key`.
-    ///
-    /// # Errors
-    /// If a column is not there.
-    pub fn new(schema: &Schema, key: &[usize]) -> Result<Self> {
-        let rest: Vec<usize> = (0..schema.fields().len())
-            .filter(|column| !key.contains(column))
-            .collect();
+    pub fn new(declared: &Rows) -> Result<Self> {
         Ok(Self {
-            key: KeyEncoder::new(schema, key)?,
-            rest: KeyEncoder::new(schema, &rest)?,
-            upsert_key: None,
-        })
-    }
-
-    /// Of the other columns nothing is kept.
-    pub fn keys_only(schema: &Schema, key: &[usize]) -> Result<Self> {
-        Ok(Self {
-            key: KeyEncoder::new(schema, key)?,
-            rest: KeyEncoder::new(schema, &[])?,
+            key: declared.key.encoder()?,
+            rest: declared.rest.encoder()?,
             upsert_key: None,
         })
     }
@@ -94,14 +76,5 @@ impl RowCodec {
             .into_iter()
             .map(|column| column.ok_or_else(missing))
             .collect()
-    }
-
-    /// The layout in words.
-    pub fn fingerprint(&self) -> String {
-        format!(
-            "keys ({}), rows ({})",
-            type_list(self.key.types()),
-            type_list(self.rest.types())
-        )
     }
 }

@@ -85,7 +85,7 @@ impl RowTable {
     pub(super) fn preload(&mut self, limit: usize, state: &mut State<'_>) -> Result<bool> {
         let mut loading = Loading::default();
         let fits = state.preload(self, self.table, limit, |cache, entry, value| {
-            let (key, suffix) = cache.shape.split(entry)?;
+            let (key, suffix) = split_key(cache.shape, entry)?;
             let slot = cache.keys.slot_of(key);
             cache.rows.grow(cache.keys.len());
             cache.load_entry(slot, suffix, value, &mut loading)
@@ -103,7 +103,7 @@ impl RowTable {
         value: &[u8],
         loading: &mut Loading,
     ) -> Result<()> {
-        let (note, number) = self.shape.parse(suffix)?;
+        let (note, number) = parse_suffix(self.shape, suffix)?;
         loading.places.push((slot, note, number));
         loading.rows.push([Reader::new(value)?.0, &[]])?;
         loading.bytes += value.len() + 32;
@@ -162,23 +162,21 @@ impl RowTable {
     }
 }
 
-impl Shape {
-    /// Splits a stored key into the row's key and a suffix.
-    pub(super) fn split(self, entry: &[u8]) -> Result<(&[u8], &[u8])> {
-        let mut reader = Reader(entry);
-        match self {
-            Self::Value => Ok((entry, &[])),
-            Self::List | Self::Log => Ok((reader.bytes()?, reader.0)),
-        }
+/// Splits a stored key into the row's key and a suffix.
+pub(super) fn split_key(shape: Shape, entry: &[u8]) -> Result<(&[u8], &[u8])> {
+    let mut reader = Reader(entry);
+    match shape {
+        Shape::Value => Ok((entry, &[])),
+        Shape::List | Shape::Log => Ok((reader.bytes()?, reader.0)),
     }
+}
 
-    /// The note and the number in a suffix.
-    pub(super) fn parse(self, suffix: &[u8]) -> Result<([u8; 8], u64)> {
-        match (self, suffix.as_chunks::<8>()) {
-            (Self::Value, _) => Ok(([0; 8], 0)),
-            (Self::List, ([number], [])) => Ok(([0; 8], u64::from_be_bytes(*number))),
-            (Self::Log, ([note, number], [])) => Ok((*note, u64::from_be_bytes(*number))),
-            _ => Err(Error::State("corrupt row key in operator state".to_owned())),
-        }
+/// The note and the number in a suffix.
+pub(super) fn parse_suffix(shape: Shape, suffix: &[u8]) -> Result<([u8; 8], u64)> {
+    match (shape, suffix.as_chunks::<8>()) {
+        (Shape::Value, _) => Ok(([0; 8], 0)),
+        (Shape::List, ([number], [])) => Ok(([0; 8], u64::from_be_bytes(*number))),
+        (Shape::Log, ([note, number], [])) => Ok((*note, u64::from_be_bytes(*number))),
+        _ => Err(Error::State("corrupt row key in operator state".to_owned())),
     }
 }

@@ -14,6 +14,8 @@ use arrow::compute::interleave;
 use weir_common::key_group::KeyGroup;
 use weir_dataflow::key::EncodedKeys;
 use weir_dataflow::{OpenContext, Result, StateTable, StateWrites};
+use weir_layout::tables::{self, Shape};
+use weir_proto::v1;
 
 use super::expiry::Expiry;
 use super::keys::KeyCache;
@@ -29,17 +31,6 @@ pub type RowId = u32;
 
 /// Computes the notes of loaded rows from their columns and their bytes.
 type Notes = Box<dyn Fn(&[ArrayRef], &[&[u8]]) -> Result<EncodedKeys> + Send>;
-
-/// What a key has, and how it is stored. The stored value is the version and the row. Numbers are big-endian and rise within a key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
-    /// One row, stored under the key.
-    Value,
-    /// Rows sorted by note, then by arrival, stored under the length of the key, the key and a number. Each row has its own TTL.
-    List,
-    /// Rows by arrival, with notes of 8 bytes that are stored between the key and the number. The TTL applies to the whole key.
-    Log,
-}
 
 /// See the module.
 pub struct RowTable {
@@ -66,12 +57,12 @@ pub struct RowTable {
 }
 
 impl RowTable {
-    /// Uses the state table `number`.
-    pub fn new(number: u8, shape: Shape, codec: RowCodec, context: &OpenContext) -> Self {
-        Self {
-            table: StateTable(number),
+    pub fn new(declared: &tables::Rows, context: &OpenContext) -> Result<Self> {
+        let shape = declared.shape;
+        Ok(Self {
+            table: declared.table,
             shape,
-            codec,
+            codec: RowCodec::new(declared)?,
             notes: None,
             keys: KeyCache::new(context.info.max_parallelism),
             rows: Rows::new(shape != Shape::Value),
@@ -84,7 +75,17 @@ impl RowTable {
             keeps_noted_rows: false,
             number_bound: None,
             now_ms: 0,
-        }
+        })
+    }
+
+    pub fn number(&self) -> StateTable {
+        self.table
+    }
+
+    /// Identifies a row by these columns instead of all.
+    pub fn with_upsert_key(mut self, key: Option<&v1::RowKey>) -> Self {
+        self.codec = self.codec.with_upsert_key(key);
+        self
     }
 
     /// Rows expire this long after they were written; 0 means never.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use weir_dataflow::{OpenContext, OperatorStates, Result, StateWrites};
 use weir_proto::v1::operator_state::Redistribution;
 
+use super::load::{parse_suffix, split_key};
 use super::{RowId, RowTable, Shape};
 use crate::codec::{Reader, put_bytes};
 use crate::state::backend::prefix_range;
@@ -38,7 +39,7 @@ impl Table for RowTable {
         Expiry::restore(
             self.expiry.as_mut(),
             self.table,
-            |entry| Ok(expiring.split(entry)?.0),
+            |entry| Ok(split_key(expiring, entry)?.0),
             context,
             state,
         )?;
@@ -172,7 +173,7 @@ impl RowTable {
         writes: &mut StateWrites,
     ) -> Result<bool> {
         let (key, suffix) = match self.shape {
-            Shape::List => self.shape.split(entry)?,
+            Shape::List => split_key(self.shape, entry)?,
             Shape::Value | Shape::Log => (entry.as_slice(), &[][..]),
         };
         match (self.keys.find(key), self.shape) {
@@ -184,11 +185,13 @@ impl RowTable {
                     .deleted_ranges
                     .push(prefix_range(self.table, *group, prefix));
             }
-            (Some(slot), Shape::List) => match self.index_of(slot, self.shape.parse(suffix)?.1) {
-                Some(at) if !self.has_expired(self.list(slot)[at]) => return Ok(false),
-                Some(at) => self.remove(slot, at..at + 1),
-                None => {}
-            },
+            (Some(slot), Shape::List) => {
+                match self.index_of(slot, parse_suffix(self.shape, suffix)?.1) {
+                    Some(at) if !self.has_expired(self.list(slot)[at]) => return Ok(false),
+                    Some(at) => self.remove(slot, at..at + 1),
+                    None => {}
+                }
+            }
             (Some(slot), _) if self.list(slot).is_empty() => {}
             (Some(slot), _) if !self.has_expired(slot) => return Ok(false),
             (Some(slot), _) => self.expire_key(slot),

@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 
 use weir_common::key_group::KeyGroup;
-use weir_dataflow::{Result, StateTable, StateWrites};
+use weir_dataflow::{Result, StateWrites};
+use weir_layout::tables::number::TAIL_INDEX;
 
-use super::load::Loading;
+use super::load::{Loading, parse_suffix, split_key};
 use super::{RowId, RowTable};
 use crate::codec::following;
 use crate::state::backend::{Lookups, prefix_range};
@@ -16,8 +17,7 @@ use crate::state::expiry::EntryKey;
 use crate::state::operator::clear;
 use crate::state::{State, Table, WRITE_CHUNK};
 
-/// A key is the ID of the tail, one of these two tags, the row's note or its identity, and the row's number.
-const INDEX: StateTable = StateTable(12);
+/// A key of the index is the ID of the tail, one of these two tags, the row's note or its identity, and the row's number.
 const BY_ORDER: u8 = 0;
 const BY_CONTENT: u8 = 1;
 /// Rows that a head has beyond those that are read, so that refills are rare.
@@ -58,7 +58,7 @@ impl Tail {
             Ok(found.len() < count)
         };
         let backend = &mut state.backend;
-        backend.scan_range(INDEX, self.group, &from, to.as_deref(), visit)?;
+        backend.scan_range(TAIL_INDEX, self.group, &from, to.as_deref(), visit)?;
         Ok(found)
     }
 }
@@ -69,7 +69,7 @@ impl Tails {
     }
 
     pub fn restore(&self, state: &mut State<'_>) -> Result<()> {
-        self.head.map_or(Ok(()), |_| clear(INDEX, state))
+        self.head.map_or(Ok(()), |_| clear(TAIL_INDEX, state))
     }
 
     /// Keeps the tails of the ascending `slots`, which are renumbered from 0.
@@ -78,7 +78,7 @@ impl Tails {
             if let Ok(slot) = slots.binary_search(&slot) {
                 self.by_slot.insert(slot as u32, tail);
             } else {
-                let range = prefix_range(INDEX, tail.group, tail.id.to_be_bytes().into());
+                let range = prefix_range(TAIL_INDEX, tail.group, tail.id.to_be_bytes().into());
                 deleted.deleted_ranges.push(range);
             }
         }
@@ -155,8 +155,8 @@ impl RowTable {
             for (tag, middle) in [(BY_ORDER, note), (BY_CONTENT, &hash)] {
                 let key = tail.key(tag, middle, &row.number.to_be_bytes());
                 match adds {
-                    true => writes.put(INDEX, tail.group, key, []),
-                    false => writes.delete(INDEX, tail.group, key),
+                    true => writes.put(TAIL_INDEX, tail.group, key, []),
+                    false => writes.delete(TAIL_INDEX, tail.group, key),
                 }
             }
         }
@@ -217,8 +217,8 @@ impl RowTable {
     ) -> Result<()> {
         let mut numbers: BTreeMap<u32, Vec<u64>> = BTreeMap::new();
         for (_, entry) in entries.iter().filter(|_| !self.tails.by_slot.is_empty()) {
-            let (key, suffix) = self.shape.split(entry)?;
-            let number = self.shape.parse(suffix)?.1;
+            let (key, suffix) = split_key(self.shape, entry)?;
+            let number = parse_suffix(self.shape, suffix)?.1;
             let slot = self.keys.find(key).filter(|slot| self.tails.has(*slot));
             if let Some(slot) = slot.filter(|slot| self.index_of(*slot, number).is_none()) {
                 numbers.entry(slot).or_default().push(number);

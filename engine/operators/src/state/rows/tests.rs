@@ -12,7 +12,8 @@ fn rows_of_any_columns_survive() {
     ]);
     let rows = weir_dataflow::testing::batch(&schema, "x 1 true\nnull 2 null").unwrap();
     for key in [vec![1], vec![], vec![2, 0, 1]] {
-        let codec = RowCodec::new(&schema, &key).unwrap();
+        let codec =
+            RowCodec::new(&tables::Rows::new(Shape::Value, &schema, &key).unwrap()).unwrap();
         let (keys, mut rest) = (
             codec.key().encode_batch(rows.data()).unwrap(),
             EncodedKeys::default(),

@@ -9,6 +9,7 @@ use weir_common::key_group::{KeyGroup, KeyGroupRange};
 use weir_dataflow::KeyedState;
 use weir_dataflow::state::{Visit, VisitPrefixed};
 use weir_dataflow::testing::{MemoryState, open_context, schema};
+use weir_layout::tables::{self, Shape};
 
 use super::backend::Protocol;
 use super::*;
@@ -156,17 +157,20 @@ pub fn context() -> OpenContext {
 }
 
 fn row_table(shape: Shape) -> RowTable {
-    let codec = RowCodec::new(&context().output_schema, &[]).unwrap();
-    RowTable::new(0, shape, codec, &context())
+    let declared = tables::Rows::new(shape, &context().output_schema, &[]).unwrap();
+    RowTable::new(&declared, &context()).unwrap()
 }
 
 fn join_table(counted: bool, ttl_ms: u64) -> JoinTable {
-    let spec = SideSpec {
-        counted,
-        ttl_ms,
-        ..SideSpec::default()
-    };
-    JoinTable::new(&[spec; 2], &context()).unwrap()
+    let spec = crate::testing::join_spec(weir_proto::v1::JoinKind::Inner, counted);
+    let sides = tables::join(&spec, &context().input_schemas)
+        .unwrap()
+        .tables;
+    JoinTable::new(
+        sides.iter().map(|side| (side, Ttl::exact(ttl_ms, 0))),
+        &context(),
+    )
+    .unwrap()
 }
 
 fn keys(numbers: impl Iterator<Item = u32>) -> BatchKeys {

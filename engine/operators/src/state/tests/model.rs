@@ -101,8 +101,8 @@ impl Subject {
         let mut tables = Tables {
             shape,
             rows: row_table(shape).with_ttl(TTL_MS as u64),
-            values: ValueTable::new(1, &context()),
-            timers: Timers::new(10, &context()),
+            values: ValueTable::new(StateTable(1), &context()),
+            timers: Timers::new(StateTable(10), &context()),
         };
         for table in tables.all() {
             table
