@@ -12,6 +12,7 @@ use super::postgres::PostgreSql;
 use super::server::{Host, Server};
 use super::table::{Known, Table, is_subquery};
 use super::tls;
+use super::zone::{Shift, Shifts};
 
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A query may take as long as it needs to give its next row, so it has no time limit. That its server has vanished shows by this: a connection that
@@ -140,7 +141,10 @@ impl Database {
     ) -> Result<(Self, Table), Error> {
         let mut database = Self::connect(&options.server).await?;
         let known = within(WRITE_TIMEOUT, database.describe(&options.table)).await?;
-        let table = Table::find(options.server.dialect, known, schema, keys)?;
+        let mut table = Table::find(options.server.dialect, known, schema, keys)?;
+        if let Some(zone) = options.server.zone {
+            table.set_zones(options.job_zone, zone);
+        }
         Ok((database, table))
     }
 
@@ -181,11 +185,19 @@ impl Database {
         let rows = |columns: &[Vec<Cell<'_>>]| columns.first().map_or(0, Vec::len);
         if rows(&deleted) > 0 {
             let delete = |rows| table.delete(rows);
-            within(WRITE_TIMEOUT, self.execute(delete, &deleted)).await?;
+            within(
+                WRITE_TIMEOUT,
+                self.execute(delete, &deleted, &table.shifts_of(&table.keys)),
+            )
+            .await?;
         }
         if rows(&written) > 0 {
             let write = |rows| table.write(rows);
-            within(WRITE_TIMEOUT, self.execute(write, &written)).await?;
+            within(
+                WRITE_TIMEOUT,
+                self.execute(write, &written, &table.shifts()),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -194,10 +206,11 @@ impl Database {
         &mut self,
         sql: impl Fn(usize) -> String,
         columns: &[Vec<Cell<'_>>],
+        shifts: &[Shift],
     ) -> Outcome<()> {
         match self {
             Self::PostgreSql(database) => database.execute(&sql(0), columns).await,
-            Self::MySql(database) => database.execute(sql, columns).await,
+            Self::MySql(database) => database.execute(sql, columns, shifts).await,
         }
     }
 
@@ -207,12 +220,13 @@ impl Database {
         &mut self,
         sql: impl Fn(usize) -> String,
         columns: &[Vec<Cell<'_>>],
+        shifts: &Shifts,
         each: &mut (dyn FnMut(&[Cell<'_>]) -> Outcome<bool> + Send),
     ) -> Outcome<()> {
         let sql = sql(columns.first().map_or(0, Vec::len));
         match self {
             Self::PostgreSql(database) => database.read(&sql, columns, each).await,
-            Self::MySql(database) => database.read(&sql, columns, each).await,
+            Self::MySql(database) => database.read(&sql, columns, shifts, each).await,
         }
     }
 }

@@ -19,6 +19,7 @@ mod sink;
 mod source;
 mod table;
 mod tls;
+mod zone;
 
 use std::sync::Arc;
 
@@ -83,7 +84,7 @@ pub(crate) fn open_source(
     spec: &v1::Source,
     context: SourceContext,
 ) -> Result<Box<dyn SourceReader>> {
-    let options = JdbcOptions::read(options)?;
+    let options = JdbcOptions::read(options)?.in_job(&context.job_options);
     Ok(Box::new(source::open(options, spec, context)?))
 }
 
@@ -96,7 +97,7 @@ pub(crate) fn open_lookup(
     spec: &v1::Source,
     context: &LookupContext,
 ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
-    let options = JdbcOptions::read(options)?;
+    let options = JdbcOptions::read(options)?.in_job(&context.job_options);
     let lookup = options.lookup.clone();
     let table: Arc<dyn LookupTable> = match lookup.cache {
         CacheKind::Full { reload } => {
@@ -115,7 +116,7 @@ pub(crate) fn open_sink(
     spec: &v1::Sink,
     context: SinkContext,
 ) -> Result<Box<dyn SinkWriter>> {
-    let options = JdbcOptions::read(options)?;
+    let options = JdbcOptions::read(options)?.in_job(&context.job_options);
     let keys = spec.primary_key.iter().map(|key| *key as usize).collect();
     Ok(Box::new(sink::JdbcSink::open(options, keys, context)?))
 }

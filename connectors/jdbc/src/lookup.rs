@@ -12,6 +12,7 @@ use super::database::{Database, Failure};
 use super::options::JdbcOptions;
 use super::rows::Rows;
 use super::table::Table;
+use super::zone::{Shift, Shifts};
 
 /// Keys of one query.
 const MAX_KEYS: usize = 64;
@@ -71,8 +72,13 @@ impl Asked {
             Ok(true)
         };
         let sql = |keys| table.find_by(&self.by, keys);
+        let after_number = |shifts| [vec![Shift::default()], shifts].concat();
+        let shifts = Shifts {
+            parameters: after_number(table.shifts_of(&self.by)),
+            results: after_number(table.shifts()),
+        };
         // A connection on which this failed, or was given up, is not used again.
-        database.read(sql, &columns, &mut each).await?;
+        database.read(sql, &columns, &shifts, &mut each).await?;
         let mut idle = self.idle.lock();
         if idle.len() < IDLE {
             idle.push((database, table));

@@ -1,5 +1,6 @@
 //! MySQL and MariaDB, by mysql_async.
 
+use mysql_async::consts::ColumnType;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, DriverError, IoError, OptsBuilder, Params, SslOpts, Value};
 
@@ -9,6 +10,7 @@ use super::options::Dialect;
 use super::server::{Host, Server};
 use super::table::Known;
 use super::tls::{Encryption, Verification};
+use super::zone::{Shift, Shifts};
 
 /// Placeholders that a statement can have.
 const PLACEHOLDERS: usize = 65_535;
@@ -73,12 +75,20 @@ impl MySql {
         Ok(Self(connection))
     }
 
-    /// The names of the columns of a query, which is not run. Their types are not needed.
+    /// The names of the columns of a query, which is not run. Only the types of times are needed.
     pub(super) async fn columns(&mut self, query: &str) -> Outcome<Vec<(String, String)>> {
         let statement = self.0.prep(query).await?;
         let columns = statement.columns();
-        let names = columns.iter().map(|column| column.name_str().into_owned());
-        Ok(names.map(|name| (name, String::new())).collect())
+        let described = columns.iter().map(|column| {
+            let type_name = match column.column_type() {
+                ColumnType::MYSQL_TYPE_TIMESTAMP => "timestamp",
+                ColumnType::MYSQL_TYPE_DATETIME => "datetime",
+                ColumnType::MYSQL_TYPE_YEAR => "year",
+                _ => "",
+            };
+            (column.name_str().into_owned(), type_name.to_owned())
+        });
+        Ok(described.collect())
     }
 
     pub(super) async fn table(&mut self, name: &str) -> Outcome<Option<Known>> {
@@ -102,13 +112,14 @@ impl MySql {
         &mut self,
         sql: impl Fn(usize) -> String,
         columns: &[Vec<Cell<'_>>],
+        shifts: &[Shift],
     ) -> Outcome<()> {
         let rows = columns.first().map_or(0, Vec::len);
         let most = (PLACEHOLDERS / columns.len().max(1)).clamp(1, ROWS);
         let mut done = 0;
         while done < rows {
             let now = 1 << (rows - done).min(most).ilog2();
-            let cells = parameters(columns, done..done + now);
+            let cells = parameters(columns, shifts, done..done + now);
             self.0.exec_drop(sql(now), cells).await?;
             done += now;
         }
@@ -120,11 +131,23 @@ impl MySql {
         &mut self,
         sql: &str,
         columns: &[Vec<Cell<'_>>],
+        shifts: &Shifts,
         each: &mut (dyn FnMut(&[Cell<'_>]) -> Outcome<bool> + Send),
     ) -> Outcome<()> {
         let all = 0..columns.first().map_or(0, Vec::len);
-        let mut rows = self.0.exec_iter(sql, parameters(columns, all)).await?;
-        while let Some(row) = rows.next().await? {
+        let mut rows = self
+            .0
+            .exec_iter(sql, parameters(columns, &shifts.parameters, all))
+            .await?;
+        while let Some(mut row) = rows.next().await? {
+            for (at, shift) in shifts.results.iter().enumerate() {
+                if shift.job != shift.database
+                    && let Some(Value::Bytes(text)) = row.as_ref(at)
+                    && let Some(shifted) = shift.read(&String::from_utf8_lossy(text))
+                {
+                    row.place(at, Value::Bytes(shifted.into()));
+                }
+            }
             let cells = (0..row.len()).map(|at| match row.as_ref(at) {
                 Some(Value::Bytes(text)) => std::str::from_utf8(text).map(Some).map_err(|error| {
                     Failure::data(format!("invalid UTF-8 in a string value: {error}"))
@@ -153,10 +176,19 @@ fn is_tls_failure(error: &mysql_async::Error) -> bool {
 }
 
 /// The cells of some rows, row by row.
-fn parameters(columns: &[Vec<Cell<'_>>], rows: std::ops::Range<usize>) -> Params {
-    let cells = rows.flat_map(|row| columns.iter().map(move |cells| cells[row]));
+fn parameters(columns: &[Vec<Cell<'_>>], shifts: &[Shift], rows: std::ops::Range<usize>) -> Params {
+    let cells = rows.flat_map(|row| columns.iter().map(move |cells| cells[row]).zip(shifts));
     let cells: Vec<Value> = cells
-        .map(|cell| cell.map_or(Value::NULL, |text| Value::Bytes(text.into())))
+        .map(|(cell, shift)| {
+            cell.map_or(Value::NULL, |text| {
+                Value::Bytes(
+                    shift
+                        .written(text)
+                        .unwrap_or_else(|| text.to_owned())
+                        .into(),
+                )
+            })
+        })
         .collect();
     match cells.is_empty() {
         true => Params::Empty,

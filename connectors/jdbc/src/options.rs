@@ -1,5 +1,6 @@
 //! Options of a table, with the names of Flink's connector.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use weir_connectors_api::{CacheKind, LookupOptions, OptionReader, PartialCache};
 use weir_dataflow::{Error, Result};
 
 use super::server::Server;
+use super::zone::Zone;
 
 /// Rows that wait in memory, whatever a table says.
 const MOST_ROWS: i64 = 100_000;
@@ -23,6 +25,8 @@ pub(super) enum Dialect {
 pub(super) struct JdbcOptions {
     pub server: Server,
     pub table: String,
+    /// 'table.local-time-zone', which stands for the zone of Flink's JVM.
+    pub job_zone: Zone,
     pub partitions: Option<Partitions>,
     /// Rows that wait for a statement at most.
     pub flush_rows: usize,
@@ -55,6 +59,16 @@ impl Partitions {
 }
 
 impl JdbcOptions {
+    pub(super) fn in_job(self, settings: &BTreeMap<String, String>) -> Self {
+        let zone = settings
+            .get("table.local-time-zone")
+            .and_then(|name| Zone::parse(name));
+        Self {
+            job_zone: zone.unwrap_or_default(),
+            ..self
+        }
+    }
+
     pub(super) fn read(options: OptionReader<'_>) -> Result<Self> {
         let mut server = Server::read(&options)?;
         if let Some(user) = options.text("username") {
@@ -67,6 +81,7 @@ impl JdbcOptions {
         options.text("driver");
         let read = Self {
             server,
+            job_zone: Zone::default(),
             table: options.required("table-name")?.to_owned(),
             partitions: partitions(&options)?,
             // 0 stands for no limit, in both.

@@ -7,9 +7,10 @@ use weir_dataflow::{Error, Result};
 
 use super::options::Dialect;
 use super::tls::{Tls, TlsParameters};
+use super::zone::ConnectionZone;
 
-/// Driver parameters without an effect: strings are always UTF-8, times are UTC, rows are written in bulk and streamed when read, PostgreSQL
-/// statements are unnamed, and every wait is limited.
+/// Driver parameters without an effect: strings are always UTF-8, the declared type decides how a column is read, rows are written in bulk and streamed when read, PostgreSQL
+/// statements are unnamed, and every wait is limited. PostgreSQL's driver ignores the time zones too.
 const IGNORED: &[&str] = &[
     "ApplicationName",
     "allowMultiQueries",
@@ -57,6 +58,8 @@ pub(super) struct Server {
     pub user: Option<String>,
     pub password: Option<Secret>,
     pub tls: Tls,
+    /// Only for MySQL. Without one, all times are in UTC.
+    pub zone: Option<ConnectionZone>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,6 +127,7 @@ impl Server {
             user: None,
             password: None,
             tls: Tls::default(),
+            zone: None,
         };
         let mut tls = TlsParameters::default();
         for (key, value) in url.query_pairs() {
@@ -157,6 +161,15 @@ impl Server {
                     "preferPrimary" => &[Role::Primary, Role::Any],
                     "preferSecondary" | "preferSlave" => &[Role::Secondary, Role::Any],
                     _ => return false,
+                }
+            }
+            (Dialect::MySql, "connectionTimeZone" | "serverTimezone", zone) => {
+                self.zone = ConnectionZone::parse(zone);
+                // Earlier releases accepted any value.
+                if self.zone.is_none() {
+                    tracing::warn!(
+                        "connector 'jdbc': '{key}={zone}' in 'url' is not a known time zone; times are in UTC"
+                    );
                 }
             }
             (Dialect::MySql, "zeroDateTimeBehavior", "convertToNull" | "CONVERT_TO_NULL") => {}

@@ -15,6 +15,7 @@ use super::changes::Cell;
 use super::database::Database;
 use super::options::{Dialect, JdbcOptions};
 use super::rows::Rows;
+use super::zone::Shifts;
 
 /// Rows of a batch.
 const BATCH: usize = 4096;
@@ -61,6 +62,10 @@ impl Work {
                 ranges.map(|(from, to)| Some((column, from, to))).collect()
             }
         };
+        let shifts = Shifts {
+            results: table.shifts(),
+            ..Shifts::default()
+        };
         let total = ranges.len();
         // Earlier releases sorted PostgreSQL's keys as text.
         let order = match self.options.server.dialect {
@@ -78,7 +83,7 @@ impl Work {
                         _ => Ok(true),
                     }
                 };
-                let read = database.read(|_| sql.clone(), &[], &mut each);
+                let read = database.read(|_| sql.clone(), &[], &shifts, &mut each);
                 self.runtime.block_on(read)?;
                 out.send(rows.take()?);
                 Ok(())

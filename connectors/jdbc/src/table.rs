@@ -7,6 +7,7 @@ use weir_dataflow::{Error, Result};
 
 use super::cast;
 use super::options::Dialect;
+use super::zone::{ConnectionZone, Shift, Zone};
 
 /// What a column's texts need beside a cast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,15 +22,20 @@ enum Kind {
     Local,
     /// A point in time, in UTC on the way.
     Zoned,
+    /// A point in time in a MySQL DATETIME column that is in the server's own zone.
+    ServerZoned,
+    /// A DATE in a MySQL YEAR column: January 1.
+    Year,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Column {
     /// Quoted.
     name: String,
-    /// As the database calls it; of PostgreSQL only.
+    /// As the database calls it.
     database_type: String,
     kind: Kind,
+    shift: Shift,
 }
 
 /// What the database knows of a table.
@@ -129,7 +135,13 @@ impl Table {
             Ok(Column {
                 name: dialect.quoted(name),
                 database_type: database_type.clone(),
+                shift: Shift::default(),
                 kind: match field.data_type() {
+                    DataType::Date32
+                        if dialect == Dialect::MySql && database_type.starts_with("year") =>
+                    {
+                        Kind::Year
+                    }
                     DataType::Boolean => Kind::Boolean,
                     DataType::Float32 => Kind::Fractional("real"),
                     DataType::Float64 => Kind::Fractional("double precision"),
@@ -147,6 +159,37 @@ impl Table {
             known,
             keys,
         })
+    }
+
+    /// Sets the zones of the MySQL columns that are a point in time on one side and a wall-clock time on the other.
+    pub(super) fn set_zones(&mut self, job: Zone, connection: ConnectionZone) {
+        for column in &mut self.columns {
+            match (
+                column.kind,
+                column.database_type.split(['(', ' ']).next(),
+                connection,
+            ) {
+                (Kind::Local, Some("timestamp"), _) => column.shift.job = job,
+                (Kind::Zoned, Some("datetime"), ConnectionZone::Local) => {
+                    column.shift.database = job
+                }
+                (Kind::Zoned, Some("datetime"), ConnectionZone::Given(zone)) => {
+                    column.shift.database = zone
+                }
+                (Kind::Zoned, Some("datetime"), ConnectionZone::Server) => {
+                    column.kind = Kind::ServerZoned
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) fn shifts(&self) -> Vec<Shift> {
+        self.columns.iter().map(|column| column.shift).collect()
+    }
+
+    pub(super) fn shifts_of(&self, columns: &[usize]) -> Vec<Shift> {
+        columns.iter().map(|at| self.columns[*at].shift).collect()
     }
 
     fn names(&self, columns: impl Iterator<Item = usize>) -> String {
@@ -243,8 +286,11 @@ impl Table {
             }
             Dialect::MySql => {
                 let columns = joined(std::iter::once("?".to_owned()).chain(columns), ", ");
-                let equal =
-                    by.map(|column| format!("{} = ({})", column.name, column.placeholder()));
+                let equal = by.map(|column| match column.kind {
+                    // Another day of the year matches no row.
+                    Kind::Year => format!("{} = ?", column.text(self.dialect)),
+                    _ => format!("{} = ({})", column.name, column.placeholder()),
+                });
                 let one = format!(
                     "SELECT {columns} FROM {name} WHERE {}",
                     joined(equal, " AND ")
@@ -321,6 +367,8 @@ impl Column {
         match self.kind {
             Kind::Boolean => "? = 'true'",
             Kind::Binary => "FROM_BASE64(?)",
+            Kind::Year => "YEAR(?)",
+            Kind::ServerZoned => "CONVERT_TZ(?, '+00:00', @@global.time_zone)",
             Kind::Plain | Kind::Fractional(_) | Kind::Local | Kind::Zoned => "?",
         }
         .to_owned()
@@ -341,6 +389,13 @@ impl Column {
                 format!("{name}::timestamptz::timestamp::text || 'Z'")
             }
             (Dialect::MySql, Kind::Zoned) => format!("CONCAT({name}, 'Z')"),
+            (Dialect::MySql, Kind::ServerZoned) => {
+                format!("CONCAT(CONVERT_TZ({name}, @@global.time_zone, '+00:00'), 'Z')")
+            }
+            // The driver reads the year 0 as 2000.
+            (Dialect::MySql, Kind::Year) => {
+                format!("CONCAT(IF({name} + 0 = 0, 2000, {name} + 0), '-01-01')")
+            }
             (Dialect::MySql, Kind::Boolean) => {
                 format!("CASE WHEN {name} THEN 'true' WHEN NOT {name} THEN 'false' END")
             }
@@ -474,6 +529,32 @@ mod tests {
                 .unwrap(),
             "SELECT \"a\"::timestamp::text, \"b\"::timestamptz::timestamp::text || 'Z' FROM t ORDER BY \"a\""
         );
+    }
+
+    #[test]
+    fn zones_apply_between_instants_and_wall_clock_times() {
+        let [job, given] = ["+01:00", "+08:00"].map(|name| Zone::parse(name).unwrap());
+        for (zone, database_type, expected) in [
+            (None, "timestamp(3)", Some("2026-01-01 11:00:00")),
+            (None, "datetime", None),
+            (Some("UTC"), "timestamp", None),
+            (Some("UTC"), "datetime(3)", Some("2026-01-01 20:00:00")),
+        ] {
+            let declared = schema(&[(
+                "a",
+                DataType::Timestamp(TimeUnit::Millisecond, zone.map(Into::into)),
+            )]);
+            let known = Known::table(
+                "t".to_owned(),
+                vec![("a".to_owned(), database_type.to_owned())],
+            );
+            let mut table = Table::find(Dialect::MySql, known, &declared, vec![]).unwrap();
+            table.set_zones(job, ConnectionZone::Given(given));
+            assert_eq!(
+                table.shifts()[0].written("2026-01-01 12:00:00").as_deref(),
+                expected
+            );
+        }
     }
 
     #[test]

@@ -87,6 +87,26 @@ fn statements_fit_mysql() {
     statements_fit(&mariadb());
 }
 
+#[test]
+fn mysql_times_follow_the_zone_of_the_url() {
+    let mut database = mariadb();
+    database.url.push_str("&serverTimezone=Asia/Shanghai");
+    database.run("CREATE TABLE times (a TIMESTAMP NULL, b DATETIME, y YEAR)");
+    let table = format!(
+        "SET 'table.local-time-zone' = 'Europe/Berlin';
+         CREATE TABLE times (a TIMESTAMP(0), b TIMESTAMP_LTZ(0), y DATE) {};",
+        database.with("times", "")
+    );
+    let noon = "TIMESTAMP '2026-01-01 12:00:00'";
+    sql(&format!("{table} INSERT INTO times SELECT {noon}, CAST({noon} AS TIMESTAMP_LTZ(0)), DATE '2026-01-01';")).fine();
+    let stored = database.run("SET time_zone = '+00:00'; SELECT * FROM times");
+    assert_eq!(stored, "2026-01-01 11:00:00\t2026-01-01 19:00:00\t2026\n");
+    let read = rows(&format!(
+        "{table} SELECT HOUR(a), HOUR(CAST(b AS TIMESTAMP(0))), y FROM times;"
+    ));
+    assert_eq!(read, ["12,12,2026-01-01"]);
+}
+
 /// Stops a scan halfway under one binary and finishes it under the binary under test.
 fn scan_resumes(first: Option<&std::path::Path>) {
     const ROWS: u64 = 30_000;
