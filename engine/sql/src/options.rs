@@ -151,6 +151,22 @@ impl SessionOptions {
         })
     }
 
+    /// A warning if only a JVM option names a time zone. Following it would move the windows of existing jobs.
+    pub(crate) fn ignored_jvm_zone(&self) -> Option<String> {
+        if self.get("table.local-time-zone").is_some() {
+            return None;
+        }
+        let mut options = self
+            .iter()
+            .filter(|(key, _)| key.starts_with("env.java.opts"));
+        options.find_map(|(key, value)| {
+            let zone = value.split_whitespace().find_map(|flag| flag.strip_prefix("-Duser.timezone="))?;
+            (!matches!(zone, "UTC" | "GMT" | "Etc/UTC")).then(|| {
+                format!("-Duser.timezone in '{key}' has no effect, and the job runs in UTC; set 'table.local-time-zone' = '{zone}'")
+            })
+        })
+    }
+
     /// 'table.exec.legacy-cast-behaviour' is 'ENABLED'.
     pub(crate) fn has_legacy_casts(&self) -> bool {
         self.get("table.exec.legacy-cast-behaviour") == Some("ENABLED")

@@ -317,6 +317,7 @@ impl Session {
             .options
             .overrides_parallelism(self.requested_parallelism);
         graph.warnings.extend(overridden);
+        graph.warnings.extend(self.options.ignored_jvm_zone());
         let ignored = graph_tables::warnings(graph, self.catalog.connectors());
         graph.warnings.extend(ignored);
     }

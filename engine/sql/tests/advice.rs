@@ -169,3 +169,14 @@ fn a_timestampadd_bound_makes_an_interval_join_only_if_the_statement_needs_one()
     let append_only = warnings(&format!("INSERT INTO files SELECT a.id, b.page {join}")).join("\n");
     assert!(!append_only.contains("keeps"), "{append_only}");
 }
+
+#[test]
+fn the_time_zone_of_a_jvm_is_not_ignored_silently() {
+    let script =
+        "SET 'env.java.opts.all' = '-Xss4m -Duser.timezone=Asia/Tokyo'; SELECT * FROM files";
+    assert!(one(script).ends_with("set 'table.local-time-zone' = 'Asia/Tokyo'"));
+    assert_eq!(
+        warnings(&format!("SET 'table.local-time-zone' = 'UTC'; {script}")),
+        [""; 0]
+    );
+}
