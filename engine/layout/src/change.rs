@@ -5,6 +5,8 @@ use std::fmt;
 use weir_common::problem::{Action, Remedy};
 use weir_proto::v1;
 
+use crate::definition::Doubt;
+use crate::definition::wording::contrasted;
 use crate::functions::differs;
 
 const ALLOW_FILTERS: &str = "execution.state-recovery.allow-changed-filters";
@@ -47,6 +49,7 @@ pub(crate) enum Change {
         was: String,
         is: String,
     },
+    Values(Doubt),
     /// The code of this Python function, whose input is updating.
     Function(String),
 }
@@ -57,7 +60,7 @@ impl Change {
         match self {
             Self::Filter => ALLOW_FILTERS,
             Self::Source { .. } => ALLOW_SOURCES,
-            Self::Expression { .. } | Self::Argument { .. } => ALLOW_EXPRESSIONS,
+            Self::Expression { .. } | Self::Argument { .. } | Self::Values(_) => ALLOW_EXPRESSIONS,
             Self::Function(_) => ALLOW_FUNCTIONS,
         }
     }
@@ -70,6 +73,7 @@ impl Change {
             Self::Expression { .. } | Self::Argument { .. } => {
                 "if the stored values are still valid, to keep them"
             }
+            Self::Values(_) => "if earlier rows have the same values as before, to keep the state",
             Self::Function(_) => "if it returns the same results as before, to keep the state",
         };
         format!("{purpose}, {}", allowance(self.setting()))
@@ -82,9 +86,11 @@ impl fmt::Display for Change {
             Self::Filter => f.write_str("a filter before it changed"),
             Self::Source { was, is } => write!(f, "it read {was} and now reads {is}"),
             Self::Expression { column, was, is } => {
+                let [was, is] = contrasted(was, is);
                 write!(f, "column {column} was {was} and is now {is}")
             }
             Self::Argument { was, is } => write!(f, "accumulator '{was}' is now '{is}'"),
+            Self::Values(doubt) => f.write_str(&doubt.reason),
             Self::Function(name) => write!(
                 f,
                 "the code of Python function '{name}' changed, and its input is updating, so its \

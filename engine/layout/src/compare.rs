@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use arrow::datatypes::{DataType, Field, Fields};
 use weir_proto::v1::{self, StateEncoding};
 
+use crate::definition::wording::spelled_out;
 use crate::migrate::{Migration, TableMigration, TableRewrite, ValuePart};
 use crate::parts::{Piece, Table};
 use crate::row_store::tells_waiting_rows;
@@ -15,6 +16,11 @@ use crate::types::{casts, shares_bytes, sql_type, widens};
 
 /// Why a snapshot can't be restored: names the operator and the column.
 pub type Refusal = String;
+
+/// The key of the field metadata by which a stored column also fills a new one.
+pub(crate) fn copy_key(new_column: &str) -> String {
+    format!("weir.copied-to.{new_column}")
+}
 
 /// Works out how state described by `old` becomes state described by `new`.
 ///
@@ -29,7 +35,7 @@ pub fn check_operator(
     new: &v1::OperatorDescription,
 ) -> Result<Migration, Refusal> {
     let refuse = |what: String| {
-        let name = &new.operator_name;
+        let (name, what) = (&new.operator_name, spelled_out(&what, new));
         Err(format!(
             "operator '{name}' (uid {}): {what}",
             new.operator_uid
@@ -75,6 +81,8 @@ pub(crate) fn changes(old: &v1::OperatorDescription, new: &v1::OperatorDescripti
     } else {
         "NULL in old rows"
     };
+    let dropping = |name: &str| format!("'{}' is dropped", spelled_out(name, old));
+    let shown = |name: &str| spelled_out(name, new);
     let (old, new) = (tables(old), tables(new));
     let is_left = |table: &Table| new.iter().any(|other| other.name == table.name);
     let (old, dropped): (Vec<Table>, Vec<Table>) = old.into_iter().partition(is_left);
@@ -87,19 +95,19 @@ pub(crate) fn changes(old: &v1::OperatorDescription, new: &v1::OperatorDescripti
             .collect::<BTreeMap<String, String>>()
     };
     let dropped = dropped.iter();
-    let mut changes: Vec<String> = dropped
-        .map(|table| format!("'{}' is dropped", table.name))
-        .collect();
+    let mut changes: Vec<String> = dropped.map(|table| dropping(&table.name)).collect();
     let (old, new) = (columns(&old), columns(&new));
     for (name, was) in &old {
         match new.get(name) {
-            None => changes.push(format!("'{name}' is dropped")),
-            Some(is) if is != was => changes.push(format!("'{name}' was {was} and is {is}")),
+            None => changes.push(dropping(name)),
+            Some(is) if is != was => {
+                changes.push(format!("'{}' was {was} and is {is}", shown(name)))
+            }
             Some(_) => {}
         }
     }
     let added = new.keys().filter(|name| !old.contains_key(*name));
-    changes.extend(added.map(|name| format!("'{name}' is new, and {start}")));
+    changes.extend(added.map(|name| format!("'{}' is new, and {start}", shown(name))));
     match changes.is_empty() {
         true => "its entries are written in another order".to_owned(),
         false => changes.join(", "),
@@ -383,7 +391,11 @@ fn row_columns(
     is_packed: bool,
 ) -> Result<Vec<StreamColumn>, Refusal> {
     let column = |to: &Field| {
-        let Some(at) = old.iter().position(|from| from.name() == to.name()) else {
+        let copy = copy_key(to.name());
+        let Some(at) = old
+            .iter()
+            .position(|from| from.name() == to.name() || from.metadata().contains_key(&copy))
+        else {
             let refusal = || {
                 format!(
                     "new column '{}' is {}, but the stored rows have no value for it; declare it nullable",

@@ -3,6 +3,8 @@
 //! Definitions are stored in snapshots and compared as text, so their form must not change. They
 //! do not depend on which operator computes which part, nor on casts that only widen a value.
 
+pub(crate) mod wording;
+
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Schema};
@@ -32,6 +34,29 @@ pub(crate) struct Definition {
     pub past: Past,
     /// It depends on a source column whose type has become more precise, so the same record now gives another value.
     pub is_refined: bool,
+    /// Also set only during a comparison.
+    pub doubt: Option<Doubt>,
+    /// A digest of the types of its arithmetic since the last stage; 0 if there is none.
+    pub arithmetic: u64,
+    /// Its type, if it is a number. The nodes of operators do not name theirs.
+    number: Option<DataType>,
+}
+
+/// Why an earlier record may give another result now, although the definition is the same. Only the user knows whether one does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Doubt {
+    pub reason: Arc<str>,
+    /// The column probably holds something else, as after an edit of its expression.
+    pub is_redefined: bool,
+}
+
+impl Doubt {
+    pub fn new(reason: String) -> Self {
+        Self {
+            reason: reason.into(),
+            is_redefined: false,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +90,26 @@ impl Definition {
     /// The canonical text; empty if it is unknown.
     pub fn text(&self) -> &str {
         self.canonical.as_deref().unwrap_or_default()
+    }
+
+    pub fn of_type(self, data_type: &DataType) -> Self {
+        Self {
+            number: data_type.is_numeric().then(|| data_type.clone()),
+            ..self
+        }
+    }
+
+    /// Notes an operation whose result wraps around or is rounded to fit this type.
+    pub fn note_arithmetic(&mut self, result: &DataType) {
+        let width = result.primitive_width().unwrap_or(0);
+        let operation = match result {
+            // Its precision grows with that of the operands.
+            DataType::Decimal128(_, scale) => format!("scale {scale}"),
+            _ if result.is_integer() => format!("integer {width}"),
+            _ if result.is_floating() => format!("float {width}"),
+            _ => return,
+        };
+        self.arithmetic = self.arithmetic.wrapping_add(hash_key(operation.as_bytes()));
     }
 
     /// A column that `OperatorDescription.definitions` does not describe.
@@ -169,6 +214,16 @@ fn derived(operands: &[Definition], format: impl Fn(&[&str]) -> String) -> Defin
             Past::Computed
         },
         is_refined: operands.iter().any(|operand| operand.is_refined),
+        doubt: operands
+            .iter()
+            .filter_map(|operand| operand.doubt.as_ref())
+            .max_by_key(|doubt| doubt.is_redefined)
+            .cloned(),
+        arithmetic: operands
+            .iter()
+            .map(|operand| operand.arithmetic)
+            .fold(0, u64::wrapping_add),
+        number: None,
     }
 }
 
@@ -210,7 +265,8 @@ pub(crate) fn union(branches: &[Definition]) -> Definition {
         } else {
             all.past
         },
-        is_refined: all.is_refined,
+        number: first.number.clone(),
+        ..all
     }
 }
 
@@ -228,29 +284,39 @@ fn evaluate(expression: &v1::Expression, input: &[Definition]) -> Option<Definit
     } else {
         Some(decode_schema(&expression.types).ok()?)
     };
+    let type_at = |at: u32| Some(types.as_deref()?.fields().get(at as usize)?.data_type());
     let mut stack: Vec<Definition> = Vec::new();
     for node in &expression.nodes {
         let first = stack.len().checked_sub(node.operands as usize)?;
         let mut operands = stack.split_off(first);
         stack.push(match node.kind.as_ref()? {
             Kind::Column(column) => input.get(column.index as usize)?.clone(),
-            Kind::Literal(literal) => named(&literal_text(literal, types.as_deref()?)?),
-            Kind::Cast(_) => operands.pop()?,
+            Kind::Literal(literal) => {
+                named(&literal_text(literal, types.as_deref()?)?).of_type(type_at(literal.r#type)?)
+            }
+            Kind::Cast(cast) => operands
+                .pop()?
+                .of_type(type_at(cast.r#type).unwrap_or(&DataType::Null)),
             Kind::Unary(operator) => {
                 let name = Unary::try_from(*operator).ok()?.as_str_name();
-                call(name.trim_start_matches("UNARY_"), operands)
+                let number = operands.first().and_then(|operand| operand.number.clone());
+                let mut result = call(name.trim_start_matches("UNARY_"), operands);
+                result.number = number.filter(|_| *operator == Unary::Negate as i32);
+                if let Some(integer) = result.number.clone().filter(DataType::is_integer) {
+                    result.note_arithmetic(&integer);
+                }
+                result
             }
             Kind::Binary(operator) => binary(Binary::try_from(*operator).ok()?, &operands),
             Kind::Case(case) => case_of(case, &operands),
             Kind::InList(list) if list.negated => call("NOT_IN", operands),
             Kind::InList(_) => call("IN", operands),
             Kind::Call(function) => {
-                let result = function_call(&function.function, operands);
-                let returned = types
-                    .as_deref()?
-                    .fields()
-                    .get(function.r#type as usize)?
-                    .data_type();
+                let returned = type_at(function.r#type)?;
+                let mut result = function_call(&function.function, operands).of_type(returned);
+                if depends_on_type(&function.function, returned) {
+                    result.note_arithmetic(returned);
+                }
                 // The casts that make a division exact leave no other trace.
                 if function.function == "__divide" && returned.is_integer() {
                     result.marked_canonically("TRUNCATED")
@@ -263,8 +329,29 @@ fn evaluate(expression: &v1::Expression, input: &[Definition]) -> Option<Definit
     stack.pop()
 }
 
+/// Whether a wider result type can give another value.
+fn depends_on_type(function: &str, result: &DataType) -> bool {
+    match function {
+        "__plus" | "__minus" | "__times" => true,
+        "__divide" => !result.is_integer(),
+        _ => function.eq_ignore_ascii_case("ABS") && result.is_integer(),
+    }
+}
+
 fn binary(operator: Binary, operands: &[Definition]) -> Definition {
-    let whole = infix(symbol(operator), operands);
+    let mut whole = infix(symbol(operator), operands);
+    let can_overflow = matches!(operator, Binary::Plus | Binary::Minus | Binary::Multiply);
+    if (can_overflow || matches!(operator, Binary::Divide | Binary::Modulo))
+        && let Some(number) = operands.iter().find_map(|operand| operand.number.as_ref())
+    {
+        whole.number = Some(number.clone());
+        if can_overflow || !number.is_integer() {
+            // A flattened chain equals a nested one.
+            for _ in 1..operands.len() {
+                whole.note_arithmetic(number);
+            }
+        }
+    }
     let flat = |parts: fn(&Definition) -> &[Definition]| {
         let all = operands.iter().flat_map(parts);
         all.take(PARTS_MAX + 1).cloned().collect()
@@ -278,7 +365,8 @@ fn binary(operator: Binary, operands: &[Definition]) -> Definition {
 
 /// As a filter, `CASE WHEN a THEN b ELSE FALSE END` is `a AND b`. The optimizer copies conditions in that form.
 fn case_of(case: &Case, operands: &[Definition]) -> Definition {
-    let whole = call("CASE", operands.iter().cloned());
+    let mut whole = call("CASE", operands.iter().cloned());
+    whole.number = operands.last().and_then(|result| result.number.clone());
     match operands {
         [condition, result, otherwise] if !case.has_value && otherwise.text() == "FALSE" => {
             let parts = [condition, result]

@@ -87,6 +87,14 @@ impl<'a> Flow<'a> {
         self.nodes[index].operator
     }
 
+    /// The operator before one that has a single incoming link.
+    pub fn only_input(&self, index: usize) -> Option<usize> {
+        match self.nodes[index].links.as_slice() {
+            [link] => Some(link.from),
+            _ => None,
+        }
+    }
+
     /// An operator and all that its rows reach.
     pub fn downstream(&self, index: usize) -> impl Iterator<Item = &'a v1::Operator> {
         let (mut seen, mut pending) = (BTreeSet::new(), vec![index]);
@@ -242,10 +250,18 @@ fn merged(mut branches: Vec<Stream>) -> Result<Stream> {
     })
 }
 
+/// One definition for each field, with its type.
+fn fitted(mut columns: Vec<Definition>, schema: &Schema) -> Vec<Definition> {
+    columns.resize(schema.fields().len(), Definition::default());
+    let pairs = columns.into_iter().zip(schema.fields());
+    pairs
+        .map(|(column, field)| column.of_type(field.data_type()))
+        .collect()
+}
+
 fn emitted(stage: &Stage<'_>) -> Result<Stream> {
     let schema = decode(&stage.operator.output_schema)?;
-    let mut columns = stage.output();
-    columns.resize(schema.fields().len(), Definition::default());
+    let columns = fitted(stage.output(), &schema);
     let pushed = match &stage.kind {
         Kind::Source(source) => source.filter.as_ref(),
         _ => None,
@@ -255,6 +271,8 @@ fn emitted(stage: &Stage<'_>) -> Result<Stream> {
         source_filter: pushed.map(|filter| of_expression(Some(filter), &columns)),
         filters: Vec::new(),
         steps: Vec::new(),
+        step_definitions: Vec::new(),
+        doubt: stage.doubt.clone(),
         columns: columns.clone(),
         is_updating: meaning::emits_updates(&stage.kind, false),
     };
@@ -275,9 +293,10 @@ fn passed(node: &Node<'_>, mut stream: Stream) -> Result<Stream> {
     stream.schema = decode(&node.operator.output_schema)?;
     let width = stream.schema.fields().len();
     let output = |input: &[Definition]| {
-        let mut columns = meaning::stateless_output(node.kind, input, width);
-        columns.resize(width, Definition::default());
-        columns
+        fitted(
+            meaning::stateless_output(node.kind, input, width),
+            &stream.schema,
+        )
     };
     stream.columns = output(&stream.columns);
     for feed in &mut stream.feeds {
@@ -289,7 +308,10 @@ fn passed(node: &Node<'_>, mut stream: Stream) -> Result<Stream> {
             let filter = of_expression(Some(filter), &feed.columns);
             feed.filters.extend_from_slice(filter.conjuncts());
         }
-        feed.steps.extend(meaning::step(node.kind, &feed.columns));
+        if let Some(step) = meaning::step(node.kind, &feed.columns) {
+            feed.steps.push(step.text().to_owned());
+            feed.step_definitions.push(step);
+        }
         feed.columns = output(&feed.columns);
         feed.is_updating = meaning::emits_updates(node.kind, feed.is_updating);
     }

@@ -1,5 +1,8 @@
 //! What identifies the state of a stage in a snapshot. All texts are stored, so their form must not change.
 
+pub(crate) mod arithmetic;
+pub(crate) mod decoding;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::datatypes::Field;
@@ -329,9 +332,12 @@ fn time_column(spec: &v1::WindowAggregate) -> Option<u32> {
         .or(assigned.map(|window| window.time_column))
 }
 
-/// `OperatorDescription.definitions`, which Weir 0.1.0 compares.
+/// `OperatorDescription.definitions`, of which Weir 0.1.0 compares those with a [`label`].
 pub(crate) fn by_label(stage: &Stage<'_>) -> BTreeMap<String, String> {
-    let mut found = BTreeMap::new();
+    let mut found = match &stage.kind {
+        Kind::Source(source) => decoding::entries(source),
+        _ => arithmetic::entries(stage),
+    };
     for (number, input) in stage.inputs.iter().enumerate() {
         let used = used_columns(&stage.kind);
         let mut occurrences: BTreeMap<&str, usize> = BTreeMap::new();

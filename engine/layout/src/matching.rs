@@ -5,11 +5,14 @@
 
 mod arguments;
 mod columns;
+mod doubts;
 mod feeds;
 mod implication;
 mod legacy;
+mod lineage;
 mod pairing;
 mod rename;
+mod replacement;
 mod sink;
 mod state;
 
@@ -21,7 +24,9 @@ use weir_proto::v1::operator::Kind;
 
 use crate::change::Change;
 use crate::compare::{Refusal, check_operator};
+use crate::definition::Doubt;
 use crate::flow::Flow;
+use crate::identity::decoding::Comparison;
 use crate::meaning::read_columns;
 use crate::stage::Stage;
 use crate::types::{changes_values, sql_type};
@@ -63,10 +68,22 @@ pub(crate) struct Objection {
     pub change: Option<Change>,
 }
 
+impl Objection {
+    fn doubting(operator: String, doubt: Doubt, consequence: &str) -> Self {
+        Self {
+            operator,
+            reason: format!("{}, {consequence}", doubt.reason),
+            change: Some(Change::Values(doubt)),
+        }
+    }
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Matching {
     /// By the UID in the snapshot.
     successors: BTreeMap<String, Successor>,
+    /// For an operator without a successor: the one in its place, and how that differs.
+    replacements: BTreeMap<String, String>,
     /// Operators of the snapshot whose state is no longer needed, because their sink is now fed by its own key.
     pub obsolete: BTreeSet<String>,
     pub objections: Vec<Objection>,
@@ -98,6 +115,8 @@ struct Context<'a> {
     manifest: &'a v1::Manifest,
     /// The UID in the snapshot, by the stage's index.
     predecessors: BTreeMap<usize, &'a str>,
+    /// The UIDs in the snapshot that stages of the current level continue.
+    paired: BTreeSet<&'a str>,
     /// Stages whose rows depend on input from before the snapshot.
     continuing: BTreeSet<usize>,
     /// Stages that get input again which the old job has read.
@@ -119,6 +138,7 @@ impl Matching {
             wanted,
             manifest,
             predecessors: BTreeMap::new(),
+            paired: BTreeSet::new(),
             continuing: BTreeSet::new(),
             rereading: BTreeSet::new(),
             matching: Self::default(),
@@ -129,6 +149,7 @@ impl Matching {
             } else {
                 legacy::pairs(&context, stages)?
             };
+            context.paired = pairs.values().map(|pair| pair.uid).collect();
             for stage in stages {
                 context.settle(stage, pairs.remove(&stage.index))?;
             }
@@ -197,6 +218,9 @@ impl Matching {
         let Some(old) = old else {
             return String::new();
         };
+        if let Some(replacement) = self.replacements.get(&old.operator_uid) {
+            return format!(". The closest match is {replacement}");
+        }
         let mut candidates = wanted
             .iter()
             .filter(|new| new.kind == old.kind && self.predecessor(&new.operator_uid).is_none());
@@ -245,6 +269,7 @@ impl<'a> Context<'a> {
         let mut takes_state = false;
         if let Some(pair) = pair {
             if let Some(old) = pair.old {
+                doubts::mark(stage, old, new);
                 findings = match &stage.kind {
                     Kind::Source(_) => source(stage, old, new),
                     Kind::Sink(_) => sink::compare(self, stage, old, new),
@@ -270,7 +295,8 @@ impl<'a> Context<'a> {
                 .insert(pair.uid.to_owned(), successor);
         }
         if !takes_state {
-            findings = self.without_state(stage);
+            let cause = self.cause(stage, new);
+            findings = self.without_state(stage, &cause);
         }
         if takes_state
             || stage
@@ -289,7 +315,14 @@ impl<'a> Context<'a> {
         self.matching
             .objections
             .extend(findings.objections.into_iter().filter(stands));
-        self.matching.limitations.append(&mut findings.limitations);
+        // A verdict names only the first few, and lost state matters most.
+        let limitations = &mut self.matching.limitations;
+        let at = if !takes_state && stage.is_materializer() {
+            0
+        } else {
+            limitations.len()
+        };
+        limitations.splice(at..at, findings.limitations);
         self.matching.migrates |= findings.migrates;
         self.matching
             .added_accumulators
@@ -310,8 +343,37 @@ impl<'a> Context<'a> {
         Ok(())
     }
 
+    /// Why a stage has no predecessor. Notes that for the operator that it replaces.
+    fn cause(&mut self, stage: &Stage<'_>, new: &v1::OperatorDescription) -> String {
+        let sink_key = stage
+            .is_materializer()
+            .then(|| replacement::changed_sink_key(self, stage))
+            .flatten();
+        let is_unpaired =
+            !self.predecessors.contains_key(&stage.index) && !matches!(stage.kind, Kind::Sink(_));
+        if is_unpaired && let Some((uid, difference)) = replacement::replaced(self, stage, new) {
+            let cause = sink_key.unwrap_or(difference);
+            let text = format!(
+                "operator '{}' (uid {}): {cause}",
+                new.operator_name, new.operator_uid
+            );
+            self.matching.replacements.insert(uid.to_owned(), text);
+            return cause;
+        }
+        let emptied = stage.feeds().find(|(_, feed)| {
+            self.continuing.contains(&feed.from) && !self.predecessors.contains_key(&feed.from)
+        });
+        sink_key.unwrap_or_else(|| match emptied {
+            Some((_, feed)) => format!(
+                "its input '{}' is new or has changed",
+                self.flow.operator(feed.from).name
+            ),
+            None => "it is new".to_owned(),
+        })
+    }
+
     /// A stage that starts empty misses the earlier rows of the stages that continue.
-    fn without_state(&self, stage: &Stage<'_>) -> Findings {
+    fn without_state(&self, stage: &Stage<'_>, cause: &str) -> Findings {
         let mut findings = Findings::default();
         let (name, has_lost_state) = (
             &stage.operator.name,
@@ -337,9 +399,6 @@ impl<'a> Context<'a> {
                     .push(format!("table '{}' receives only new changes", sink.table));
             }
             _ => {
-                findings
-                    .limitations
-                    .push(format!("'{name}' starts empty and covers only new rows"));
                 // A materializer ignores the retractions of older rows, which a new sink does not have.
                 let known_sinks = self
                     .manifest
@@ -354,11 +413,23 @@ impl<'a> Context<'a> {
                             && known_sinks.contains(&operator.name)
                     })
                 };
+                let is_updating = feeds().any(|feed| feed.is_updating);
+                let loss = if is_updating && reaches_old_sink() {
+                    let tables = Vec::from_iter(self.flow.sinks(stage.index)).join("', '");
+                    format!(
+                        ", so later deletions of old rows are lost and those rows stay in '{tables}'"
+                    )
+                } else {
+                    String::new()
+                };
+                findings.limitations.push(format!(
+                    "'{name}' starts empty and covers only new rows{loss}"
+                ));
                 let is_harmless = stage.is_materializer() && !reaches_old_sink();
-                if !has_lost_state && !is_harmless && feeds().any(|feed| feed.is_updating) {
+                if !has_lost_state && !is_harmless && is_updating {
                     findings.objections.push(Objection {
                         operator: name.clone(),
-                        reason: "it is new, and would get updates and deletions of rows that the job has read before".to_owned(),
+                        reason: format!("{cause}, so it would start empty and get updates and deletions of rows that the job has read before"),
                         change: None,
                     });
                 }
@@ -381,7 +452,15 @@ fn source(
             .iter()
             .flat_map(|input| input.names.iter().zip(&input.types));
         let before: BTreeMap<&String, &String> = before.collect();
+        let decoding = Comparison::new(&definition.table, &old.definitions, &new.definitions);
+        stage.doubt = decoding.records();
         for (column, field) in read.columns.iter_mut().zip(&read.fields) {
+            column.doubt = before.get(field.name()).and_then(|was| {
+                decoding.column(
+                    field.name(),
+                    field.data_type().is_integer() && **was != sql_type(field),
+                )
+            });
             column.is_refined = before
                 .get(field.name())
                 .is_some_and(|was| changes_values(was, &sql_type(field)));

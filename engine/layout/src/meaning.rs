@@ -92,7 +92,10 @@ pub(crate) fn read_columns(table: &str, schema: &Schema) -> Vec<Definition> {
         Some(key) => format!("{table}.METADATA('{key}')"),
         None => format!("{table}.{}", field.name()),
     });
-    texts.map(|text| named(&text)).collect()
+    texts
+        .zip(schema.fields())
+        .map(|(text, field)| named(&text).of_type(field.data_type()))
+        .collect()
 }
 
 fn source_columns(source: &v1::Source, read: &[Definition]) -> Vec<Definition> {
@@ -117,8 +120,8 @@ fn looked_up(spec: &v1::LookupJoin) -> [Vec<Definition>; 2] {
     [read, columns]
 }
 
-/// The text of an operator without state that adds or removes rows, other than by a filter.
-pub(crate) fn step(kind: &Kind, input: &[Definition]) -> Option<String> {
+/// The definition of an operator without state that adds or removes rows, other than by a filter.
+pub(crate) fn step(kind: &Kind, input: &[Definition]) -> Option<Definition> {
     let step = match kind {
         Kind::WindowAssign(spec) => {
             let window = spec.window.unwrap_or_default();
@@ -172,7 +175,7 @@ pub(crate) fn step(kind: &Kind, input: &[Definition]) -> Option<String> {
         }
         _ => return None,
     };
-    Some(step.text().to_owned())
+    Some(step)
 }
 
 /// The output columns of an operator without state, at most `width`.

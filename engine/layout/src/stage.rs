@@ -8,7 +8,7 @@ use weir_dataflow::agg::LAST_ROW;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
-use crate::definition::{Definition, Past, union};
+use crate::definition::{Definition, Doubt, Past, union};
 use crate::flow::decode;
 use crate::meaning;
 
@@ -25,6 +25,8 @@ pub(crate) struct Stage<'a> {
     pub inputs: Vec<Input>,
     /// What the state holds of each call of an aggregation. May be shorter than the calls.
     pub calls: Vec<Past>,
+    /// Why it may emit other rows for earlier input.
+    pub doubt: Option<Doubt>,
 }
 
 pub(crate) struct Input {
@@ -47,11 +49,28 @@ pub(crate) struct Feed {
     pub filters: Vec<Definition>,
     /// See `OperatorDefinition.Feed.steps`.
     pub steps: Vec<String>,
+    pub step_definitions: Vec<Definition>,
+    /// Why it may pass other rows, although its filters and steps are the same.
+    pub doubt: Option<Doubt>,
     pub columns: Vec<Definition>,
     pub is_updating: bool,
 }
 
 impl Feed {
+    /// What decides which rows pass: the [`Self::conditions`] and the steps.
+    pub fn selectors(&self) -> impl Iterator<Item = &Definition> {
+        let conditions = self.conditions();
+        let pushed = self.source_filter.iter().flat_map(Definition::conjuncts);
+        pushed
+            .filter(move |filter| {
+                conditions
+                    .binary_search_by(|text| text.as_str().cmp(filter.text()))
+                    .is_ok()
+            })
+            .chain(&self.filters)
+            .chain(&self.step_definitions)
+    }
+
     /// Whether a filter can now decide otherwise on the same record, although its text is the same.
     pub fn has_refined_filter(&self) -> bool {
         self.filters
@@ -140,12 +159,16 @@ impl Input {
         }
     }
 
-    /// The definitions of the schema's columns.
+    /// The definitions of the schema's columns, without the arithmetic before this stage.
     pub fn whole_columns(&self) -> Vec<Definition> {
+        let mut columns = self.columns.clone();
+        for column in &mut columns {
+            column.arithmetic = 0;
+        }
         let Some(packed) = &self.packed else {
-            return self.columns.clone();
+            return columns;
         };
-        let (keys, fields) = self.columns.split_at(self.key_count());
+        let (keys, fields) = columns.split_at(self.key_count());
         [keys, &[packed.clone().with_fields(fields.to_vec())]].concat()
     }
 
@@ -204,6 +227,7 @@ impl<'a> Stage<'a> {
             kind,
             inputs,
             calls: Vec::new(),
+            doubt: None,
         })
     }
 
@@ -221,7 +245,44 @@ impl<'a> Stage<'a> {
     /// The definitions of the columns that it emits.
     pub fn output(&self) -> Vec<Definition> {
         let inputs: Vec<Vec<Definition>> = self.inputs.iter().map(Input::whole_columns).collect();
-        meaning::stage_output(&self.kind, &inputs, &self.calls)
+        let mut columns = meaning::stage_output(&self.kind, &inputs, &self.calls);
+        self.note_sums(&mut columns);
+        columns
+    }
+
+    /// An integer SUM is stored in 64 bits, but its result wraps around in the type of its argument.
+    fn note_sums(&self, output: &mut [Definition]) {
+        let Some(input) = self.inputs.first() else {
+            return;
+        };
+        let (first, calls): (usize, Vec<&v1::AggregateCall>) = match &self.kind {
+            Kind::GroupAggregate(spec) => {
+                (spec.key_columns.len(), spec.aggregates.iter().collect())
+            }
+            Kind::WindowAggregate(spec) => {
+                (spec.key_columns.len(), spec.aggregates.iter().collect())
+            }
+            Kind::OverAggregate(spec) => (
+                input.fields.len(),
+                spec.calls
+                    .iter()
+                    .filter_map(|over| over.call.as_ref())
+                    .collect(),
+            ),
+            _ => return,
+        };
+        for (result, call) in output.iter_mut().skip(first).zip(calls) {
+            let argument = call
+                .arguments
+                .first()
+                .and_then(|at| input.fields.get(*at as usize));
+            if let Some(argument) = argument
+                && call.function.contains("SUM")
+                && argument.data_type().is_integer()
+            {
+                result.note_arithmetic(argument.data_type());
+            }
+        }
     }
 }
 

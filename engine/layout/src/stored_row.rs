@@ -1,5 +1,6 @@
 //! Rows that are one piece of a value: their columns are carried over by name.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StructArray, new_null_array};
@@ -112,11 +113,13 @@ impl RowRewrite {
 
     /// Whether different rows can become equal.
     pub fn drops_columns(&self) -> bool {
-        let kept = self
-            .columns
-            .iter()
-            .filter(|column| **column != StreamColumn::Null);
-        kept.count() < self.from.types().len()
+        let kept = self.columns.iter().filter_map(|column| match column {
+            StreamColumn::Null => None,
+            StreamColumn::Of(at) | StreamColumn::Cast(at) | StreamColumn::Row { at, .. } => {
+                Some(at)
+            }
+        });
+        BTreeSet::from_iter(kept).len() < self.from.types().len()
     }
 
     /// The bytes of the row that this one becomes.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use weir_proto::v1;
 
 use crate::change::Change;
+use crate::definition::wording::spelled_out;
 use crate::describe::{all_fields, schema_of};
 use crate::parts::Table;
 
@@ -47,8 +48,8 @@ pub(super) fn renamed(
             return None;
         }
         changes.push(Change::Argument {
-            was: was.clone(),
-            is: is.clone(),
+            was: spelled_out(was, old),
+            is: spelled_out(is, new),
         });
     }
     (!changes.is_empty()).then_some((renamed, changes))

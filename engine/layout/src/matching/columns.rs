@@ -56,12 +56,7 @@ pub(super) fn origins(
 ) -> Vec<Origin> {
     let has_same_name =
         |column: usize, from: usize| *input.fields[column].name() == old.names[from];
-    let is_same = |column: usize, from: usize| {
-        let mut texts = feeds
-            .iter()
-            .map(|(feed, old)| (feed.columns.get(column), old.columns.get(from)));
-        texts.all(|texts| matches!(texts, (Some(is), Some(was)) if is.text() == was))
-    };
+    let is_same = |column: usize, from: usize| has_same_definition(feeds, column, from);
     let found = assign(
         input.fields.len(),
         old.names.len(),
@@ -76,8 +71,7 @@ pub(super) fn origins(
         let Some((from, test)) = found else {
             return Origin::new(number, column);
         };
-        let branches = feeds.iter().filter_map(|(_, old)| old.columns.get(from));
-        let was = union(&branches.map(|text| stored_text(text)).collect::<Vec<_>>());
+        let was = old_definition(feeds, from);
         Origin {
             old_name: position(number, from),
             relation: if test < 2 {
@@ -89,6 +83,34 @@ pub(super) fn origins(
         }
     };
     found.into_iter().enumerate().map(origin).collect()
+}
+
+/// The old column among `candidates` that has the values of a column, even if another one continues it.
+pub(super) fn twin(
+    number: usize,
+    column: usize,
+    mut candidates: impl Iterator<Item = usize>,
+    feeds: &[(&Feed, &stored::Feed)],
+) -> Option<Origin> {
+    let from = candidates.find(|from| has_same_definition(feeds, column, *from))?;
+    let was = Some(old_definition(feeds, from)).filter(|was| !was.text().is_empty())?;
+    Some(Origin {
+        old_name: position(number, from),
+        relation: Relation::Same(Some(was)),
+        place: Some(from),
+    })
+}
+
+fn has_same_definition(feeds: &[(&Feed, &stored::Feed)], column: usize, from: usize) -> bool {
+    let mut texts = feeds
+        .iter()
+        .map(|(feed, old)| (feed.columns.get(column), old.columns.get(from)));
+    texts.all(|texts| matches!(texts, (Some(is), Some(was)) if is.text() == was))
+}
+
+fn old_definition(feeds: &[(&Feed, &stored::Feed)], from: usize) -> Definition {
+    let branches = feeds.iter().filter_map(|(_, old)| old.columns.get(from));
+    union(&branches.map(|text| stored_text(text)).collect::<Vec<_>>())
 }
 
 /// A stored text may be shortened already.

@@ -8,10 +8,10 @@ use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use super::Context;
-use super::columns::{Origin, Relation, origins};
+use super::columns::{Origin, Relation, origins, twin};
 use super::feeds::FeedPairs;
 use crate::compare::Refusal;
-use crate::identity::Template;
+use crate::identity::{Template, position};
 use crate::stage::Stage;
 
 /// The operator of the snapshot that a stage continues.
@@ -150,7 +150,26 @@ fn stateful<'a>(
         if feeds.is_empty() {
             return Ok(None);
         }
-        columns.push(origins(number, input, old, &feeds));
+        let mut found = origins(number, input, old, &feeds);
+        // Widening one side of an equality adds or removes a cast on the other, which is a column of its own.
+        let is_compared = |from: &usize| definition.subject.contains(&position(number, *from));
+        for key in join_keys(&stage.kind, number)
+            .iter()
+            .map(|key| *key as usize)
+        {
+            if let Some(origin) = found.get_mut(key)
+                && !origin.place.as_ref().is_some_and(is_compared)
+                && let Some(twin) = twin(
+                    number,
+                    key,
+                    (0..old.names.len()).filter(is_compared),
+                    &feeds,
+                )
+            {
+                *origin = twin;
+            }
+        }
+        columns.push(found);
     }
     let mut pair = Pair {
         feeds,
@@ -162,6 +181,24 @@ fn stateful<'a>(
         .as_ref()
         .is_some_and(|template| template.subject == definition.subject);
     Ok(has_same_subject.then_some(pair))
+}
+
+/// The key columns of an input, for the joins whose keys can be migrated.
+fn join_keys(kind: &Kind, input: usize) -> &[u32] {
+    match kind {
+        Kind::Join(spec)
+        | Kind::IntervalJoin(v1::IntervalJoin {
+            join: Some(spec), ..
+        }) => {
+            if input == 0 {
+                &spec.left_keys
+            } else {
+                &spec.right_keys
+            }
+        }
+        Kind::MultiJoin(spec) => spec.inputs.get(input).map_or(&[][..], |input| &input.keys),
+        _ => &[],
+    }
 }
 
 /// The number of feeds that continue, and of those whose filters are the same.

@@ -6,6 +6,7 @@ use weir_dataflow::schema::decode_schema;
 use weir_proto::v1;
 
 use super::columns::Origin;
+use crate::compare::copy_key;
 use crate::describe::{all_fields, schema_of};
 use crate::identity::{Template, table_names};
 use crate::stage::Input;
@@ -44,10 +45,26 @@ pub(super) fn renamed(
             };
             field.with_name(name)
         });
-        table.schema = schema_of(fields.collect());
+        let mut fields: Vec<Field> = fields.collect();
+        let names = template.columns.iter().zip(&wanted.columns);
+        // A join stores a key twice once it needs a cast. Without definitions, equal names do not mean equal values.
+        for (column, name) in
+            names.filter(|(column, _)| by_definition && !stored.columns.contains(column))
+        {
+            for (field, stored) in fields.iter_mut().zip(&stored.columns) {
+                if unnumbered(stored) == unnumbered(column) {
+                    field.metadata_mut().insert(copy_key(name), String::new());
+                }
+            }
+        }
+        table.schema = schema_of(fields);
         table.name.clone_from(&wanted.name);
     }
     Ok(renamed)
+}
+
+fn unnumbered(column: &str) -> &str {
+    column.split_once(" #").map_or(column, |(name, _)| name)
 }
 
 /// Does the same for the fields of a materializer's row.

@@ -9,10 +9,12 @@ use weir_proto::v1::operator_definition::Feed as OldFeed;
 use super::columns::{Relation, origins};
 use super::feeds::FeedPairs;
 use super::implication::implies;
+use super::lineage::has_same_filters;
+use super::replacement::changed_sink_key;
 use super::{Context, Findings, Objection, find};
 use crate::change::Change;
 use crate::compare::check_operator;
-use crate::definition::Past;
+use crate::definition::{Doubt, Past};
 use crate::identity::table_names;
 use crate::meaning::LEFT_LOOKUP;
 use crate::stage::{Input, PACKED_ROW, Stage};
@@ -39,7 +41,7 @@ pub(super) fn compare<'a>(
     let (Kind::Sink(sink), [input]) = (&stage.kind, stage.inputs.as_slice()) else {
         return findings;
     };
-    let materializer = obsolete_materializer(context, sink, input, old);
+    let materializer = obsolete_materializer(context, stage, sink, input, old);
     context
         .matching
         .obsolete
@@ -67,12 +69,11 @@ pub(super) fn compare<'a>(
         _ if old.operator_uid != new.operator_uid && materializer.is_none() => {
             check.by_lineage(old, new)
         }
-        _ if materializer.is_some()
-            && input.feeds.iter().any(|feed| !feed.conditions().is_empty()) =>
-        {
-            check.limit("keeps the rows that its filter rejects if that was edited, which a snapshot of Weir 0.1.0 does not show");
+        _ => {
+            if let Some(materializer) = materializer {
+                check.without_materializer(has_same_filters(context.flow, stage, materializer));
+            }
         }
-        _ => {}
     }
     check.findings
 }
@@ -100,6 +101,41 @@ impl Check<'_> {
         });
     }
 
+    /// `decides_rows`: it concerns a filter or the key, so a deletion may miss its row.
+    fn doubt(&mut self, doubt: &Doubt, decides_rows: bool) {
+        self.limit_if_revised(&format!(
+            "keeps its rows until they change, although {}",
+            doubt.reason
+        ));
+        if decides_rows {
+            let operator = format!("Sink: {}", self.sink.table);
+            let consequence = "so rows that it has written may stay, even after their deletion";
+            self.findings.objections.push(Objection::doubting(
+                operator,
+                doubt.clone(),
+                consequence,
+            ));
+        }
+    }
+
+    /// For a snapshot without definitions, in which the filters belong to the materializer.
+    fn without_materializer(&mut self, has_same_filters: Option<bool>) {
+        let is_filtered = self
+            .input
+            .feeds
+            .iter()
+            .any(|feed| feed.is_updating && !feed.conditions().is_empty());
+        match has_same_filters {
+            Some(false) if is_filtered => {
+                self.object(format!("a filter on its updating input is new or has changed, {STALE_ROWS}"), None);
+                self.limit("keeps the rows that the new filter rejects");
+            }
+            Some(false) => self.limit("gets the edit only in rows that change"),
+            None if is_filtered => self.limit("keeps the rows that its filter rejects if that was edited, which a snapshot of Weir 0.1.0 does not show"),
+            Some(true) | None => {}
+        }
+    }
+
     fn feeds(&mut self, context: &Context<'_>, stage: &Stage<'_>, feeds: &FeedPairs<'_>) {
         for (_, feed, old) in feeds.of(stage) {
             let Some(old) = old else {
@@ -108,6 +144,9 @@ impl Check<'_> {
                 }
                 continue;
             };
+            if let Some(doubt) = feed.doubt.as_ref().filter(|_| !feed.has_refined_filter()) {
+                self.doubt(doubt, feed.is_updating);
+            }
             let conditions = feed.conditions();
             if conditions == old.filters && feed.steps == old.steps && !feed.has_refined_filter() {
                 continue;
@@ -143,10 +182,13 @@ impl Check<'_> {
                 self.object("its query now has a source of its own, which would read and write all rows again".to_owned(), None);
                 self.limit("receives the earlier rows again");
             } else if self.is_updating {
-                self.object(
-                    format!("the query that wrote to it is gone, {STALE_ROWS}"),
-                    None,
-                );
+                let reason = match changed_sink_key(context, stage) {
+                    Some(change) => format!("{change}, {STALE_ROWS}; write to a new table"),
+                    None => {
+                        format!("the query that wrote to it is gone or starts empty, {STALE_ROWS}")
+                    }
+                };
+                self.object(reason, None);
             }
             self.limit_if_revised("keeps the rows of the previous query");
         }
@@ -172,6 +214,16 @@ impl Check<'_> {
                 self.object(format!("its PRIMARY KEY has other columns or values, {STALE_ROWS}; write to a new table"), None);
             }
             self.limit_if_revised("keeps the rows with the previous key");
+        }
+        for ((at, column), origin) in (0..).zip(&input.columns).zip(&origins) {
+            if let (Some(doubt), Relation::Same(_), false) =
+                (&column.doubt, &origin.relation, column.is_refined)
+            {
+                self.doubt(
+                    doubt,
+                    self.is_updating && self.sink.primary_key.contains(&at),
+                );
+            }
         }
         for ((column, field), computed) in input
             .columns
@@ -257,6 +309,7 @@ fn past_materializer(
 /// one row, and the sink has that already.
 fn obsolete_materializer<'a>(
     context: &Context<'a>,
+    stage: &Stage<'_>,
     sink: &v1::Sink,
     input: &Input,
     old_sink: &v1::OperatorDescription,
@@ -306,5 +359,7 @@ fn obsolete_materializer<'a>(
             && !is_wanted
             && !context.matching.obsolete.contains(&old.operator_uid)
     };
-    context.unmatched().filter(is_left).find(is_materializer)
+    // Those of other sinks can have the same key.
+    let candidates = context.unmatched().filter(is_left).filter(is_materializer);
+    candidates.min_by_key(|old| has_same_filters(context.flow, stage, old) != Some(true))
 }

@@ -14,7 +14,8 @@ use super::{Context, Findings, Objection, arguments};
 use crate::aggregate::{Stored, has_undescribed_entries, running_calls, stored_calls};
 use crate::change::Change;
 use crate::compare::check_operator;
-use crate::definition::Past;
+use crate::definition::wording::{is_generated, plain, spelled_out};
+use crate::definition::{Doubt, Past};
 use crate::fit::WAY_TO_DROP;
 use crate::identity::{Template, label, position, table_names};
 use crate::meaning::aggregate;
@@ -67,6 +68,7 @@ pub(super) fn compare(
         check.edited_arguments(edits);
     }
     check.feeds(context, pair);
+    check.doubted_rows(pair);
     check.accumulators(&old, new)?;
     check.added_accumulators(pair, &old, new)?;
     if !context.has_definitions() {
@@ -106,6 +108,46 @@ pub(super) fn compare(
 impl Check<'_, '_> {
     fn limit(&mut self, clause: String) {
         self.findings.limitations.push(clause);
+    }
+
+    fn doubt(&mut self, doubt: Doubt, breaks_retractions: bool) {
+        let name = self.stage.operator.name.clone();
+        self.limit(format!(
+            "'{name}' keeps its results for earlier rows, although {}",
+            doubt.reason
+        ));
+        if breaks_retractions || doubt.is_redefined {
+            let consequence = if breaks_retractions {
+                "so retractions may not match the rows that it got"
+            } else {
+                "so the state may hold the values of another column"
+            };
+            self.findings
+                .objections
+                .push(Objection::doubting(name, doubt, consequence));
+        }
+    }
+
+    fn doubted_rows(&mut self, pair: &Pair<'_>) {
+        let continued = pair.feeds.of(self.stage).filter(|(.., old)| old.is_some());
+        let mut doubts: Vec<(Doubt, bool)> = continued
+            .filter_map(|(_, feed, _)| Some((feed.doubt.clone()?, feed.is_updating)))
+            .collect();
+        let is_updating = self.stage.feeds().any(|(_, feed)| feed.is_updating);
+        doubts.extend(self.stage.doubt.take().map(|doubt| (doubt, is_updating)));
+        for (doubt, is_updating) in doubts {
+            self.doubt(doubt, is_updating);
+        }
+    }
+
+    fn doubted_values(&mut self, column: &Column) {
+        let is_passed = passes_unstored_rows(self.stage, column.input);
+        let own = &mut self.stage.inputs[column.input].columns[column.at].doubt;
+        // Later stages get the stored values back, so their retractions match.
+        let doubt = if is_passed { own.clone() } else { own.take() };
+        if let Some(doubt) = doubt {
+            self.doubt(doubt, self.breaks_retractions(column, true));
+        }
     }
 
     fn feeds(&mut self, context: &Context<'_>, pair: &Pair<'_>) {
@@ -168,8 +210,11 @@ impl Check<'_, '_> {
                 let column = Column {
                     input: number,
                     at,
-                    label: if is_packed {
-                        input.columns[at].text().to_owned()
+                    label: if is_packed
+                        || (is_generated(input.fields[at].name())
+                            && !input.columns[at].text().is_empty())
+                    {
+                        plain(input.columns[at].text())
                     } else {
                         label(input.fields[at].name(), number, inputs)
                     },
@@ -187,11 +232,17 @@ impl Check<'_, '_> {
                         }
                         if is_used && definition.is_refined {
                             self.other_values(&column, true);
+                        } else if is_used {
+                            self.doubted_values(&column);
                         }
                     }
                     Relation::Changed(was) if is_used && was_used(pair, &origin.old_name) => {
                         self.findings.changes.push(Change::Expression {
-                            column: column.label.clone(),
+                            column: if is_generated(input.fields[at].name()) {
+                                "without an alias".to_owned()
+                            } else {
+                                column.label.clone()
+                            },
                             was: was.clone(),
                             is: input.columns[at].text().to_owned(),
                         });
@@ -219,11 +270,10 @@ impl Check<'_, '_> {
         matches!(self.stage.kind, Kind::Rank(_) | Kind::OverAggregate(_))
     }
 
-    /// The same record now gives another value in a column. Unless `is_certain`, the user may know better.
-    fn other_values(&mut self, column: &Column, is_certain: bool) {
-        let (name, label) = (self.stage.operator.name.clone(), &column.label);
+    /// Whether a retraction with another value in this column would miss its row.
+    fn breaks_retractions(&self, column: &Column, is_certain: bool) -> bool {
         let has_old_values = self.stage.inputs[column.input].columns[column.at].past == Past::Kept;
-        let is_mismatched = match retraction(self.stage, column.input) {
+        match retraction(self.stage, column.input) {
             Retraction::None => false,
             _ if has_old_values => false,
             Retraction::ByKey(key) => {
@@ -231,8 +281,13 @@ impl Check<'_, '_> {
                     || (is_certain && column.is_in_subject && !self.is_ranked())
             }
             Retraction::ByValue => is_certain || !self.is_aggregation(),
-        };
-        if is_mismatched {
+        }
+    }
+
+    /// The same record now gives another value in a column. Unless `is_certain`, the user may know better.
+    fn other_values(&mut self, column: &Column, is_certain: bool) {
+        let (name, label) = (self.stage.operator.name.clone(), &column.label);
+        if self.breaks_retractions(column, is_certain) {
             self.refusals.push(format!(
                 "column {label} of its updating input has other values now, so retractions would not match the stored ones"
             ));
@@ -315,6 +370,7 @@ impl Check<'_, '_> {
             return Ok(());
         };
         if retraction(self.stage, 0) != Retraction::None {
+            let added = spelled_out(added, new);
             self.refusals.push(format!(
                 "'{added}' is new, and its input is updating, so it would get retractions of rows that it never counted"
             ));
@@ -331,6 +387,7 @@ impl Check<'_, '_> {
             wanted.difference(&stored).last(),
             stored.difference(&wanted).last(),
         ) {
+            let (added, dropped) = (spelled_out(added, new), spelled_out(dropped, old));
             self.findings.objections.push(Objection {
                 operator: name.clone(),
                 reason: format!(
@@ -348,7 +405,7 @@ impl Check<'_, '_> {
         let states = stored_calls(&calls, &input.schema, |name| stored.contains(name))?;
         let texts: Vec<String> = calls
             .iter()
-            .map(|call| aggregate(&input.columns, call).text().to_owned())
+            .map(|call| plain(aggregate(&input.columns, call).text()))
             .collect();
         self.stage.calls.resize(calls.len(), Past::Computed);
         for (number, (state, text)) in states.into_iter().zip(texts).enumerate() {
@@ -405,7 +462,7 @@ impl Check<'_, '_> {
             {
                 if state == Stored::Mixed {
                     let text = aggregate(&input.columns, call);
-                    self.refusals.push(format!("{} needs accumulators that have counted different rows since an earlier edit", text.text()));
+                    self.refusals.push(format!("{} needs accumulators that have counted different rows since an earlier edit", plain(text.text())));
                 }
             }
         }

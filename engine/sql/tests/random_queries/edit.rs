@@ -18,6 +18,8 @@ pub enum Edit {
     ReorderSinkColumns,
     WidenValue,
     WidenKey,
+    /// In one table, which adds or removes a cast in its joins.
+    WidenOneKey,
     ChangeTtl,
     EnableMiniBatch,
     AddColumn,
@@ -29,7 +31,8 @@ pub enum Edit {
 
 use Edit::*;
 
-const EDITS: [Edit; 14] = [
+const EDITS: [Edit; 15] = [
+    WidenOneKey,
     RenameAliases,
     ReorderTableColumns,
     ReorderSinkColumns,
@@ -79,6 +82,14 @@ impl Edit {
             ReorderSinkColumns => new.columns.reverse(),
             WidenValue => old.ddl = new.ddl.replace("v BIGINT", "v INT"),
             WidenKey => old.ddl = new.ddl.replace("k BIGINT", "k INT"),
+            WidenOneKey => {
+                let table = *Vec::from_iter(old.query.tables()).choose(random)?;
+                let (narrow, wide) = (format!(" {table} (k INT"), format!(" {table} (k BIGINT"));
+                if random.random() {
+                    new.ddl = new.ddl.replace("k BIGINT", "k INT").replace(&narrow, &wide);
+                }
+                old.ddl = new.ddl.replace(&wide, &narrow);
+            }
             ChangeTtl => {
                 new.settings = format!(
                     "SET 'table.exec.state.ttl' = '{}';",

@@ -20,12 +20,8 @@ fn is_source(description: &v1::OperatorDescription) -> bool {
     description.kind == "source"
 }
 
-pub fn hand_over(
-    old: &v1::JobGraph,
-    snapshot: &Snapshot,
-    new: &v1::JobGraph,
-) -> Result<Handover, Problem> {
-    let (descriptions, wanted) = (describe(old).unwrap(), describe(new).unwrap());
+pub fn manifest(old: &v1::JobGraph) -> v1::Manifest {
+    let descriptions = describe(old).unwrap();
     // Every operator counts as having state, so that the verdict does not depend on the rows.
     let part = |description: &v1::OperatorDescription| v1::OperatorSnapshot {
         operator_uid: description.operator_uid.clone(),
@@ -36,12 +32,21 @@ pub fn hand_over(
         }),
         ..Default::default()
     };
-    let manifest = v1::Manifest {
+    v1::Manifest {
         max_parallelism: old.max_parallelism,
         operators: descriptions.iter().map(part).collect(),
-        descriptions: descriptions.clone(),
+        descriptions,
         ..Default::default()
-    };
+    }
+}
+
+pub fn hand_over(
+    old: &v1::JobGraph,
+    snapshot: &Snapshot,
+    new: &v1::JobGraph,
+) -> Result<Handover, Problem> {
+    let (manifest, wanted) = (manifest(old), describe(new).unwrap());
+    let descriptions = manifest.descriptions.clone();
     let edit = judge(new, manifest.clone(), false)?;
     let mut handed = Snapshot::new();
     for (before, fitted) in descriptions

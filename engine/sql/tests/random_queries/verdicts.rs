@@ -1,11 +1,12 @@
 //! The verdicts of the manual's edits, and of edits that the generator does not make.
 
+use weir_layout::judge;
 use weir_proto::v1::JobGraph;
 use weir_proto::v1::edit_verdict::Kind;
 use weir_sql::StatementResult;
 
 use super::job::Snapshot;
-use super::restore::hand_over;
+use super::restore::{hand_over, manifest};
 use super::{execute, session};
 
 pub const TABLES: &str = "
@@ -15,6 +16,7 @@ CREATE TABLE returns (shop INT, amount INT) WITH ('connector' = 'filesystem', 'p
 CREATE TABLE orders (id INT, buyer INT, seller INT, price FLOAT, detail ROW<weight FLOAT>, PRIMARY KEY (id) NOT ENFORCED)
 WITH ('connector' = 'filesystem', 'path' = '/orders', 'format' = 'debezium-json');
 CREATE TABLE users (id INT, age INT, PRIMARY KEY (id) NOT ENFORCED) WITH ('connector' = 'filesystem', 'path' = '/users', 'format' = 'debezium-json');
+CREATE TABLE visits (page INT, seconds INT, note STRING) WITH ('connector' = 'filesystem', 'path' = '/visits', 'format' = 'csv');
 CREATE TABLE keyed (k BIGINT, v DOUBLE, PRIMARY KEY (k) NOT ENFORCED)
 WITH ('connector' = 'upsert-kafka', 'topic' = 'keyed', 'properties.bootstrap.servers' = 'out:1', 'key.format' = 'json', 'value.format' = 'json');
 CREATE TABLE wide (k BIGINT, a BIGINT, b BIGINT, c BIGINT, PRIMARY KEY (k) NOT ENFORCED)
@@ -61,7 +63,10 @@ fn verdict(insert: &str, edits: &[(&str, &str)]) -> String {
 fn check(kind: &str, cases: &[(&str, (&str, &str), &str)]) {
     let failure = |(insert, edit, part): &(&str, (&str, &str), &str)| {
         let found = verdict(insert, &[*edit]);
-        (!found.starts_with(kind) || !found.contains(part))
+        let has_internal_name = ["EXPR$", "INPUT_", "$key"]
+            .iter()
+            .any(|name| found.contains(name));
+        (!found.starts_with(kind) || !found.contains(part) || has_internal_name)
             .then(|| format!("{insert}\n{edit:?}\n{found}\n"))
     };
     let failures: String = cases.iter().filter_map(failure).collect();
@@ -78,7 +83,7 @@ fn everyday_edits_are_exact() {
         &[
             (TOTALS, (" sales", " purchases"), ""),
             (
-                TOTALS,
+                COUNTS,
                 (
                     "shop INT, amount INT, code",
                     "amount BIGINT, shop BIGINT, code",
@@ -178,4 +183,259 @@ fn accumulators_of_different_edits_are_not_combined() {
     assert_eq!(verdict(COUNTS, &edits[..2]), "exact");
     let found = verdict(COUNTS, &edits);
     assert!(found.contains("counted different rows"), "{found}");
+}
+
+const ALLOW_EXPRESSIONS: &str =
+    "SET 'execution.state-recovery.allow-changed-expressions' = 'true';";
+
+const BY_BUYER: &str = "INSERT INTO wide SELECT buyer, seller, 1, 2 FROM orders";
+
+#[test]
+fn arithmetic_in_a_wider_type_may_give_other_values() {
+    let (wider, overflow) = (("seller INT", "seller BIGINT"), "may have overflowed");
+    let of_orders =
+        |call: &str| format!("INSERT INTO keyed SELECT buyer, {call} FROM orders GROUP BY buyer");
+    let product = &of_orders("MAX(seller * 1000)");
+    let sum = &of_orders("SUM(seller)");
+    check(
+        "refused",
+        &[
+            (product, wider, "allow-changed-expressions"),
+            (
+                product,
+                ("(seller *", "(CAST(seller AS BIGINT) *"),
+                overflow,
+            ),
+            (&of_orders("SUM(-seller)"), wider, overflow),
+            (&of_orders("SUM(ABS(seller))"), wider, overflow),
+            (&format!("{sum} HAVING SUM(seller) < 9"), wider, overflow),
+            (
+                "INSERT INTO keyed SELECT id, price FROM orders WHERE seller + buyer < 9",
+                wider,
+                overflow,
+            ),
+            (
+                "INSERT INTO keyed SELECT seller * 2, price FROM orders",
+                wider,
+                overflow,
+            ),
+            (
+                "INSERT INTO keyed SELECT o.id, age FROM orders o JOIN users u ON buyer = u.id AND seller * age < 9",
+                wider,
+                overflow,
+            ),
+        ],
+    );
+    let amounts = ("amount INT", "amount BIGINT");
+    check(
+        "from now on",
+        &[
+            (&format!("{ALLOW_EXPRESSIONS}{product}"), wider, overflow),
+            (sum, wider, overflow),
+            (
+                "INSERT INTO keyed SELECT id, seller * 2 FROM orders",
+                wider,
+                overflow,
+            ),
+            (
+                &TOTALS.replace("SUM(amount)", "MAX(amount * 2)"),
+                amounts,
+                overflow,
+            ),
+        ],
+    );
+    check(
+        "exact",
+        &[
+            (product, ("buyer INT", "buyer BIGINT"), ""),
+            (product, (" orders", " purchases"), ""),
+            (&of_orders("MAX(seller / 2)"), wider, ""),
+            (&of_orders("SUM(CAST(seller AS BIGINT) * 1000)"), wider, ""),
+            ("INSERT INTO log SELECT amount * 2 FROM sales", amounts, ""),
+        ],
+    );
+}
+
+#[test]
+fn a_column_is_also_defined_by_its_format() {
+    let longest = "INSERT INTO keyed SELECT page, MAX(seconds) FROM visits GROUP BY page";
+    let swap = ("page INT, seconds INT", "seconds INT, page INT");
+    check(
+        "refused",
+        &[
+            (longest, swap, "visits.page was field 1 and is now field 2"),
+            (
+                BY_BUYER,
+                ("'debezium-json'", "'canal-json'"),
+                "decoded as [canal-json]",
+            ),
+        ],
+    );
+    check(
+        "from now on",
+        &[
+            (&format!("{ALLOW_EXPRESSIONS}{longest}"), swap, "was field"),
+            (longest, ("page INT,", "page INT, more INT,"), "was field 2"),
+            (
+                longest,
+                ("'csv'", "'csv', 'csv.null-literal' = '0'"),
+                "null-literal",
+            ),
+            (
+                longest,
+                ("'csv'", "'csv', 'csv.ignore-first-line' = 'true'"),
+                "ignore-first-line",
+            ),
+            (longest, ("'csv'", "'json'"), "decoded as [json]"),
+        ],
+    );
+    check(
+        "exact",
+        &[
+            ("INSERT INTO log SELECT page FROM visits", swap, ""),
+            (longest, ("note STRING", "more INT, note STRING"), ""),
+            (
+                longest,
+                (
+                    "'csv'",
+                    "'csv', 'csv.field-delimiter' = ',', 'csv.ignore-parse-errors' = 'true'",
+                ),
+                "",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn filters_are_compared_with_those_of_a_released_materializer() {
+    let script = |filter: &str| {
+        format!("{TABLES}INSERT INTO keyed SELECT id AS k, price FROM orders {filter};")
+    };
+    let judged = |was: &str, is: &str| {
+        let forced = format!(
+            "SET 'table.exec.sink.upsert-materialize' = 'FORCE';{}",
+            script(was)
+        );
+        let mut released = manifest(&plan(&forced));
+        for description in &mut released.descriptions {
+            description.definition = None;
+        }
+        let edit = judge(&plan(&script(is)), released, false).ok()?;
+        Some(edit.verdict.unwrap().kind())
+    };
+    for filter in [
+        "WHERE buyer > 1",
+        "WHERE buyer > 1 AND (seller = 2 OR seller > 7) AND price IS NOT NULL",
+        "WHERE buyer > 1 AND CASE WHEN seller > 2 AND id > 3 THEN price > 4 ELSE price < 5 END",
+    ] {
+        assert_eq!(judged(filter, filter), Some(Kind::Exact), "{filter}");
+        assert_eq!(
+            judged(filter, &filter.replace("> 1", "> 2")),
+            None,
+            "{filter}"
+        );
+        assert_eq!(judged("", filter), None, "{filter}");
+        assert_eq!(judged(filter, ""), Some(Kind::FromNowOn), "{filter}");
+    }
+    assert_eq!(judged("", ""), Some(Kind::Exact));
+}
+
+#[test]
+fn dropping_the_state_of_a_materializer_loses_deletions() {
+    let old = manifest(&plan(&format!("{TABLES}{BY_BUYER};")));
+    let new = plan(&format!("{TABLES}{BY_BUYER} WHERE seller > 1;"));
+    let summary = judge(&new, old, true).unwrap().verdict.unwrap().summary;
+    assert!(
+        summary.contains("later deletions of old rows are lost and those rows stay in 'wide'"),
+        "{summary}"
+    );
+}
+
+#[test]
+fn messages_speak_of_the_edit() {
+    let top = "INSERT INTO keyed SELECT id, price FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY buyer ORDER BY price) AS n FROM orders) WHERE n <= 3";
+    let oldest = "INSERT INTO keyed SELECT buyer, MAX(x) FROM (SELECT buyer, age + 1 AS x FROM orders JOIN users u ON buyer = u.id) GROUP BY buyer";
+    let joined =
+        "INSERT INTO wide SELECT seller, age, 1, 2 FROM orders JOIN users u ON buyer = u.id";
+    let rekeyed = ("c BIGINT, PRIMARY KEY (k)", "c BIGINT, PRIMARY KEY (a)");
+    let other_key = "'GroupAggregate': the PRIMARY KEY of table 'wide' was (k) and is now (a)";
+    check(
+        "refused",
+        &[
+            (
+                top,
+                ("<= 3", "<= 5"),
+                "its range of ranks was [1 to 3] and is now [1 to 5]",
+            ),
+            (BY_BUYER, rekeyed, other_key),
+            (COUNTS, rekeyed, other_key),
+            (oldest, ("age + 1", "age + 2"), "age + 2"),
+            (oldest, ("MAX(x)", "MAX(x) + MIN(x * 2)"), "never counted"),
+            (joined, ("age, 1", "age, age + 1"), "users.age + 1"),
+            (BY_BUYER, ("a BIGINT", "a INT"), "orders.seller"),
+        ],
+    );
+}
+
+#[test]
+fn a_key_can_be_widened_on_one_side_of_a_join() {
+    let joined =
+        "INSERT INTO wide SELECT o.id, buyer, u.id, age FROM orders o JOIN users u ON buyer = u.id";
+    let (left, right) = (
+        ("buyer INT", "buyer BIGINT"),
+        ("users (id INT", "users (id BIGINT"),
+    );
+    for edits in [&[left][..], &[right], &[left, right], &[right, left]] {
+        assert_eq!(verdict(joined, edits), "exact", "{edits:?}");
+    }
+}
+
+#[test]
+fn stored_accumulators_serve_a_new_aggregate_over_updating_input() {
+    let sums = "INSERT INTO wide SELECT buyer, SUM(seller), 1, CAST(NULL AS INT) FROM orders GROUP BY buyer";
+    for call in ["COUNT(*)", "COUNT(seller)", "AVG(seller)"] {
+        check(
+            "from now on",
+            &[(
+                sums,
+                ("CAST(NULL AS INT)", call),
+                "only in rows that change",
+            )],
+        );
+    }
+}
+
+#[test]
+fn the_stored_types_of_a_released_snapshot_show_widened_arithmetic() {
+    for (argument, is_accepted) in [("seller", true), ("seller * 1000", false)] {
+        let script = format!(
+            "{TABLES}INSERT INTO keyed SELECT id, MAX(x) FROM (SELECT id, {argument} AS x FROM orders) GROUP BY id;"
+        );
+        let mut released = manifest(&plan(&script));
+        for description in &mut released.descriptions {
+            description.definition = None;
+            description
+                .definitions
+                .retain(|label, _| label.starts_with('\''));
+        }
+        let judged = judge(
+            &plan(&script.replace("seller INT", "seller BIGINT")),
+            released,
+            false,
+        );
+        assert_eq!(judged.is_ok(), is_accepted, "{judged:?}");
+    }
+}
+
+#[test]
+fn an_integer_that_did_not_fit_may_have_been_read_as_null() {
+    let lenient = (
+        "'debezium-json'",
+        "'debezium-json', 'debezium-json.ignore-parse-errors' = 'true'",
+    );
+    let found = verdict(BY_BUYER, &[lenient, ("buyer INT", "buyer BIGINT")]);
+    assert!(
+        found.starts_with("refused") && found.contains("read as NULL"),
+        "{found}"
+    );
 }
