@@ -46,15 +46,24 @@ pub(crate) struct Definition {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Doubt {
     pub reason: Arc<str>,
+    pub cause: Cause,
+}
+
+/// In ascending order of severity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Cause {
+    /// Needs no permission: it affects only results that were wrong before the edit.
+    Overflow,
+    Decoding,
     /// The column probably holds something else, as after an edit of its expression.
-    pub is_redefined: bool,
+    Redefinition,
 }
 
 impl Doubt {
     pub fn new(reason: String) -> Self {
         Self {
             reason: reason.into(),
-            is_redefined: false,
+            cause: Cause::Decoding,
         }
     }
 }
@@ -217,7 +226,7 @@ fn derived(operands: &[Definition], format: impl Fn(&[&str]) -> String) -> Defin
         doubt: operands
             .iter()
             .filter_map(|operand| operand.doubt.as_ref())
-            .max_by_key(|doubt| doubt.is_redefined)
+            .max_by_key(|doubt| doubt.cause)
             .cloned(),
         arithmetic: operands
             .iter()

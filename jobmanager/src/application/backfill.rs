@@ -6,6 +6,7 @@ use std::time::Duration;
 use prost::Message as _;
 use weir_application::reconcile::{Outcome, RecordExt as _, Round};
 use weir_backfill::{Backfill, Request};
+use weir_common::ids::REPLAY_NAME_SUFFIX;
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
@@ -28,6 +29,27 @@ pub fn replay_job(
 ) -> Option<Arc<v1::JobRecord>> {
     let replay = record.state().replay.as_ref()?;
     leader.raft.view().read().job(&replay.job_id)
+}
+
+/// Whether the application's last ended job has no final checkpoint. Looked up only during a backfill.
+pub fn follows_interruption(leader: &Leadership, record: &v1::ApplicationRecord) -> bool {
+    if record
+        .state()
+        .queue
+        .iter()
+        .all(|progress| progress.backfill.is_none())
+    {
+        return false;
+    }
+    let view = leader.raft.view().read();
+    let ended = view.jobs().filter(|job| {
+        job.application == record.name
+            && job.end_number > 0
+            && !job.name.ends_with(REPLAY_NAME_SUFFIX)
+    });
+    ended
+        .max_by_key(|job| job.end_number)
+        .is_some_and(|job| job.state() != v1::JobState::Finished)
 }
 
 /// The version that has written the latest state, and with it the sinks.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use arrow::datatypes::{DataType, Field};
 use weir_proto::v1;
 
-use crate::definition::Doubt;
+use crate::definition::{Cause, Doubt};
 use crate::flow::decode;
 use crate::types::sql_type;
 
@@ -202,7 +202,11 @@ impl<'a> Comparison<'a> {
                 |way: Ordering| self.moved.iter().any(|(_, was, is)| is.cmp(was) == way);
             return Some(Doubt {
                 // A field that the producer has added or removed shifts the others one way.
-                is_redefined: any_moved(Ordering::Less) && any_moved(Ordering::Greater),
+                cause: if any_moved(Ordering::Less) && any_moved(Ordering::Greater) {
+                    Cause::Redefinition
+                } else {
+                    Cause::Decoding
+                },
                 ..Doubt::new(format!(
                     "{table}.{path} was field {was} and is now field {is}"
                 ))

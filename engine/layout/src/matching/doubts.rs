@@ -4,10 +4,13 @@ use weir_dataflow::schema::decode_schema;
 use weir_proto::v1;
 
 use crate::definition::wording::plain;
-use crate::definition::{Definition, Doubt};
+use crate::definition::{Cause, Definition, Doubt};
 use crate::identity::arithmetic::{differs, entries, join_condition};
 use crate::stage::Stage;
 use crate::types::widens;
+
+pub(super) const OVERFLOW_REMAINS: &str =
+    "results of a value that did overflow stay wrong until a backfill, even after its deletion";
 
 /// Marks the columns, feeds and condition of a stage that continues `old`.
 pub(super) fn mark(
@@ -50,10 +53,14 @@ pub(super) fn mark(
 }
 
 fn retyped(value: &Definition) -> Doubt {
-    Doubt::new(format!(
+    let reason = format!(
         "{} may have overflowed or been rounded in its previous type",
         plain(value.text())
-    ))
+    );
+    Doubt {
+        reason: reason.into(),
+        cause: Cause::Overflow,
+    }
 }
 
 /// The names of the stored integers that are wider now. The values of an aggregate are in a table with its name.

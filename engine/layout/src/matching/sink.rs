@@ -7,6 +7,7 @@ use weir_proto::v1::operator::Kind;
 use weir_proto::v1::operator_definition::Feed as OldFeed;
 
 use super::columns::{Relation, origins};
+use super::doubts::OVERFLOW_REMAINS;
 use super::feeds::FeedPairs;
 use super::implication::implies;
 use super::lineage::has_same_filters;
@@ -14,7 +15,7 @@ use super::replacement::changed_sink_key;
 use super::{Context, Findings, Objection, find};
 use crate::change::Change;
 use crate::compare::check_operator;
-use crate::definition::{Doubt, Past};
+use crate::definition::{Cause, Doubt, Past};
 use crate::identity::table_names;
 use crate::meaning::LEFT_LOOKUP;
 use crate::stage::{Input, PACKED_ROW, Stage};
@@ -107,7 +108,9 @@ impl Check<'_> {
             "keeps its rows until they change, although {}",
             doubt.reason
         ));
-        if decides_rows {
+        if decides_rows && doubt.cause == Cause::Overflow {
+            self.findings.limitations.push(OVERFLOW_REMAINS.to_owned());
+        } else if decides_rows {
             let operator = format!("Sink: {}", self.sink.table);
             let consequence = "so rows that it has written may stay, even after their deletion";
             self.findings.objections.push(Objection::doubting(

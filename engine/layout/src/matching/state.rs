@@ -8,6 +8,7 @@ use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, JoinKind};
 
 use super::columns::Relation;
+use super::doubts::OVERFLOW_REMAINS;
 use super::pairing::Pair;
 use super::rename::{rename_packed, renamed};
 use super::{Context, Findings, Objection, arguments};
@@ -15,7 +16,7 @@ use crate::aggregate::{Stored, has_undescribed_entries, running_calls, stored_ca
 use crate::change::Change;
 use crate::compare::check_operator;
 use crate::definition::wording::{is_generated, plain, spelled_out};
-use crate::definition::{Doubt, Past};
+use crate::definition::{Cause, Doubt, Past};
 use crate::fit::WAY_TO_DROP;
 use crate::identity::{Template, label, position, table_names};
 use crate::meaning::aggregate;
@@ -116,7 +117,9 @@ impl Check<'_, '_> {
             "'{name}' keeps its results for earlier rows, although {}",
             doubt.reason
         ));
-        if breaks_retractions || doubt.is_redefined {
+        if breaks_retractions && doubt.cause == Cause::Overflow {
+            self.limit(OVERFLOW_REMAINS.to_owned());
+        } else if breaks_retractions || doubt.cause == Cause::Redefinition {
             let consequence = if breaks_retractions {
                 "so retractions may not match the rows that it got"
             } else {

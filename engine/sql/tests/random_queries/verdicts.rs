@@ -198,9 +198,9 @@ fn arithmetic_in_a_wider_type_may_give_other_values() {
     let product = &of_orders("MAX(seller * 1000)");
     let sum = &of_orders("SUM(seller)");
     check(
-        "refused",
+        "from now on",
         &[
-            (product, wider, "allow-changed-expressions"),
+            (product, wider, "stay wrong until a backfill"),
             (
                 product,
                 ("(seller *", "(CAST(seller AS BIGINT) *"),
@@ -230,7 +230,6 @@ fn arithmetic_in_a_wider_type_may_give_other_values() {
     check(
         "from now on",
         &[
-            (&format!("{ALLOW_EXPRESSIONS}{product}"), wider, overflow),
             (sum, wider, overflow),
             (
                 "INSERT INTO keyed SELECT id, seller * 2 FROM orders",

@@ -166,7 +166,7 @@ impl<'a> Pass<'a> {
             round_started_ms: since_ms,
             previous_round_ms: i64::MAX,
             restarts: 0,
-            steady_since_ms: self.job().map_or(0, last_restore_ms),
+            steady_since_ms: self.job().map_or(0, |job| self.last_recovery_ms(job)),
         });
         self.submission = Some((job, 0));
     }
@@ -239,6 +239,16 @@ impl<'a> Pass<'a> {
         let needed_ms =
             GRACE_MS.saturating_add_unsigned(checkpoints.map_or(0, |config| config.interval_ms));
         replay.steady_since_ms > 0 && self.world.now_ms - replay.steady_since_ms >= needed_ms
+    }
+
+    /// When the job last began to repeat input. At least 1.
+    fn last_recovery_ms(&self, job: &v1::JobRecord) -> i64 {
+        let started_ms = if self.world.follows_interruption {
+            job.submitted_ms
+        } else {
+            1
+        };
+        job.restarted_ms.max(started_ms)
     }
 
     fn next_round(&self, replay: &mut v1::ReplayProgress) {
@@ -330,16 +340,6 @@ impl<'a> Pass<'a> {
         let description = format!("starting version {}", progress.version);
         self.enter(progress, Step::Launch, &description);
     }
-}
-
-/// At least 1. A job that has started from a snapshot may repeat what a failed predecessor has written.
-fn last_restore_ms(job: &v1::JobRecord) -> i64 {
-    let started_ms = if job.restored_from.is_empty() {
-        1
-    } else {
-        job.submitted_ms
-    };
-    job.restarted_ms.max(started_ms)
 }
 
 fn round_effect(progress: &v1::OperationProgress, round: u32) -> Effect {

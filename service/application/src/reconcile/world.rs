@@ -166,6 +166,8 @@ pub struct Observation<'a> {
     pub replay: Option<&'a v1::JobRecord>,
     /// The round after which that job waits; 0 if it does not.
     pub completed_round: u32,
+    /// The application's previous job has ended without a final checkpoint.
+    pub follows_interruption: bool,
     pub outcomes: &'a [(Effect, Outcome)],
     /// The paths of snapshots that are being deleted, and that another application starts from.
     pub borrowed: &'a [String],

@@ -215,6 +215,7 @@ impl World {
             job_waits: job.is_some_and(|job| !job.has_ended() && job.parallelism() > self.slots),
             replay: replay.map(|job| &job.record),
             completed_round: replay.map_or(0, |job| job.completed_round),
+            follows_interruption: false,
             outcomes: &self.effects,
             borrowed: &self.borrowed,
             new_job_id: &format!("job-{}", self.counter),
