@@ -3,26 +3,27 @@ import { join } from "node:path";
 import { Editor } from "./sql-editor";
 import { expect, test } from "./support/fixtures";
 
-const script = (input: string, value: string) => `CREATE TEMPORARY TABLE numbers (n BIGINT) WITH (
-  'connector' = 'filesystem', 'path' = '${input}', 'format' = 'csv', 'source.monitor-interval' = '200 ms');
-CREATE TEMPORARY TABLE totals (k BIGINT, total BIGINT) WITH ('connector' = 'print');
-INSERT INTO totals SELECT n % 2, ${value} FROM numbers GROUP BY n % 2;`;
+/** Adds so much input that the replay lasts until it is cancelled. */
+const FLOODED = "(SELECT * FROM numbers UNION ALL SELECT * FROM flood)";
 
-test("offers a backfill, cancels it, and completes another", async ({ page, startWeir }) => {
-  const weir = await startWeir({ conf: { "provisioner.max_task_managers": "1", "taskmanager.slots": "4" } });
-  const input = join(weir.directory, "input");
+const script = (input: string, value: string, source = "numbers") => `CREATE TEMPORARY TABLE numbers (n BIGINT) WITH (
+  'connector' = 'filesystem', 'path' = '${input}', 'format' = 'csv', 'source.monitor-interval' = '200 ms');
+CREATE TEMPORARY TABLE flood (n INT) WITH ('connector' = 'datagen',
+  'number-of-rows' = '1000000000000', 'rows-per-second' = '1000000000000');
+CREATE TEMPORARY TABLE totals (k BIGINT, total BIGINT) WITH ('connector' = 'print');
+INSERT INTO totals SELECT n % 2, ${value} FROM ${source} GROUP BY n % 2;`;
+
+test("offers a backfill, cancels it, and completes another", async ({ page, weir }) => {
+  const input = join(weir.directory, "numbers");
   mkdirSync(input);
-  weir.write("input/1.csv", "100\n200\n400\n");
+  weir.write("numbers/1.csv", "100\n200\n400\n");
   await weir.deploy("sums", script(input, "SUM(n)"));
-  const editor = new Editor(page);
+  const editor = await Editor.open(page, "?application=sums");
   const dialog = page.getByRole("dialog");
 
-  await page.goto(`${weir.url}/ui/sql?application=sums`);
   await expect(editor.text).toContainText("SUM(n)");
-  await editor.write(script(input, "SUM(n) + MAX(n)"));
+  await editor.write(script(input, "SUM(n) + MAX(n)", FLOODED));
   await editor.button("Deploy update").click();
-  // The replay cannot get this many slots, so it lasts until it is cancelled.
-  await dialog.getByLabel("Parallelism").fill("4");
   await editor.button("Review").click();
   await editor.button("Review with a backfill").click();
   await expect(dialog.getByRole("alert", { name: "Backfill" })).toContainText("totals");

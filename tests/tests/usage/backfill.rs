@@ -15,6 +15,14 @@ fn script(service: &Service, key: &str, value: &str) -> String {
     )
 }
 
+/// Adds so much input that the replay lasts until it is cancelled.
+fn flooded(script: &str) -> String {
+    let table = "CREATE TABLE flood (n INT) WITH ('connector' = 'datagen',
+        'number-of-rows' = '1000000000000', 'rows-per-second' = '1000000000000');";
+    let input = "FROM (SELECT * FROM numbers UNION ALL SELECT * FROM flood)";
+    format!("{table}\n{}", script.replace("FROM numbers", input))
+}
+
 #[track_caller]
 fn assert_says(text: &str, part: &str) {
     assert!(text.contains(part), "no '{part}' in:\n{text}");
@@ -45,12 +53,7 @@ fn wrong_flags_are_usage_errors() {
 
 #[test]
 fn a_backfill_is_offered_planned_cancelled_and_completed() {
-    let service = Service::with_conf(&[
-        ("provisioner.max_task_managers", "1"),
-        ("taskmanager.slots", "4"),
-        ("applications.rollback_window_ms", "500"),
-    ])
-    .unwrap();
+    let service = Service::with_conf(&[("applications.rollback_window_ms", "500")]).unwrap();
     service.write("input/1.csv", "100\n200\n400\n");
     let first = script(&service, "n % 2", "SUM(n)");
     service
@@ -75,14 +78,9 @@ fn a_backfill_is_offered_planned_cancelled_and_completed() {
 }
 
 fn interrupt_and_cancel(service: &Service) {
-    // The replay cannot get this many slots, so it lasts until it is cancelled.
-    let mut command = service.command(&[
-        "app",
-        "deploy",
-        "sums.yaml",
-        "--backfill",
-        "--parallelism=4",
-    ]);
+    service.write("flooded.sql", flooded(&script(service, "n % 3", "SUM(n)")));
+    let mut command =
+        service.command(&["app", "deploy", "flooded.sql", "--backfill", "--name=sums"]);
     let mut client = Process::start(&mut command, &service.path("client.log")).unwrap();
     eventually("the client prints the progress", TIMEOUT, || {
         assert!(client.is_running(), "{}", client.log_text());

@@ -8,14 +8,21 @@ from support import Service, eventually
 
 import weir
 
+pytestmark = pytest.mark.filterwarnings("ignore:.*in state indefinitely")
 
-def write_script(directory: Path, key: str) -> Path:
+# Adds so much input that the replay lasts until it is cancelled.
+FLOODED = "(SELECT * FROM numbers UNION ALL SELECT * FROM flood)"
+
+
+def write_script(directory: Path, key: str, source: str = "numbers") -> Path:
     script = directory / "sums.sql"
     script.write_text(f"""
         CREATE TABLE numbers (n BIGINT) WITH (
           'connector' = 'filesystem', 'path' = '{directory / "input"}', 'format' = 'csv', 'source.monitor-interval' = '200 ms');
+        CREATE TABLE flood (n INT) WITH ('connector' = 'datagen',
+          'number-of-rows' = '1000000000000', 'rows-per-second' = '1000000000000');
         CREATE TABLE totals (k BIGINT, total BIGINT) WITH ('connector' = 'print');
-        INSERT INTO totals SELECT {key}, SUM(n) FROM numbers GROUP BY {key};""")
+        INSERT INTO totals SELECT {key}, SUM(n) FROM {source} GROUP BY {key};""")
     return script
 
 
@@ -26,7 +33,7 @@ def wait_for_row(application: weir.Application, row: str) -> None:
 def test_a_refused_edit_is_backfilled(tmp_path: Path) -> None:
     (tmp_path / "input").mkdir()
     (tmp_path / "input" / "1.csv").write_text("100\n200\n400\n")
-    with Service(tmp_path, "--conf=provisioner.max_task_managers=1", "--conf=taskmanager.slots=4") as service, weir.connect(service.address) as session:
+    with Service(tmp_path) as service, weir.connect(service.address) as session:
         deploy = session.applications.deploy
         sums = deploy(write_script(tmp_path, "n % 2")).application
         wait_for_row(sums, "[0, 700]")
@@ -37,11 +44,11 @@ def test_a_refused_edit_is_backfilled(tmp_path: Path) -> None:
         for start in ("oldest", date(2020, 1, 1), datetime(2020, 1, 1, 8), timedelta(days=3)):
             assert "totals" in deploy(edit, backfill_from=start, dry_run=True).backfill[0]
 
-        # The replay cannot get this many slots, so it lasts until it is cancelled.
-        deploy(edit, backfill=True, parallelism=4, wait=False)
+        deploy(write_script(tmp_path, "n % 3", FLOODED), backfill=True, wait=False)
         eventually("there is progress", lambda: sums.status().progress)
+        edit = write_script(tmp_path, "n % 3")
         with pytest.raises(weir.Error, match=r"cancel_backfill\(\)"):
-            deploy(edit, backfill=True, parallelism=1)
+            deploy(edit, backfill=True)
         assert sums.cancel_backfill().status == "CANCELLED"
 
         assert deploy(edit, backfill=True).operation.backfill

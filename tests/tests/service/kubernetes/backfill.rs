@@ -16,11 +16,19 @@ fn script(key: &str) -> String {
     )
 }
 
+/// Adds so much input that the replay lasts until it is cancelled.
+fn flooded(script: &str) -> String {
+    let table =
+        "CREATE TABLE flood (id INT, account INT, amount INT) WITH ('connector' = 'datagen',
+        'number-of-rows' = '1000000000000', 'rows-per-second' = '1000000000000');";
+    let input = "FROM (SELECT * FROM payments UNION ALL SELECT * FROM flood)";
+    format!("{table}\n{}", script.replace("FROM payments", input))
+}
+
 #[test]
 #[ignore = "long: make test-full"]
 fn an_edit_cancels_the_backfill_of_the_previous_one() {
     let mut release = Release::prepare();
-    release.values["provisioner"]["maxTaskManagers"] = json!(2);
     release.install();
     release.restart_job_manager();
     let _kubelet = Kubelet::start(&release.kube).unwrap();
@@ -36,13 +44,12 @@ fn an_edit_cancels_the_backfill_of_the_previous_one() {
     release.apply(orders, &spec).fine();
     release.wait_for(orders, "Refused", "set backfill: {}");
 
-    // The replay cannot get this many slots, so it lasts until it is cancelled.
-    spec["parallelism"] = json!(4);
+    spec["sql"] = json!(flooded(&script("account % 2")));
     spec["backfill"] = json!({});
     release.apply(orders, &spec).fine();
     release.wait_for(orders, "Backfilling", "");
 
-    spec["parallelism"] = json!(1);
+    spec["sql"] = json!(script("account % 2"));
     release.apply(orders, &spec).fine();
     release.wait_for(orders, "Running", "");
 
