@@ -141,7 +141,7 @@ impl MySql {
             .await?;
         while let Some(mut row) = rows.next().await? {
             for (at, shift) in shifts.results.iter().enumerate() {
-                if shift.job != shift.database
+                if shift.database.is_some()
                     && let Some(Value::Bytes(text)) = row.as_ref(at)
                     && let Some(shifted) = shift.read(&String::from_utf8_lossy(text))
                 {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use weir_common::config::Secret;
 use weir_connectors_api::{CacheKind, LookupOptions, OptionReader, PartialCache};
 use weir_dataflow::{Error, Result};
+use weir_expr::Zone;
 
 use super::server::Server;
-use super::zone::Zone;
 
 /// Rows that wait in memory, whatever a table says.
 const MOST_ROWS: i64 = 100_000;
@@ -64,7 +64,7 @@ impl JdbcOptions {
             .get("table.local-time-zone")
             .and_then(|name| Zone::parse(name));
         Self {
-            job_zone: zone.unwrap_or_default(),
+            job_zone: zone.unwrap_or(Zone::Utc),
             ..self
         }
     }
@@ -81,7 +81,7 @@ impl JdbcOptions {
         options.text("driver");
         let read = Self {
             server,
-            job_zone: Zone::default(),
+            job_zone: Zone::Utc,
             table: options.required("table-name")?.to_owned(),
             partitions: partitions(&options)?,
             // 0 stands for no limit, in both.

@@ -4,10 +4,11 @@
 use arrow::datatypes::{DataType, Schema};
 use weir_connectors_support::part_source::RowOrder;
 use weir_dataflow::{Error, Result};
+use weir_expr::Zone;
 
 use super::cast;
 use super::options::Dialect;
-use super::zone::{ConnectionZone, Shift, Zone};
+use super::zone::{ConnectionZone, Shift};
 
 /// What a column's texts need beside a cast.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -161,7 +162,7 @@ impl Table {
         })
     }
 
-    /// Sets the zones of the MySQL columns that are a point in time on one side and a wall-clock time on the other.
+    /// Sets the zones of the MySQL columns that are a point in time in the job and a wall-clock time in the database.
     pub(super) fn set_zones(&mut self, job: Zone, connection: ConnectionZone) {
         for column in &mut self.columns {
             match (
@@ -169,15 +170,14 @@ impl Table {
                 column.database_type.split(['(', ' ']).next(),
                 connection,
             ) {
-                (Kind::Local, Some("timestamp"), _) => column.shift.job = job,
                 (Kind::Zoned, Some("datetime"), ConnectionZone::Local) => {
-                    column.shift.database = job
+                    column.shift.database = Some(job);
                 }
                 (Kind::Zoned, Some("datetime"), ConnectionZone::Given(zone)) => {
-                    column.shift.database = zone
+                    column.shift.database = Some(zone);
                 }
                 (Kind::Zoned, Some("datetime"), ConnectionZone::Server) => {
-                    column.kind = Kind::ServerZoned
+                    column.kind = Kind::ServerZoned;
                 }
                 _ => {}
             }
@@ -535,7 +535,7 @@ mod tests {
     fn zones_apply_between_instants_and_wall_clock_times() {
         let [job, given] = ["+01:00", "+08:00"].map(|name| Zone::parse(name).unwrap());
         for (zone, database_type, expected) in [
-            (None, "timestamp(3)", Some("2026-01-01 11:00:00")),
+            (None, "timestamp(3)", None),
             (None, "datetime", None),
             (Some("UTC"), "timestamp", None),
             (Some("UTC"), "datetime(3)", Some("2026-01-01 20:00:00")),

@@ -1,61 +1,10 @@
 //! MySQL's `connectionTimeZone`. Times are converted here and sessions stay in UTC, because a server knows zones by name only
 //! if its time zone tables were loaded.
 
-use chrono::{FixedOffset, NaiveDateTime, Offset, TimeDelta, TimeZone, Utc};
-use chrono_tz::Tz;
+use chrono::{NaiveDateTime, TimeDelta};
+use weir_expr::Zone;
 
 const FORMAT: &str = "%Y-%m-%d %H:%M:%S%.f";
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Zone {
-    Fixed(FixedOffset),
-    Named(Tz),
-}
-
-impl Default for Zone {
-    fn default() -> Self {
-        Self::Fixed(Utc.fix())
-    }
-}
-
-impl Zone {
-    /// `Europe/Berlin`, `GMT+8` or `-03:30`.
-    pub(super) fn parse(name: &str) -> Option<Self> {
-        let offset = name.trim_start_matches("UTC").trim_start_matches("GMT");
-        // A URL decodes "+" as a space.
-        let (sign, digits) = match offset.split_at_checked(1) {
-            Some(("+" | " ", digits)) => (1, digits),
-            Some(("-", digits)) => (-1, digits),
-            Some(("Z", "")) => return Some(Self::default()),
-            _ => return name.parse().ok().map(Self::Named),
-        };
-        let (hours, minutes) = match digits.split_once(':') {
-            Some(parts) => parts,
-            None if digits.len() > 2 => digits.split_at_checked(digits.len() - 2)?,
-            None => (digits, "0"),
-        };
-        let minutes =
-            i32::from(hours.parse::<u8>().ok()?) * 60 + i32::from(minutes.parse::<u8>().ok()?);
-        FixedOffset::east_opt(sign * minutes * 60).map(Self::Fixed)
-    }
-
-    fn offset_at(self, utc: NaiveDateTime) -> FixedOffset {
-        match self {
-            Self::Fixed(offset) => offset,
-            Self::Named(zone) => zone.offset_from_utc_datetime(&utc).fix(),
-        }
-    }
-
-    /// A time that is repeated or skipped has the offset from before the transition.
-    fn to_utc(self, local: NaiveDateTime) -> Option<NaiveDateTime> {
-        if let Self::Named(zone) = self
-            && let Some(time) = zone.from_local_datetime(&local).earliest()
-        {
-            return Some(time.naive_utc());
-        }
-        local.checked_sub_offset(self.offset_at(local.checked_sub_signed(TimeDelta::days(1))?))
-    }
-}
 
 /// The value of `connectionTimeZone`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,27 +20,27 @@ impl ConnectionZone {
         match value.to_ascii_uppercase().as_str() {
             "LOCAL" => Some(Self::Local),
             "SERVER" => Some(Self::Server),
-            _ => Zone::parse(value).map(Self::Given),
+            // A URL decodes "+" as a space.
+            _ => Zone::parse(&value.replace(' ', "+")).map(Self::Given),
         }
     }
 }
 
-/// The zones of a column's texts in the job and on the connection.
+/// The zone of a column's texts on the connection, if they are converted from UTC.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Shift {
-    pub job: Zone,
-    pub database: Zone,
+    pub database: Option<Zone>,
 }
 
 impl Shift {
     /// `None` if the text stays as it is.
     pub(super) fn written(self, text: &str) -> Option<String> {
-        convert(text, self.job, self.database)
+        convert(text, Zone::Utc, self.database?)
     }
 
     /// The reverse of [`Self::written`].
     pub(super) fn read(self, text: &str) -> Option<String> {
-        convert(text, self.database, self.job)
+        convert(text, self.database?, Zone::Utc)
     }
 }
 
@@ -107,11 +56,9 @@ fn convert(text: &str, from: Zone, to: Zone) -> Option<String> {
         return None;
     }
     let (time, suffix) = NaiveDateTime::parse_and_remainder(text, FORMAT).ok()?;
-    let utc = from.to_utc(time)?;
-    Some(format!(
-        "{}{suffix}",
-        utc.checked_add_offset(to.offset_at(utc))?
-    ))
+    let time_ms = time.and_utc().timestamp_millis();
+    let difference = TimeDelta::try_milliseconds(to.local_ms(from.instant_ms(time_ms)) - time_ms)?;
+    Some(format!("{}{suffix}", time.checked_add_signed(difference)?))
 }
 
 #[cfg(test)]
@@ -119,9 +66,11 @@ mod tests {
     use super::*;
 
     fn shift(database: &str) -> Shift {
+        let Some(ConnectionZone::Given(zone)) = ConnectionZone::parse(database) else {
+            panic!("{database}")
+        };
         Shift {
-            database: Zone::parse(database).unwrap(),
-            ..Shift::default()
+            database: Some(zone),
         }
     }
 
@@ -135,7 +84,7 @@ mod tests {
             );
         }
         for name in ["", "Mars", "+99", "+é1"] {
-            assert_eq!(Zone::parse(name), None, "{name}");
+            assert_eq!(ConnectionZone::parse(name), None, "{name}");
         }
     }
 

@@ -100,7 +100,7 @@ fn mysql_times_follow_the_zone_of_the_url() {
     let noon = "TIMESTAMP '2026-01-01 12:00:00'";
     sql(&format!("{table} INSERT INTO times SELECT {noon}, CAST({noon} AS TIMESTAMP_LTZ(0)), DATE '2026-01-01';")).fine();
     let stored = database.run("SET time_zone = '+00:00'; SELECT * FROM times");
-    assert_eq!(stored, "2026-01-01 11:00:00\t2026-01-01 19:00:00\t2026\n");
+    assert_eq!(stored, "2026-01-01 12:00:00\t2026-01-01 19:00:00\t2026\n");
     let read = rows(&format!(
         "{table} SELECT HOUR(a), HOUR(CAST(b AS TIMESTAMP(0))), y FROM times;"
     ));
