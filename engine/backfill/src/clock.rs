@@ -85,7 +85,7 @@ impl<'a> Clock<'a> {
                 || (is_redefined && timed().any(|route| !route.appends_to_previous())))
         {
             findings.inexact.insert(format!(
-                "the watermark of table '{table}' has changed, but an append-only table must continue at the previous one"
+                "the watermark of table '{table}' has changed, but an existing append-only sink must continue at the previous one (change the watermark in a separate deployment)"
             ));
         }
         Self {

@@ -177,6 +177,21 @@ pub fn needs_history(kind: &Kind) -> bool {
     matches!(kind, Kind::TemporalJoin(_) | Kind::ChangelogConversion(_))
 }
 
+/// The windows of the operators in these vertices.
+pub fn windows(plan: Plan<'_>, vertices: &Vertices) -> impl Iterator<Item = v1::WindowSpec> {
+    plan.operators_in(vertices)
+        .filter_map(|node| match node.spec {
+            Kind::WindowAssign(v1::WindowAssign { window, .. })
+            | Kind::WindowAggregate(v1::WindowAggregate { window, .. }) => {
+                window.map(|window| v1::WindowSpec {
+                    time_column: 0,
+                    ..window
+                })
+            }
+            _ => None,
+        })
+}
+
 /// Whether input rows wait for the watermark in these vertices, and are then emitted one by one.
 pub fn holds_rows(plan: Plan<'_>, vertices: &Vertices) -> bool {
     let kinds = || plan.operators_in(vertices).map(|node| node.spec);

@@ -23,7 +23,7 @@ pub use exactness::contents_after_edit;
 
 use checkpoint::Checkpoint;
 use error::Result;
-use plan::Plan;
+use plan::{Node, Plan};
 use sinks::Route;
 use sources::Reading;
 
@@ -72,12 +72,17 @@ impl<'a> Backfill<'a> {
         let replayed = previous.upstream(routes.iter().flat_map(Route::replayed_vertices));
         let readings =
             sources::readings(&request, (previous, &replayed), new, &routes, &mut findings)?;
-        let operators = new.operators().chain(previous.operators_in(&replayed));
-        findings
-            .inexact
-            .extend(operators.flat_map(|node| exactness::obstacles(node.operator)));
+        let obstacles = |node: Node<'_>| exactness::obstacles(node.operator);
+        findings.inexact.extend(new.operators().flat_map(obstacles));
+        for obstacle in previous.operators_in(&replayed).flat_map(obstacles) {
+            if !findings.inexact.contains(&obstacle) {
+                findings
+                    .inexact
+                    .insert(format!("in the previous version, {obstacle}"));
+            }
+        }
         if request.was_interrupted {
-            let reason = "the previous version has ended without a final checkpoint, so its sinks may have later rows";
+            let reason = "the previous version has ended without a final checkpoint, so its sinks may have later rows (starting the application first avoids this)";
             findings.inexact.insert(reason.to_owned());
         }
         if !request.options.allow_inexact && !findings.inexact.is_empty() {

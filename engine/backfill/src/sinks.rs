@@ -11,7 +11,7 @@ use weir_proto::v1::{self, SinkContents};
 use crate::checkpoint::Checkpoint;
 use crate::error::{BackfillError, Result};
 use crate::exactness::{
-    follows_watermark, holds_rows, ignores_order, selects_by_order, sums_floats,
+    follows_watermark, holds_rows, ignores_order, selects_by_order, sums_floats, windows,
 };
 use crate::location::Location;
 use crate::plan::{Node, Plan, Vertices};
@@ -247,7 +247,9 @@ impl Route<'_> {
     pub fn sentence(&self) -> String {
         let rows = match self.mode {
             Mode::Discard => "only the rows that follow the switch",
-            _ if self.previous.is_empty() => "the whole result",
+            _ if self.previous.is_empty() => {
+                "the whole result, in addition to any rows that it has"
+            }
             Mode::Upsert if !self.skips_unchanged => {
                 "the whole result, and deletions of the keys that disappear"
             }
@@ -312,6 +314,11 @@ impl Route<'_> {
         let upstream = previous.upstream(self.previous.iter().map(|old| old.node.vertex.id));
         let kinds = || previous.operators_in(&upstream).map(|node| node.spec);
         if self.mode == Mode::Discard {
+            if !windows(new, &self.writer.upstream)
+                .all(|window| windows(previous, &upstream).any(|old| old == window))
+            {
+                findings.warnings.insert(format!("the windows of table '{table}' change, and it receives only those that end after the switch; rows near the switch can be in no window or in two, so use a new table if every row must count once"));
+            }
             let holds_now = holds_rows(new, &self.writer.upstream);
             if self
                 .previous
@@ -340,6 +347,9 @@ impl Route<'_> {
             findings.inexact.insert(format!(
                 "a floating-point SUM or AVG can be rounded differently in a replay, so the rows of table '{table}' cannot be retracted reliably"
             ));
+        }
+        if self.mode == Mode::Changelog && self.previous.iter().any(|old| old.is_timed) {
+            findings.inexact.insert(format!("a replay can accept rows that were late, so the rows of table '{table}' cannot be retracted reliably"));
         }
         let is_ordered = !kinds().all(ignores_order);
         if kinds().any(selects_by_order) || (is_ordered && self.mode == Mode::Changelog) {

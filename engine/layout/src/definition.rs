@@ -36,7 +36,7 @@ pub(crate) struct Definition {
     pub is_refined: bool,
     /// Also set only during a comparison.
     pub doubt: Option<Doubt>,
-    /// A digest of the types of its arithmetic since the last stage; 0 if there is none.
+    /// A digest of the types of its arithmetic since the last stage; 0 if there is none. Integers affect only its upper half.
     pub arithmetic: u64,
     /// Its type, if it is a number. The nodes of operators do not name theirs.
     number: Option<DataType>,
@@ -54,6 +54,7 @@ pub(crate) struct Doubt {
 pub(crate) enum Cause {
     /// Needs no permission: it affects only results that were wrong before the edit.
     Overflow,
+    Rounding,
     Decoding,
     /// The column probably holds something else, as after an edit of its expression.
     Redefinition,
@@ -118,7 +119,10 @@ impl Definition {
             _ if result.is_floating() => format!("float {width}"),
             _ => return,
         };
-        self.arithmetic = self.arithmetic.wrapping_add(hash_key(operation.as_bytes()));
+        let shift = if result.is_integer() { u32::BITS } else { 0 };
+        self.arithmetic = self
+            .arithmetic
+            .wrapping_add(hash_key(operation.as_bytes()) << shift);
     }
 
     /// A column that `OperatorDescription.definitions` does not describe.

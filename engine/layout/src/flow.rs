@@ -11,6 +11,7 @@ use weir_proto::v1::operator::Kind;
 use crate::definition::{Definition, of_expression, union};
 use crate::meaning::{self, is_described, local_keys};
 use crate::stage::{Feed, Input, Stage};
+use crate::vertex_inputs::united;
 
 /// Each UNION ALL can double the paths to an operator.
 const FEEDS_MAX: usize = 1 << 14;
@@ -241,6 +242,9 @@ fn merged(mut branches: Vec<Stream>) -> Result<Stream> {
         union(&columns.collect::<Vec<_>>())
     };
     Ok(Stream {
+        schema: branches.iter().fold(last.schema.clone(), |schema, branch| {
+            united(&schema, &branch.schema)
+        }),
         columns: (0..last.columns.len()).map(column).collect(),
         feeds: branches
             .into_iter()

@@ -37,6 +37,7 @@ mod stage;
 mod stored_row;
 pub mod tables;
 mod types;
+mod vertex_inputs;
 
 pub use compare::check_operator;
 pub use describe::describe;
@@ -46,3 +47,4 @@ pub use meaning::emits_updates;
 pub use migrate::Migration;
 pub use origin::origins;
 pub use rows::RowReader;
+pub use vertex_inputs::input_schemas;

@@ -21,6 +21,7 @@ use weir_dataflow::{
     Result, SinkWriter, SlotWaker, SourceReader,
 };
 use weir_layout::Migration;
+use weir_layout::input_schemas;
 use weir_operators::lookup_join::LookupJoinOperator;
 use weir_operators::sink::SinkOperator;
 use weir_operators::source::SourceOperator;
@@ -280,7 +281,7 @@ impl Site {
     /// From the last to the first: a sink connects while the state in front of it is restored.
     fn links(&self, subtask: SubtaskId, waker: &SlotWaker) -> Result<Vec<Link<'_>>> {
         let vertex = vertex(&self.graph, subtask.vertex.0)?;
-        let mut inputs = self.input_schemas(vertex.id)?;
+        let mut inputs = input_schemas(&self.graph, vertex.id)?;
         let mut links = Vec::new();
         for spec in &vertex.chain {
             let must_be_first = matches!(
@@ -311,20 +312,6 @@ impl Site {
         }
         links.reverse();
         Ok(links)
-    }
-
-    /// The schema of each input of a vertex, by its number.
-    fn input_schemas(&self, vertex: u32) -> Result<Vec<SchemaRef>> {
-        let mut inputs: BTreeMap<u32, SchemaRef> = BTreeMap::new();
-        for edge in self
-            .graph
-            .edges
-            .iter()
-            .filter(|e| e.target_vertex == vertex)
-        {
-            inputs.insert(edge.target_input, decode_schema(&edge.schema)?);
-        }
-        Ok(inputs.into_values().collect())
     }
 
     fn info(&self, vertex: &v1::Vertex, operator: &v1::Operator, index: u32) -> OperatorInfo {

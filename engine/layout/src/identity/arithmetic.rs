@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_proto::v1::operator::Kind;
 
-use crate::definition::{Definition, named, of_expression};
+use crate::definition::{Cause, Definition, named, of_expression};
 use crate::stage::Stage;
 
 /// Entries of `OperatorDescription.definitions`. One text can occur with several types, which are separated by spaces.
@@ -27,16 +27,27 @@ pub(crate) fn entries(stage: &Stage<'_>) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Whether a value of the stage with the `new` entries was computed in other types.
-pub(crate) fn differs(
+/// `Some` if a value of the stage with the `new` entries was computed in other types.
+pub(crate) fn difference(
     value: &Definition,
     old: &BTreeMap<String, String>,
     new: &BTreeMap<String, String>,
-) -> bool {
-    let key = key(value);
-    old.get(&key).zip(new.get(&key)).is_some_and(|(was, is)| {
-        !was.contains(&digest(value)) || was.split(' ').any(|digest| !is.contains(digest))
-    })
+) -> Option<Cause> {
+    let (key, own) = (key(value), digest(value));
+    let (was, is) = old.get(&key).zip(new.get(&key))?;
+    let differs_from = |digit: usize| {
+        let has = |digests: &str, digest: &str| {
+            digests
+                .split(' ')
+                .any(|other| other.get(digit..) == digest.get(digit..))
+        };
+        !has(was, &own) || was.split(' ').any(|digest| !has(is, digest))
+    };
+    if differs_from(own.len() / 2) {
+        Some(Cause::Rounding)
+    } else {
+        differs_from(0).then_some(Cause::Overflow)
+    }
 }
 
 fn key(value: &Definition) -> String {

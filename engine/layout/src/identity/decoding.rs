@@ -217,10 +217,9 @@ impl<'a> Comparison<'a> {
                 "{table}.{name} was decoded as [{was}] and is now decoded as [{is}]"
             )));
         }
-        (is_widened && self.old.contains_key(LENIENT)).then(|| {
-            Doubt::new(format!(
-                "{table}.{name} was read as NULL where it did not fit its type"
-            ))
+        (is_widened && self.old.contains_key(LENIENT)).then(|| Doubt {
+            reason: format!("{table}.{name} was read as NULL where it did not fit its type").into(),
+            cause: Cause::Overflow,
         })
     }
 }

@@ -5,7 +5,7 @@ use weir_proto::v1;
 
 use crate::definition::wording::plain;
 use crate::definition::{Cause, Definition, Doubt};
-use crate::identity::arithmetic::{differs, entries, join_condition};
+use crate::identity::arithmetic::{difference, entries, join_condition};
 use crate::stage::Stage;
 use crate::types::widens;
 
@@ -21,10 +21,11 @@ pub(super) fn mark(
     // Unlike those of `new`, these have the table names of the snapshot.
     let own = entries(stage);
     let doubt = |value: &Definition| {
-        value
-            .doubt
-            .clone()
-            .or_else(|| differs(value, &old.definitions, &own).then(|| retyped(value)))
+        let cause = difference(value, &old.definitions, &own);
+        worse(
+            value.doubt.clone(),
+            cause.map(|cause| retyped(value, cause)),
+        )
     };
     stage.doubt = join_condition(stage).as_ref().and_then(doubt);
     // A snapshot of Weir 0.1.0 has only the types of what is stored.
@@ -35,10 +36,9 @@ pub(super) fn mark(
     };
     for input in &mut stage.inputs {
         for feed in &mut input.feeds {
-            let of_selectors = feed.selectors().find_map(doubt);
-            feed.doubt = feed.doubt.take().or(of_selectors);
+            feed.doubt = feed.selectors().map(doubt).fold(feed.doubt.clone(), worse);
             for (column, branch) in input.columns.iter_mut().zip(&feed.columns) {
-                column.doubt = column.doubt.take().or_else(|| doubt(branch));
+                column.doubt = worse(column.doubt.take(), doubt(branch));
             }
         }
         for (column, field) in input.columns.iter_mut().zip(&input.fields) {
@@ -46,20 +46,27 @@ pub(super) fn mark(
                 stored == field.name() || stored.ends_with(&format!("({})", field.name()))
             };
             if column.arithmetic != 0 && widened.iter().any(holds_it) {
-                column.doubt = Some(retyped(column));
+                column.doubt = worse(column.doubt.take(), Some(retyped(column, Cause::Overflow)));
             }
         }
     }
 }
 
-fn retyped(value: &Definition) -> Doubt {
+fn worse(first: Option<Doubt>, second: Option<Doubt>) -> Option<Doubt> {
+    second
+        .into_iter()
+        .chain(first)
+        .max_by_key(|doubt| doubt.cause)
+}
+
+fn retyped(value: &Definition, cause: Cause) -> Doubt {
     let reason = format!(
         "{} may have overflowed or been rounded in its previous type",
         plain(value.text())
     );
     Doubt {
         reason: reason.into(),
-        cause: Cause::Overflow,
+        cause,
     }
 }
 

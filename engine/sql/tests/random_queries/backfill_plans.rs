@@ -38,7 +38,7 @@ fn each_kind_of_sink_gets_its_part() {
         (
             TOTALS,
             ("'topic' = 'keyed'", "'topic' = 'other'"),
-            "table 'keyed' receives the whole result. ",
+            "table 'keyed' receives the whole result, in addition to any rows that it has. ",
         ),
         (
             TOTALS,
@@ -53,7 +53,7 @@ fn each_kind_of_sink_gets_its_part() {
         (
             LOG,
             ("/log", "/other"),
-            "table 'log' receives the whole result. ",
+            "table 'log' receives the whole result, in addition to any rows that it has. ",
         ),
         (
             WINDOWS,
@@ -157,5 +157,31 @@ fn appended_windows_need_the_previous_watermark() {
             .unwrap_err()
             .to_string()
             .contains("the watermark of table 'sales' is unknown")
+    );
+}
+
+#[test]
+fn other_windows_for_an_existing_append_only_table_cause_a_warning() {
+    let script = format!("{TABLES}{WINDOWS};");
+    for (from, to, warnings) in [("HOUR", "MINUTE", 1), ("COUNT(*)", "SUM(amount)", 0)] {
+        let (old, new) = (plan(&script), plan(&script.replace(from, to)));
+        assert_eq!(
+            Backfill::plan(request(&old, &new))
+                .unwrap()
+                .warnings()
+                .count(),
+            warnings
+        );
+    }
+}
+
+#[test]
+fn a_changelog_that_late_rows_affect_is_inexact() {
+    let insert = "CREATE TABLE changes (n BIGINT) WITH ('connector' = 'print');
+        INSERT INTO changes SELECT MAX(n) FROM (SELECT COUNT(shop) OVER (ORDER BY ts) AS n FROM sales)";
+    let found = outcome(insert, ("MAX", "MIN"), SinkContents::Complete);
+    assert!(
+        found.starts_with("refused") && found.contains("were late"),
+        "{found}"
     );
 }

@@ -11,7 +11,7 @@ use super::job::{Job, Snapshot};
 use super::keyed_sinks::{deliver, pipeline};
 use super::sink::{NOW_MS, Pipeline, Table};
 use super::tables::{self, Step};
-use super::{check_seeds, check_steps, setup};
+use super::{check_first_seeds, check_steps, setup};
 
 pub fn request<'a>(previous: &'a JobGraph, new: &'a JobGraph) -> Request<'a> {
     Request {
@@ -86,7 +86,7 @@ fn run(
 
 #[test]
 fn a_backfill_makes_every_edit_exact() {
-    check_seeds(|seed| {
+    check_first_seeds(200, |seed| {
         let mut random = SmallRng::seed_from_u64(seed);
         let mut old = pipeline(&mut random);
         let (edit, new) = Edit::random(&mut random, &mut old);

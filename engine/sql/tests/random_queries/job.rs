@@ -13,6 +13,7 @@ use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::testing::{Harness, HarnessSnapshot, open_context};
 use weir_dataflow::{Batch, Element, OperatorStates, Result, RowKind, SourceEvent, SourceReader};
+use weir_layout::input_schemas;
 use weir_operators::source::{SourceOperator, SourceStatus};
 use weir_proto::v1::{self, Partitioning, operator::Kind};
 
@@ -170,18 +171,7 @@ impl Job {
                 .collect(),
             watermark: i64::MIN,
         };
-        let mut edges: Vec<&v1::Edge> = self
-            .graph
-            .edges
-            .iter()
-            .filter(|edge| edge.target_vertex == vertex.id)
-            .collect();
-        edges.sort_by_key(|edge| edge.target_input);
-        edges.dedup_by_key(|edge| edge.target_input);
-        let mut inputs = edges
-            .iter()
-            .map(|edge| decode_schema(&edge.schema))
-            .collect::<Result<Vec<_>>>()?;
+        let mut inputs = input_schemas(&self.graph, vertex.id)?;
         for operator in &vertex.chain {
             if let Some(Kind::Sink(_)) = &operator.kind {
                 break;

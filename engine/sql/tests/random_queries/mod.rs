@@ -195,11 +195,15 @@ fn number(variable: &str) -> Option<u64> {
     Some(text.parse().expect("a number"))
 }
 
-/// Runs the seeds on all cores.
 fn check_seeds(check: impl Fn(u64) -> Result<(), String> + Sync) {
+    check_first_seeds(CASES, check);
+}
+
+/// Runs the seeds on all cores.
+fn check_first_seeds(cases: u64, check: impl Fn(u64) -> Result<(), String> + Sync) {
     let only = number("WEIR_RANDOM_SEED");
     let first = only.or(number("WEIR_RANDOM_FIRST")).unwrap_or(0);
-    let end = first + only.map_or_else(|| number("WEIR_RANDOM_CASES").unwrap_or(CASES), |_| 1);
+    let end = first + only.map_or_else(|| number("WEIR_RANDOM_CASES").unwrap_or(cases), |_| 1);
     let next = AtomicU64::new(first);
     let failures = Mutex::new(Vec::new());
     let work = || {

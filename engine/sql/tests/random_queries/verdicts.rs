@@ -406,7 +406,7 @@ fn stored_accumulators_serve_a_new_aggregate_over_updating_input() {
 
 #[test]
 fn the_stored_types_of_a_released_snapshot_show_widened_arithmetic() {
-    for (argument, is_accepted) in [("seller", true), ("seller * 1000", false)] {
+    for (argument, kind) in [("seller", Kind::Exact), ("seller * 1000", Kind::FromNowOn)] {
         let script = format!(
             "{TABLES}INSERT INTO keyed SELECT id, MAX(x) FROM (SELECT id, {argument} AS x FROM orders) GROUP BY id;"
         );
@@ -422,7 +422,7 @@ fn the_stored_types_of_a_released_snapshot_show_widened_arithmetic() {
             released,
             false,
         );
-        assert_eq!(judged.is_ok(), is_accepted, "{judged:?}");
+        assert_eq!(judged.unwrap().verdict.unwrap().kind(), kind);
     }
 }
 
@@ -434,7 +434,17 @@ fn an_integer_that_did_not_fit_may_have_been_read_as_null() {
     );
     let found = verdict(BY_BUYER, &[lenient, ("buyer INT", "buyer BIGINT")]);
     assert!(
-        found.starts_with("refused") && found.contains("read as NULL"),
+        found.starts_with("from now on") && found.contains("read as NULL"),
         "{found}"
+    );
+}
+
+#[test]
+fn retracted_values_that_are_rounded_differently_need_a_permission() {
+    let insert = "CREATE TABLE shares (a DECIMAL(8, 2), b DECIMAL(10, 2)) WITH ('connector' = 'filesystem', 'path' = '/shares', 'format' = 'debezium-json');
+        INSERT INTO keyed SELECT 1, MAX(CAST(a / b AS DOUBLE)) FROM shares";
+    check(
+        "refused",
+        &[(insert, ("(10, 2)", "(12, 2)"), "allow-changed-expressions")],
     );
 }

@@ -95,7 +95,7 @@ async fn check_rollback(
     let mut response = v1::RollbackApplicationResponse::default();
     if let Some(Err(misfit)) = state.as_ref().map(|it| it.check(&graph, &restore)) {
         let rewind = match Rewind::to(record, version, &graph, leader.clock.now_ms()) {
-            Some(rewind) if request.allow_repeated_output => rewind,
+            Some(rewind) if request.allow_repeated_output && !rewind.precedes_backfill => rewind,
             other => return Err(refusal(version.number, &graph, misfit.reasons(), other)),
         };
         restore.set_kind(v1::restore::Kind::Snapshot);
@@ -170,6 +170,8 @@ struct Rewind {
     snapshot: String,
     /// Such as "starts from snapshot ..., so ...".
     consequence: String,
+    /// The sinks no longer have the rows that the snapshot's state continues.
+    precedes_backfill: bool,
 }
 
 impl Rewind {
@@ -205,12 +207,21 @@ impl Rewind {
         Some(Self {
             snapshot: snapshot.name.clone(),
             consequence,
+            precedes_backfill: record.operations.iter().any(|operation| {
+                operation.backfill
+                    && operation.status() == v1::application_operation::Status::Successful
+                    && operation.ended_ms >= snapshot.created_ms
+            }),
         })
     }
 }
 
 fn refusal(version: u64, graph: &v1::JobGraph, reasons: Problem, rewind: Option<Rewind>) -> Status {
     let rewinding = match rewind {
+        Some(rewind) if rewind.precedes_backfill => format!(
+            "a backfill has changed the sinks since snapshot '{}', so starting from it would leave wrong rows",
+            rewind.snapshot
+        ),
         Some(rewind) => format!(
             "with --allow-repeated-output, the rollback {}",
             rewind.consequence

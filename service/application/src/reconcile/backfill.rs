@@ -74,7 +74,7 @@ impl<'a> Pass<'a> {
                 .state
                 .set_sink_contents(v1::SinkContents::Unknown);
             let warning = format!(
-                "sinks without transactions may have a part of the result of version {version}; repeat the backfill to complete it"
+                "sinks without transactions may have a part of the result of version {version}, and lack rows of the running version; repeat the backfill to repair them"
             );
             self.draft.add_error(id, &failure(warning));
         }

@@ -210,22 +210,27 @@ fn the_table_equals_the_batch_query_after_kills_during_the_replay_and_the_switch
         "{status}"
     );
 
+    site.app(&["rollback", "app", "--allow-repeated-output"])
+        .refuses(&["--backfill"]);
+
     // An ordinary edit follows. The wider key moves entries between the task managers.
     let widened = site
         .script(BY_REGION)
         .replace("region INT", "region BIGINT");
-    assert!(site.deploy(&widened, &[]).fine().contains("exact"));
+    let edited = site.deploy(&widened, &[]);
+    edited.fine();
+    assert!(edited.err.contains("Verdict: exact"), "{edited:?}");
     site.assert_result(BY_REGION, load.end());
 }
 
-/// Prints the figure for docs/applications/backfill.md.
+/// Prints the figure for docs/benchmarks.md.
 #[test]
 #[ignore = "long: make test-full"]
 fn a_backfill_is_undone_by_another_and_output_pauses_briefly() {
     let site = Site::start("backfill-pause", 1, &[]);
-    let load = Load::start(&site.kafka.address(), site.topic, 500_000);
+    let load = Load::start(&site.kafka.address(), site.topic, 200_000);
     site.deploy(&site.script(BY_CITY), &[]).fine();
-    site.wait_for_query("SELECT SUM(orders) > 500000 FROM totals", "t");
+    site.wait_for_query("SELECT SUM(orders) > 200000 FROM totals", "t");
     for query in [BY_REGION, BY_CITY, BY_REGION, BY_CITY] {
         site.postgres.psql("DELETE FROM writes").unwrap();
         site.deploy(&site.script(query), &["--backfill"]).fine();
