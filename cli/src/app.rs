@@ -21,7 +21,7 @@ pub use args::AppCommand;
 
 pub async fn run(config: &Config, command: AppCommand) -> anyhow::Result<()> {
     match command {
-        AppCommand::Deploy(args) => deploy::run(config, args).await,
+        AppCommand::Deploy(args) => deploy::run(config, *args).await,
         AppCommand::Cancel(args) => backfill::cancel(config, args).await,
         AppCommand::Import(args) => notebook::import(config, args),
         AppCommand::List(args) => inspect::list(config, args).await,

@@ -17,7 +17,7 @@ use crate::program::ProgramArgs;
 #[derive(Debug, Clone, Subcommand)]
 pub enum AppCommand {
     /// Create or update an application, start it and wait until it runs.
-    Deploy(DeployArgs),
+    Deploy(Box<DeployArgs>),
     /// Cancel the backfill in progress. The current version keeps running.
     Cancel(NameArgs),
     /// Convert a Zeppelin note of MSF Studio (.zpln) to a Jupyter notebook.
