@@ -9,6 +9,11 @@ use weir_proto::v1;
 /// Ends the name of the job that replays the input for a backfill.
 pub const REPLAY_NAME_SUFFIX: &str = " (backfill)";
 
+/// Whether a job is the replay of an application's backfill. No application's name has the suffix.
+pub fn is_replay(application: &str, job_name: &str) -> bool {
+    !application.is_empty() && job_name.ends_with(REPLAY_NAME_SUFFIX)
+}
+
 /// A job, for its whole life: 32 hexadecimal digits (a UUID without dashes).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct JobId(String);

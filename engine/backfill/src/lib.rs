@@ -34,6 +34,8 @@ pub struct Request<'a> {
     pub previous: &'a v1::JobGraph,
     /// The plan that replaces it.
     pub new: &'a v1::JobGraph,
+    /// The plans of the versions that have run before the previous one.
+    pub earlier: &'a [v1::JobGraph],
     /// What the user has asked for.
     pub options: v1::Backfill,
     /// What the previous version has left in its sinks.
@@ -82,7 +84,7 @@ impl<'a> Backfill<'a> {
             }
         }
         if request.was_interrupted {
-            let reason = "the previous version has ended without a final checkpoint, so its sinks may have later rows (starting the application first avoids this)";
+            let reason = "the previous version has ended without a final checkpoint or soon after a failure, so its sinks may have later rows (starting the application first avoids this)";
             findings.inexact.insert(reason.to_owned());
         }
         if !request.options.allow_inexact && !findings.inexact.is_empty() {

@@ -309,6 +309,17 @@ impl Route<'_> {
     ) {
         let table = &self.writer.node.spec.table;
         if self.previous.is_empty() {
+            let location = Location::of_sink(self.writer.node.spec);
+            let plans = request
+                .earlier
+                .iter()
+                .filter_map(|graph| Plan::new(graph).ok());
+            let mut sinks = plans.flat_map(Plan::sinks);
+            if self.mode != Mode::Discard
+                && sinks.any(|sink| Location::of_sink(sink.spec).overlaps(&location))
+            {
+                findings.inexact.insert(format!("table '{table}' keeps the rows that an earlier version has written, unless you empty it first"));
+            }
             return;
         }
         let upstream = previous.upstream(self.previous.iter().map(|old| old.node.vertex.id));

@@ -1,12 +1,13 @@
 //! The I/O of a backfill: reads the application's positions, and gives the replay job its rounds.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
-use weir_application::reconcile::{Outcome, RecordExt as _, Round};
+use weir_application::reconcile::{self, Outcome, RecordExt as _, Round};
 use weir_backfill::{Backfill, Request};
-use weir_common::ids::REPLAY_NAME_SUFFIX;
+use weir_common::ids::is_replay;
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
@@ -31,25 +32,38 @@ pub fn replay_job(
     leader.raft.view().read().job(&replay.job_id)
 }
 
-/// Whether the application's last ended job has no final checkpoint. Looked up only during a backfill.
-pub fn follows_interruption(leader: &Leadership, record: &v1::ApplicationRecord) -> bool {
-    if record
+/// See `Observation::follows_interruption`. Looked up only during a backfill.
+pub fn follows_interruption(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    job: Option<&v1::JobRecord>,
+) -> bool {
+    let is_backfilling = record
         .state()
         .queue
         .iter()
-        .all(|progress| progress.backfill.is_none())
-    {
-        return false;
-    }
+        .any(|progress| progress.backfill.is_some());
+    let graph = job.and_then(|job| job.graph.as_ref());
+    is_backfilling && graph.is_some_and(|graph| was_interrupted(leader, record, graph))
+}
+
+fn was_interrupted(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    graph: &v1::JobGraph,
+) -> bool {
     let view = leader.raft.view().read();
-    let ended = view.jobs().filter(|job| {
+    let own = view.jobs().filter(|job| {
         job.application == record.name
+            && job.submitted_ms >= record.state().created_ms
             && job.end_number > 0
-            && !job.name.ends_with(REPLAY_NAME_SUFFIX)
     });
-    ended
-        .max_by_key(|job| job.end_number)
-        .is_some_and(|job| job.state() != v1::JobState::Finished)
+    let writers = own.filter(|job| {
+        !is_replay(&job.application, &job.name) || job.state() == v1::JobState::Finished
+    });
+    let mut ended: Vec<&v1::JobRecord> = writers.map(AsRef::as_ref).collect();
+    ended.sort_by_key(|job| Reverse(job.end_number));
+    reconcile::was_interrupted(ended, graph)
 }
 
 /// The version that has written the latest state, and with it the sinks.
@@ -80,17 +94,29 @@ pub fn plan<'a>(
     leader: &Leadership,
     record: &v1::ApplicationRecord,
     (previous, new): (&'a v1::JobGraph, &'a v1::JobGraph),
+    earlier: &'a [v1::JobGraph],
     options: v1::Backfill,
 ) -> Result<Backfill<'a>, Problem> {
     let state = record.state();
-    let job = leader.raft.view().read().job(&state.job_id);
-    let has_finished = job.is_some_and(|job| job.state() == v1::JobState::Finished);
+    // A cut-over has waited for the job to recover.
+    let is_cut_over = state
+        .queue
+        .first()
+        .is_some_and(|progress| progress.backfill.is_some() && progress.restarts_job);
+    let is_interrupted = if is_cut_over || state.ending() == v1::application_state::Ending::Finished
+    {
+        let job = leader.raft.view().read().job(&state.job_id);
+        job.is_none_or(|job| job.state() != v1::JobState::Finished)
+    } else {
+        was_interrupted(leader, record, previous)
+    };
     Ok(Backfill::plan(Request {
         previous,
         new,
+        earlier,
         options,
         contents: state.sink_contents(),
-        was_interrupted: !state.job_active && !has_finished,
+        was_interrupted: !state.job_active && is_interrupted,
         connectors: leader.connectors,
     })?)
 }
@@ -141,7 +167,7 @@ async fn graph(
     }
     let manifest = newest_checkpoint(leader, record).await?;
     let backfill =
-        plan(leader, record, (&previous, &new), round.options).map_err(Setback::Final)?;
+        plan(leader, record, (&previous, &new), &[], round.options).map_err(Setback::Final)?;
     let graph = backfill
         .graph(round.number, round.is_last, &manifest)
         .map_err(|error| Setback::Final(error.into()))?;

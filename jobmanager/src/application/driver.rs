@@ -69,7 +69,11 @@ impl Driver {
             job_waits: status.is_some_and(|it| !it.attaching && !it.waiting.is_empty()),
             replay: replay.as_deref(),
             completed_round: replay_status.map_or(0, |status| status.completed_round),
-            follows_interruption: super::backfill::follows_interruption(&self.leader, &record),
+            follows_interruption: super::backfill::follows_interruption(
+                &self.leader,
+                &record,
+                job.as_deref(),
+            ),
             outcomes: &outcomes,
             borrowed: &borrowed_snapshots(&self.leader, &record),
             new_job_id: new_job_id.as_str(),

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use weir_common::ids::REPLAY_NAME_SUFFIX;
+use weir_common::ids::is_replay;
 use weir_proto::v1;
 
 use crate::cluster::leadership::Leadership;
@@ -15,7 +15,7 @@ pub fn application_key(application: &v1::ApplicationRecord) -> String {
 
 /// The key of the history that has a job's samples. The jobs of an application share one, except for replays.
 pub fn job_key(leader: &Leadership, job: &v1::JobRecord) -> Option<String> {
-    if job.application.is_empty() || job.name.ends_with(REPLAY_NAME_SUFFIX) {
+    if job.application.is_empty() || is_replay(&job.application, &job.name) {
         return Some(job.job_id.clone());
     }
     let application = leader.raft.view().read().application(&job.application)?;

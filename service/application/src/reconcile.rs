@@ -37,6 +37,7 @@ use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::operation_progress::Step;
 
 pub use accept::{Accepted, accept, check_no_backfill, check_precondition};
+pub use backfill::was_interrupted;
 use draft::Draft;
 pub use metadata::{MetadataChange, check_tags, check_version_annotations};
 pub use record::{RecordExt, VersionExt};

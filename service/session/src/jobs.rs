@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use weir_common::ids::REPLAY_NAME_SUFFIX;
+use weir_common::ids::is_replay;
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1::{JobState, JobSummary};
 
@@ -91,7 +91,7 @@ pub fn select<'a>(jobs: &'a [JobSummary], wanted: &str) -> Result<&'a JobSummary
     }
     // An upgrade leaves ended jobs with the same name behind. Only the newest one can be meant.
     let has_name = |job: &&JobSummary| {
-        job.name == wanted || (job.application == wanted && !job.name.ends_with(REPLAY_NAME_SUFFIX))
+        job.name == wanted || (job.application == wanted && !is_replay(&job.application, &job.name))
     };
     let named = || jobs.iter().filter(has_name);
     let newest_ended = named().next_back().filter(|_| named().all(has_ended));

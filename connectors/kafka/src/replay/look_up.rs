@@ -160,10 +160,11 @@ impl LookUp<'_> {
             match brokers.is_compacted(&split.topic) {
                 Some(true) => report(replay.missing_input, split, "the topic is compacted")?,
                 Some(false) => {}
-                None => tracing::warn!(
-                    topic = split.topic,
-                    "kafka: cannot read the topic's 'cleanup.policy'; assuming that it is not compacted"
-                ),
+                None => report(
+                    replay.missing_input,
+                    split,
+                    "the topic may be compacted, because its 'cleanup.policy' cannot be read; this needs the DescribeConfigs permission and does not support Kerberos",
+                )?,
             }
         }
         Ok(())

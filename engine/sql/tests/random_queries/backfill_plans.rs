@@ -185,3 +185,20 @@ fn a_changelog_that_late_rows_affect_is_inexact() {
         "{found}"
     );
 }
+
+#[test]
+fn a_table_that_only_an_earlier_version_has_written_needs_consent() {
+    let script = format!("{TABLES}{LOG};");
+    let [earlier, previous, new] =
+        ["/log", "/second", "/third"].map(|path| plan(&script.replace("/log", path)));
+    let earlier = [earlier];
+    let mut request = request(&previous, &new);
+    request.earlier = &earlier;
+    assert!(Backfill::plan(request).is_ok());
+    request.new = &earlier[0];
+    let refusal = Backfill::plan(request).err().unwrap().to_string();
+    assert!(
+        refusal.contains("table 'log' keeps the rows that an earlier version has written"),
+        "{refusal}"
+    );
+}

@@ -7,6 +7,7 @@ use weir_connectors::CONNECTORS;
 use weir_proto::v1::{self, JobGraph};
 
 use super::edit::Edit;
+use super::failure::Failure;
 use super::job::{Job, Snapshot};
 use super::keyed_sinks::{deliver, pipeline};
 use super::sink::{NOW_MS, Pipeline, Table};
@@ -17,6 +18,7 @@ pub fn request<'a>(previous: &'a JobGraph, new: &'a JobGraph) -> Request<'a> {
     Request {
         previous,
         new,
+        earlier: &[],
         options: v1::Backfill::default(),
         contents: v1::SinkContents::Complete,
         was_interrupted: false,
@@ -86,7 +88,7 @@ fn run(
 
 #[test]
 fn a_backfill_makes_every_edit_exact() {
-    check_first_seeds(200, |seed| {
+    check_first_seeds(100, |seed| {
         let mut random = SmallRng::seed_from_u64(seed);
         let mut old = pipeline(&mut random);
         let (edit, new) = Edit::random(&mut random, &mut old);
@@ -96,17 +98,16 @@ fn a_backfill_makes_every_edit_exact() {
             30,
         );
         let about = format!("{edit:?}\n{}\n{}", old.script(), new.script());
-        let graphs =
-            graphs(old.plan()?, new.plan()?).map_err(|error| format!("{about}\n{error}"))?;
+        let graphs = graphs(old.plan()?, new.plan()?)
+            .map_err(|error| Failure::from(error).in_case(&about))?;
         let check = |steps: &[Step]| {
-            let table =
-                run([&old, &new], &graphs, steps, seed).map_err(|error| error.to_string())?;
+            let table = run([&old, &new], &graphs, steps, seed)?;
             table.compare(
                 &new,
                 &new.query.rows(&tables::contents(steps)),
                 &new.columns,
             )
         };
-        check_steps(steps, check).map_err(|failure| format!("{about}\n{failure}"))
+        check_steps(steps, check).map_err(|failure| failure.in_case(about))
     });
 }

@@ -9,6 +9,7 @@ use weir_proto::v1::JobGraph;
 use weir_proto::v1::edit_verdict::Kind as Verdict;
 
 use super::edit::Edit;
+use super::failure::Failure;
 use super::job::{Job, Snapshot};
 use super::keyed_sinks::{deliver, pipeline};
 use super::restore::hand_over;
@@ -59,10 +60,10 @@ impl Case {
         Ok(table)
     }
 
-    fn check(&self, steps: &[Step]) -> Result<(), String> {
+    fn check(&self, steps: &[Step]) -> Result<(), Failure> {
         let (old, new) = (&self.old.pipeline, &self.new.pipeline);
         let compare = |more: &[Step], columns: &[usize]| {
-            let table = self.run(steps, more).map_err(|error| error.to_string())?;
+            let table = self.run(steps, more)?;
             table.compare(
                 new,
                 &new.query.rows(&tables::contents(&[steps, more].concat())),
@@ -79,16 +80,13 @@ impl Case {
         }
         // Events cannot be deleted, so the results of the old query stay.
         if old.query.tables().contains(EVENTS) || new.query.tables().contains(EVENTS) {
-            return self
-                .run(steps, &[])
-                .map(drop)
-                .map_err(|error| error.to_string());
+            return self.run(steps, &[]).map(drop).map_err(Failure::from);
         }
         compare(&tables::deletions(&tables::contents(steps)), &new.columns)
     }
 }
 
-fn version(pipeline: Pipeline) -> Result<Version, String> {
+fn version(pipeline: Pipeline) -> Result<Version, Failure> {
     Ok(Version {
         graph: pipeline.plan()?,
         pipeline,
@@ -115,7 +113,7 @@ fn an_edit_does_what_its_verdict_says() {
         let verdict = judged.ok().map(|verdict| verdict.kind());
         *counts.lock().unwrap().entry((edit, verdict)).or_default() += 1;
         if edit.is_exact() && verdict != Some(Verdict::Exact) {
-            return Err(format!("{about}\nthe edit should be exact"));
+            return Err(Failure::InexactVerdict.in_case(about));
         }
         let Some(verdict) = verdict else {
             return Ok(());
@@ -129,7 +127,7 @@ fn an_edit_does_what_its_verdict_says() {
             verdict,
         };
         check_steps(steps, |steps| case.check(steps))
-            .map_err(|failure| format!("{about}\nafter {}\n{failure}", case.cut))
+            .map_err(|failure| failure.in_case(format!("{about}\nafter {}", case.cut)))
     });
     for ((edit, verdict), count) in counts.into_inner().unwrap() {
         println!(

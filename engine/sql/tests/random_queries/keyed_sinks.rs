@@ -152,13 +152,13 @@ fn a_keyed_sink_ends_with_the_result_of_its_query() {
         };
         let check = |steps: &[Step]| {
             let mut table = Table::default();
-            table.write(&pipeline, &run(steps).map_err(|error| error.to_string())?);
+            table.write(&pipeline, &run(steps)?);
             table.compare(
                 &pipeline,
                 &pipeline.query.rows(&tables::contents(steps)),
                 &pipeline.columns,
             )
         };
-        check_steps(steps, check).map_err(|failure| format!("{}\n{failure}", pipeline.script()))
+        check_steps(steps, check).map_err(|failure| failure.in_case(pipeline.script()))
     });
 }

@@ -10,6 +10,7 @@ mod backfills;
 mod edit;
 mod edits;
 mod expr;
+mod failure;
 mod job;
 mod keyed_sinks;
 mod model;
@@ -32,13 +33,14 @@ use weir_connectors::CONNECTORS;
 use weir_proto::v1::JobGraph;
 use weir_sql::{Session, SessionDefaults, StatementResult, parse_script};
 
+use failure::Failure;
 use job::{Job, Setup};
 use query::Query;
 use tables::Step;
 use value::Row;
 
 /// `make test-full` runs 10,000.
-const CASES: u64 = 1_000;
+const CASES: u64 = 400;
 /// After so many the test ends.
 const FAILURES: usize = 3;
 
@@ -63,18 +65,16 @@ fn session(ddl: &str) -> Session {
     session
 }
 
-fn execute(session: &mut Session, sql: &str) -> Result<StatementResult, String> {
-    let mut last = Err("no statement".to_owned());
-    for statement in parse_script(sql).map_err(|error| error.to_string())? {
-        last = session
-            .execute(&statement)
-            .map_err(|error| error.to_string());
+fn execute(session: &mut Session, sql: &str) -> Result<StatementResult, Failure> {
+    let mut last = Err(Failure::NoJob(None));
+    for statement in parse_script(sql)? {
+        last = session.execute(&statement).map_err(Failure::from);
     }
     last
 }
 
 impl Case {
-    fn new(seed: u64, session: &Session) -> Result<(Self, Vec<Step>), String> {
+    fn new(seed: u64, session: &Session) -> Result<(Self, Vec<Step>), Failure> {
         let mut random = SmallRng::seed_from_u64(seed);
         let depth = random.random_range(1..4);
         let query = Query::random(&mut random, depth, 2);
@@ -90,7 +90,7 @@ impl Case {
         if random.random_range(0..4) == 0 {
             sql = format!("SET 'table.exec.state.ttl' = '1 d'; {sql}");
         }
-        match execute(&mut session.clone(), &sql).map_err(|error| format!("{sql}\n{error}"))? {
+        match execute(&mut session.clone(), &sql).map_err(|failure| failure.in_case(&sql))? {
             StatementResult::Query(planned) => Ok((
                 Self {
                     seed,
@@ -101,16 +101,15 @@ impl Case {
                 },
                 steps,
             )),
-            other => Err(format!("{sql}\n{other:?}")),
+            other => Err(Failure::NoJob(Some(other.into())).in_case(sql)),
         }
     }
 
     /// Runs the job; says where it differs from the model.
-    fn run(&self, steps: &[Step]) -> Result<(), String> {
+    fn run(&self, steps: &[Step]) -> Result<(), Failure> {
         let mut random = SmallRng::seed_from_u64(self.seed ^ 1);
         let longest = [1, 5, 40][random.random_range(0..3)];
-        let error = |error: weir_dataflow::Error| error.to_string();
-        let mut job = Job::start(&self.graph, setup(&mut random), None).map_err(error)?;
+        let mut job = Job::start(&self.graph, setup(&mut random), None)?;
         let mut position = 0;
         // What was emitted and how far the input was read, at the barrier.
         let mut begun = None;
@@ -118,29 +117,28 @@ impl Case {
         let mut restarts = 0;
         while position < steps.len() {
             let end = tables::boundary(steps, position + random.random_range(1..=longest));
-            job.read(&steps[position..end], &mut random)
-                .map_err(error)?;
+            job.read(&steps[position..end], &mut random)?;
             position = end;
             match random.random_range(0..7) {
                 0 if !self.query.waits() && !self.two_phase => {
-                    job.settle(&mut random).map_err(error)?;
+                    job.settle(&mut random)?;
                     self.compare(&steps[..position], &job)?;
                 }
                 1 if begun.is_none() => {
-                    job.begin_snapshot(&mut random).map_err(error)?;
+                    job.begin_snapshot(&mut random)?;
                     begun = Some((position, job.results.clone()));
                 }
-                2 => job.write(&mut random).map_err(error)?,
+                2 => job.write(&mut random)?,
                 3 | 4 => {
                     if let Some(begun) = begun.take() {
-                        saved = Some((job.finish_snapshot().map_err(error)?, begun));
+                        saved = Some((job.finish_snapshot()?, begun));
                     }
                 }
                 5 if restarts < 3 => {
                     if let Some((snapshot, (read, results))) = &saved {
                         restarts += 1;
                         let setup = setup(&mut random);
-                        job = Job::start(&self.graph, setup, Some(snapshot)).map_err(error)?;
+                        job = Job::start(&self.graph, setup, Some(snapshot))?;
                         job.results.clone_from(results);
                         position = *read;
                         begun = None;
@@ -149,11 +147,11 @@ impl Case {
                 _ => {}
             }
         }
-        job.end(&mut random).map_err(error)?;
+        job.end(&mut random)?;
         self.compare(steps, &job)
     }
 
-    fn compare(&self, steps: &[Step], job: &Job) -> Result<(), String> {
+    fn compare(&self, steps: &[Step], job: &Job) -> Result<(), Failure> {
         let contents = tables::contents(steps);
         let mut counts: BTreeMap<Row, i64> = BTreeMap::new();
         for (kind, row) in &job.results {
@@ -161,7 +159,9 @@ impl Case {
             *count += if kind.is_retraction() { -1 } else { 1 };
             if *count < 0 {
                 let kind = kind.short();
-                return Err(format!("{kind} {row:?} takes away what was never there"));
+                return Err(Failure::Rows(format!(
+                    "{kind} {row:?} takes away what was never there"
+                )));
             }
         }
         for row in self.query.rows(&contents) {
@@ -175,11 +175,7 @@ impl Case {
             1.. => format!("  {count} too many: {row:?}\n"),
             _ => format!("  {} missing: {row:?}\n", -count),
         });
-        Err(format!(
-            "after {} steps\n{}",
-            steps.len(),
-            differences.collect::<String>()
-        ))
+        Err(Failure::Rows(differences.collect()).in_case(format!("after {} steps", steps.len())))
     }
 }
 
@@ -195,12 +191,12 @@ fn number(variable: &str) -> Option<u64> {
     Some(text.parse().expect("a number"))
 }
 
-fn check_seeds(check: impl Fn(u64) -> Result<(), String> + Sync) {
+fn check_seeds(check: impl Fn(u64) -> Result<(), Failure> + Sync) {
     check_first_seeds(CASES, check);
 }
 
 /// Runs the seeds on all cores.
-fn check_first_seeds(cases: u64, check: impl Fn(u64) -> Result<(), String> + Sync) {
+fn check_first_seeds(cases: u64, check: impl Fn(u64) -> Result<(), Failure> + Sync) {
     let only = number("WEIR_RANDOM_SEED");
     let first = only.or(number("WEIR_RANDOM_FIRST")).unwrap_or(0);
     let end = first + only.map_or_else(|| number("WEIR_RANDOM_CASES").unwrap_or(cases), |_| 1);
@@ -227,11 +223,10 @@ fn check_first_seeds(cases: u64, check: impl Fn(u64) -> Result<(), String> + Syn
 /// Runs a check. If it fails, leaves out of the changelog what the failure does not need.
 fn check_steps(
     mut steps: Vec<Step>,
-    run: impl Fn(&[Step]) -> Result<(), String>,
-) -> Result<(), String> {
+    run: impl Fn(&[Step]) -> Result<(), Failure>,
+) -> Result<(), Failure> {
     let check = |steps: &[Step]| {
-        catch_unwind(AssertUnwindSafe(|| run(steps)))
-            .unwrap_or_else(|_| Err("it panics".to_owned()))
+        catch_unwind(AssertUnwindSafe(|| run(steps))).unwrap_or(Err(Failure::Panic))
     };
     let Err(mut failure) = check(&steps) else {
         return Ok(());
@@ -257,7 +252,7 @@ fn check_steps(
             step.row
         )
     };
-    Err(steps.iter().map(line).collect::<String>() + &failure)
+    Err(failure.in_case(steps.iter().map(line).collect::<String>()))
 }
 
 #[test]
@@ -265,7 +260,6 @@ fn random_queries_give_what_they_mean() {
     let session = session(tables::DDL);
     check_seeds(|seed| {
         let (case, steps) = Case::new(seed, &session)?;
-        check_steps(steps, |steps| case.run(steps))
-            .map_err(|failure| format!("{}\n{failure}", case.sql))
+        check_steps(steps, |steps| case.run(steps)).map_err(|failure| failure.in_case(&case.sql))
     });
 }

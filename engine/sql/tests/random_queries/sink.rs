@@ -6,6 +6,7 @@ use weir_dataflow::RowKind;
 use weir_proto::v1::JobGraph;
 use weir_sql::StatementResult;
 
+use super::failure::Failure;
 use super::query::Query;
 use super::value::{Row, Type, Value};
 use super::{execute, session};
@@ -64,10 +65,11 @@ impl Pipeline {
         )
     }
 
-    pub fn plan(&self) -> Result<JobGraph, String> {
+    pub fn plan(&self) -> Result<JobGraph, Failure> {
         match execute(&mut session(&self.ddl), &self.script()) {
             Ok(StatementResult::Job(job)) => Ok(job.graph),
-            other => Err(format!("{}\n{other:?}", self.script())),
+            Ok(other) => Err(Failure::NoJob(Some(other.into())).in_case(self.script())),
+            Err(failure) => Err(failure.in_case(self.script())),
         }
     }
 
@@ -100,7 +102,7 @@ impl Table {
         pipeline: &Pipeline,
         result: &[Row],
         columns: &[usize],
-    ) -> Result<(), String> {
+    ) -> Result<(), Failure> {
         let part = |row: &Stored| {
             Vec::from_iter(
                 columns
@@ -131,7 +133,7 @@ impl Table {
         if differences.is_empty() {
             Ok(())
         } else {
-            Err(differences)
+            Err(Failure::Rows(differences))
         }
     }
 }

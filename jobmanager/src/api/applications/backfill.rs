@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tonic::Status;
-use weir_application::reconcile::{RecordExt as _, Refusal};
+use weir_application::reconcile::{RecordExt as _, Refusal, VersionExt as _};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
@@ -68,7 +68,14 @@ pub async fn approve(
     let version = backfill::previous_version(record).map_err(refusal_status)?;
     let previous = storage::load_plan(&leader.s3, record, version).await?;
     let options = request.backfill.unwrap_or_default();
-    let backfill = backfill::plan(leader, record, (&previous, graph), options);
+    let mut earlier = Vec::new();
+    for other in &record.versions {
+        if other.number != version.number && other.is_planned() && record.was_deployed(other.number)
+        {
+            earlier.push(storage::load_plan(&leader.s3, record, other).await?);
+        }
+    }
+    let backfill = backfill::plan(leader, record, (&previous, graph), &earlier, options);
     let backfill = backfill.map_err(|problem| {
         refusal_status(problem.wrapped(|reason| format!("nothing was changed: {reason}")))
     })?;

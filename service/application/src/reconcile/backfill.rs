@@ -122,6 +122,9 @@ impl<'a> Pass<'a> {
         } else if replay.steady_since_ms == 0 {
             replay.steady_since_ms = self.world.now_ms;
         }
+        if self.has_recovered(&replay) {
+            replay.recovered_restarts = self.job_restarts();
+        }
         if let Some(error) = self.run_round(progress, &mut replay) {
             self.abandon(progress, &error);
         } else if self.world.completed_round == replay.round {
@@ -167,6 +170,7 @@ impl<'a> Pass<'a> {
             previous_round_ms: i64::MAX,
             restarts: 0,
             steady_since_ms: self.job().map_or(0, |job| self.last_recovery_ms(job)),
+            recovered_restarts: self.job_restarts(),
         });
         self.submission = Some((job, 0));
     }
@@ -217,6 +221,19 @@ impl<'a> Pass<'a> {
             if round_ms < self.world.limits.stop_timeout_ms {
                 return;
             }
+            if self
+                .job_restarts()
+                .saturating_sub(replay.recovered_restarts)
+                >= REPLAY_FAILURES_MAX
+            {
+                let error = format!(
+                    "the running version keeps failing, so no checkpoint matches its sinks; remove the cause, or stop the application and {ACCEPT_INEXACT}"
+                );
+                return self.abandon(
+                    progress,
+                    &failure(error).marking(Action::AcceptInexact.worded(ACCEPT_INEXACT)),
+                );
+            }
         } else if round_ms <= SHORT_ROUND_MS || has_levelled_off {
             return self.enter_stop(progress, Step::CutOver);
         }
@@ -233,11 +250,10 @@ impl<'a> Pass<'a> {
     /// After a failure, a job repeats up to one checkpoint interval. Until it has, its sinks have rows from beyond its positions,
     /// which a replay of it would not delete.
     fn has_recovered(&self, replay: &v1::ReplayProgress) -> bool {
-        let checkpoints = self
+        let needed_ms = self
             .job()
-            .and_then(|job| job.graph.as_ref()?.checkpoint.as_ref());
-        let needed_ms =
-            GRACE_MS.saturating_add_unsigned(checkpoints.map_or(0, |config| config.interval_ms));
+            .and_then(|job| job.graph.as_ref())
+            .map_or(GRACE_MS, recovery_ms);
         replay.steady_since_ms > 0 && self.world.now_ms - replay.steady_since_ms >= needed_ms
     }
 
@@ -340,6 +356,37 @@ impl<'a> Pass<'a> {
         let description = format!("starting version {}", progress.version);
         self.enter(progress, Step::Launch, &description);
     }
+}
+
+/// How long a job takes to repeat the input that it had read after its last checkpoint.
+fn recovery_ms(graph: &v1::JobGraph) -> i64 {
+    GRACE_MS.saturating_add_unsigned(
+        graph
+            .checkpoint
+            .as_ref()
+            .map_or(0, |config| config.interval_ms),
+    )
+}
+
+/// Whether sinks may have rows from beyond the last checkpoint of these ended jobs, which are ordered newest first.
+pub fn was_interrupted<'a>(
+    jobs: impl IntoIterator<Item = &'a v1::JobRecord>,
+    graph: &v1::JobGraph,
+) -> bool {
+    for job in jobs {
+        if job.state() != v1::JobState::Finished {
+            return true;
+        }
+        if job.last_round.is_some()
+            || job.ended_ms - job.submitted_ms.max(job.restarted_ms) >= recovery_ms(graph)
+        {
+            return false;
+        }
+        if job.restarts > 0 {
+            return true;
+        }
+    }
+    false
 }
 
 fn round_effect(progress: &v1::OperationProgress, round: u32) -> Effect {

@@ -51,6 +51,8 @@ pub trait RecordExt {
     fn current_version(&self) -> Option<&v1::ApplicationVersion>;
     /// The version that is current once the operations in progress have succeeded.
     fn target_version(&self) -> Option<&v1::ApplicationVersion>;
+    /// False if every operation in the history that has tried to run the version has failed or was cancelled.
+    fn was_deployed(&self, version: u64) -> bool;
     fn operation(&self, id: u64) -> Option<&v1::ApplicationOperation>;
     /// An empty request ID matches none.
     fn operation_of_request(&self, request_id: &str) -> Option<&v1::ApplicationOperation>;
@@ -123,6 +125,22 @@ impl RecordExt for v1::ApplicationRecord {
 
     fn target_version(&self) -> Option<&v1::ApplicationVersion> {
         self.version(target_number(self.state()))
+    }
+
+    fn was_deployed(&self, version: u64) -> bool {
+        let mut tries = self
+            .operations
+            .iter()
+            .filter(|operation| {
+                operation.to_version == version
+                    && changes_job(operation.kind())
+                    && operation.kind() != Kind::Stop
+            })
+            .peekable();
+        tries.peek().is_none()
+            || tries.any(|operation| {
+                operation.status() == v1::application_operation::Status::Successful
+            })
     }
 
     fn operation(&self, id: u64) -> Option<&v1::ApplicationOperation> {

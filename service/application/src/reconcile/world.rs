@@ -166,7 +166,7 @@ pub struct Observation<'a> {
     pub replay: Option<&'a v1::JobRecord>,
     /// The round after which that job waits; 0 if it does not.
     pub completed_round: u32,
-    /// The application's previous job has ended without a final checkpoint.
+    /// See [`super::was_interrupted`], for the jobs before the current one.
     pub follows_interruption: bool,
     pub outcomes: &'a [(Effect, Outcome)],
     /// The paths of snapshots that are being deleted, and that another application starts from.

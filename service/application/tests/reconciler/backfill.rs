@@ -1,9 +1,9 @@
 //! Backfills that succeed, fail or are interrupted, with a leader change at each step.
 
-use weir_application::reconcile::{Command, RecordExt as _, Refusal};
+use weir_application::reconcile::{Command, RecordExt as _, Refusal, was_interrupted};
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::operation_progress::Step;
-use weir_proto::v1::{ApplicationStatus, SinkContents};
+use weir_proto::v1::{ApplicationStatus, JobRecord, JobState, SinkContents};
 
 use crate::commands::{deploy, update};
 use crate::failover::{at_each_step, succeeds_as};
@@ -139,4 +139,48 @@ fn the_switch_waits_until_a_restarted_job_has_repeated_its_checkpoint_interval()
     let crashed_ms = world.now_ms;
     world.run_until(|world| world.state().queue[0].step() == Step::CutOver);
     assert!(world.now_ms - crashed_ms >= 10_000);
+}
+
+#[test]
+fn it_is_given_up_if_the_running_version_keeps_failing() {
+    let mut world = World::running(1);
+    let id = begin(&mut world, Step::Replay);
+    world.jobs[0].code = Code::CrashLoop;
+    world.jobs[0].crash();
+    world.assert_consistent();
+    let error = &world.record().operation(id).unwrap().error;
+    assert!(
+        error.contains("the running version keeps failing"),
+        "{error}"
+    );
+    assert_eq!((world.state().version, world.outside.backfills), (1, 0));
+}
+
+#[test]
+fn a_short_job_does_not_hide_an_interruption() {
+    let job = |state: JobState, ended_ms| JobRecord {
+        state: state.into(),
+        ended_ms,
+        ..Default::default()
+    };
+    let [failed, short, long] = [
+        job(JobState::Failed, 9000),
+        job(JobState::Finished, 100),
+        job(JobState::Finished, 9000),
+    ];
+    let restarted = JobRecord {
+        restarts: 1,
+        restarted_ms: 8900,
+        ..long.clone()
+    };
+    let histories = [
+        [&short, &failed],
+        [&restarted, &long],
+        [&long, &failed],
+        [&short, &short],
+    ];
+    assert_eq!(
+        histories.map(|jobs| was_interrupted(jobs, &Default::default())),
+        [true, true, false, false]
+    );
 }
