@@ -279,10 +279,14 @@ impl Scan {
 
     fn read_files(&mut self, files: &Files, unread: &[Listed], outlet: &Outlet<Event>) -> Outcome {
         let (mut skipped, mut queue) = (Vec::new(), Vec::new());
-        for (index, file) in unread.iter().enumerate() {
+        let steps: Vec<Step> = unread.iter().map(|file| self.step(files, file)).collect();
+        // What a replay leaves for later may be older than the last file that it reads.
+        let leaves_rest = steps.iter().any(|step| step.leaves_rest());
+        for (index, (file, step)) in unread.iter().zip(steps).enumerate() {
             // Pruned files count as queued, so that pruning makes no row late.
-            let has_queued = !self.table.options.time_ordered && index + 1 < unread.len();
-            match self.step(files, file) {
+            let has_queued =
+                !self.table.options.time_ordered && (leaves_rest || index + 1 < unread.len());
+            match step {
                 Step::ReadTo(limit) => queue.push((file, limit, has_queued)),
                 Step::SkipTo(limit) => skipped.push((file.path.clone(), limit)),
                 Step::Leave => {}

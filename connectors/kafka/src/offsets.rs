@@ -45,7 +45,17 @@ pub fn start(
     let mut fallback = Offset::Beginning;
     if let Some(group) = &options.group {
         fill(&mut positions, partitions, |open| {
-            consumer.committed(group, open)
+            let committed = consumer.committed(group, open)?;
+            if !matches!(options.reset, Some(Reset::Earliest | Reset::Latest)) {
+                return Ok(committed);
+            }
+            // The consumer would reset an expired offset, which must not count as the first position.
+            let pairs = committed
+                .into_iter()
+                .zip(at(consumer, open, Offset::Beginning)?);
+            Ok(pairs
+                .map(|(position, oldest)| position.filter(|position| position.0 >= oldest.0))
+                .collect())
         })?;
         if options.reset == Some(Reset::Latest) {
             fallback = latest;

@@ -218,16 +218,6 @@ impl<'a> Reading<'a> {
                 self.source.spec.table
             )]));
         }
-        // Its consumer group may have the previous version's offsets.
-        if self.may_be_renamed {
-            replay.set_start(Start::Unknown);
-        }
-        let Some(leader) = self.leader else {
-            return Ok(replay);
-        };
-        let limit = checkpoint.positions(&leader.operator.uid);
-        replay.limit =
-            Some(limit.ok_or_else(|| BackfillError::NoPositions(leader.spec.table.clone()))?);
         // The end of a changelog is not the content of its table.
         let is_changelog = self
             .source
@@ -235,7 +225,19 @@ impl<'a> Reading<'a> {
             .kind
             .as_ref()
             .is_some_and(|kind| weir_layout::emits_updates(kind, false));
-        replay.not_before_ms = options.from_ms.filter(|_| !is_changelog);
+        let not_before_ms = options.from_ms.filter(|_| !is_changelog);
+        // Its consumer group may have the previous version's offsets.
+        if self.may_be_renamed {
+            replay.not_before_ms = not_before_ms;
+            replay.set_start(not_before_ms.map_or(Start::Unknown, |_| Start::Oldest));
+        }
+        let Some(leader) = self.leader else {
+            return Ok(replay);
+        };
+        let limit = checkpoint.positions(&leader.operator.uid);
+        replay.limit =
+            Some(limit.ok_or_else(|| BackfillError::NoPositions(leader.spec.table.clone()))?);
+        replay.not_before_ms = not_before_ms;
         // The previous version must not produce keys that it never wrote.
         if replay.not_before_ms.is_some() && !self.is_previous {
             replay.set_start(Start::Oldest);

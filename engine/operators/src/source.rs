@@ -355,7 +355,11 @@ impl SourceOperator {
         };
         // Like a window, a source does not store the end of time: what a later job reads is not late.
         if let Some(stored) = self.stored.as_ref().filter(|_| !self.ended) {
-            let states = stored.states(self.watermarks.taken(), self.was_idle);
+            let limit_ms = self.limit_watermark_ms.unwrap_or(i64::MAX);
+            let states = stored.states(
+                self.watermarks.taken().map(|own_ms| own_ms.min(limit_ms)),
+                self.was_idle,
+            );
             part.states.extend(states);
         }
         self.first_positions.add_to(&mut part);

@@ -29,6 +29,15 @@ pub(super) enum Step {
     Leave,
 }
 
+impl Step {
+    pub(super) fn leaves_rest(self) -> bool {
+        match self {
+            Self::ReadTo(limit) | Self::SkipTo(limit) => limit.offset().is_some(),
+            Self::Leave => true,
+        }
+    }
+}
+
 impl Replay {
     pub(super) fn read(
         replay: &v1::SourceReplay,

@@ -23,6 +23,7 @@ struct Round {
     rows: Vec<String>,
     state: Vec<Bytes>,
     has_ended: bool,
+    holds_watermark: bool,
 }
 
 fn run(
@@ -48,6 +49,7 @@ fn run(
         rows,
         state: reader.snapshot(1)?,
         has_ended,
+        holds_watermark: reader.has_queued_splits(),
     })
 }
 
@@ -201,4 +203,20 @@ fn only_a_monitored_directory_skips_old_files() {
             rows(3..5)
         );
     }
+}
+
+#[test]
+fn input_beyond_the_limit_holds_the_watermark() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("z"), lines(0..3)).unwrap();
+    let limit = run(dir.path(), CSV, &[], None).unwrap().state;
+    let holds = |replay| {
+        run(dir.path(), CSV, &[], Some(replay))
+            .unwrap()
+            .holds_watermark
+    };
+    assert!(!holds(up_to(limit.clone())));
+    assert!(holds(at("z", 2)));
+    std::fs::write(dir.path().join("c"), lines(3..6)).unwrap();
+    assert!(holds(up_to(limit)));
 }

@@ -62,7 +62,8 @@ impl StoredWatermark {
             group.push(i64::from_be_bytes(reader.array()?));
         }
         let combined = active.into_iter().min().or(idle.into_iter().max());
-        Ok(combined.filter(|ms| *ms != i64::MIN))
+        // The replay of a finished job reaches the end of time without ending.
+        Ok(combined.filter(|ms| ![i64::MIN, i64::MAX].contains(ms)))
     }
 }
 
@@ -90,6 +91,7 @@ mod tests {
     #[test]
     fn nothing_is_restored_without_state_or_for_another_definition() {
         assert_eq!(restored(1, &[]), None);
+        assert_eq!(restored(1, &[(Some(i64::MAX), false)]), None);
         assert_eq!(restored(2, &[(Some(7), false)]), None);
     }
 }

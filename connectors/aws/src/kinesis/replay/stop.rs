@@ -8,6 +8,8 @@ use crate::kinesis::frontier::{Position, compare_sequence_numbers};
 
 /// After so many responses from the tip of a shard, a bound that has not come is missing.
 const PATIENCE: u32 = 25;
+/// After so many, a bound that need not be a record is reached.
+const CONFIRMATIONS: u32 = 3;
 
 /// How far a shard is read. Nearer bounds are less.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,6 +93,10 @@ impl Stop {
                 }
             }
             Position::After(_) if is_last => Outcome::Reached,
+            // One empty response does not prove that no record is left.
+            Position::After(_) if !is_passed && self.responses_at_tip < CONFIRMATIONS => {
+                Outcome::Ahead
+            }
             _ if is_passed || is_at_tip && !is_last => Outcome::Reached,
             _ => Outcome::Ahead,
         }

@@ -107,7 +107,7 @@ fn a_response_is_cut_at_the_bound() {
         (after(5), true, &[4], false, (1, Ahead)),
         (after(5), true, &[6], false, (0, Missing)),
         (after(5), false, &[4, 6], false, (1, Reached)),
-        (after(5), false, &[], false, (0, Reached)),
+        (after(5), false, &[], false, (0, Ahead)),
         (after(5), false, &[4], true, (1, Reached)),
         (Position::Time(5), false, &[4, 5], true, (1, Reached)),
         (Position::Time(5), false, &[], false, (0, Reached)),
