@@ -11,6 +11,7 @@ mod json;
 mod notebook;
 mod program;
 mod progress;
+mod recover;
 mod snapshots;
 mod text;
 mod wait;
@@ -18,6 +19,7 @@ mod wait;
 use weir_common::config::Config;
 
 pub use args::AppCommand;
+pub use recover::{RecoverArgs, recover};
 
 pub async fn run(config: &Config, command: AppCommand) -> anyhow::Result<()> {
     match command {

@@ -113,6 +113,8 @@ pub enum Command {
     /// Deploy and manage applications.
     #[command(subcommand)]
     App(AppCommand),
+    /// Take over the applications and the catalog of a lost cluster from the storage.
+    Recover(crate::app::RecoverArgs),
     /// Run SQL from a script or an interactive prompt.
     Sql(SqlCommand),
     /// Start JupyterLab, connected to a service.
@@ -196,6 +198,8 @@ pub enum MembersCommand {
         #[command(flatten)]
         cluster: ClusterCommand,
     },
+    /// Make this stopped job manager the only voter, after the data of most job managers was lost.
+    RebuildQuorum,
     /// List the job managers with their roles and versions.
     List(ClusterCommand),
 }

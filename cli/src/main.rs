@@ -130,6 +130,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     match cli.command {
         Command::Serve(args) => serve::run(config, args).await,
         Command::App(command) => app::run(&config, command).await,
+        Command::Recover(args) => app::recover(&config, args).await,
         Command::Operator(args) => operator::run(config, args).await,
         Command::Sql(command) => sql::run(config, command).await,
         Command::Session(args) => session::run(config, args).await,

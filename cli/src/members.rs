@@ -33,6 +33,15 @@ pub async fn run(config: &Config, command: MembersCommand) -> anyhow::Result<()>
             notice(&format!("Removed job manager {id}."));
             Ok(())
         }
+        MembersCommand::RebuildQuorum => {
+            let state = weir_jobmanager::rebuild_quorum(config)?;
+            notice(&format!(
+                "Job manager {} is now the only voter (applications: {}). Start it, then start the others with empty data directories.",
+                config.jobmanager.id,
+                state.applications().count()
+            ));
+            Ok(())
+        }
         MembersCommand::List(cluster) => list_job_managers(config, cluster).await,
     }
 }

@@ -8,6 +8,7 @@
 
 mod api;
 mod application;
+mod backup;
 pub mod checkpoint;
 mod cluster;
 mod error;
@@ -20,4 +21,5 @@ mod testing;
 
 pub use error::JobManagerError;
 pub use raft::meta;
+pub use raft::rebuild::{RebuildError, rebuild_quorum};
 pub use start::{JobManager, JobManagerHandle};

@@ -148,7 +148,12 @@ impl JobManager {
         let surroundings = surroundings(&config, connectors, backend, is_embedded, &raft, &links);
         if !has_state {
             let now_ms = u64::try_from(Clock::System.now_ms()).unwrap_or(1).max(1);
-            let coming_in = entry::come_in(raft.clone(), links.clone(), now_ms);
+            let coming_in = entry::come_in(
+                raft.clone(),
+                links.clone(),
+                now_ms,
+                crate::backup::lease::until_unknown(config.clone()),
+            );
             tasks.spawn(stop.clone().run_until_cancelled_owned(coming_in));
         }
         let leader = Leader::new(raft.clone());

@@ -42,6 +42,7 @@ pub enum Refusal {
 #[derive(Debug, Clone)]
 pub struct Fences {
     cluster_id: String,
+    identity: String,
     term: LeaderTerm,
     attempts: HashMap<JobId, AttemptId>,
 }
@@ -51,6 +52,7 @@ impl Fences {
     pub fn new(cluster_id: String) -> Self {
         Self {
             cluster_id,
+            identity: String::new(),
             term: LeaderTerm(0),
             attempts: HashMap::new(),
         }
@@ -59,6 +61,26 @@ impl Fences {
     /// Newest leader term seen.
     pub fn term(&self) -> LeaderTerm {
         self.term
+    }
+
+    /// The identity of the cluster, while its subtasks run here.
+    pub fn bound_to(&self, running: &[v1::RunningAttempt]) -> String {
+        if running.is_empty() {
+            String::new()
+        } else {
+            self.identity.clone()
+        }
+    }
+
+    /// A leader answered with this identity. The terms of a new cluster start over.
+    pub fn observe_identity(&mut self, identity: &str) {
+        if identity.is_empty() || identity == self.identity {
+            return;
+        }
+        if !self.identity.is_empty() {
+            self.term = LeaderTerm(0);
+        }
+        identity.clone_into(&mut self.identity);
     }
 
     /// A leader answered with this term.

@@ -53,7 +53,7 @@ pub async fn run(node: Arc<Node>) {
                 }
                 Err(answers) => {
                     failures += 1;
-                    if failures == 5 {
+                    if failures % 10 == 5 {
                         tracing::warn!(
                             "failed to register with a job manager leader, retrying: {answers}"
                         );
@@ -98,12 +98,15 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
         .leader
         .client(address)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let running = node.running_with_workers();
+    let cluster_identity = node.fences.lock().bound_to(&running);
     let request = v1::RegisterTaskManagerRequest {
+        cluster_identity,
         cluster_id: node.options.cluster_id.clone(),
         task_manager_id: node.id.clone(),
         address: node.address.clone(),
         slots: node.options.config.slots,
-        running: node.running_with_workers(),
+        running,
         draining: node.drain.is_wanted(),
         version: weir_proto::WEIR_VERSION.to_owned(),
         max_job_graph_version: weir_proto::JOB_GRAPH_VERSION,
@@ -118,7 +121,7 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
     )
     .await?;
     let term = LeaderTerm(response.leader_term);
-    accept_term(node, term)?;
+    accept_term(node, &response.cluster_identity, term)?;
     cancel_stale(node, &response.stale);
     let connection = Connection {
         address: address.to_owned(),
@@ -153,8 +156,9 @@ fn cancel_stale(node: &Arc<Node>, stale: &[v1::RunningAttempt]) {
 }
 
 /// A leader of an older term than one that was heard before has been deposed and does not know it yet.
-fn accept_term(node: &Node, term: LeaderTerm) -> Result<(), Status> {
+fn accept_term(node: &Node, identity: &str, term: LeaderTerm) -> Result<(), Status> {
     let mut fences = node.fences.lock();
+    fences.observe_identity(identity);
     let newest = fences.term();
     if term < newest {
         tracing::warn!(
@@ -202,7 +206,9 @@ async fn heartbeats(
         let mut running = node.running();
         let memory = Some(reporter.report(node, &running));
         running.extend(node.workers.running());
+        let cluster_identity = node.fences.lock().bound_to(&running);
         let request = v1::HeartbeatRequest {
+            cluster_identity,
             cluster_id: node.options.cluster_id.clone(),
             task_manager_id: node.id.clone(),
             leader_term: node.fences.lock().term().0,
@@ -223,7 +229,13 @@ async fn heartbeats(
             Ok(response) => {
                 failures = 0;
                 unsent_logs.clear();
-                if accept_term(node, LeaderTerm(response.leader_term)).is_err() {
+                if accept_term(
+                    node,
+                    &response.cluster_identity,
+                    LeaderTerm(response.leader_term),
+                )
+                .is_err()
+                {
                     node.leader.set(None);
                     leaders.advance(None);
                     return;

@@ -38,6 +38,7 @@ impl Api {
     calls! {
         deploy_application(DeployApplicationRequest) -> DeployApplicationResponse;
         cancel_backfill(CancelBackfillRequest) -> CancelBackfillResponse;
+        recover_applications(RecoverApplicationsRequest) -> RecoverApplicationsResponse;
         start_application(StartApplicationRequest) -> StartApplicationResponse;
         stop_application(StopApplicationRequest) -> StopApplicationResponse;
         rollback_application(RollbackApplicationRequest) -> RollbackApplicationResponse;

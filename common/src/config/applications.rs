@@ -22,6 +22,8 @@ pub struct ApplicationsConfig {
     /// The limit for every other step of an operation.
     #[serde(deserialize_with = "values::millis")]
     pub step_timeout_ms: u64,
+    /// A cluster without applications recovers those of a lost cluster with the same `cluster_id`.
+    pub recover: bool,
 }
 
 impl Default for ApplicationsConfig {
@@ -31,6 +33,7 @@ impl Default for ApplicationsConfig {
             rollback_window_ms: 3000,
             stop_timeout_ms: 60_000,
             step_timeout_ms: 900_000,
+            recover: false,
         }
     }
 }

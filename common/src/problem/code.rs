@@ -63,6 +63,8 @@ codes! {
     InvalidCode = "invalid-code", InvalidArgument;
     IncompatibleState = "incompatible-state", FailedPrecondition;
     InexactBackfill = "inexact-backfill", FailedPrecondition;
+    OtherCluster = "other-cluster", FailedPrecondition;
+    StateExists = "state-exists", FailedPrecondition;
     NoPreviousVersion = "no-previous-version", FailedPrecondition;
     OperationFailed = "operation-failed", FailedPrecondition;
 

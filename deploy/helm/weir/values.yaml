@@ -161,6 +161,8 @@ applications:
   # Location of the code, checkpoints and snapshots of applications, such as s3://bucket/weir. All
   # pods must reach it. Defaults to "applications" in the checkpoint directory of jobDefaults.
   storage: ""
+  # If the job managers have lost their volumes, recovers the applications and the catalog from the storage.
+  recover: false
 
 # Starts and removes task manager pods as jobs need slots. The pods use the values under
 # `taskmanager` and are in addition to taskmanager.replicas, which can then be 0.

@@ -213,6 +213,7 @@ impl ApplicationService for ApplicationApi {
         let call = call.requiring(request.precondition.clone());
         snapshots::check_room_for_remainder(&call.leader, &call.name)?;
         let keep_snapshots = request.keep_snapshots;
+        snapshots::check_not_borrowed(&call.leader, &call.name, keep_snapshots)?;
         let operation = call.send(Command::Delete { keep_snapshots }).await?;
         Ok(Response::new(v1::DeleteApplicationResponse { operation }))
     }
@@ -274,6 +275,16 @@ impl ApplicationService for ApplicationApi {
             .call(caller, &request.name, &request.request_id)
             .await?;
         snapshots::export(&call, request).await.map(Response::new)
+    }
+
+    async fn recover_applications(
+        &self,
+        request: Request<v1::RecoverApplicationsRequest>,
+    ) -> Answer<v1::RecoverApplicationsResponse> {
+        let (caller, request) = open(request)?;
+        crate::backup::recovery::on_request(&self.current().await?, &request, &caller.name)
+            .await
+            .map(Response::new)
     }
 
     async fn list_standalone_snapshots(

@@ -56,6 +56,7 @@ impl JobManagerControl for ControlService {
         }
         self.reach.called_by(&request.task_manager_id);
         let leader = self.leader.get()?;
+        let cluster_identity = check_identity(&leader, &request.cluster_identity)?;
         let replaced =
             leader
                 .members
@@ -75,6 +76,7 @@ impl JobManagerControl for ControlService {
         log_stale(&request.task_manager_id, &stale);
         Ok(Response::new(v1::RegisterTaskManagerResponse {
             leader_term: leader.term,
+            cluster_identity,
             heartbeat_interval_ms: self.heartbeat_interval_ms,
             heartbeat_timeout_ms: u64::try_from(leader.heartbeat_timeout_ms).unwrap_or_default(),
             stale,
@@ -89,6 +91,7 @@ impl JobManagerControl for ControlService {
         check_cluster(&self.cluster_id, &request.cluster_id, "task manager")?;
         self.reach.called_by(&request.task_manager_id);
         let leader = self.leader.get()?;
+        let cluster_identity = check_identity(&leader, &request.cluster_identity)?;
         append_job_lines(&leader, std::mem::take(&mut request.logs));
         let (known, address, aligned) = {
             let mut members = leader.members.lock();
@@ -120,6 +123,7 @@ impl JobManagerControl for ControlService {
         };
         Ok(Response::new(v1::HeartbeatResponse {
             leader_term: leader.term,
+            cluster_identity,
             register_again: !known,
             stale,
             drained,
@@ -250,6 +254,23 @@ impl ControlService {
         }
         current_attempt(&leader, fence, what).or_else(refuse)
     }
+}
+
+/// Refuses a task manager that runs the subtasks of another cluster, which would be cancelled as stale. Returns this cluster's identity.
+fn check_identity(leader: &Leadership, bound_to: &str) -> Result<String, Status> {
+    let cluster = &leader.raft.view().read().cluster;
+    if bound_to.is_empty()
+        || bound_to == cluster.identity
+        || cluster
+            .predecessors
+            .iter()
+            .any(|identity| identity == bound_to)
+    {
+        return Ok(cluster.identity.clone());
+    }
+    Err(Status::failed_precondition(format!(
+        "the task manager runs jobs of cluster {bound_to}, but this job manager has founded a new cluster; if the old one is lost, run `weir recover` or restart the task manager"
+    )))
 }
 
 /// An attempt that runs on although it is over: usual for a moment while it is torn down, and what a task manager that comes back from

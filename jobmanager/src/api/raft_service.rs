@@ -136,6 +136,13 @@ impl RaftService {
             )));
         }
         let view = self.raft.view().read();
+        let (identity, other) = (&view.cluster.identity, &request.from_identity);
+        if !identity.is_empty() && !other.is_empty() && identity != other {
+            return Err(Status::failed_precondition(format!(
+                "job manager {} has the data of cluster {identity}, but job manager {} has that of cluster {other}, which was founded separately; empty the data directories of one of these clusters",
+                own.id, request.from
+            )));
+        }
         let Some(from) = view.members.get(&request.from) else {
             // One that was added behind what is applied here.
             return Ok(());

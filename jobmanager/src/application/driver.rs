@@ -12,6 +12,8 @@ use weir_proto::v1::meta_command::Command;
 
 use super::Link;
 use super::effects::Effects;
+use crate::backup::guard::{self, Check};
+use crate::backup::{BackupError, lease};
 use crate::cluster::leadership::Leadership;
 use crate::job::status::JobStatus;
 use crate::raft::meta::view::has_ended;
@@ -24,14 +26,17 @@ const IDLE_TICK: Duration = Duration::from_secs(1);
 pub(super) async fn run(leader: Arc<Leadership>, name: String, link: Arc<Link>) {
     let mut driver = Driver {
         effects: Effects::new(Arc::clone(&leader), name.clone(), Arc::clone(&link)),
-        leader,
-        name,
-        link,
+        leader: Arc::clone(&leader),
+        name: name.clone(),
+        link: Arc::clone(&link),
         revision: 0,
         pinned: BTreeSet::new(),
         failures: 0,
     };
-    while driver.step().await {}
+    tokio::select! {
+        () = async { while driver.step().await {} } => {}
+        () = keep_backup(&leader, &name, &link) => {}
+    }
 }
 
 struct Driver {
@@ -59,6 +64,7 @@ impl Driver {
         let status = self.status_of(job.as_deref());
         let replay = super::backfill::replay_job(&self.leader, &record);
         let replay_status = self.status_of(replay.as_deref());
+        let taken_by = self.leader.backups.taken_by(&record.state().directory);
         let new_job_id = JobId::random();
         let observation = Observation {
             now_ms: self.leader.clock.now_ms(),
@@ -75,7 +81,7 @@ impl Driver {
                 job.as_deref(),
             ),
             outcomes: &outcomes,
-            borrowed: &borrowed_snapshots(&self.leader, &record),
+            taken_by: taken_by.as_deref(),
             new_job_id: new_job_id.as_str(),
         };
         match reconcile::step(&record, &observation) {
@@ -131,6 +137,7 @@ impl Driver {
             self.leader.clean(job_id);
         }
         self.pinned = pinned;
+        self.link.revised.notify_one();
         self.leader.applications.announce_change();
     }
 
@@ -152,16 +159,28 @@ impl Driver {
     }
 }
 
-/// See `Observation::borrowed`.
-fn borrowed_snapshots(leader: &Leadership, record: &v1::ApplicationRecord) -> Vec<String> {
-    let snapshots = record.snapshots.iter();
-    let deleting = snapshots.filter(|it| it.status() == v1::application_snapshot::Status::Deleting);
-    let borrowed = deleting.filter(|snapshot| {
-        let view = leader.raft.view().read();
-        let mut others = view.applications().filter(|it| it.name != record.name);
-        snapshot.standalone && others.any(|it| it.starts_from(&snapshot.path))
-    });
-    borrowed.map(|it| it.path.clone()).collect()
+/// Backs up each revision, and looks for another owner while the application runs.
+async fn keep_backup(leader: &Leadership, name: &str, link: &Link) {
+    let mut has_failed = false;
+    loop {
+        if let Some(record) = super::prepare::read(leader, name).0 {
+            let check = if record.state().job_active {
+                Check::Always
+            } else {
+                Check::IfChanged
+            };
+            let secured = guard::secure(leader, &record.state().directory, check).await;
+            match &secured {
+                Err(BackupError::Taken(_)) => link.wake.notify_one(),
+                Err(error) if !has_failed => {
+                    tracing::warn!(application = %name, "retrying: {error}")
+                }
+                _ => {}
+            }
+            has_failed = secured.is_err();
+        }
+        let _ = tokio::time::timeout(lease::RENEWAL, link.revised.notified()).await;
+    }
 }
 
 fn limits(leader: &Leadership) -> Limits {

@@ -6,13 +6,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use weir_application::reconcile::{Effect, Outcome};
+use weir_application::reconcile::{Effect, Outcome, RecordExt as _};
 use weir_common::backoff::Backoff;
 use weir_common::problem::{ErrorCode, Problem};
 
 use super::planning::site::plan_stored;
 use super::storage::{self, StorageError};
 use super::{Link, backfill, copy, prepare};
+use crate::backup::guard::{self, Check};
 use crate::cluster::leadership::Leadership;
 use crate::cluster::provisioning::{self, Reservation};
 use crate::job::driver::{Message, Reply};
@@ -138,6 +139,12 @@ impl Site {
         reservation: &mut Option<Reservation>,
     ) -> Result<Outcome, Setback> {
         let s3 = &self.leader.s3;
+        if matches!(
+            effect,
+            Effect::Plan { .. } | Effect::Copy { .. } | Effect::Remove { .. }
+        ) {
+            self.check_owner().await?;
+        }
         match effect {
             Effect::Plan {
                 version, restore, ..
@@ -192,9 +199,33 @@ impl Site {
                 let copied = copy::to_savepoint(s3, from, to).await;
                 copied.map_err(StorageError::from)?;
             }
-            Effect::Remove { path } => storage::remove(s3, path).await?,
+            Effect::Remove { path } => {
+                let reference = self
+                    .leader
+                    .raft
+                    .view()
+                    .read()
+                    .references(path, Some(&self.name))
+                    .pop();
+                if let Some(reference) = reference {
+                    return Err(Setback::Transient(format!(
+                        "{} can still start from {}",
+                        reference.user, reference.location
+                    )));
+                }
+                storage::remove(s3, path).await?;
+            }
         }
         Ok(Outcome::Done)
+    }
+
+    /// The reconciler abandons the effect if another cluster is the owner.
+    async fn check_owner(&self) -> Result<(), Setback> {
+        let record = prepare::read(&self.leader, &self.name)
+            .0
+            .ok_or_else(|| Setback::failed("the application was deleted"))?;
+        let secured = guard::secure(&self.leader, &record.state().directory, Check::Always).await;
+        secured.map_err(|error| Setback::Transient(error.to_string()))
     }
 
     /// Such a job has no checkpoint to stop at.

@@ -43,6 +43,7 @@ pub struct Applications {
 #[derive(Default)]
 struct Link {
     wake: Notify,
+    revised: Notify,
     waiting_for: Mutex<String>,
 }
 

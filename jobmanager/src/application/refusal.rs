@@ -56,6 +56,8 @@ fn code_of(refusal: &Refusal) -> Code {
         Refusal::Invalid(_) => Code::InvalidArgument,
         Refusal::NoPreviousVersion
         | Refusal::NoCode(_)
+        | Refusal::OtherCluster { .. }
+        | Refusal::Borrowed { .. }
         | Refusal::Backfilling(_)
         | Refusal::NoBackfill(_)
         | Refusal::BackfillSwitching(_)

@@ -10,6 +10,8 @@ use weir_proto::v1::meta_command::Command as MetaCommand;
 
 use super::RequestError;
 use super::storage::{self, StorageError, StoredFiles};
+use crate::backup::BackupError;
+use crate::backup::guard::{self, Check};
 use crate::cluster::leadership::Leadership;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
@@ -73,6 +75,7 @@ pub async fn submit(
         if let Some((version, artifacts)) = change.versions.last().zip(artifacts.as_ref()) {
             let url = record.directory_of(version);
             if stored.as_ref() != Some(&url) {
+                check_owner(leader, &record).await?;
                 artifacts.store(leader, &url).await?;
                 stored = Some(url);
             }
@@ -101,6 +104,21 @@ pub async fn submit(
         }
     }
     Err(Refusal::Busy(name.to_owned()).into())
+}
+
+/// Unreachable storage is left to the write that follows, which reports it.
+async fn check_owner(leader: &Leadership, record: &v1::ApplicationRecord) -> Result<(), Refusal> {
+    let secured = guard::secure(leader, &record.state().directory, Check::Always);
+    if record.revision > 0
+        && let Ok(Err(BackupError::Taken(owner))) =
+            tokio::time::timeout(storage::WRITE_TIMEOUT, secured).await
+    {
+        return Err(Refusal::OtherCluster {
+            name: record.name.clone(),
+            owner,
+        });
+    }
+    Ok(())
 }
 
 /// Gives an application task managers of its own from now on.

@@ -11,14 +11,14 @@ use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
 use weir_application::reconcile::RecordExt as _;
-use weir_common::config::S3Config;
+use weir_common::config::{Config, S3Config};
 use weir_proto::v1;
 use weir_snapshot::{SnapshotError, Store};
 
 use crate::cluster::leadership::Leadership;
 
 /// Shorter than the time for which clients wait for a deployment.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 const CHECKPOINT_DIRECTORY_KEYS: [&str; 2] =
     ["execution.checkpointing.dir", "state.checkpoints.dir"];
 
@@ -62,21 +62,27 @@ impl From<StorageError> for Status {
     }
 }
 
+/// The storage that the configuration names.
+pub fn configured_root(config: &Config) -> Option<String> {
+    let checkpoints = CHECKPOINT_DIRECTORY_KEYS
+        .iter()
+        .find_map(|key| config.job_defaults.get(*key));
+    let beside = checkpoints
+        .filter(|directory| !directory.is_empty())
+        .map(|directory| format!("{}/applications", directory.trim_end_matches('/')));
+    config.applications.storage.clone().or(beside)
+}
+
 /// The URL under which new applications get their directories.
 pub fn root(leader: &Leadership) -> Result<String, StorageError> {
     let config = &leader.config;
-    let mut defaults = CHECKPOINT_DIRECTORY_KEYS.iter();
-    let checkpoints = defaults.find_map(|key| config.job_defaults.get(*key));
-    let location = match (&config.applications.storage, checkpoints) {
-        (Some(storage), _) => storage.clone(),
-        (None, Some(directory)) if !directory.is_empty() => {
-            format!("{}/applications", directory.trim_end_matches('/'))
-        }
-        (None, _) if is_one_machine(leader) => {
+    let location = match configured_root(config) {
+        Some(location) => location,
+        None if is_one_machine(leader) => {
             let directory = config.jobmanager.data_dir.join("applications");
             directory.to_string_lossy().into_owned()
         }
-        (None, _) => return Err(StorageError::NotConfigured),
+        None => return Err(StorageError::NotConfigured),
     };
     let store = Store::open(&location, &leader.s3).map_err(StorageError::NotWritable)?;
     Ok(store.url().trim_end_matches('/').to_owned())

@@ -85,6 +85,8 @@ pub struct Leadership {
     pub members: Mutex<Members>,
     /// The tasks that drive applications.
     pub applications: Applications,
+    /// Which directories in the storage this cluster owns.
+    pub backups: crate::backup::Backups,
     /// The health and recent log lines of applications.
     pub application_monitor: ApplicationMonitor,
     /// The autoscaler's observations and decisions.
@@ -125,6 +127,7 @@ impl Leadership {
             members: Mutex::new(crate::cluster::provisioning::members(&surroundings)),
             term,
             applications: Applications::default(),
+            backups: Default::default(),
             application_monitor: ApplicationMonitor::default(),
             autoscaling: Autoscaling::default(),
             history: History::new(surroundings.connectors),
@@ -160,6 +163,7 @@ impl Leadership {
         leader.spawn(supervise::storage(Arc::clone(&leader)));
         leader.spawn(crate::monitor::run(Arc::clone(&leader)));
         leader.spawn(crate::monitor::applications::run(Arc::clone(&leader)));
+        leader.spawn(crate::backup::run(Arc::clone(&leader)));
         leader.spawn(crate::application::run(Arc::clone(&leader)));
         leader.spawn(crate::application::autoscaling::run(Arc::clone(&leader)));
         leader.spawn(crate::cluster::provisioning::run(Arc::clone(&leader)));
@@ -204,7 +208,8 @@ impl Leadership {
 
     /// Enters a command into the log.
     pub async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
-        let entry = command::at(self.clock.now_ms(), command);
+        let mut entry = command::at(self.clock.now_ms(), command);
+        entry.tenure = self.backups.token().unwrap_or(0);
         self.raft.propose(entry).await
     }
 
@@ -298,10 +303,19 @@ impl Leadership {
             let Some(attempt) = job.concerned(task_manager_id, address) else {
                 continue;
             };
-            let subtasks = running
+            let reports = running
                 .iter()
-                .filter(|r| r.job_id == *job_id && r.attempt == attempt)
-                .flat_map(|r| r.subtasks.clone())
+                .filter(|r| r.job_id == *job_id && r.attempt == attempt);
+            let subtasks = reports.clone().flat_map(|r| r.subtasks.clone()).collect();
+            let cut_off = reports
+                .flat_map(|report| &report.activity)
+                .filter(|activity| {
+                    activity
+                        .contact
+                        .as_ref()
+                        .is_some_and(|contact| contact.outage.is_some())
+                })
+                .filter_map(|activity| activity.subtask.map(Into::into))
                 .collect();
             job.offer(
                 attempt,
@@ -309,6 +323,7 @@ impl Leadership {
                     task_manager_id: task_manager_id.to_owned(),
                     address: address.to_owned(),
                     subtasks,
+                    cut_off,
                 },
             );
         }

@@ -16,6 +16,7 @@ use super::io::Attempt;
 use super::placement::Placement;
 use super::prepare::prepare;
 use super::{Context, io, slots_of, snapshots};
+use crate::backup::guard::{self, Check};
 use crate::checkpoint::storage;
 use crate::checkpoint::takeover::announcements;
 use crate::cluster::leadership::Leadership;
@@ -145,6 +146,9 @@ async fn choose_restore(
     let Some(job) = leader.raft.view().read().job(&job_id) else {
         return Err(Gone::Reload);
     };
+    if let Err(error) = guard::secure_job(&leader, &job_id, Check::Always).await {
+        return Ok(Some(Input::RestoreChosen(Err((error.to_string(), true)))));
+    }
     let newest_checkpoint_id = crate::raft::meta::view::newest_checkpoint_id(&job);
     let chosen = storage::choose_restore(&leader.s3, leader.connectors, &job, &base, verify).await;
     Ok(Some(Input::RestoreChosen(chosen.map(|restore| Choice {
@@ -310,7 +314,10 @@ fn tear_down(leader: Arc<Leadership>, context: &Context, mut attempt: Attempt) -
     let retained = last.filter(|id| *id > 0 && is_retained && context.is_transactional);
     let commit = retained.map(|id| (id, Commit::new(attempt.clone(), &context.graph, true)));
     Box::pin(async move {
-        if let Some((id, commit)) = commit {
+        let may_settle =
+            last.is_some() && super::commit::may_settle(&leader, &attempt.fence.job_id).await;
+        let last = last.filter(|_| may_settle);
+        if let Some((id, commit)) = commit.filter(|_| may_settle) {
             commit.before_cancel(&leader, id).await;
         }
         let lives = |id: &str| leader.members.lock().knows(id);

@@ -6,6 +6,7 @@ use weir_proto::v1;
 
 use super::execution::subtasks_of;
 use super::io::{self, Attempt};
+use crate::backup::guard::{self, Check};
 use crate::checkpoint::storage;
 use crate::cluster::leadership::Leadership;
 
@@ -14,6 +15,15 @@ use crate::cluster::leadership::Leadership;
 const REPORT_DELAY: Duration = Duration::from_secs(2);
 /// Cancelling must work while sinks or the checkpoint storage do not respond.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Whether the sinks of a cancelled job may commit its last snapshot and discard what follows. Otherwise the next restore does that.
+pub(super) async fn may_settle(leader: &Leadership, job_id: &str) -> bool {
+    let secured = guard::secure_job(leader, job_id, Check::IfChanged);
+    matches!(
+        tokio::time::timeout(CANCEL_TIMEOUT, secured).await,
+        Ok(Ok(()))
+    )
+}
 
 /// Commits snapshots of one attempt.
 pub(super) struct Commit {
@@ -33,6 +43,9 @@ impl Commit {
 
     /// Commits a snapshot that the log has. Idempotent.
     pub(super) async fn run(&self, leader: &Leadership, id: u64) -> Result<(), String> {
+        guard::before_commit(leader, &self.attempt.fence.job_id)
+            .await
+            .map_err(|error| error.to_string())?;
         let Some(missing) = self.commit(leader, id).await? else {
             return Ok(());
         };

@@ -10,6 +10,7 @@ use super::calls::{Gone, answered};
 use super::commit::Commit;
 use super::io;
 use super::io::Attempt;
+use crate::backup::guard;
 use crate::checkpoint::coordinator::{Event, Request};
 use crate::checkpoint::storage;
 use crate::cluster::leadership::Leadership;
@@ -27,6 +28,9 @@ pub async fn carry_out(
     let fence = &attempt.fence;
     match request {
         Request::Allocate => {
+            if let Err(error) = guard::before_checkpoint(&leader, &fence.job_id).await {
+                return Ok(Some(Event::Allocated(Err(error.to_string()))));
+            }
             let begin = v1::BeginCheckpointCommand {
                 job_id: fence.job_id.clone(),
                 attempt: fence.attempt,

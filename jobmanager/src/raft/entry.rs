@@ -1,9 +1,10 @@
 //! How a member with an empty data folder comes in. It may be one of the first members of a new cluster, or one that has lost its disk: it
 //! may have voted and acknowledged what it does not know any more, so it must not vote before the others have let it in anew.
 
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
+use futures::future::{FusedFuture as _, FutureExt as _, join_all};
 use tonic::Status;
 use weir_proto::v1;
 
@@ -29,9 +30,15 @@ const SPREAD: u64 = 1 << 20;
 pub const INCARNATION_KEY: &str = "weir-incarnation";
 
 /// A member without data: founds the cluster or asks to be let in, until it has a state.
-pub async fn come_in(raft: RaftHandle, links: Links, now_ms: u64) {
+/// `is_new` completes when the storage shows no such cluster. Until then, founding one takes all members, not only a majority.
+pub async fn come_in(
+    raft: RaftHandle,
+    links: Links,
+    now_ms: u64,
+    is_new: impl Future<Output = ()>,
+) {
     if raft.status().borrow().incarnation.is_none() {
-        let (entry, peers) = decide(&raft, &links).await;
+        let (entry, peers) = decide(&raft, &links, is_new).await;
         match entry {
             Entry::Join => {
                 tracing::warn!(
@@ -66,8 +73,13 @@ fn others(raft: &RaftHandle) -> Vec<String> {
 }
 
 /// Also returns the answers that the decision is based on.
-async fn decide(raft: &RaftHandle, links: &Links) -> (Entry, Vec<Description>) {
+async fn decide(
+    raft: &RaftHandle,
+    links: &Links,
+    is_new: impl Future<Output = ()>,
+) -> (Entry, Vec<Description>) {
     let (started, others) = (Instant::now(), others(raft));
+    let mut is_new = pin!(is_new.fuse());
     let mut said: Option<Instant> = None;
     loop {
         let asked = others.iter().map(|address| describe(links, address));
@@ -83,7 +95,7 @@ async fn decide(raft: &RaftHandle, links: &Links) -> (Entry, Vec<Description>) {
             raft.own().id,
             raft.addresses.configured.len(),
             &heard,
-            patient,
+            patient || !is_new.is_terminated(),
         );
         if entry != Entry::Wait {
             return (entry, heard);
@@ -97,7 +109,10 @@ async fn decide(raft: &RaftHandle, links: &Links) -> (Entry, Vec<Description>) {
                 reasons.join("; ")
             );
         }
-        tokio::time::sleep(if patient { ASK_EVERY } else { ASK_LATER }).await;
+        tokio::select! {
+            () = tokio::time::sleep(if patient { ASK_EVERY } else { ASK_LATER }) => {}
+            () = &mut is_new, if !patient => {}
+        }
     }
 }
 

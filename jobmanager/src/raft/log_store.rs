@@ -263,6 +263,11 @@ impl LogStore {
         &self.snapshot
     }
 
+    /// The entries after that snapshot, committed or not.
+    pub fn later_entries(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter()
+    }
+
     /// Entries and their bytes since the last snapshot.
     pub fn size(&self) -> (usize, usize) {
         (self.entries.len(), self.entry_bytes)

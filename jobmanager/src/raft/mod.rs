@@ -14,6 +14,7 @@ pub mod meta;
 pub mod network;
 pub mod node;
 mod reads;
+pub mod rebuild;
 mod snapshot;
 pub mod upgrade;
 

@@ -3,9 +3,11 @@
 //! Raft repeats what gets lost, so a full queue or a peer that cannot be reached drops messages instead of waiting.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::time::Duration;
 
+use parking_lot::RwLock;
 use protobuf::Message as _;
 use raft::prelude::{Message, MessageType};
 use tokio::sync::mpsc;
@@ -18,6 +20,7 @@ use weir_proto::v1;
 use weir_proto::v1::raft_transport_client::RaftTransportClient;
 
 use super::node::Input;
+use crate::raft::meta::MetaState;
 use crate::raft::meta::version::MAX_CLUSTER_VERSION;
 
 /// Messages that wait for one peer.
@@ -78,6 +81,7 @@ pub struct Outbox {
     own_incarnation: u64,
     own_address: String,
     node: SyncSender<Input>,
+    view: Arc<RwLock<MetaState>>,
     peers: BTreeMap<u64, Link>,
 }
 
@@ -88,12 +92,14 @@ impl Outbox {
         own_incarnation: u64,
         own_address: String,
         node: SyncSender<Input>,
+        view: Arc<RwLock<MetaState>>,
     ) -> Self {
         Self {
             links,
             own_incarnation,
             own_address,
             node,
+            view,
             peers: BTreeMap::new(),
         }
     }
@@ -169,6 +175,7 @@ impl Outbox {
             cluster_id: self.links.cluster_id.clone(),
             routes,
             node: self.node.clone(),
+            view: Arc::clone(&self.view),
             reachable: true,
         };
         let stop = self.links.stop.child_token();
@@ -191,6 +198,7 @@ struct Peer {
     /// Addresses with their clients; the first is in use.
     routes: VecDeque<(String, RaftTransportClient<Channel>)>,
     node: SyncSender<Input>,
+    view: Arc<RwLock<MetaState>>,
     reachable: bool,
 }
 
@@ -230,6 +238,7 @@ impl Peer {
             from_address: self.own_address.clone(),
             from_version: weir_proto::WEIR_VERSION.to_owned(),
             from_max_cluster_version: MAX_CLUSTER_VERSION,
+            from_identity: self.view.read().cluster.identity.clone(),
         });
         request.set_timeout(if is_snapshot {
             SNAPSHOT_TIMEOUT

@@ -278,6 +278,7 @@ impl Seat {
                 incarnation,
                 self.who.address.clone(),
                 self.input,
+                Arc::clone(&self.view),
             ),
             builds: Builds::from([(self.who.id, Build::own())]),
             founded_with: self.founded_with,

@@ -48,7 +48,7 @@ async fn start_in(folder: &Path, id: u64, address: &str, peers: &BTreeMap<u64, S
         configured: peers.clone(),
     };
     let (node, raft) = RaftNode::start(log, who, links.clone()).unwrap();
-    let coming_in = entry::come_in(raft.clone(), links, now_ms());
+    let coming_in = entry::come_in(raft.clone(), links, now_ms(), async {});
     tasks.spawn(stop.clone().run_until_cancelled_owned(coming_in));
     let listener = tokio::net::TcpListener::bind(address).await.unwrap();
     let service = RaftTransportServer::new(RaftService {

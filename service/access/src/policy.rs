@@ -75,6 +75,7 @@ pub fn rule(path: &str) -> Option<Rule> {
                 (Viewer, Read, Application)
             }
             "GetOperation" | "ReadLogs" => (Viewer, Wait, Application),
+            "RecoverApplications" => (Admin, Change, Cluster),
             "DeployApplication"
             | "CancelBackfill"
             | "StartApplication"

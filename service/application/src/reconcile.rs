@@ -21,10 +21,12 @@ mod export;
 mod launch;
 pub mod layout;
 mod metadata;
+mod ownership;
 mod record;
 mod remainder;
 mod request;
 mod retention;
+mod rollback;
 mod schedule;
 mod stop;
 mod switch;
@@ -40,8 +42,10 @@ pub use accept::{Accepted, accept, check_no_backfill, check_precondition};
 pub use backfill::was_interrupted;
 use draft::Draft;
 pub use metadata::{MetadataChange, check_tags, check_version_annotations};
+pub use ownership::{check_owned, recovered, relocate};
 pub use record::{RecordExt, VersionExt};
 pub use request::{Command, Deploy, Refusal, Request};
+pub use rollback::rollback_default;
 use world::Pass;
 pub use world::{Decision, Effect, Limits, Observation, Outcome, PlannedVersion, Round};
 
@@ -51,6 +55,12 @@ const STEPS_PER_ENTRY: usize = 32;
 /// Decides what to do next about an application.
 pub fn step(record: &v1::ApplicationRecord, observation: &Observation<'_>) -> Decision {
     let mut pass = Pass::new(Draft::of(record), observation);
+    if let Some(owner) = observation.taken_by {
+        owner.clone_into(&mut pass.draft.state.taken_by);
+    }
+    if !pass.draft.state.taken_by.is_empty() {
+        return pass.step_disowned(record);
+    }
     pass.advance_exports();
     if record.is_remainder() {
         return pass.step_remainder(record);
@@ -106,6 +116,9 @@ impl Pass<'_> {
         state.job_active = false;
         state.set_ending(ending);
         state.error = error;
+        if ending == Ending::Failed {
+            self.draft.rate_current_version(false);
+        }
     }
 
     /// Advances the first operation by one step. Returns whether it has moved.
@@ -118,6 +131,7 @@ impl Pass<'_> {
         match (it.kind(), before) {
             (Kind::Stop | Kind::Delete, Step::Unspecified) => self.begin_stop(it),
             (Kind::Snapshot, Step::Unspecified) => self.begin_snapshot(it),
+            (Kind::Delete, Step::Snapshot) => self.await_final_snapshot(it),
             (Kind::DeleteSnapshot, _) => self.delete_snapshot(it),
             (_, Step::Unspecified) => self.begin_switch(it),
             (_, Step::Plan) => self.plan(it),

@@ -35,6 +35,7 @@ impl Method {
             "DeployApplication" | "RescaleApplication" => 1800,
             // These wait for a savepoint.
             "TriggerSavepoint" | "StopJob" | "RescaleJob" => 600,
+            "RecoverApplications" => 600,
             _ if self.is_read() => 30,
             _ => 120,
         })
@@ -54,7 +55,7 @@ impl Method {
                 DynamicMessage::decode(input, message).is_ok_and(|message| message.has_field(&id))
             }
             // These name the state that they want.
-            (_, "CancelJob" | "RescaleJob" | "UpdateMetadata") => true,
+            (_, "CancelJob" | "RescaleJob" | "UpdateMetadata" | "RecoverApplications") => true,
             (_, "AddJobManager" | "RemoveJobManager") => true,
             // A session belongs to one job manager, and expires.
             _ => self.is_read() || self.0.parent_service().name() == "SqlService",

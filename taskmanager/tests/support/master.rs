@@ -78,6 +78,7 @@ impl JobManagerControl for Master {
         heard.check_leading()?;
         heard.registrations.push(request.into_inner());
         Ok(Response::new(v1::RegisterTaskManagerResponse {
+            cluster_identity: String::new(),
             leader_term: heard.term,
             heartbeat_interval_ms: 50,
             heartbeat_timeout_ms: 1000,

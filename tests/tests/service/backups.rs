@@ -76,7 +76,14 @@ fn an_application_starts_from_the_chosen_state() {
         .unwrap();
     }
     service.app(&["delete", "app"]).fine();
-    assert_eq!(names_in(last.ancestors().nth(3).unwrap()).len(), 1);
+    let directories = names_in(last.ancestors().nth(3).unwrap());
+    assert_eq!(
+        directories
+            .iter()
+            .filter(|name| name.starts_with("app-"))
+            .count(),
+        1
+    );
     assert!(last.join("_metadata").exists());
 }
 

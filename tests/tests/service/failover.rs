@@ -13,12 +13,12 @@ use super::backups::pipeline::{FAULTY, Pipeline};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-struct Site {
-    cluster: Cluster,
+pub struct Site {
+    pub cluster: Cluster,
 }
 
 impl Site {
-    fn start(conf: &[(&str, &str)]) -> Self {
+    pub fn start(conf: &[(&str, &str)]) -> Self {
         let owned = |(key, value): &(&str, &str)| (key.to_string(), value.to_string());
         let cluster = Cluster::start(ClusterOptions {
             job_managers: 3,
@@ -33,7 +33,7 @@ impl Site {
         }
     }
 
-    fn app(&self, arguments: &[&str]) -> Said {
+    pub fn app(&self, arguments: &[&str]) -> Said {
         let mut command = weir();
         command.arg("app").args(arguments);
         command.args([
@@ -45,11 +45,11 @@ impl Site {
         said(command.current_dir(self.cluster.dir.path()))
     }
 
-    fn status(&self) -> Option<Value> {
+    pub fn status(&self) -> Option<Value> {
         serde_json::from_str(&self.app(&["status", "app"]).out).ok()
     }
 
-    fn define(&self, script: &str, parallelism: u32, interval: &str) {
+    pub fn define(&self, script: &str, parallelism: u32, interval: &str) {
         let dir = self.cluster.dir.path();
         let file = format!(
             "name: app\ncode: app.sql\nparallelism: {parallelism}\n\

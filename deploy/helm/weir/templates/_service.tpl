@@ -13,8 +13,14 @@ Helpers for applications, the provisioner and access control. Their values are m
 
 {{/* Sections of the configuration file. Unused ones are left out, because an earlier image rejects them. */}}
 {{- define "weir.serviceConfig" -}}
-{{- with (.Values.applications).storage }}
-applications: {storage: {{ . | quote }}}
+{{- if or (.Values.applications).storage (.Values.applications).recover }}
+applications:
+  {{- with .Values.applications.storage }}
+  storage: {{ . | quote }}
+  {{- end }}
+  {{- if .Values.applications.recover }}
+  recover: true
+  {{- end }}
 {{- end }}
 {{- if (.Values.provisioner).enabled }}
 {{- with .Values.provisioner }}

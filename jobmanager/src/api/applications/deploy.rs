@@ -67,7 +67,10 @@ pub async fn deploy(
         let source = Source::of_request(&site, &spec, &mut request).await?;
         return repeated(record, operation, &spec, &source.sha256());
     }
-    let warning = check_preconditions(call, record, &request)?;
+    let mut warning = check_preconditions(call, record, &request)?;
+    if record.is_none() {
+        warning = crate::backup::namesakes::check(leader, &spec.name, &request).await?;
+    }
     let source = Source::of_request(&site, &spec, &mut request).await?;
     let mut checked = unchecked(call, record, spec, &source, &mut request).await?;
     checked.warnings.extend(warning);
@@ -286,7 +289,18 @@ pub async fn rescale(
         defer_checks: latest.plan_sha256.is_empty(),
         ..Default::default()
     };
-    let deployed = deploy(call, spec, request).await?;
+    let mut deployed = deploy(call, spec, request).await?;
+    let is_switching = record
+        .state()
+        .queue
+        .iter()
+        .any(|progress| progress.version != 0 && !progress.background);
+    if deployed.change() == Change::None
+        && !is_switching
+        && record.state().parallelism != parallelism
+    {
+        deployed.operation = call.send(Command::SetParallelism(parallelism)).await?;
+    }
     Ok(v1::RescaleApplicationResponse {
         version: deployed.version,
         operation: deployed.operation,

@@ -47,6 +47,7 @@ pub fn check_preconditions(
         storage::root(&call.leader)?;
         return Ok(None);
     };
+    reconcile::check_owned(record).map_err(refused)?;
     if record.status() == v1::ApplicationStatus::Deleting {
         return Err(refused(Refusal::Deleting(name.clone())));
     }

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use tonic::Status;
-use weir_application::reconcile::{Command, RecordExt, VersionExt as _, check_no_backfill};
+use weir_application::reconcile::{
+    Command, RecordExt, VersionExt as _, check_no_backfill, check_owned, rollback_default,
+};
 use weir_application::spec::SpecExt;
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1;
 
 use super::backfill::RUN_BACKFILL;
 use super::{Call, find, refused, snapshots};
-use crate::application::planning::compatibility::{State, effects, with_settings};
+use crate::application::planning::compatibility::{Incompatible, State, effects, with_settings};
 use crate::application::{inherit_allowances, refusal_status, storage};
 use crate::cluster::leadership::Leadership;
 use crate::cluster::provisioning;
@@ -24,6 +26,7 @@ pub async fn start(
     if call.is_retry(&record)? {
         return call.send(Command::Start(v1::Restore::default())).await;
     }
+    check_owned(&record).map_err(refused)?;
     let mut restore = snapshots::resolve(call, request.restore).await?;
     let state = record.state();
     let runs = state.job_active && state.desired_state() == v1::DesiredState::Running;
@@ -55,8 +58,9 @@ pub async fn rollback(
     let (mut to_version, mut restore) = (request.to_version, v1::Restore::default());
     let mut response = v1::RollbackApplicationResponse::default();
     if !call.is_retry(&record)? {
+        check_owned(&record).map_err(refused)?;
         check_no_backfill(&record).map_err(refused)?;
-        let version = rollback_target(&record, to_version)?;
+        let version = rollback_target(&record, request)?;
         to_version = version.number;
         // Otherwise the operation plans the version and checks the state.
         if version.is_planned() {
@@ -89,22 +93,52 @@ async fn check_rollback(
     request: &v1::RollbackApplicationRequest,
 ) -> Result<(v1::Restore, v1::RollbackApplicationResponse), Status> {
     let leader = &call.leader;
-    let graph = runnable_plan(leader, record, version, &v1::Restore::default()).await?;
-    let mut restore = with_settings(v1::Restore::default(), &graph);
+    let mut restore = v1::Restore::default();
+    if record.state().resume.is_some() {
+        restore.set_kind(v1::restore::Kind::Latest);
+    }
+    let graph = runnable_plan(leader, record, version, &restore).await?;
+    restore = with_settings(restore, &graph);
     let mut state = State::find(leader, Some(record), &restore).await?;
     let mut response = v1::RollbackApplicationResponse::default();
-    if let Some(Err(misfit)) = state.as_ref().map(|it| it.check(&graph, &restore)) {
-        let rewind = match Rewind::to(record, version, &graph, leader.clock.now_ms()) {
-            Some(rewind) if request.allow_repeated_output && !rewind.precedes_backfill => rewind,
-            other => return Err(refusal(version.number, &graph, misfit.reasons(), other)),
-        };
-        restore.set_kind(v1::restore::Kind::Snapshot);
-        restore.source = rewind.snapshot;
-        // Fails here, and not after the job has stopped, if the snapshot is unreadable.
-        state = State::find(leader, Some(record), &restore).await?;
-        response
-            .warnings
-            .push(format!("the rollback {}", rewind.consequence));
+    let misfit = state
+        .as_ref()
+        .and_then(|state| state.check(&graph, &restore).err());
+    let fits = misfit.is_none();
+    let is_return = version.number < record.target_version().map_or(0, |target| target.number)
+        && record.was_deployed(version.number);
+    let mut missing = Vec::new();
+    if let Some(state) = state.as_ref().filter(|_| is_return) {
+        missing = state.missing(&graph);
+        // An operator that is empty under the current version too, such as a source without state, loses nothing.
+        if let Some(current) = record
+            .current_version()
+            .filter(|current| current.is_planned() && graph.hosted.is_some())
+        {
+            let stateless = state.missing(&storage::load_plan(&leader.s3, record, current).await?);
+            missing.retain(|line| !stateless.contains(line));
+        }
+    }
+    let gaps = (!missing.is_empty()).then(|| {
+        Incompatible(Problem::new(
+            ErrorCode::IncompatibleState,
+            missing.join("\n"),
+        ))
+    });
+    if let Some(misfit) = misfit.or(gaps) {
+        match Rewind::to(record, version, &graph, leader.clock.now_ms()) {
+            Some(rewind) if request.allow_repeated_output && !rewind.precedes_backfill => {
+                restore.set_kind(v1::restore::Kind::Snapshot);
+                restore.source = rewind.snapshot;
+                // Fails here, and not after the job has stopped, if the snapshot is unreadable.
+                state = State::find(leader, Some(record), &restore).await?;
+                response
+                    .warnings
+                    .push(format!("the rollback {}", rewind.consequence));
+            }
+            None if request.allow_repeated_output && fits => response.warnings = missing,
+            rewind => return Err(refusal(version.number, &graph, misfit.reasons(), rewind)),
+        }
     }
     response.effects = effects(&graph, state.as_ref())?;
     response.verdict = state.and_then(|state| state.check(&graph, &restore).ok()?);
@@ -136,17 +170,13 @@ async fn runnable_plan(
     Ok(graph)
 }
 
-fn rollback_target(
-    record: &v1::ApplicationRecord,
-    requested: u64,
-) -> Result<&v1::ApplicationVersion, Status> {
-    let (name, state) = (&record.name, record.state());
-    let target = record
-        .target_version()
-        .map_or(state.version, |it| it.number);
-    let number = match requested {
-        0 if target != state.version => state.version,
-        0 => state.previous_version,
+fn rollback_target<'a>(
+    record: &'a v1::ApplicationRecord,
+    request: &v1::RollbackApplicationRequest,
+) -> Result<&'a v1::ApplicationVersion, Status> {
+    let name = &record.name;
+    let number = match request.to_version {
+        0 => rollback_default(record, request.always_new_version).unwrap_or(0),
         chosen => chosen,
     };
     if number == 0 {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use tonic::Status;
 use weir_access::Principal;
-use weir_application::reconcile::{Accepted, Command, MetadataChange, RecordExt as _, Refusal};
+use weir_application::reconcile::{
+    Accepted, Command, MetadataChange, RecordExt as _, Refusal, layout,
+};
 use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 use weir_snapshot::Store;
@@ -15,6 +17,7 @@ use crate::application;
 use crate::application::planning::compatibility::check_restore;
 use crate::cluster::leadership::Leadership;
 use crate::job::job_paths;
+use crate::raft::meta::references::Reference;
 
 /// Bounds the records that deleted applications leave behind.
 const REMAINDERS_MAX: usize = 1000;
@@ -61,7 +64,7 @@ pub async fn delete(
     })
 }
 
-/// A running job needs a standalone snapshot only until its first checkpoint, and the deletion
+/// A running job needs a snapshot only until its first checkpoint, and the deletion
 /// waits for that. A stopped application would keep it waiting indefinitely.
 fn check_unused(leader: &Leadership, record: &str, name: &str) -> Result<(), Status> {
     let view = leader.raft.view().read();
@@ -69,13 +72,46 @@ fn check_unused(leader: &Leadership, record: &str, name: &str) -> Result<(), Sta
     let Some(snapshot) = holder.as_ref().and_then(|it| it.snapshot(name)) else {
         return Ok(());
     };
-    let is_applicable = snapshot.standalone && snapshot.status() == SnapshotStatus::Ready;
-    let mut users = view
-        .applications()
-        .filter(|it| it.starts_from(&snapshot.path));
-    match is_applicable && users.any(|it| it.status() != v1::ApplicationStatus::Running) {
-        true => Err(refused(Refusal::SnapshotInUse(name.to_owned()))),
-        false => Ok(()),
+    if snapshot.status() != SnapshotStatus::Ready {
+        return Ok(());
+    }
+    // The reconciler knows more about the application's own snapshots.
+    refuse_waiting(view.references(&snapshot.path, (!snapshot.standalone).then_some(record)))
+}
+
+/// Fails if the deletion of an application would take the state of another.
+pub fn check_not_borrowed(
+    leader: &Leadership,
+    name: &str,
+    keep_snapshots: bool,
+) -> Result<(), Status> {
+    let view = leader.raft.view().read();
+    let Some(record) = view
+        .application(name)
+        .filter(|record| record.state().taken_by.is_empty())
+    else {
+        return Ok(());
+    };
+    let mut references = view.references(&record.state().directory, Some(name));
+    for kept in record
+        .snapshots
+        .iter()
+        .filter(|snapshot| keep_snapshots || snapshot.standalone)
+    {
+        references.retain(|reference| !layout::contains(&kept.path, &reference.location));
+    }
+    refuse_waiting(references)
+}
+
+fn refuse_waiting(references: Vec<Reference>) -> Result<(), Status> {
+    match references
+        .into_iter()
+        .find(|reference| !reference.is_running)
+    {
+        Some(Reference { user, location, .. }) => {
+            Err(refused(Refusal::Borrowed { user, location }))
+        }
+        None => Ok(()),
     }
 }
 

@@ -212,6 +212,26 @@ impl State {
         effects
     }
 
+    /// One line for each source or stateful operator that would start from nothing.
+    pub fn missing(&self, graph: &v1::JobGraph) -> Vec<String> {
+        let is_sink = |uid: &str| {
+            let mut operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+            operators.any(|operator| {
+                operator.uid == uid && matches!(operator.kind, Some(v1::operator::Kind::Sink(_)))
+            })
+        };
+        let fates = fates(graph, &self.manifest)
+            .ok()
+            .filter(|_| self.flink_savepoint.is_none());
+        let empty = fates
+            .into_iter()
+            .flatten()
+            .filter(|fate| fate.verdict == Verdict::Rebuild && !is_sink(&fate.operator_uid));
+        empty
+            .map(|fate| format!("{}: {}", fate.operator_name, fate.reason))
+            .collect()
+    }
+
     /// Returns the verdict for a SQL job.
     pub fn check(
         &self,

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_application::reconcile::layout;
 use weir_common::backoff::Backoff;
 use weir_common::config::S3Config;
 use weir_common::ids::{CheckpointId, JobId};
@@ -13,7 +14,9 @@ use weir_snapshot::store::CALL_TIMEOUT;
 use weir_snapshot::{SnapshotError, Store};
 
 use super::Leadership;
-use crate::checkpoint::storage;
+use crate::backup::BackupError;
+use crate::backup::guard::{self, Check};
+use crate::checkpoint::{retention, storage};
 use crate::raft::ProposeError;
 use crate::raft::meta::view::has_ended;
 
@@ -22,6 +25,8 @@ use crate::raft::meta::view::has_ended;
 const LATE_WRITES: Duration = CALL_TIMEOUT.saturating_add(Duration::from_secs(30));
 /// Tries to delete what is needed no longer; then the next checkpoint, attempt or leader tries again.
 const DELETE_TRIES: u32 = 10;
+/// How often a deletion looks whether its files are still referenced.
+const BORROWED_INTERVAL: Duration = Duration::from_secs(1);
 /// For deletions that no later checkpoint or attempt repeats. They are retried for the whole term.
 const OWED: Backoff = Backoff {
     max: Duration::from_secs(15),
@@ -38,9 +43,8 @@ impl Leadership {
         given_up: &Range<u64>,
     ) {
         for tries in 1..=DELETE_TRIES {
-            let retained = self.checkpoint_ids(job_id);
-            match storage::collect(&self.s3, base, dropped, given_up, &retained).await {
-                Ok(()) => return,
+            match self.try_collect(job_id, base, dropped, given_up).await {
+                Ok(()) | Err(BackupError::Taken(_)) => return,
                 Err(error) if tries < DELETE_TRIES => {
                     tracing::debug!(job = %job_id, "failed to delete old checkpoints {dropped:?}, retrying: {error}");
                     tokio::time::sleep(Backoff::CALLS.delay_jittered(tries)).await;
@@ -52,6 +56,41 @@ impl Leadership {
                 }
             }
         }
+    }
+
+    async fn try_collect(
+        &self,
+        job_id: &str,
+        base: &str,
+        dropped: &[CheckpointId],
+        given_up: &Range<u64>,
+    ) -> Result<(), BackupError> {
+        let mut retained = self.checkpoint_ids(job_id);
+        guard::secure_job(self, job_id, Check::IfChanged).await?;
+        let references = self.raft.view().read().references(base, None);
+        for reference in references {
+            match weir_snapshot::locate(&reference.location, &self.s3).await {
+                Err(error) if error.is_damage() => {}
+                located => retained.push(located?.candidate.checkpoint),
+            }
+            // The next checkpoint looks at all older ones again.
+            self.tidied.lock().remove(job_id);
+        }
+        let dropped = retention::dropped(dropped, &retained);
+        Ok(storage::collect(&self.s3, base, &dropped, given_up, &retained).await?)
+    }
+
+    /// Whether something can start from a checkpoint of the job that the job itself does not retain.
+    fn is_borrowed(&self, job: &v1::JobRecord, base: &str) -> bool {
+        let (references, offered) = (
+            self.raft.view().read().references(base, None),
+            retention::offered(job),
+        );
+        references.iter().any(|reference| {
+            !offered
+                .iter()
+                .any(|checkpoint| layout::contains(&checkpoint.path, &reference.location))
+        })
     }
 
     /// Deletes the snapshot that a job had claimed and needs no longer, if there is one and this is not under way already.
@@ -69,7 +108,10 @@ impl Leadership {
 
     async fn delete_claimed(&self, job_id: String, path: &str) {
         let what = format!("the claimed snapshot {path}");
-        let delete = || storage::delete_claimed(&self.s3, path);
+        while !self.raft.view().read().references(path, None).is_empty() {
+            tokio::time::sleep(BORROWED_INTERVAL).await;
+        }
+        let delete = || async { Ok(storage::delete_claimed(&self.s3, path).await?) };
         let Some(count) = delete_owed(&job_id, &what, delete).await else {
             return;
         };
@@ -84,11 +126,17 @@ impl Leadership {
         let Some(job) = self.raft.view().read().job(job_id) else {
             return;
         };
-        if base.is_empty() || job.attempt < 2 {
+        if base.is_empty() || job.attempt < 2 || self.is_borrowed(&job, base) {
             return;
         }
         let (leader, base) = (Arc::clone(self), base.to_owned());
         self.spawn(async move {
+            if guard::secure_job(&leader, &job.job_id, Check::IfChanged)
+                .await
+                .is_err()
+            {
+                return;
+            }
             match storage::sweep(&leader.s3, &job, &base).await {
                 Ok(0) => {}
                 Ok(count) => {
@@ -123,7 +171,7 @@ impl Leadership {
                 remove_if_empty(&leader.s3, &base).await;
             }
             tokio::time::sleep(LATE_WRITES).await;
-            if !leader.has_swept(&job, &base).await || !job.cleaning {
+            if !leader.has_swept(&job, &base).await || !job.cleaning || leader.was_replaced(&job) {
                 return;
             }
             let cleaned = v1::JobCleanedCommand {
@@ -136,14 +184,30 @@ impl Leadership {
     /// Sweeps after an ended job. False if a retained checkpoint is damaged.
     async fn has_swept(&self, job: &v1::JobRecord, base: &str) -> bool {
         let what = format!("unused checkpoint files under {base}");
+        while self.is_borrowed(job, base) {
+            tokio::time::sleep(BORROWED_INTERVAL).await;
+        }
         let sweep = || async {
+            guard::secure_job(self, &job.job_id, Check::Always).await?;
+            if self.was_replaced(job) {
+                return Ok(0);
+            }
             match storage::sweep(&self.s3, job, base).await {
                 // Its application has released or deleted the checkpoints meanwhile.
                 Err(SnapshotError::NotFound { .. }) if job.pinned => Ok(0),
-                swept => swept,
+                swept => Ok(swept?),
             }
         };
         delete_owed(&job.job_id, &what, sweep).await.is_some()
+    }
+
+    /// Whether a recovery has removed the job's record, or replaced it with a newer one.
+    fn was_replaced(&self, job: &v1::JobRecord) -> bool {
+        let current = self.raft.view().read().job(&job.job_id);
+        !job.application.is_empty()
+            && current.is_none_or(|current| {
+                current.checkpoints != job.checkpoints || (job.cleaning && !current.cleaning)
+            })
     }
 
     /// Logs that a deletion is done. If the leadership ends first, the next leader repeats it.
@@ -170,15 +234,17 @@ async fn remove_if_empty(s3: &S3Config, base: &str) {
 /// on a damaged snapshot, which no retry can repair.
 async fn delete_owed<F>(job_id: &str, what: &str, delete: impl Fn() -> F) -> Option<usize>
 where
-    F: Future<Output = Result<usize, SnapshotError>>,
+    F: Future<Output = Result<usize, BackupError>>,
 {
     let mut failures = 0u32;
     loop {
         let error = match delete().await {
             Ok(count) => return Some(count),
+            // The files are another cluster's to delete.
+            Err(BackupError::Taken(_)) => return Some(0),
             Err(error) => error,
         };
-        if error.is_damage() {
+        if matches!(&error, BackupError::Store(cause) if cause.is_damage()) {
             tracing::warn!(job = %job_id, "failed to delete {what}: {error}");
             return None;
         }

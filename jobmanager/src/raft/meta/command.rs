@@ -12,6 +12,7 @@ pub fn at(now_ms: i64, command: Command) -> v1::MetaCommand {
         command: Some(command),
         // Set when the entry is proposed.
         cluster_version: 0,
+        tenure: 0,
     }
 }
 

@@ -6,6 +6,8 @@
 pub mod apply;
 pub mod catalog;
 pub mod command;
+pub mod references;
+pub mod tenure;
 pub mod version;
 pub mod vertices;
 pub mod view;

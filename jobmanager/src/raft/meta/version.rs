@@ -18,7 +18,7 @@ pub const FIRST_CLUSTER_VERSION: u32 = 1;
 /// Adds job graph format 2 with Flink programs, request digests, `JobRecord.restored_from`,
 /// fallbacks, applications and the shared catalog.
 pub const CLUSTER_VERSION_2: u32 = 2;
-/// Adds job graph format 3 and backfills.
+/// Adds job graph format 3, backfills, and backups with their owners.
 pub const CLUSTER_VERSION_3: u32 = 3;
 /// The newest cluster version that this build supports.
 pub const MAX_CLUSTER_VERSION: u32 = CLUSTER_VERSION_3;
@@ -104,6 +104,15 @@ pub fn required_version(command: &Command) -> u32 {
             .iter()
             .map(required_by_graph)
             .fold(CLUSTER_VERSION_3, u32::max),
+        Command::BeginTenure(v1::BeginTenureCommand {
+            token: _,
+            site: _,
+            is_copy: _,
+        })
+        | Command::Recover(v1::RecoverCommand {
+            predecessor: _,
+            application: _,
+        }) => CLUSTER_VERSION_3,
         Command::UpdateCatalog(v1::UpdateCatalogCommand {
             request_id: _,
             expected_revision: _,
@@ -170,8 +179,10 @@ pub fn required_version(command: &Command) -> u32 {
 }
 
 fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
-    let knows_backfills = |state: &v1::ApplicationState| {
+    let has_new_fields = |state: &v1::ApplicationState| {
         state.replay.is_some()
+            || !state.bad_versions.is_empty()
+            || !state.taken_by.is_empty()
             || state.sink_contents() != v1::SinkContents::Unknown
             || state
                 .queue
@@ -180,7 +191,7 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
     };
     if change
         .and_then(|change| change.state.as_ref())
-        .is_some_and(knows_backfills)
+        .is_some_and(has_new_fields)
     {
         CLUSTER_VERSION_3
     } else {
@@ -239,6 +250,16 @@ impl MetaState {
 
     /// Checks that the command may enter the log, and marks it with the cluster version.
     pub fn stamp(&self, entry: &mut v1::MetaCommand) -> Result<(), VersionTooLow> {
+        // This field only improves a default, so it must not block an operation during an upgrade.
+        if let Some(Command::ChangeApplication(command)) = &mut entry.command
+            && let Some(state) = command
+                .change
+                .as_mut()
+                .and_then(|change| change.state.as_mut())
+            && self.cluster_version() < CLUSTER_VERSION_3
+        {
+            state.bad_versions.clear();
+        }
         if let Some(command) = &entry.command {
             self.require_version(required_version(command))?;
         }

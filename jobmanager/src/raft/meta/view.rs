@@ -35,6 +35,8 @@ pub struct MetaState {
     pub(super) applications: BTreeMap<String, Arc<v1::ApplicationRecord>>,
     /// The shared catalog.
     pub catalog: Arc<v1::CatalogRecord>,
+    /// Who this cluster is.
+    pub cluster: v1::ClusterRecord,
     /// 0 until the version is first raised.
     pub(super) cluster_version: u32,
 }
@@ -125,6 +127,7 @@ impl MetaState {
                 .application_records()
                 .map(|it| (**it).clone())
                 .collect(),
+            cluster: (!self.cluster.identity.is_empty()).then(|| self.cluster.clone()),
             catalog: (self.catalog.revision > 0).then(|| (*self.catalog).clone()),
         }
         .encode_to_vec()
@@ -148,6 +151,7 @@ impl MetaState {
                 .into_iter()
                 .map(|application| (application.name.clone(), Arc::new(application)))
                 .collect(),
+            cluster: snapshot.cluster.unwrap_or_default(),
             catalog: Arc::new(snapshot.catalog.unwrap_or_default()),
             members: snapshot
                 .members

@@ -5,7 +5,6 @@ mod precondition;
 mod snapshots;
 mod versions;
 
-use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status};
 use weir_proto::v1::application_state::Ending;
@@ -13,7 +12,7 @@ use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::draft::{Draft, shortened};
 use super::record::{changes_job, is_latest};
-use super::{Command, RecordExt as _, Refusal, Request, VersionExt as _};
+use super::{Command, RecordExt as _, Refusal, Request, VersionExt as _, check_owned};
 pub use backfill::check_no_backfill;
 pub use precondition::check_precondition;
 
@@ -110,7 +109,7 @@ fn repeated<'a>(
         | (Command::Stop { .. }, Kind::Stop)
         | (Command::Rollback { .. }, Kind::Rollback)
         | (Command::Delete { .. }, Kind::Delete)
-        | (Command::Rescale(_), Kind::Rescale) => true,
+        | (Command::Rescale(_) | Command::SetParallelism(_), Kind::Rescale) => true,
         _ => false,
     };
     match is_same {
@@ -135,6 +134,9 @@ impl Intake<'_> {
         }
         if self.record.revision != 0 && matches!(command, Command::Deploy(it) if it.create_only) {
             return Err(Refusal::ApplicationExists(name));
+        }
+        if !matches!(command, Command::Delete { .. }) {
+            check_owned(self.record)?;
         }
         check_precondition(self.record, self.request.precondition.as_ref())?;
         if let Some(last) = self.last_change().filter(|it| it.kind() == Kind::Delete) {
@@ -166,6 +168,7 @@ impl Intake<'_> {
             }
             Command::CancelBackfill { operation } => self.cancel_backfill(*operation),
             Command::Rescale(parallelism) => self.rescale(*parallelism),
+            Command::SetParallelism(parallelism) => self.set_parallelism(*parallelism),
             Command::Isolate => self.isolate(),
         }
     }
@@ -240,21 +243,35 @@ impl Intake<'_> {
     fn delete(&mut self, keep_snapshots: bool) -> Answer {
         self.cancel_all("cancelled by the deletion of the application");
         let mut progress = progress(Kind::Delete);
-        progress.force = true;
+        progress.force = !keep_snapshots;
+        let (draft, state) = (&self.draft, self.record.state());
+        if keep_snapshots
+            && state.taken_by.is_empty()
+            && (state.job_active || state.resume.is_some())
+        {
+            progress.snapshot = match draft.snapshot_of_latest().filter(|_| !state.job_active) {
+                Some(snapshot) => snapshot.name.clone(),
+                None => draft.new_system_snapshot_name("stop", self.now_ms),
+            };
+        }
         progress.keep_snapshots = keep_snapshots;
         Answer::Queue(progress)
     }
 
     fn cancel_all(&mut self, reason: &str) {
         for progress in &self.record.state().queue {
-            self.cancel(progress.operation_id, reason);
+            self.draft
+                .cancel(progress.operation_id, reason, self.now_ms);
         }
     }
 
-    fn cancel(&mut self, id: u64, reason: &str) {
-        self.draft
-            .add_error(id, &Problem::new(ErrorCode::Cancelled, reason));
-        self.draft.end(id, Status::Cancelled, self.now_ms);
+    fn set_parallelism(&mut self, parallelism: u32) -> Result<Answer, Refusal> {
+        let state = &mut self.draft.state;
+        if state.job_active || !state.queue.is_empty() {
+            return self.rescale(parallelism);
+        }
+        state.parallelism = parallelism;
+        Ok(Answer::Nothing)
     }
 
     fn rescale(&mut self, parallelism: u32) -> Result<Answer, Refusal> {

@@ -74,12 +74,7 @@ impl Pass<'_> {
         let Some(point) = self.draft.state.resume.clone().filter(|_| is_wanted) else {
             return;
         };
-        let is_copy = |it: &v1::ApplicationSnapshot| {
-            matches!(it.trigger(), Trigger::Stop | Trigger::Update)
-                && it.created_ms == point.created_ms
-                && it.status() != Status::Deleting
-        };
-        if point.job_id.is_empty() || self.draft.snapshots.iter().any(is_copy) {
+        if point.job_id.is_empty() || self.draft.snapshot_of_latest().is_some() {
             return;
         }
         let prefix = match trigger {
@@ -90,6 +85,20 @@ impl Pass<'_> {
             .draft
             .new_system_snapshot_name(prefix, self.world.now_ms);
         self.add_capture(progress.operation_id, &name, trigger, point);
+    }
+
+    /// Writes the snapshot that a deletion keeps, unless it exists.
+    pub(super) fn capture_final(&mut self, progress: &v1::OperationProgress) {
+        if let Some(point) = self.draft.state.resume.clone()
+            && self.draft.snapshot_mut(&progress.snapshot).is_none()
+        {
+            self.add_capture(
+                progress.operation_id,
+                &progress.snapshot,
+                Trigger::Stop,
+                point,
+            );
+        }
     }
 
     fn add_capture(&mut self, id: u64, name: &str, trigger: Trigger, source: v1::RestorePoint) {
@@ -138,9 +147,10 @@ impl Pass<'_> {
             return self.finish(progress);
         }
         match (self.gives_way_to(progress), progress.kind()) {
-            (None, _) => {}
+            (None, Kind::Snapshot | Kind::Stop) => {}
+            (None, _) if !self.is_overdue(progress.step_started_ms) => {}
             (Some(successor), Kind::Snapshot) => self.supersede(progress, successor),
-            (Some(_), _) => self.finish(progress),
+            _ => self.finish(progress),
         }
     }
 
@@ -185,7 +195,13 @@ impl Pass<'_> {
             from: capture.checkpoint.clone(),
             to: snapshot.path.clone(),
         };
-        match self.want_in_time(effect, capture.started_ms) {
+        // The checkpoint that an update has replaced is deleted when its capture ends.
+        let outcome = if snapshot.trigger() == Trigger::Update {
+            self.want(effect)
+        } else {
+            self.want_in_time(effect, capture.started_ms)
+        };
+        match outcome {
             Outcome::Pending(_) => None,
             Outcome::Failed(error) => Some(Err(error.to_string())),
             _ => Some(Ok(snapshot.state_bytes)),

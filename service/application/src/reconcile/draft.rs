@@ -1,10 +1,10 @@
 //! A working copy of a record, with the edits that requests and steps share.
 
 use chrono::DateTime;
-use weir_common::problem::Problem;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
-use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
+use weir_proto::v1::application_snapshot::{Status as SnapshotStatus, Trigger};
 use weir_proto::v1::snapshot_operation::Kind as SnapshotKind;
 
 use super::{RecordExt as _, change, layout, metadata, record};
@@ -138,6 +138,22 @@ impl Draft {
         self.state.queue.retain(|it| it.operation_id != id);
     }
 
+    pub fn cancel(&mut self, id: u64, reason: &str, now_ms: i64) {
+        self.add_error(id, &Problem::new(ErrorCode::Cancelled, reason));
+        self.end(id, Status::Cancelled, now_ms);
+    }
+
+    /// The snapshot that has the latest state of an application without a job.
+    pub fn snapshot_of_latest(&self) -> Option<&v1::ApplicationSnapshot> {
+        let point = self.state.resume.as_ref()?;
+        self.snapshots.iter().find(|snapshot| {
+            let is_copy = matches!(snapshot.trigger(), Trigger::Stop | Trigger::Update)
+                && snapshot.created_ms == point.created_ms;
+            (is_copy || snapshot.path == point.path)
+                && snapshot.status() != SnapshotStatus::Deleting
+        })
+    }
+
     /// Whether a snapshot has this name, or will get it.
     pub fn has_snapshot_name(&self, name: &str) -> bool {
         self.snapshots.iter().any(|it| it.name == name)
@@ -226,7 +242,8 @@ impl Draft {
 
     /// Whether a job starts or may start from the savepoint at this path.
     pub fn starts_from(&self, path: &str) -> bool {
-        record::starts_from(&self.state, &self.snapshots, path)
+        record::start_locations(&self.state, &self.snapshots)
+            .any(|location| layout::is_same(location, path))
     }
 }
 

@@ -19,10 +19,26 @@ const START_FAILURES_MAX: u32 = 3;
 
 impl Pass<'_> {
     pub(super) fn enter_launch(&mut self, progress: &mut v1::OperationProgress) {
-        if !matches!(progress.kind(), Kind::Start | Kind::Create) {
+        let (state, restore) = (
+            &self.draft.state,
+            progress.restore.clone().unwrap_or_default(),
+        );
+        let chosen = record::resolve(state, &self.draft.snapshots, &restore, None)
+            .ok()
+            .flatten()
+            .map(|point| point.path);
+        let replaces_state = state
+            .resume
+            .as_ref()
+            .is_some_and(|latest| Some(&latest.path) != chosen.as_ref());
+        if replaces_state || !matches!(progress.kind(), Kind::Start | Kind::Create) {
             self.capture_checkpoint(progress, Trigger::Update);
         }
-        let description = format!("starting version {}", progress.version);
+        let mut description = format!("starting version {}", progress.version);
+        if replaces_state && restore.kind() == RestoreKind::Unspecified {
+            let origin = chosen.as_deref().unwrap_or("empty state");
+            description += &format!(" from {origin}, as an earlier deployment has chosen");
+        }
         self.enter(progress, Step::Launch, &description);
     }
 

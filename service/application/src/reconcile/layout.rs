@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! STORAGE/NAME-ID/
+//!     backup/SEQUENCE                  the record and its owner
 //!     versions/NUMBER/SHA256           the code and the planned job graph
 //!     checkpoints/JOB_ID/chk-N/
 //!     snapshots/OPERATION-NAME/        a savepoint
@@ -14,6 +15,15 @@ use crate::spec::NAME_MAX;
 /// The part of an application's directory that is unique in the cluster.
 pub(super) fn id(directory: &str) -> &str {
     directory.rsplit('-').next().unwrap_or(directory)
+}
+
+/// The storage that has an application's directory.
+pub fn root(directory: &str) -> &str {
+    directory.rsplit_once('/').map_or("", |(root, _)| root)
+}
+
+pub fn backup(directory: &str) -> String {
+    format!("{directory}/backup")
 }
 
 pub fn versions(directory: &str) -> String {
@@ -44,9 +54,28 @@ pub fn snapshot(directory: &str, operation: u64, name: &str, failed_tries: u32) 
 
 /// Whether two paths or URLs name the same savepoint.
 pub(super) fn is_same(left: &str, right: &str) -> bool {
-    fn bare(path: &str) -> &str {
-        let path = path.strip_prefix("file://").unwrap_or(path);
-        path.trim_end_matches("_metadata").trim_end_matches('/')
+    segments(left) == segments(right)
+}
+
+/// Whether deleting the directory would delete the location.
+pub fn contains(directory: &str, location: &str) -> bool {
+    segments(location).starts_with(&segments(directory))
+}
+
+/// Equal for all spellings of a location.
+pub fn segments(location: &str) -> Vec<&str> {
+    let (scheme, path) = location.split_once("://").unwrap_or(("file", location));
+    let mut segments = vec![if scheme.starts_with("s3") {
+        "s3"
+    } else {
+        scheme
+    }];
+    for segment in path.split('/') {
+        match segment {
+            "" | "." | "_metadata" => {}
+            ".." => segments.truncate((segments.len() - 1).max(1)),
+            _ => segments.push(segment),
+        }
     }
-    bare(left) == bare(right)
+    segments
 }

@@ -45,8 +45,10 @@ pub trait RecordExt {
     fn status(&self) -> v1::ApplicationStatus;
     /// URL of the directory with a version's code and plan.
     fn directory_of(&self, version: &v1::ApplicationVersion) -> String;
-    /// Whether a job starts or may start from the savepoint at this path.
-    fn starts_from(&self, path: &str) -> bool;
+    /// The checkpoints and savepoints that a job starts or may start from, apart from those of the active job.
+    fn start_locations(&self) -> impl Iterator<Item = &str>;
+    /// Whether all that is left to do is to delete its files.
+    fn is_removing(&self) -> bool;
     fn version(&self, number: u64) -> Option<&v1::ApplicationVersion>;
     fn current_version(&self) -> Option<&v1::ApplicationVersion>;
     /// The version that is current once the operations in progress have succeeded.
@@ -88,8 +90,18 @@ impl RecordExt for v1::ApplicationRecord {
         layout::version(&self.state().directory, version.origin())
     }
 
-    fn starts_from(&self, path: &str) -> bool {
-        starts_from(self.state(), &self.snapshots, path)
+    fn start_locations(&self) -> impl Iterator<Item = &str> {
+        start_locations(self.state(), &self.snapshots)
+    }
+
+    fn is_removing(&self) -> bool {
+        let step = self
+            .state()
+            .queue
+            .first()
+            .map(|progress| (progress.kind(), progress.step()));
+        step == Some((Kind::Delete, v1::operation_progress::Step::Remove))
+            || (self.is_remainder() && self.snapshots.is_empty())
     }
 
     fn status(&self) -> v1::ApplicationStatus {
@@ -185,24 +197,36 @@ pub(super) fn target_number(state: &v1::ApplicationState) -> u64 {
         .unwrap_or(state.version)
 }
 
-pub(super) fn starts_from(
-    state: &v1::ApplicationState,
-    snapshots: &[v1::ApplicationSnapshot],
-    path: &str,
-) -> bool {
-    let mut points = state.resume.iter().chain(&state.started_from);
-    let queued = state.queue.iter().filter_map(|it| it.restore.as_ref());
-    let mut restores = queued.chain(&state.pending_restore);
-    points.any(|point| layout::is_same(&point.path, path))
-        || restores.any(|restore| match restore.kind() {
-            RestoreKind::Savepoint => layout::is_same(&restore.source, path),
-            RestoreKind::StandaloneSnapshot => restore.resolved_path == path,
-            RestoreKind::Snapshot => {
-                let mut snapshots = snapshots.iter();
-                snapshots.any(|it| it.name == restore.source && it.path == path)
-            }
-            _ => false,
-        })
+pub(super) fn start_locations<'a>(
+    state: &'a v1::ApplicationState,
+    snapshots: &'a [v1::ApplicationSnapshot],
+) -> impl Iterator<Item = &'a str> {
+    let points = state.resume.iter().chain(&state.started_from);
+    let queued = state
+        .queue
+        .iter()
+        .filter_map(|progress| progress.restore.as_ref());
+    let chosen = queued
+        .chain(&state.pending_restore)
+        .filter_map(|restore| match restore.kind() {
+            RestoreKind::Savepoint => Some(&restore.source),
+            RestoreKind::StandaloneSnapshot => Some(&restore.resolved_path),
+            RestoreKind::Snapshot => snapshots
+                .iter()
+                .find(|snapshot| snapshot.name == restore.source)
+                .map(|snapshot| &snapshot.path),
+            _ => None,
+        });
+    let copied = state
+        .captures
+        .iter()
+        .map(|capture| &capture.checkpoint)
+        .filter(|path| !path.is_empty());
+    points
+        .map(|point| &point.path)
+        .chain(chosen)
+        .chain(copied)
+        .map(String::as_str)
 }
 
 /// Whether an operation of this kind may start, stop or rescale the job.
@@ -263,10 +287,16 @@ pub(super) fn resolve(
         RestoreKind::Savepoint if restore.source.is_empty() => {
             return Err(Refusal::Invalid("the savepoint path is empty".to_owned()));
         }
-        RestoreKind::Savepoint => Some(v1::RestorePoint {
-            path: restore.source.clone(),
-            ..Default::default()
-        }),
+        RestoreKind::Savepoint => {
+            let own = state
+                .resume
+                .clone()
+                .filter(|point| layout::is_same(&point.path, &restore.source));
+            own.or(Some(v1::RestorePoint {
+                path: restore.source.clone(),
+                ..Default::default()
+            }))
+        }
     };
     if let Some(point) = &mut point {
         point.allow_non_restored_state |=

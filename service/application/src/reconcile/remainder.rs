@@ -19,6 +19,7 @@ impl Pass<'_> {
             state: Some(v1::ApplicationState {
                 directory: state.directory.clone(),
                 created_ms: state.created_ms,
+                owner: state.owner.clone(),
                 updated_ms: self.world.now_ms,
                 last_snapshot_operation: state.last_snapshot_operation,
                 keeps_files: state.queue.iter().any(|it| it.keep_snapshots),

@@ -31,7 +31,7 @@ pub enum Command {
     Stop {
         force: bool,
     },
-    /// Version 0 is the one that ran before the current one.
+    /// For version 0, see [`super::rollback_default`].
     Rollback {
         to_version: u64,
         restore: v1::Restore,
@@ -61,6 +61,8 @@ pub enum Command {
     },
     /// The autoscaler's change of parallelism. It creates no version and waits for no operation.
     Rescale(u32),
+    /// Returns from the autoscaler's parallelism to the declared one, also while the application is stopped.
+    SetParallelism(u32),
     /// Gives the application task managers of its own. A later version with `isolation: shared`
     /// undoes that.
     Isolate,
@@ -96,6 +98,12 @@ pub enum Refusal {
     ApplicationExists(String),
     #[error("application '{0}' already exists and is not managed by {1}")]
     OtherOwner(String, String),
+    #[error(
+        "application '{name}' belongs to {owner}; `weir recover` takes it over, and deleting it here leaves its files untouched"
+    )]
+    OtherCluster { name: String, owner: String },
+    #[error("{user} would start from {location}; start it first, or choose other state for it")]
+    Borrowed { user: String, location: String },
     #[error("application '{0}' is being deleted")]
     Deleting(String),
     #[error("application '{0}' has operations in progress; try again when they have ended")]
@@ -121,7 +129,7 @@ pub enum Refusal {
     NoCode(String),
     #[error("version {0} not found; {LIST_VERSIONS} lists the versions that are kept")]
     NoVersion(u64),
-    #[error("no other version has run before the current one; {CHOOSE_VERSION}")]
+    #[error("no earlier version has run; {CHOOSE_VERSION}")]
     NoPreviousVersion,
     #[error("application '{0}' is not running; start it with {start}", start = start_command(.0))]
     NotRunning(String),
@@ -158,6 +166,7 @@ impl Refusal {
             Self::NoApplication(_) => ErrorCode::NoApplication,
             Self::ApplicationExists(_) => ErrorCode::ApplicationExists,
             Self::OtherOwner(..) => ErrorCode::OtherOwner,
+            Self::OtherCluster { .. } => ErrorCode::OtherCluster,
             Self::Deleting(_)
             | Self::Backfilling(_)
             | Self::NoBackfill(_)
@@ -174,7 +183,7 @@ impl Refusal {
             Self::NoSnapshot(_) => ErrorCode::NoSnapshot,
             Self::SnapshotExists(_) => ErrorCode::SnapshotExists,
             Self::SnapshotNotReady(_) => ErrorCode::SnapshotNotReady,
-            Self::SnapshotInUse(_) => ErrorCode::SnapshotInUse,
+            Self::SnapshotInUse(_) | Self::Borrowed { .. } => ErrorCode::SnapshotInUse,
             Self::TooManySnapshots(_) | Self::Limit(_) => ErrorCode::Limit,
             Self::TooManyTags(..) => ErrorCode::TooManyTags,
             Self::RequestIdReused(_) => ErrorCode::RequestIdReused,

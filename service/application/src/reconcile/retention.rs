@@ -29,7 +29,17 @@ impl Pass<'_> {
         self.prune_versions();
         self.prune_operations(true);
         self.prune_operations(false);
-        let spec = self.draft.spec(self.draft.state.version);
+        // A version that may still be rolled back does not decide.
+        let is_settled = self
+            .draft
+            .state
+            .queue
+            .iter()
+            .all(|progress| progress.fallback.is_none());
+        let spec = self
+            .draft
+            .spec(self.draft.state.version)
+            .filter(|_| is_settled);
         if let Some(kept) = spec.map(|spec| spec.snapshots_kept() as usize) {
             self.prune_snapshots(&[Trigger::Schedule], kept);
         }
@@ -115,9 +125,7 @@ impl Pass<'_> {
     pub(super) fn remove_snapshots(&mut self) {
         let snapshots = self.draft.snapshots.iter();
         let deleting = snapshots.filter(|it| it.status() == Status::Deleting);
-        let unneeded = deleting.filter(|it| {
-            in_progress(it, Export).is_none() && !self.world.borrowed.contains(&it.path)
-        });
+        let unneeded = deleting.filter(|it| in_progress(it, Export).is_none());
         let paths: Vec<String> = unneeded.map(|it| it.path.clone()).collect();
         for path in paths {
             if self.is_removed(&path) {

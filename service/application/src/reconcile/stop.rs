@@ -6,7 +6,7 @@ use weir_proto::v1::application_snapshot::{Status as SnapshotStatus, Trigger};
 use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::operation_progress::Step;
 
-use super::world::{GRACE_MS, Pass};
+use super::world::{GRACE_MS, Pass, failure};
 use super::{Effect, Outcome, layout};
 
 impl Pass<'_> {
@@ -30,7 +30,7 @@ impl Pass<'_> {
             previous_version: state.previous_version,
             parallelism: state.parallelism,
         });
-        progress.restarts_job = progress.kind() != Kind::Stop;
+        progress.restarts_job = !matches!(progress.kind(), Kind::Stop | Kind::Delete);
         let description = format!("stopping version {}", state.version);
         self.enter(progress, step, &description);
     }
@@ -74,9 +74,13 @@ impl Pass<'_> {
         state.set_ending(Ending::Stopped);
         state.error.clear();
         match progress.kind() {
+            Kind::Delete if progress.snapshot.is_empty() || state.resume.is_none() => {
+                self.enter_remove(progress)
+            }
             Kind::Delete => {
-                state.captures.clear();
-                self.enter(progress, Step::Remove, "deleting the files");
+                self.capture_final(progress);
+                let description = format!("keeping the state as snapshot '{}'", progress.snapshot);
+                self.enter(progress, Step::Snapshot, &description);
             }
             Kind::Stop if progress.force => self.finish(progress),
             Kind::Stop => {
@@ -87,6 +91,26 @@ impl Pass<'_> {
         }
     }
 
+    pub(super) fn await_final_snapshot(&mut self, progress: &mut v1::OperationProgress) {
+        match self
+            .draft
+            .snapshot_mut(&progress.snapshot)
+            .map(|snapshot| snapshot.status())
+        {
+            Some(SnapshotStatus::Ready) => self.enter_remove(progress),
+            Some(SnapshotStatus::Creating) if !self.is_overdue(progress.step_started_ms) => {}
+            _ => self.fail(
+                progress,
+                &failure("nothing was deleted, because the final snapshot was not written"),
+            ),
+        }
+    }
+
+    fn enter_remove(&mut self, progress: &mut v1::OperationProgress) {
+        self.draft.state.captures.clear();
+        self.enter(progress, Step::Remove, "deleting the files");
+    }
+
     /// After the timeout the record is removed in any case, so that lost storage cannot keep an
     /// application from being deleted.
     pub(super) fn remove(&mut self, progress: &v1::OperationProgress) {
@@ -95,6 +119,10 @@ impl Pass<'_> {
         if progress.keep_snapshots || self.draft.snapshots.iter().any(|it| it.standalone) {
             let directory = &state.directory;
             paths = vec![layout::versions(directory), layout::checkpoints(directory)];
+            // The backup tells a controller that creates the application again about the kept state.
+            if state.owner.is_empty() && self.remainder().is_none() {
+                paths.push(layout::backup(directory));
+            }
             paths.extend(state.garbage.iter().map(|it| it.path.clone()));
             let is_kept = |it: &v1::ApplicationSnapshot| match it.status() {
                 SnapshotStatus::Ready => it.standalone || progress.keep_snapshots,

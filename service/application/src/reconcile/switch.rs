@@ -23,6 +23,17 @@ impl Pass<'_> {
             operation.from_version = if is_new { 0 } else { current };
             operation.to_version = version;
         });
+        if let Some(job) = self
+            .job()
+            .filter(|_| is_active && version != current && progress.kind() != Kind::Rollback)
+        {
+            let has_recovered = job
+                .checkpoints
+                .last()
+                .is_some_and(|last| last.completed_ms >= job.restarted_ms);
+            self.draft
+                .rate_current_version(job.restarts == 0 || has_recovered);
+        }
         if !is_active && progress.no_start {
             return self.draft.store_only(progress, self.world.now_ms);
         }
@@ -153,6 +164,10 @@ impl Pass<'_> {
             parallelism: progress.parallelism,
             restore,
         };
+        // An application that was running outlasts a storage outage, as its job would.
+        if progress.step() == Step::Launch && progress.restarts_job && progress.fallback.is_none() {
+            return self.want(effect);
+        }
         self.want_in_time(effect, progress.step_started_ms)
     }
 

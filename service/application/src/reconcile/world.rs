@@ -71,7 +71,7 @@ pub enum Effect {
         from: String,
         to: String,
     },
-    /// Deletes a directory.
+    /// Deletes a directory, once no other application or job can start from it.
     Remove {
         path: String,
     },
@@ -169,8 +169,8 @@ pub struct Observation<'a> {
     /// See [`super::was_interrupted`], for the jobs before the current one.
     pub follows_interruption: bool,
     pub outcomes: &'a [(Effect, Outcome)],
-    /// The paths of snapshots that are being deleted, and that another application starts from.
-    pub borrowed: &'a [String],
+    /// See `ApplicationState.taken_by`.
+    pub taken_by: Option<&'a str>,
     /// For a job that this step submits.
     pub new_job_id: &'a str,
 }

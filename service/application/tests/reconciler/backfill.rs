@@ -10,7 +10,7 @@ use crate::failover::{at_each_step, succeeds_as};
 use crate::jobs::Code;
 use crate::world::World;
 
-fn backfill(code: Code) -> Command {
+pub fn backfill(code: Code) -> Command {
     let mut deployment = deploy(code, |_| ());
     deployment.backfill = Some(Default::default());
     Command::Deploy(deployment.into())

@@ -255,6 +255,7 @@ fn random_operations_and_faults_keep_the_output_exact() {
                     .for_each(|job| job.crash()),
                 8..12 => world.now_ms += world.random.random_range(0..8000),
                 12 => world.storage_is_down = world.random.random_ratio(1, 4),
+                13 if world.random.random_ratio(1, 4) => world.recover(true),
                 _ => world.tick(),
             }
             assert_eq!(world.outside.inexact, 0, "seed {seed}");

@@ -33,6 +33,7 @@ pub struct World {
     pub storage_is_down: bool,
     /// The paths of snapshots that other applications start from.
     pub borrowed: Vec<String>,
+    pub taken_by: Option<&'static str>,
     /// Attached to every request.
     pub precondition: Option<v1::Precondition>,
     term: u64,
@@ -41,6 +42,8 @@ pub struct World {
     /// Proposals whose answers were lost. The log may still get them.
     in_flight: Vec<v1::ChangeApplicationCommand>,
     counter: u64,
+    /// The directories of the snapshots that a deletion has kept.
+    kept: Vec<String>,
 }
 
 impl World {
@@ -54,12 +57,14 @@ impl World {
             slots: 4,
             storage_is_down: false,
             borrowed: Vec::new(),
+            taken_by: None,
             precondition: None,
             term: 1,
             elected_ms: 0,
             effects: Vec::new(),
             in_flight: Vec::new(),
             counter: 0,
+            kept: Vec::new(),
         }
     }
 
@@ -91,6 +96,13 @@ impl World {
             && !deploy.always_new_version
         {
             version.plan_sha256 = self.counter.to_string();
+        }
+        if command
+            == (Command::Delete {
+                keep_snapshots: true,
+            })
+        {
+            self.kept.push(layout::snapshots(&self.state().directory));
         }
         let requested_by = match command {
             Command::Rescale(_) => "autoscaler",
@@ -196,6 +208,20 @@ impl World {
         self.elected_ms = self.now_ms;
     }
 
+    /// All jobs end at their last checkpoint, and another cluster continues with the record.
+    pub fn recover(&mut self, may_run: bool) {
+        self.kill_leader();
+        for job in self.jobs.iter_mut().filter(|job| !job.has_ended()) {
+            job.record.set_state(JobState::Canceled);
+        }
+        self.record = Some(reconcile::recovered(
+            self.record(),
+            may_run,
+            "user",
+            self.now_ms,
+        ));
+    }
+
     fn decide(&mut self) -> Option<Decision> {
         self.counter += 1;
         let record = self.record.as_ref()?;
@@ -217,7 +243,7 @@ impl World {
             completed_round: replay.map_or(0, |job| job.completed_round),
             follows_interruption: false,
             outcomes: &self.effects,
-            borrowed: &self.borrowed,
+            taken_by: self.taken_by,
             new_job_id: &format!("job-{}", self.counter),
         };
         Some(reconcile::step(record, &observation))
@@ -295,6 +321,7 @@ impl World {
                 Some(position) => drop(self.outside.files.insert(to.clone(), *position)),
                 None => return Outcome::failed(format!("{from} is gone")),
             },
+            Effect::Remove { path } if self.borrowed.contains(path) => return pending,
             Effect::Remove { path } => self.outside.remove(path),
             Effect::Suspend { job_id }
             | Effect::Cancel { job_id }
@@ -480,6 +507,7 @@ impl World {
         self.run_until(|world| world.is_idle() && !has_garbage(world));
         let mut expected: Vec<String> = self.jobs.iter().map(Job::directory).collect();
         expected.push("/exports".to_owned());
+        expected.extend(self.kept.clone());
         if let Some(record) = &self.record {
             let versions = record.versions.iter();
             expected.extend(versions.map(|it| record.directory_of(it)));

@@ -225,7 +225,18 @@ impl<'a> Pass<'a> {
                 keep_snapshots: self.resource.spec.keep_snapshots.unwrap_or(true),
                 precondition: None,
             };
-            service.api().delete_application(request).await?;
+            let deletion = service
+                .api()
+                .delete_application(request)
+                .await?
+                .into_inner()
+                .operation;
+            if let Some(operation) = deletion.filter(|operation| !operation.snapshot.is_empty()) {
+                let message = format!("keeping the state as snapshot '{}'", operation.snapshot);
+                self.context
+                    .publish(&self.resource, &Finding::good("FinalSnapshot", message))
+                    .await;
+            }
         }
         Ok(Some(report::deletion(&last)))
     }

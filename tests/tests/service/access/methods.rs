@@ -22,6 +22,7 @@ const EXPECTED: &[(&str, &str, &str)] = &[
         "oa",
     ),
     ("JobService", "AddJobManager RemoveJobManager", "a"),
+    ("ApplicationService", "RecoverApplications", "a"),
     (
         "ApplicationService",
         "ListApplications ListStandaloneSnapshots",

@@ -7,6 +7,7 @@ mod complete_checkpoint;
 mod end_job;
 mod job_cleaned;
 mod raise_cluster_version;
+mod recover;
 mod rescale_job;
 mod savepoint_deleted;
 mod set_job_state;
@@ -24,6 +25,12 @@ impl MetaState {
     /// Applies one entry of the log. A refused command has changed nothing.
     pub fn apply(&mut self, command: &v1::MetaCommand) -> Result<Outcome, Refusal> {
         let now_ms = command.now_ms;
+        // Counting a later leader's commands would make a stale log look current.
+        if let Some(tenure) = self.cluster.tenures.last_mut()
+            && tenure.token == command.tenure
+        {
+            tenure.commands += 1;
+        }
         match &command.command {
             Some(Command::SubmitJobs(c)) => submit_jobs::apply(self, c, now_ms),
             Some(Command::StartAttempt(c)) => start_attempt::apply(self, c),
@@ -37,6 +44,8 @@ impl MetaState {
             Some(Command::SavepointDeleted(c)) => savepoint_deleted::apply(self, c),
             Some(Command::RaiseClusterVersion(c)) => raise_cluster_version::apply(self, c),
             Some(Command::ChangeApplication(c)) => change_application::apply(self, c, now_ms),
+            Some(Command::BeginTenure(c)) => Ok(super::tenure::begin(&mut self.cluster, c)),
+            Some(Command::Recover(c)) => recover::apply(self, c, now_ms),
             Some(Command::UpdateCatalog(c)) => {
                 super::catalog::apply(Arc::make_mut(&mut self.catalog), c)
                     .map(|()| Outcome::Done)

@@ -42,9 +42,10 @@ impl Intake<'_> {
         if !matches!(progress.step(), Step::Unspecified | Step::Replay) {
             return Err(Refusal::BackfillSwitching(name));
         }
-        self.cancel(
+        self.draft.cancel(
             progress.operation_id,
             "the backfill was cancelled, and has written nothing",
+            self.now_ms,
         );
         Ok(Answer::Existing(progress.operation_id))
     }

@@ -6,7 +6,7 @@ use weir_proto::v1::application_operation::Kind;
 use super::{Answer, Intake, check_no_backfill};
 use crate::reconcile::draft::shortened;
 use crate::reconcile::record::is_latest;
-use crate::reconcile::{Deploy, RecordExt as _, Refusal, check_tags};
+use crate::reconcile::{Deploy, RecordExt as _, Refusal, check_tags, rollback_default};
 
 impl Intake<'_> {
     pub(super) fn deploy(&mut self, deploy: &Deploy) -> Result<Answer, Refusal> {
@@ -88,10 +88,10 @@ impl Intake<'_> {
     ) -> Result<Answer, Refusal> {
         check_no_backfill(self.record)?;
         let state = self.record.state();
-        let version = match (to_version, state.previous_version) {
-            (0, 0) => return Err(Refusal::NoPreviousVersion),
-            (0, previous) => previous,
-            (chosen, _) => chosen,
+        let version = match to_version {
+            0 => rollback_default(self.record, always_new_version)
+                .ok_or(Refusal::NoPreviousVersion)?,
+            chosen => chosen,
         };
         if self.record.version(version).is_none() {
             return Err(Refusal::NoVersion(version));
@@ -101,6 +101,13 @@ impl Intake<'_> {
         progress.no_start = state.desired_state() != v1::DesiredState::Running;
         if !progress.no_start {
             self.require_code(self.record.version(version))?;
+        }
+        if version < state.version {
+            self.draft.rate_current_version(false);
+        }
+        // That state was chosen for the version that the rollback leaves.
+        if state.resume.is_some() {
+            self.draft.state.pending_restore = None;
         }
         progress.version = version;
         self.draft.state.increasing_versions |= always_new_version;

@@ -1,0 +1,303 @@
+//! Brings the backup of a directory up to date, which succeeds only for its owner.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use weir_application::reconcile::{RecordExt as _, layout};
+use weir_common::backoff::Backoff;
+use weir_proto::v1;
+
+use super::BackupError;
+use super::content::{self, BackupExt as _};
+use super::journal::{Entry, Journal};
+use crate::cluster::leadership::Leadership;
+use crate::raft::meta::MetaState;
+use crate::raft::meta::version::CLUSTER_VERSION_3;
+
+const TRIES: u32 = 10;
+/// Slow storage must fail a checkpoint by its own timeout, and not keep it from beginning.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What one leader knows about the storage.
+#[derive(Default)]
+pub struct Backups {
+    /// The token of this leader's tenure, once the log has it.
+    pub(super) token: watch::Sender<Option<u64>>,
+    /// A recovery excludes other recoveries and the creation of applications.
+    pub(super) recovery: tokio::sync::RwLock<()>,
+    directories: Mutex<HashMap<String, Arc<Directory>>>,
+}
+
+#[derive(Default)]
+struct Directory {
+    /// What this leader has written last. Locked during a write.
+    written: tokio::sync::Mutex<Option<Entry>>,
+    ownership: Mutex<Ownership>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+enum Ownership {
+    #[default]
+    Unknown,
+    Held,
+    TakenBy(String),
+}
+
+/// When the storage is asked for the owner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Check {
+    Always,
+    /// Enough for an action that a later owner would repeat, such as a commit.
+    IfChanged,
+}
+
+impl Backups {
+    pub fn token(&self) -> Option<u64> {
+        *self.token.borrow()
+    }
+
+    fn ownership(&self, directory: &str) -> Ownership {
+        let known = self.directories.lock().get(directory).cloned();
+        known
+            .map(|known| known.ownership.lock().clone())
+            .unwrap_or_default()
+    }
+
+    pub(super) fn holds(&self, directory: &str) -> bool {
+        self.ownership(directory) == Ownership::Held
+    }
+
+    pub fn taken_by(&self, directory: &str) -> Option<String> {
+        match self.ownership(directory) {
+            Ownership::TakenBy(owner) => Some(owner),
+            _ => None,
+        }
+    }
+
+    /// Forgets the directories that are neither wanted nor in use.
+    pub(super) fn retain(&self, is_wanted: impl Fn(&str) -> bool) {
+        self.directories
+            .lock()
+            .retain(|directory, known| is_wanted(directory) || Arc::strong_count(known) > 1);
+    }
+
+    fn directory(&self, directory: &str) -> Arc<Directory> {
+        Arc::clone(
+            self.directories
+                .lock()
+                .entry(directory.to_owned())
+                .or_default(),
+        )
+    }
+}
+
+/// A backup without content, which names this cluster as the owner.
+pub(super) fn signed(leader: &Leadership, state: &MetaState) -> Result<v1::Backup, BackupError> {
+    let token = leader.backups.token();
+    let position = state
+        .cluster
+        .tenures
+        .last()
+        .filter(|tenure| Some(tenure.token) == token);
+    Ok(v1::Backup {
+        format_version: state.cluster_version(),
+        written_ms: leader.clock.now_ms(),
+        owner: Some(v1::BackupOwner {
+            owner_id: state.cluster.owner_id.clone(),
+            identity: state.cluster.identity.clone(),
+            name: leader.cluster_id.clone(),
+            address: leader.raft.own().address.clone(),
+            position: Some(*position.ok_or(BackupError::Contended)?),
+        }),
+        ..Default::default()
+    })
+}
+
+/// Waits for this leader's tenure. False during an upgrade, while an older leader could still take over and write no backups.
+pub(super) async fn has_tenure(leader: &Leadership) -> Result<bool, BackupError> {
+    if leader.raft.view().read().cluster_version() < CLUSTER_VERSION_3 {
+        return Ok(false);
+    }
+    let mut token = leader.backups.token.subscribe();
+    let begun = async { token.wait_for(Option::is_some).await.is_ok() };
+    leader
+        .ended()
+        .run_until_cancelled(begun)
+        .await
+        .ok_or(BackupError::Contended)
+}
+
+/// On success, the backup has at least the state that the log had before the call. A directory without a backup is adopted.
+pub async fn secure(leader: &Leadership, directory: &str, check: Check) -> Result<(), BackupError> {
+    if !has_tenure(leader).await? {
+        return Ok(());
+    }
+    let known = leader.backups.directory(directory);
+    let mut written = known.written.lock().await;
+    let backup = {
+        let view = leader.raft.view().read();
+        v1::Backup {
+            content: content::of(&view, directory),
+            ..signed(leader, &view)?
+        }
+    };
+    let recorded = backup
+        .record()
+        .map(|record| record.state().taken_by.clone());
+    if let Some(owner) = recorded
+        .filter(|owner| !owner.is_empty())
+        .or_else(|| leader.backups.taken_by(directory))
+    {
+        return Err(BackupError::Taken(owner));
+    }
+    let result = write(leader, directory, &mut written, backup, check).await;
+    match &result {
+        Ok(()) => *known.ownership.lock() = Ownership::Held,
+        Err(BackupError::Taken(owner)) => {
+            tracing::error!(
+                "{directory} belongs to {owner}, so this cluster no longer writes there"
+            );
+            *known.ownership.lock() = Ownership::TakenBy(owner.clone());
+        }
+        Err(_) => {}
+    }
+    result
+}
+
+async fn write(
+    leader: &Leadership,
+    directory: &str,
+    written: &mut Option<Entry>,
+    backup: v1::Backup,
+    check: Check,
+) -> Result<(), BackupError> {
+    // A deletion also deletes the backups, and no write may follow it.
+    let is_current = written.as_ref().is_some_and(|entry| {
+        entry.backup.content == backup.content
+            || (entry.backup.is_removing() && backup.is_removing())
+    });
+    if is_current && (check == Check::IfChanged || backup.is_removing()) {
+        return Ok(());
+    }
+    let journal = Journal::open(directory, &leader.s3)?;
+    let mut entry = Entry {
+        sequence: 0,
+        backup,
+    };
+    for _ in 0..TRIES {
+        let newest = journal.newest(written.as_ref()).await?;
+        if let Some(other) = newest
+            .as_ref()
+            .filter(|newest| !leader.raft.view().read().continues(&newest.backup))
+        {
+            return Err(BackupError::Taken(
+                other.backup.describe_owner(&entry.backup.owner().owner_id),
+            ));
+        }
+        // A deposed leader's view may include what its successor has written.
+        signed(leader, &leader.raft.view().read())?;
+        if entry.backup.content.is_none()
+            || (is_current && newest == *written)
+            || (newest.is_none() && entry.backup.is_removing())
+        {
+            return Ok(());
+        }
+        entry.sequence = newest.map_or(1, |newest| newest.sequence.saturating_add(1));
+        if journal.append(&entry).await? {
+            *written = Some(entry);
+            return Ok(());
+        }
+    }
+    Err(BackupError::Contended)
+}
+
+/// Takes a directory from its owner, whose last backup `convert` gets. Returns the new backup.
+pub(super) async fn seize(
+    leader: &Leadership,
+    directory: &str,
+    convert: impl Fn(v1::Backup) -> Option<v1::backup::Content>,
+) -> Result<v1::Backup, BackupError> {
+    let (known, journal) = (
+        leader.backups.directory(directory),
+        Journal::open(directory, &leader.s3)?,
+    );
+    let mut written = known.written.lock().await;
+    for _ in 0..TRIES {
+        let newest = journal.newest(None).await?.ok_or(BackupError::Contended)?;
+        let signature = signed(leader, &leader.raft.view().read())?;
+        let backup = v1::Backup {
+            content: convert(newest.backup),
+            is_recovering: true,
+            ..signature
+        };
+        let entry = Entry {
+            sequence: newest.sequence.saturating_add(1),
+            backup,
+        };
+        if journal.append(&entry).await? {
+            *written = None;
+            *known.ownership.lock() = Ownership::Unknown;
+            return Ok(entry.backup);
+        }
+    }
+    Err(BackupError::Contended)
+}
+
+/// `None` for a plain job.
+fn directory_of(leader: &Leadership, job_id: &str) -> Option<String> {
+    let view = leader.raft.view().read();
+    let job = view.job(job_id).filter(|job| !job.application.is_empty())?;
+    if job.checkpoint_directory.is_empty() {
+        return Some(
+            view.application(&job.application)?
+                .state()
+                .directory
+                .clone(),
+        );
+    }
+    Some(layout::root(&job.checkpoint_directory).to_owned())
+}
+
+/// [`secure`] for the directory of a job's application.
+pub async fn secure_job(
+    leader: &Leadership,
+    job_id: &str,
+    check: Check,
+) -> Result<(), BackupError> {
+    match directory_of(leader, job_id) {
+        Some(directory) => secure(leader, &directory, check).await,
+        None => Ok(()),
+    }
+}
+
+/// Retries, because a failure restarts the job.
+pub async fn before_commit(leader: &Leadership, job_id: &str) -> Result<(), BackupError> {
+    let mut failures = 0;
+    loop {
+        match secure_job(leader, job_id, Check::IfChanged).await {
+            Err(BackupError::Store(_) | BackupError::Contended) if failures < TRIES => {
+                failures += 1
+            }
+            result => return result,
+        }
+        tokio::time::sleep(Backoff::CALLS.delay_jittered(failures)).await;
+    }
+}
+
+pub async fn before_checkpoint(leader: &Leadership, job_id: &str) -> Result<(), BackupError> {
+    let Some(directory) = directory_of(leader, job_id) else {
+        return Ok(());
+    };
+    if leader.backups.holds(&directory) {
+        let _ =
+            tokio::time::timeout(CONFIRM_TIMEOUT, secure(leader, &directory, Check::Always)).await;
+    }
+    if leader.backups.holds(&directory) {
+        Ok(())
+    } else {
+        before_commit(leader, job_id).await
+    }
+}

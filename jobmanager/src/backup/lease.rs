@@ -1,0 +1,221 @@
+//! The file that a cluster renews while it lives. It tells a copy of a cluster from a moved one, and a neighbor from a lost one.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use weir_application::reconcile::{RecordExt as _, layout};
+use weir_common::config::Config;
+use weir_proto::v1;
+use weir_proto::v1::meta_command::Command;
+use weir_snapshot::{SnapshotError, Store};
+
+use super::content::{self, BackupExt as _};
+use super::guard::{self, Check};
+use super::{BackupError, journal};
+use crate::application::storage;
+use crate::cluster::leadership::Leadership;
+use crate::raft::meta::version::CLUSTER_VERSION_3;
+
+/// How often the lease is renewed, and the owners of running applications are checked.
+pub const RENEWAL: Duration = Duration::from_secs(5);
+/// Long enough for two renewals. A single one may be the late write of a deposed leader.
+const OBSERVATION: Duration = Duration::from_secs(13);
+/// An older lease is not observed. This allows for clock skew.
+const EXPIRY_MS: i64 = 600_000;
+const TICK: Duration = Duration::from_millis(250);
+const FILE: &str = "lease";
+
+/// Enters this leader into the log's history.
+pub(super) async fn begin_tenure(leader: &Leadership) {
+    while leader.raft.view().read().cluster_version() < CLUSTER_VERSION_3 {
+        sleep(TICK).await;
+    }
+    let (site, token) = (own_site(leader).await, rand::random());
+    let mut begin = v1::BeginTenureCommand {
+        token,
+        site: Some(site.clone()),
+        is_copy: false,
+    };
+    loop {
+        match is_copy(leader, &site).await {
+            Ok(is_copy) => break begin.is_copy = is_copy,
+            Err(error) => tracing::warn!(
+                "cannot check whether this cluster also runs elsewhere, retrying: {error}"
+            ),
+        }
+        sleep(RENEWAL).await;
+    }
+    while leader
+        .propose(Command::BeginTenure(begin.clone()))
+        .await
+        .is_err()
+    {
+        sleep(TICK).await;
+    }
+    leader.backups.token.send_replace(Some(token));
+}
+
+async fn own_site(leader: &Leadership) -> v1::LeaderSite {
+    let configured = &leader.config.jobmanager.data_dir;
+    let path = tokio::fs::canonicalize(configured)
+        .await
+        .unwrap_or_else(|_| configured.clone());
+    let host = tokio::fs::read_to_string("/etc/hostname")
+        .await
+        .unwrap_or_default();
+    let own = leader.raft.own();
+    v1::LeaderSite {
+        member_id: own.id,
+        address: own.address.clone(),
+        data_directory: format!("{}:{}", host.trim(), path.display()),
+    }
+}
+
+/// Only a cluster that has moved waits for the answer, so that a restart or a failover takes no longer.
+async fn is_copy(leader: &Leadership, own: &v1::LeaderSite) -> Result<bool, SnapshotError> {
+    let cluster = leader.raft.view().read().cluster.clone();
+    let has_moved = cluster.site.is_some_and(|last| {
+        if last.member_id == own.member_id {
+            return last.data_directory != own.data_directory;
+        }
+        let mut peers = (1..).zip(&leader.config.jobmanager.peers);
+        peers.any(|(id, address)| id == last.member_id && *address != last.address)
+    });
+    match roots(leader, |_| true).first().filter(|_| has_moved) {
+        Some(root) => is_renewed(leader, root, &cluster.owner_id).await,
+        None => Ok(false),
+    }
+}
+
+/// Whether a cluster is alive. Takes up to [`OBSERVATION`].
+pub(super) async fn is_renewed(
+    leader: &Leadership,
+    root: &str,
+    owner_id: &str,
+) -> Result<bool, SnapshotError> {
+    let store = Store::open(&content::cluster_directory(root, owner_id), &leader.s3)?;
+    let (deadline, mut renewals) = (Instant::now() + OBSERVATION, BTreeSet::new());
+    while renewals.len() < 3 {
+        match read(&store).await? {
+            Some(lease)
+                if Instant::now() < deadline
+                    && leader.clock.now_ms().saturating_sub(lease.written_ms) < EXPIRY_MS =>
+            {
+                renewals.insert(lease.written_ms)
+            }
+            _ => return Ok(false),
+        };
+        sleep(TICK).await;
+    }
+    Ok(true)
+}
+
+async fn read(directory: &Store) -> Result<Option<v1::Backup>, SnapshotError> {
+    match journal::read(directory, FILE).await {
+        Err(error) if error.is_damage() => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// `None` while there is nothing to back up.
+fn catalog_root(leader: &Leadership) -> Option<String> {
+    let is_used = leader.raft.view().read().catalog.revision > 0;
+    is_used.then(|| storage::root(leader).ok()).flatten()
+}
+
+fn directories(leader: &Leadership) -> BTreeSet<String> {
+    leader
+        .raft
+        .view()
+        .read()
+        .application_records()
+        .map(|record| record.state().directory.clone())
+        .collect()
+}
+
+/// An application stays in its storage when the configuration changes.
+fn roots(leader: &Leadership, counts: impl Fn(&str) -> bool) -> Vec<String> {
+    let directories = directories(leader);
+    let counted = directories.iter().filter(|directory| counts(directory));
+    let mut roots: Vec<String> = counted
+        .map(|directory| layout::root(directory).to_owned())
+        .chain(catalog_root(leader))
+        .collect();
+    roots.dedup();
+    roots
+}
+
+/// Renews the lease and backs up the catalog.
+pub(super) async fn keep(leader: &Leadership) {
+    let (mut renewed, mut due) = (None, Instant::now());
+    loop {
+        let revision = leader.raft.view().read().catalog.revision;
+        let wanted = (
+            roots(leader, |directory| leader.backups.holds(directory)),
+            revision,
+        );
+        if renewed.as_ref() != Some(&wanted) || Instant::now() >= due {
+            due = Instant::now() + RENEWAL;
+            if let Err(BackupError::Store(error)) = renew(leader, &wanted.0).await {
+                tracing::warn!(
+                    "failed to renew the cluster's lease or to back up the catalog: {error}"
+                );
+            }
+            renewed = Some(wanted);
+        }
+        sleep(TICK).await;
+    }
+}
+
+async fn renew(leader: &Leadership, roots: &[String]) -> Result<(), BackupError> {
+    let lease = guard::signed(leader, &leader.raft.view().read())?;
+    let own = |root: &str| content::cluster_directory(root, &lease.owner().owner_id);
+    let (catalog, directories) = (
+        catalog_root(leader).map(|root| own(&root)),
+        directories(leader),
+    );
+    leader.backups.retain(|directory| {
+        directories.contains(directory) || catalog.as_deref() == Some(directory)
+    });
+    for root in roots {
+        Store::open(&own(root), &leader.s3)?
+            .put(FILE, journal::encode(&lease))
+            .await?;
+    }
+    match catalog {
+        Some(directory) => guard::secure(leader, &directory, Check::IfChanged).await,
+        None => Ok(()),
+    }
+}
+
+/// Completes when the storage has no lease of a cluster with the configured name.
+pub async fn until_unknown(config: Config) {
+    let Some(root) = storage::configured_root(&config) else {
+        return;
+    };
+    loop {
+        let reason = match is_known(&root, &config).await {
+            Ok(false) => return,
+            Ok(true) => format!("{root} shows that cluster '{}' exists", config.cluster_id),
+            Err(error) => format!("the storage may show that the cluster exists: {error}"),
+        };
+        tracing::warn!(
+            "a new cluster is founded only if all job managers are running and empty, because {reason}"
+        );
+        sleep(OBSERVATION).await;
+    }
+}
+
+async fn is_known(root: &str, config: &Config) -> Result<bool, SnapshotError> {
+    let clusters = Store::open(&content::clusters(root), &config.s3)?;
+    for name in clusters.list_level("").await?.folders {
+        if read(&clusters.child(&name)?)
+            .await?
+            .is_some_and(|lease| lease.owner().name == config.cluster_id)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

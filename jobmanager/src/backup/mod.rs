@@ -1,0 +1,33 @@
+//! Keeps enough in the applications' storage to rebuild the cluster, and decides which cluster owns a directory there.
+//!
+//! Nothing is committed, restored or deleted until the backup has the state of the log that asks for it. The newest backup
+//! therefore matches the committed output, and a cluster that cannot replace it can do no harm.
+
+mod content;
+mod error;
+pub mod guard;
+mod journal;
+pub mod lease;
+pub mod namesakes;
+pub mod recovery;
+mod selection;
+
+use std::sync::Arc;
+
+pub use error::BackupError;
+pub use guard::Backups;
+
+use crate::cluster::leadership::Leadership;
+
+/// Runs until the leadership ends.
+pub async fn run(leader: Arc<Leadership>) {
+    let recovering = leader.backups.recovery.write().await;
+    lease::begin_tenure(&leader).await;
+    let recovery = async {
+        if leader.config.applications.recover {
+            recovery::automatically(&leader).await;
+        }
+        drop(recovering);
+    };
+    tokio::join!(recovery, lease::keep(&leader));
+}

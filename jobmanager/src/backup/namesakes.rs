@@ -1,0 +1,121 @@
+//! Keeps a new application from starting empty beside the state of its predecessor.
+
+use std::time::Duration;
+
+use tonic::Status;
+use weir_application::reconcile::{RecordExt as _, layout};
+use weir_common::problem::{Action, ErrorCode, Problem};
+use weir_proto::v1;
+
+use super::content::BackupExt as _;
+use super::journal::{self, Found};
+use super::{BackupError, guard, lease};
+use crate::application::planning::compatibility::is_latest;
+use crate::application::refusal_status;
+use crate::application::storage::{self, StorageError};
+use crate::cluster::leadership::Leadership;
+
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Checks the creation of an application, and returns a warning if there is one.
+pub async fn check(
+    leader: &Leadership,
+    name: &str,
+    request: &v1::DeployApplicationRequest,
+) -> Result<Option<String>, Status> {
+    if !guard::has_tenure(leader).await? {
+        return Ok(None);
+    }
+    let is_recovering = tokio::time::timeout(TIMEOUT, leader.backups.recovery.read())
+        .await
+        .is_err();
+    if is_recovering || leader.raft.view().read().application(name).is_some() {
+        return Err(Status::unavailable(
+            "applications are being recovered or created; try again",
+        ));
+    }
+    if !request.restore.as_ref().is_none_or(is_latest) {
+        return Ok(None);
+    }
+    let (root, prefix) = (storage::root(leader)?, format!("{name}-"));
+    let scan = tokio::time::timeout(TIMEOUT, journal::scan(&root, &prefix, &leader.s3)).await;
+    let timed_out = weir_snapshot::SnapshotError::Timeout {
+        action: "list",
+        url: root.clone(),
+        seconds: TIMEOUT.as_secs(),
+    };
+    let mut found = scan
+        .unwrap_or(Err(timed_out))
+        .map_err(StorageError::NotWritable)?
+        .found;
+    found.sort_by_key(|found| std::cmp::Reverse(found.backup.written_ms));
+    let mut warning = None;
+    for Found { directory, backup } in &found {
+        let Some(record) = backup
+            .record()
+            .filter(|record| record.application_name() == name)
+        else {
+            continue;
+        };
+        if record.is_removing() || record.is_remainder() {
+            if let Some(path) = kept_state(record)
+                .filter(|_| !request.owner.is_empty() && record.state().owner == request.owner)
+            {
+                let remedy = Action::UseSavepoint.worded("pass its path with --from-savepoint");
+                let message = format!(
+                    "the deleted application '{name}' has left its state in {path}; to continue from that snapshot, {remedy}"
+                );
+                return Err(refusal_status(refusal(&message).marking(remedy)));
+            }
+        } else if backup.latest_state().is_some()
+            && (backup.is_recovering || !leader.raft.view().read().continues(backup))
+        {
+            let (own_id, owner_id) = (
+                leader.raft.view().read().cluster.owner_id.clone(),
+                &backup.owner().owner_id,
+            );
+            let message = format!(
+                "{directory} has the state of application '{name}' of {}",
+                backup.describe_owner(&own_id)
+            );
+            if *owner_id == own_id
+                || !lease::is_renewed(leader, &root, owner_id)
+                    .await
+                    .map_err(BackupError::from)?
+            {
+                return Err(refusal_status(refusal(&format!(
+                    "{message}; to continue from it, run `weir recover`"
+                ))));
+            }
+            warning = Some(format!(
+                "{message}; this application is a separate one, and starts empty"
+            ));
+        }
+    }
+    Ok(warning)
+}
+
+fn kept_state(record: &v1::ApplicationRecord) -> Option<String> {
+    let state = record.state();
+    let last = state
+        .queue
+        .first()
+        .and_then(|deletion| record.snapshot(&deletion.snapshot));
+    let unlisted = || {
+        format!(
+            "the newest directory under {}",
+            layout::snapshots(&state.directory)
+        )
+    };
+    last.map(|snapshot| snapshot.path.clone())
+        .or_else(|| state.keeps_files.then(unlisted))
+}
+
+fn refusal(message: &str) -> Problem {
+    let remedy = Action::SkipState.worded("run `weir app deploy --no-state`");
+    Problem::new(
+        ErrorCode::StateExists,
+        format!("{message}; to start empty and repeat its output, {remedy}"),
+    )
+    .marking(remedy)
+}

@@ -1,0 +1,339 @@
+//! Takes over the applications and the catalog that the storage has. Each step is safe to repeat.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tonic::Status;
+use weir_application::reconcile::{self, RecordExt as _};
+use weir_common::problem::{ErrorCode, Problem};
+use weir_proto::v1;
+use weir_proto::v1::backup::Content;
+use weir_proto::v1::meta_command::Command;
+use weir_proto::v1::recovered_application::Action;
+
+use super::content::{self, BackupExt as _};
+use super::guard::{self, Check};
+use super::journal::{self, Found};
+use super::selection::{Selection, Wanted, select};
+use super::{BackupError, lease};
+use crate::application::{RequestError, refusal_status, storage};
+use crate::cluster::leadership::Leadership;
+use crate::error::propose_status;
+use crate::raft::meta::version::CLUSTER_VERSION_3;
+
+/// A previous owner that still runs needs this long to notice, and to stop writing to sinks without transactions.
+const HANDOVER: Duration = lease::RENEWAL.saturating_add(Duration::from_secs(2));
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
+
+pub async fn on_request(
+    leader: &Arc<Leadership>,
+    request: &v1::RecoverApplicationsRequest,
+    caller: &str,
+) -> Result<v1::RecoverApplicationsResponse, Status> {
+    let supported = leader.raft.view().read().require_version(CLUSTER_VERSION_3);
+    supported.map_err(RequestError::from)?;
+    guard::has_tenure(leader).await?;
+    let _recovering = leader.backups.recovery.write().await;
+    let wanted = match request.from_cluster.as_str() {
+        "" => Wanted::Obvious {
+            name: &leader.cluster_id,
+        },
+        id => Wanted::Cluster { id },
+    };
+    let (selection, mut response) = survey(leader, wanted).await?;
+    if request.dry_run {
+        for found in &selection.applications {
+            let backup = v1::Backup {
+                content: convert(leader, found, found.backup.clone(), caller),
+                ..Default::default()
+            };
+            response.applications.push(v1::RecoveredApplication {
+                operation: None,
+                ..summary(found, &backup)
+            });
+        }
+    } else {
+        response
+            .applications
+            .extend(take_over(leader, &selection, caller).await?);
+    }
+    response
+        .applications
+        .sort_by(|left, right| left.name.cmp(&right.name));
+    Ok(response)
+}
+
+/// For `applications.recover`. Retries while the storage is unreachable.
+pub(super) async fn automatically(leader: &Arc<Leadership>) {
+    while let Err(status) = recover_lost(leader).await {
+        tracing::error!("failed to recover the applications: {}", status.message());
+        if status.code() != tonic::Code::Unavailable {
+            return;
+        }
+        tokio::time::sleep(lease::RENEWAL).await;
+    }
+}
+
+async fn recover_lost(leader: &Arc<Leadership>) -> Result<(), Status> {
+    let (selection, response) = survey(
+        leader,
+        Wanted::Named {
+            name: &leader.cluster_id,
+        },
+    )
+    .await?;
+    let mut all = selection.applications.iter().chain(&selection.catalogs);
+    let own_id = leader.raft.view().read().cluster.owner_id.clone();
+    if let Some(other) = all.find(|found| found.backup.owner().owner_id != own_id)
+        && lease::is_renewed(leader, &response.storage, &other.backup.owner().owner_id)
+            .await
+            .map_err(BackupError::from)?
+    {
+        let owner = other.backup.describe_owner(&own_id);
+        return Err(Status::failed_precondition(format!(
+            "{owner} is still running; `weir recover` takes over anyway"
+        )));
+    }
+    take_over(leader, &selection, "recovery").await?;
+    response
+        .errors
+        .first()
+        .map_or(Ok(()), |error| Err(Status::data_loss(error)))
+}
+
+/// The response lacks the selected applications.
+async fn survey(
+    leader: &Leadership,
+    wanted: Wanted<'_>,
+) -> Result<(Selection, v1::RecoverApplicationsResponse), Status> {
+    let settled = tokio::time::timeout(SETTLE_TIMEOUT, settle(leader)).await;
+    settled.map_err(|_| {
+        Status::unavailable("timed out while checking which applications this cluster owns")
+    })??;
+    let mut response = v1::RecoverApplicationsResponse {
+        storage: storage::root(leader)?,
+        ..Default::default()
+    };
+    let mut found = Vec::new();
+    for parent in [
+        response.storage.clone(),
+        content::clusters(&response.storage),
+    ] {
+        let scan = journal::scan(&parent, "", &leader.s3)
+            .await
+            .map_err(BackupError::from)?;
+        found.extend(scan.found);
+        response
+            .errors
+            .extend(scan.damaged.iter().map(ToString::to_string));
+    }
+    let selection = select(&leader.raft.view().read(), found, wanted);
+    let selection = selection
+        .map_err(|error| refusal_status(Problem::new(ErrorCode::Invalid, error.to_string())))?;
+    response.catalog_entries = selection
+        .catalogs
+        .iter()
+        .map(|found| entries(found).len() as u32)
+        .sum();
+    for (found, reason) in &selection.skipped {
+        response.applications.push(v1::RecoveredApplication {
+            action: Action::Skip.into(),
+            reason: reason.clone(),
+            operation: None,
+            ..summary(found, &found.backup)
+        });
+    }
+    Ok((selection, response))
+}
+
+/// Waits until the log says which applications this cluster has lost, and their jobs have ended.
+async fn settle(leader: &Leadership) -> Result<(), BackupError> {
+    let records: Vec<_> = leader
+        .raft
+        .view()
+        .read()
+        .application_records()
+        .cloned()
+        .collect();
+    for record in records {
+        let is_pending = || {
+            let current = leader.raft.view().read().application(&record.name);
+            current.is_some_and(|current| {
+                current.state().taken_by.is_empty()
+                    || current.state().job_active
+                    || current.state().replay.is_some()
+            })
+        };
+        match guard::secure(leader, &record.state().directory, Check::Always).await {
+            Err(BackupError::Taken(_)) => {
+                while is_pending() {
+                    tokio::time::sleep(SETTLE_INTERVAL).await;
+                }
+            }
+            result => result?,
+        }
+    }
+    Ok(())
+}
+
+async fn take_over(
+    leader: &Arc<Leadership>,
+    selection: &Selection,
+    caller: &str,
+) -> Result<Vec<v1::RecoveredApplication>, Status> {
+    for found in &selection.catalogs {
+        merge_catalog(leader, found).await?;
+    }
+    let all = selection.applications.iter().chain(&selection.catalogs);
+    let predecessors: BTreeSet<String> = all
+        .map(|found| found.backup.owner().identity.clone())
+        .collect();
+    for predecessor in predecessors {
+        propose(
+            leader,
+            Command::Recover(v1::RecoverCommand {
+                predecessor,
+                application: None,
+            }),
+        )
+        .await?;
+    }
+    let (mut backups, mut summaries) = (Vec::new(), Vec::new());
+    for found in &selection.applications {
+        let backup = guard::seize(leader, &found.directory, |newest| {
+            convert(leader, found, newest, caller)
+        })
+        .await?;
+        summaries.push(summary(found, &backup));
+        backups.extend(backup.application().cloned());
+    }
+    if summaries
+        .iter()
+        .any(|summary| summary.action() == Action::Resume)
+    {
+        tokio::time::sleep(HANDOVER).await;
+    }
+    // Those that start from another application's state come first, so that it is never unreferenced.
+    backups.sort_by_key(|backup| {
+        backup.record.as_ref().is_none_or(|record| {
+            record
+                .start_locations()
+                .all(|location| reconcile::layout::contains(&record.state().directory, location))
+        })
+    });
+    for backup in &backups {
+        propose(
+            leader,
+            Command::Recover(v1::RecoverCommand {
+                application: Some(backup.clone()),
+                ..Default::default()
+            }),
+        )
+        .await?;
+    }
+    for job in backups
+        .iter()
+        .flat_map(|backup| &backup.jobs)
+        .filter(|job| job.cleaning)
+    {
+        leader.clean(&job.job_id);
+    }
+    for summary in &summaries {
+        tracing::info!(application = %summary.name, "recovered from cluster {}", summary.cluster);
+    }
+    Ok(summaries)
+}
+
+async fn propose(leader: &Leadership, command: Command) -> Result<(), Status> {
+    leader
+        .propose(command)
+        .await
+        .map(drop)
+        .map_err(|error| propose_status(&error))
+}
+
+fn entries(found: &Found) -> &[v1::CatalogEntry] {
+    match &found.backup.content {
+        Some(Content::Catalog(catalog)) => &catalog.entries,
+        _ => &[],
+    }
+}
+
+async fn merge_catalog(leader: &Leadership, found: &Found) -> Result<(), Status> {
+    let change = |entry: &v1::CatalogEntry| v1::CatalogChange {
+        name: entry.name.clone(),
+        entry: Some(entry.clone()),
+    };
+    let update = v1::UpdateCatalogCommand {
+        request_id: uuid::Uuid::new_v4().to_string(),
+        expected_revision: leader.raft.view().read().catalog.revision,
+        changes: entries(found).iter().map(change).collect(),
+    };
+    if !update.changes.is_empty() {
+        propose(leader, Command::UpdateCatalog(update)).await?;
+    }
+    if found.backup.owner().owner_id == leader.raft.view().read().cluster.owner_id {
+        guard::seize(leader, &found.directory, |newest| newest.content).await?;
+    }
+    Ok(())
+}
+
+/// Whether the directory is not the one that the backup was written to.
+fn is_copy(found: &Found) -> bool {
+    found
+        .backup
+        .record()
+        .is_some_and(|record| record.state().directory != found.directory)
+}
+
+fn convert(
+    leader: &Leadership,
+    found: &Found,
+    newest: v1::Backup,
+    caller: &str,
+) -> Option<Content> {
+    let mut application = newest.application()?.clone();
+    if is_copy(found) {
+        reconcile::relocate(&mut application, &found.directory);
+    } else if newest.is_recovering {
+        return newest.content;
+    }
+    application.record = Some(reconcile::recovered(
+        application.record.as_ref()?,
+        !is_copy(found),
+        caller,
+        leader.clock.now_ms(),
+    ));
+    Some(Content::Application(application))
+}
+
+fn summary(found: &Found, recovered: &v1::Backup) -> v1::RecoveredApplication {
+    let (record, point) = (
+        recovered.record().cloned().unwrap_or_default(),
+        recovered.latest_state().unwrap_or_default(),
+    );
+    let state = record.state();
+    let start = state
+        .queue
+        .last()
+        .filter(|_| state.desired_state() == v1::DesiredState::Running);
+    v1::RecoveredApplication {
+        name: record.name.clone(),
+        action: start.map_or(Action::StayStopped, |_| Action::Resume).into(),
+        reason: if is_copy(found) {
+            "the storage is a copy, so the original may still be running".to_owned()
+        } else {
+            state.error.clone()
+        },
+        cluster: found.backup.owner().owner_id.clone(),
+        version: state.version,
+        snapshots: record.snapshots.len() as u32,
+        state_path: point.path,
+        state_created_ms: point.created_ms,
+        operation: start
+            .and_then(|progress| record.operation(progress.operation_id))
+            .cloned(),
+    }
+}

@@ -1,0 +1,70 @@
+//! Makes one surviving job manager the only voter of its cluster.
+
+use std::path::PathBuf;
+
+use raft::prelude::{ConfState, EntryType};
+use weir_common::config::Config;
+use weir_proto::v1::JobManagerRole;
+
+use super::log_store::{LogStore, LogStoreError};
+use super::meta::MetaState;
+use super::snapshot;
+
+/// Why the quorum was not rebuilt.
+#[derive(Debug, thiserror::Error)]
+pub enum RebuildError {
+    /// This is not a survivor.
+    #[error(
+        "{0} has no data of a cluster member; use the configuration of the surviving job manager, or `weir recover` if there is none"
+    )]
+    NoData(PathBuf),
+    /// The data is in use or unreadable.
+    #[error(transparent)]
+    Log(#[from] LogStoreError),
+}
+
+/// Rewrites the data directory of a stopped job manager, and returns its state. The other members rejoin with empty directories.
+///
+/// # Errors
+/// See [`RebuildError`].
+pub fn rebuild_quorum(config: &Config) -> Result<MetaState, RebuildError> {
+    let (directory, id) = (&config.jobmanager.data_dir, config.jobmanager.id);
+    if !directory.exists() {
+        return Err(RebuildError::NoData(directory.clone()));
+    }
+    let mut log = LogStore::open(directory, &config.cluster_id, id)?;
+    let mut state = snapshot::decode(log.last_snapshot())?;
+    if !state
+        .members
+        .get(&id)
+        .is_some_and(super::handle::takes_part)
+    {
+        return Err(RebuildError::NoData(directory.clone()));
+    }
+    let mut index = log.last_snapshot().get_metadata().index;
+    // The lost members may have committed any entry that this one has.
+    for entry in log.later_entries() {
+        index = entry.index;
+        if entry.get_entry_type() == EntryType::EntryNormal && !entry.data.is_empty() {
+            let command = state
+                .read_entry(&entry.data)
+                .map_err(|reason| LogStoreError::Entry { index, reason })?;
+            let _ = state.apply(&command);
+        }
+    }
+    for member in state
+        .members
+        .values_mut()
+        .filter(|member| member.role() != JobManagerRole::Removed)
+    {
+        member.set_role(if member.id == id {
+            JobManagerRole::Voter
+        } else {
+            JobManagerRole::Absent
+        });
+    }
+    let mut voters = ConfState::default();
+    voters.set_voters(vec![id]);
+    snapshot::compact(&mut log, &state, index, &voters)?;
+    Ok(state)
+}

@@ -1,0 +1,157 @@
+//! What becomes of a record when its cluster loses the application's directory, and when another cluster recovers it.
+
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Kind;
+use weir_proto::v1::application_state::Ending;
+
+use super::draft::Draft;
+use super::world::Pass;
+use super::{Decision, Effect, RecordExt as _, Refusal, layout, remainder};
+
+pub fn check_owned(record: &v1::ApplicationRecord) -> Result<(), Refusal> {
+    let owner = record.state().taken_by.clone();
+    if owner.is_empty() {
+        return Ok(());
+    }
+    Err(Refusal::OtherCluster {
+        name: record.application_name().to_owned(),
+        owner,
+    })
+}
+
+impl Pass<'_> {
+    /// Ends the jobs and touches no file.
+    pub(super) fn step_disowned(mut self, record: &v1::ApplicationRecord) -> Decision {
+        let reason = format!("the application belongs to {}", self.draft.state.taken_by);
+        self.draft
+            .cancel_all_but_deletion(&reason, self.world.now_ms);
+        self.follow_job();
+        self.follow_replay();
+        if self.draft.state.job_active {
+            self.want(Effect::Cancel {
+                job_id: self.job_id(),
+            });
+        } else if self.draft.state.replay.is_none() {
+            if record.is_remainder() || !self.draft.state.queue.is_empty() {
+                return remainder::removal(record, None);
+            }
+            self.draft.state.set_ending(Ending::Failed);
+            self.draft.state.error = reason;
+        }
+        self.into_decision(record)
+    }
+}
+
+impl Draft {
+    fn cancel_all_but_deletion(&mut self, reason: &str, now_ms: i64) {
+        for progress in self.state.queue.clone() {
+            if progress.kind() != Kind::Delete {
+                self.cancel(progress.operation_id, reason, now_ms);
+            }
+        }
+    }
+}
+
+/// The record with which a cluster continues after the application's jobs were lost. An operation in progress finds its job
+/// cancelled, and completes or rolls back as it always does then.
+pub fn recovered(
+    record: &v1::ApplicationRecord,
+    may_run: bool,
+    requested_by: &str,
+    now_ms: i64,
+) -> v1::ApplicationRecord {
+    let mut draft = Draft::of(record);
+    if !may_run {
+        draft.cancel_all_but_deletion(
+            "cancelled by the recovery from a copy of the storage",
+            now_ms,
+        );
+        draft.state.set_desired_state(v1::DesiredState::Stopped);
+    } else if draft.state.job_active && draft.state.desired_state() == v1::DesiredState::Running {
+        let operation = v1::ApplicationOperation {
+            started_ms: now_ms,
+            requested_by: requested_by.to_owned(),
+            reason: "recovered from the storage".to_owned(),
+            ..Default::default()
+        };
+        let progress = v1::OperationProgress {
+            kind: Kind::Start.into(),
+            restarts_job: true,
+            ..Default::default()
+        };
+        draft.enqueue(operation, progress);
+    }
+    v1::ApplicationRecord {
+        state: Some(draft.state),
+        operations: draft.operations,
+        ..record.clone()
+    }
+}
+
+/// Makes the locations in a backup relative to the storage in which its directory was found.
+pub fn relocate(backup: &mut v1::ApplicationBackup, directory: &str) {
+    let record = backup.record.get_or_insert_default();
+    let state = record.state.get_or_insert_default();
+    let former = std::mem::replace(&mut state.directory, directory.to_owned());
+    let mut locations: Vec<&mut String> = record
+        .snapshots
+        .iter_mut()
+        .map(|snapshot| &mut snapshot.path)
+        .collect();
+    locations.extend(
+        state
+            .resume
+            .iter_mut()
+            .chain(&mut state.started_from)
+            .map(|point| &mut point.path),
+    );
+    locations.extend(
+        state
+            .captures
+            .iter_mut()
+            .map(|capture| &mut capture.checkpoint),
+    );
+    locations.extend(state.garbage.iter_mut().map(|garbage| &mut garbage.path));
+    let queued = state
+        .queue
+        .iter_mut()
+        .filter_map(|progress| progress.restore.as_mut());
+    for restore in queued
+        .chain(&mut state.pending_restore)
+        .chain(&mut state.requested_restore)
+    {
+        if restore.kind() == v1::restore::Kind::Savepoint {
+            locations.push(&mut restore.source);
+        }
+        locations.push(&mut restore.resolved_path);
+    }
+    for job in &mut backup.jobs {
+        locations.extend([
+            &mut job.checkpoint_directory,
+            &mut job.from_savepoint,
+            &mut job.restored_from,
+        ]);
+        locations.extend(
+            job.checkpoints
+                .iter_mut()
+                .map(|checkpoint| &mut checkpoint.path),
+        );
+    }
+    let (own, root) = (
+        layout::segments(&former),
+        layout::segments(layout::root(&former)),
+    );
+    for location in locations
+        .into_iter()
+        .filter(|location| !location.is_empty())
+    {
+        let segments = layout::segments(location);
+        let moved = |from: &[&str], to: &str| {
+            Some(format!("{to}/{}", segments.strip_prefix(from)?.join("/")))
+        };
+        if let Some(new) = moved(&own, directory).or_else(|| moved(&root, layout::root(directory)))
+        {
+            *location = new;
+        }
+    }
+}

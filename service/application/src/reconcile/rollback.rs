@@ -1,0 +1,66 @@
+//! Chooses the version that a rollback returns to.
+
+use weir_proto::v1;
+
+use super::draft::Draft;
+use super::{RecordExt as _, VersionExt as _};
+
+/// The last earlier version with different code that worked. Failing that, the last earlier one that has run.
+///
+/// `always_new_version` marks a client of the MSF API, which expects the version that ran before, whatever it was.
+pub fn rollback_default(record: &v1::ApplicationRecord, always_new_version: bool) -> Option<u64> {
+    let (state, current) = (record.state(), record.current_version()?);
+    if record.target_version()?.number != current.number {
+        return Some(current.number);
+    }
+    if always_new_version {
+        return Some(state.previous_version).filter(|number| *number > 0);
+    }
+    let has_worked = |version: &v1::ApplicationVersion| {
+        let mut bad = state
+            .bad_versions
+            .iter()
+            .filter_map(|number| record.version(*number));
+        !bad.any(|later| later.number >= version.number && has_same_code(later, version))
+    };
+    let earlier = record.versions.iter().filter(|version| {
+        version.origin() < current.origin() && record.was_deployed(version.number)
+    });
+    let best = earlier.max_by_key(|version| {
+        (
+            version.has_code(),
+            !has_same_code(version, current),
+            has_worked(version),
+            version.number,
+        )
+    });
+    best.map(|version| version.number)
+}
+
+/// Properties, settings and arguments count as code, because they change what it does.
+fn has_same_code(left: &v1::ApplicationVersion, right: &v1::ApplicationVersion) -> bool {
+    let inputs = |version: &v1::ApplicationVersion| {
+        let mut spec = version.spec.clone().unwrap_or_default();
+        spec.settings.remove(crate::spec::PARALLELISM_SETTING);
+        (
+            spec.properties,
+            spec.settings,
+            spec.main_class,
+            spec.arguments,
+            spec.flink_version,
+        )
+    };
+    left.code_sha256 == right.code_sha256 && inputs(left) == inputs(right)
+}
+
+impl Draft {
+    pub(super) fn rate_current_version(&mut self, has_worked: bool) {
+        let (state, versions) = (&mut self.state, &self.versions);
+        state.bad_versions.retain(|number| {
+            *number != state.version && versions.iter().any(|version| version.number == *number)
+        });
+        if !has_worked {
+            state.bad_versions.push(state.version);
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! A cluster loses an application, and another recovers it.
+
+use weir_application::reconcile::{Command, RecordExt as _, Refusal, relocate};
+use weir_proto::v1::{self, ApplicationStatus};
+
+use crate::backfill::backfill;
+use crate::commands::{take, update};
+use crate::jobs::Code;
+use crate::world::World;
+
+/// Each moment of each kind of operation, and whether the application runs after it.
+fn moments() -> impl Iterator<Item = (World, bool)> {
+    let commands = [
+        update(Code::Good),
+        update(Code::Fatal),
+        backfill(Code::Good),
+        take("s"),
+        Command::Rescale(2),
+        Command::Stop { force: false },
+    ];
+    commands.into_iter().flat_map(|command| {
+        (0..80).map(move |ticks| {
+            let mut world = World::running(ticks);
+            world.request(command.clone()).unwrap();
+            (0..ticks).for_each(|_| world.tick());
+            (world, !matches!(command, Command::Stop { .. }))
+        })
+    })
+}
+
+#[test]
+fn a_recovery_resumes_what_was_running_with_exact_output() {
+    for (mut world, runs) in moments() {
+        world.recover(true);
+        world.assert_consistent();
+        assert_eq!(world.state().job_active, runs, "{:#?}", world.record);
+        let before = world.outside.committed;
+        world.run_until(|world| !runs || world.outside.committed > before);
+        assert_eq!(world.outside.inexact, 0);
+    }
+}
+
+#[test]
+fn a_copy_stays_stopped() {
+    for (mut world, _) in moments() {
+        world.recover(false);
+        let before = world.outside.committed;
+        (0..100).for_each(|_| world.tick());
+        assert_eq!(
+            (world.record().status(), world.outside.committed),
+            (ApplicationStatus::Ready, before)
+        );
+    }
+}
+
+#[test]
+fn a_disowned_application_stops_and_is_deleted_without_its_files() {
+    let mut world = World::running(1);
+    world.complete(take("kept"));
+    let snapshot = world.record().snapshots[0].path.clone();
+    world.taken_by = Some("cluster 'other'");
+    world.run_until(|world| !world.state().job_active);
+    assert_eq!(
+        world.state().error,
+        "the application belongs to cluster 'other'"
+    );
+    assert!(matches!(
+        world.request(update(Code::Good)),
+        Err(Refusal::OtherCluster { .. })
+    ));
+    world
+        .request(Command::Delete {
+            keep_snapshots: false,
+        })
+        .unwrap();
+    world.run_until(|world| world.record.is_none());
+    assert!(world.outside.files.contains_key(&snapshot));
+}
+
+#[test]
+fn no_location_of_a_copy_points_to_the_original() {
+    for (world, _) in moments() {
+        let jobs = world.jobs.iter().map(|job| v1::JobRecord {
+            graph: None,
+            ..job.record.clone()
+        });
+        let mut backup = v1::ApplicationBackup {
+            record: world.record.clone(),
+            jobs: jobs.collect(),
+        };
+        relocate(&mut backup, "s3://copy/app-1");
+        let text = format!("{backup:?}");
+        assert!(
+            text.contains("s3://copy/app-1/checkpoints/") && !text.contains("\"/app-1"),
+            "{text}"
+        );
+    }
+}

@@ -1,0 +1,94 @@
+//! Rollbacks and deletions that would repeat output or take another application's state.
+
+use weir_tests::service::Service;
+
+use super::backups::pipeline::Pipeline;
+
+const FAST: &str = "checkpoints: {interval: 300ms}";
+
+#[test]
+fn a_rollback_does_not_start_an_operator_from_nothing() {
+    let (pipeline, service) = (Pipeline::start(), Service::start().unwrap());
+    let script = pipeline.script("'a'");
+    service.deploy("app", &script, FAST).fine();
+    pipeline.wait_for_output("a");
+    let (tables, _) = script.split_once("SELECT").unwrap();
+    service.write("app.sql", format!("{tables} SELECT id, 0, 'b' FROM input;"));
+    service
+        .app(&["deploy", "app.yaml", "--allow-non-restored-state"])
+        .fine();
+
+    service
+        .app(&["rollback", "app"])
+        .refuses(&["it begins empty", "--allow-repeated-output"]);
+    let rewound = service.app(&["rollback", "app", "--allow-repeated-output"]);
+    assert!(
+        rewound.code == Some(0) && rewound.err.contains("starts from snapshot"),
+        "{rewound:?}"
+    );
+    pipeline.wait_for_output("a");
+    let rows = pipeline.rows();
+    assert!(
+        rows.iter()
+            .filter(|row| row.2 == "a")
+            .all(|row| row.1 == row.0 / 5 + 1),
+        "{rows:?}"
+    );
+}
+
+#[test]
+fn state_that_another_application_starts_from_is_not_deleted() {
+    let (pipeline, service) = (Pipeline::start(), Service::start().unwrap());
+    service.deploy("a", &pipeline.script("'a'"), FAST).fine();
+    pipeline.wait_for_output("a");
+    service.app(&["stop", "a"]).fine();
+    let snapshot = service.app_json_lines(&["snapshots", "a"]).remove(0);
+    let (name, path) = (
+        snapshot["name"].as_str().unwrap(),
+        snapshot["path"].as_str().unwrap(),
+    );
+    let job = service.status("a")["job_id"].as_str().unwrap().to_owned();
+    let base = format!(
+        "{}/../../checkpoints/{job}",
+        path.trim_start_matches("file://")
+    );
+    let entries = std::fs::read_dir(base)
+        .unwrap()
+        .map(|entry| entry.unwrap().path().canonicalize().unwrap());
+    let checkpoint = entries
+        .filter(|entry| entry.join("_metadata").exists())
+        .max_by_key(|entry| entry.metadata().unwrap().modified().unwrap())
+        .unwrap();
+    for (borrower, state) in [("b", path), ("c", checkpoint.to_str().unwrap())] {
+        service.write(
+            "borrower.yaml",
+            format!("name: {borrower}\ncode: a.sql\n{FAST}"),
+        );
+        service
+            .app(&[
+                "deploy",
+                "borrower.yaml",
+                "--no-start",
+                "--from-savepoint",
+                state,
+            ])
+            .fine();
+    }
+
+    // The new job releases the checkpoints of the old one.
+    service.app(&["start", "a"]).fine();
+    pipeline.wait_for_output("a");
+    service.app(&["stop", "a"]).fine();
+    service
+        .app(&["delete-snapshot", "a", name])
+        .refuses(&["application 'b' would start from"]);
+    service
+        .app(&["delete", "a"])
+        .refuses(&["application 'b' would start from"]);
+    service
+        .app(&["delete", "a", "--keep-snapshots"])
+        .refuses(&["application 'c' would start from"]);
+    service.app(&["start", "c"]).fine();
+    service.app(&["delete", "a", "--keep-snapshots"]).fine();
+    pipeline.wait_for_output("a");
+}
