@@ -45,6 +45,8 @@ pub struct Fences {
     identity: String,
     term: LeaderTerm,
     attempts: HashMap<JobId, AttemptId>,
+    /// The jobs of the cluster before this one, whose terms no longer count.
+    former_jobs: Vec<JobId>,
 }
 
 impl Fences {
@@ -55,6 +57,7 @@ impl Fences {
             identity: String::new(),
             term: LeaderTerm(0),
             attempts: HashMap::new(),
+            former_jobs: Vec::new(),
         }
     }
 
@@ -79,6 +82,7 @@ impl Fences {
         }
         if !self.identity.is_empty() {
             self.term = LeaderTerm(0);
+            self.former_jobs = self.attempts.keys().cloned().collect();
         }
         identity.clone_into(&mut self.identity);
     }
@@ -99,7 +103,9 @@ impl Fences {
             });
         }
         let (job, attempt) = self.check(fence)?;
-        self.observe_term(term);
+        if !self.former_jobs.contains(&job) {
+            self.observe_term(term);
+        }
         self.attempts.insert(job.clone(), attempt);
         Ok((job, attempt))
     }

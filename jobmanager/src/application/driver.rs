@@ -21,6 +21,8 @@ use crate::raft::meta::view::has_ended;
 /// Events wake the task at once. These ticks serve only timeouts and the snapshot schedule.
 const BUSY_TICK: Duration = Duration::from_millis(200);
 const IDLE_TICK: Duration = Duration::from_secs(1);
+/// A stopped application looks for another owner once in so many lease renewals.
+const STOPPED_ROUNDS: u32 = 12;
 
 /// Ends when the application is deleted.
 pub(super) async fn run(leader: Arc<Leadership>, name: String, link: Arc<Link>) {
@@ -159,12 +161,12 @@ impl Driver {
     }
 }
 
-/// Backs up each revision, and looks for another owner while the application runs.
+/// Backs up each revision, and looks for another owner.
 async fn keep_backup(leader: &Leadership, name: &str, link: &Link) {
     let mut has_failed = false;
-    loop {
+    for round in (0..STOPPED_ROUNDS).cycle() {
         if let Some(record) = super::prepare::read(leader, name).0 {
-            let check = if record.state().job_active {
+            let check = if record.state().job_active || round == 0 {
                 Check::Always
             } else {
                 Check::IfChanged

@@ -133,7 +133,12 @@ pub(super) async fn has_tenure(leader: &Leadership) -> Result<bool, BackupError>
 /// On success, the backup has at least the state that the log had before the call. A directory without a backup is adopted.
 pub async fn secure(leader: &Leadership, directory: &str, check: Check) -> Result<(), BackupError> {
     if !has_tenure(leader).await? {
-        return Ok(());
+        // This log predates backups, so any backup is another log's, unless the version has risen meanwhile.
+        match Journal::open(directory, &leader.s3)?.newest(None).await? {
+            _ if has_tenure(leader).await? => {}
+            Some(entry) => return Err(BackupError::Taken(entry.backup.describe_owner(""))),
+            None => return Ok(()),
+        }
     }
     let known = leader.backups.directory(directory);
     let mut written = known.written.lock().await;
@@ -199,7 +204,13 @@ async fn write(
         }
         // A deposed leader's view may include what its successor has written.
         signed(leader, &leader.raft.view().read())?;
-        if entry.backup.content.is_none()
+        // An empty backup records a deletion that a storage outage has hidden.
+        let looks_alive = newest.as_ref().is_some_and(|newest| {
+            newest.backup.content.is_some()
+                && !newest.backup.is_removing()
+                && !newest.backup.is_recovering
+        });
+        if (entry.backup.content.is_none() && !looks_alive)
             || (is_current && newest == *written)
             || (newest.is_none() && entry.backup.is_removing())
         {
@@ -274,10 +285,14 @@ pub async fn secure_job(
 }
 
 /// Retries, because a failure restarts the job.
-pub async fn before_commit(leader: &Leadership, job_id: &str) -> Result<(), BackupError> {
+pub async fn before_commit(
+    leader: &Leadership,
+    job_id: &str,
+    check: Check,
+) -> Result<(), BackupError> {
     let mut failures = 0;
     loop {
-        match secure_job(leader, job_id, Check::IfChanged).await {
+        match secure_job(leader, job_id, check).await {
             Err(BackupError::Store(_) | BackupError::Contended) if failures < TRIES => {
                 failures += 1
             }
@@ -287,7 +302,15 @@ pub async fn before_commit(leader: &Leadership, job_id: &str) -> Result<(), Back
     }
 }
 
-pub async fn before_checkpoint(leader: &Leadership, job_id: &str) -> Result<(), BackupError> {
+pub async fn before_checkpoint(
+    leader: &Leadership,
+    job_id: &str,
+    graph: &v1::JobGraph,
+) -> Result<(), BackupError> {
+    // Flink's sinks name transactions by checkpoint ID, so even a checkpoint that fails could abort those of a new owner.
+    if graph.hosted.is_some() {
+        return before_commit(leader, job_id, Check::Always).await;
+    }
     let Some(directory) = directory_of(leader, job_id) else {
         return Ok(());
     };
@@ -298,6 +321,30 @@ pub async fn before_checkpoint(leader: &Leadership, job_id: &str) -> Result<(), 
     if leader.backups.holds(&directory) {
         Ok(())
     } else {
-        before_commit(leader, job_id).await
+        before_commit(leader, job_id, Check::IfChanged).await
     }
+}
+
+/// Whether a checkpoint or savepoint is in the directory of an application of any cluster.
+pub async fn is_application_state(
+    leader: &Leadership,
+    location: &str,
+) -> Result<bool, BackupError> {
+    for (end, _) in location
+        .match_indices("/snapshots/")
+        .chain(location.match_indices("/checkpoints/"))
+        .collect::<Vec<_>>()
+    {
+        // A user's own directory may have such a name too, and need not be listable.
+        let directory = &location[..end];
+        if layout::is_application_directory(directory)
+            && let Some(entry) = Journal::open(directory, &leader.s3)?.newest(None).await?
+        {
+            return Ok(entry
+                .backup
+                .record()
+                .is_some_and(|record| !record.is_removing()));
+        }
+    }
+    Ok(false)
 }

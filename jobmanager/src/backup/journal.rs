@@ -127,8 +127,12 @@ pub struct Scan {
     pub damaged: Vec<SnapshotError>,
 }
 
-/// Reads the directories in `parent` whose names begin with the prefix.
-pub async fn scan(parent: &str, prefix: &str, s3: &S3Config) -> Result<Scan, SnapshotError> {
+/// Reads the directories in `parent`, or only those of the applications with one name.
+pub async fn scan(
+    parent: &str,
+    application: Option<&str>,
+    s3: &S3Config,
+) -> Result<Scan, SnapshotError> {
     let names = Store::open(parent, s3)?.list_level("").await?.folders;
     let read = |name: String| async move {
         let directory = format!("{parent}/{}", name.trim_end_matches('/'));
@@ -140,7 +144,9 @@ pub async fn scan(parent: &str, prefix: &str, s3: &S3Config) -> Result<Scan, Sna
     };
     let reads: Vec<_> = names
         .into_iter()
-        .filter(|name| name.starts_with(prefix))
+        .filter(|name| {
+            application.is_none() || name.rsplit_once('-').map(|(stem, _)| stem) == application
+        })
         .map(read)
         .collect();
     let mut results = stream::iter(reads).buffered(PARALLEL_READS);
@@ -180,7 +186,7 @@ mod tests {
         assert_eq!(journal.newest(None).await.unwrap(), Some(entry(20)));
 
         journal.0.put(&file_name(20), "cut".into()).await.unwrap();
-        let scan = scan(root, "", &s3).await.unwrap();
+        let scan = scan(root, None, &s3).await.unwrap();
         assert_eq!((scan.found.len(), scan.damaged.len()), (0, 1));
     }
 }

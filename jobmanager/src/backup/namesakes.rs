@@ -37,17 +37,21 @@ pub async fn check(
     if !request.restore.as_ref().is_none_or(is_latest) {
         return Ok(None);
     }
-    let (root, prefix) = (storage::root(leader)?, format!("{name}-"));
-    let scan = tokio::time::timeout(TIMEOUT, journal::scan(&root, &prefix, &leader.s3)).await;
+    let root = storage::root(leader)?;
+    let scan = tokio::time::timeout(TIMEOUT, journal::scan(&root, Some(name), &leader.s3)).await;
     let timed_out = weir_snapshot::SnapshotError::Timeout {
         action: "list",
         url: root.clone(),
         seconds: TIMEOUT.as_secs(),
     };
-    let mut found = scan
+    let journal::Scan { mut found, damaged } = scan
         .unwrap_or(Err(timed_out))
-        .map_err(StorageError::NotWritable)?
-        .found;
+        .map_err(StorageError::NotWritable)?;
+    if let Some(error) = damaged.first() {
+        return Err(refusal_status(refusal(&format!(
+            "the storage may have state of application '{name}': {error}"
+        ))));
+    }
     found.sort_by_key(|found| std::cmp::Reverse(found.backup.written_ms));
     let mut warning = None;
     for Found { directory, backup } in &found {
@@ -93,6 +97,20 @@ pub async fn check(
         }
     }
     Ok(warning)
+}
+
+/// Once a controller has created the application again, the state that its predecessor has kept is no longer the latest.
+pub async fn retire(leader: &Leadership, name: &str, controller: &str) -> Result<(), Status> {
+    let scan = journal::scan(&storage::root(leader)?, Some(name), &leader.s3).await;
+    for Found { directory, backup } in scan.map_err(BackupError::from)?.found {
+        if backup
+            .record()
+            .is_some_and(|record| record.is_removing() && record.state().owner == controller)
+        {
+            guard::seize(leader, &directory, |_| None).await?;
+        }
+    }
+    Ok(())
 }
 
 fn kept_state(record: &v1::ApplicationRecord) -> Option<String> {

@@ -55,6 +55,10 @@ pub async fn on_request(
             });
         }
     } else {
+        check_lost(leader, &selection, &response.storage, |owner| {
+            request.from_cluster.is_empty() && owner.name != leader.cluster_id
+        })
+        .await?;
         response
             .applications
             .extend(take_over(leader, &selection, caller).await?);
@@ -84,23 +88,44 @@ async fn recover_lost(leader: &Arc<Leadership>) -> Result<(), Status> {
         },
     )
     .await?;
-    let mut all = selection.applications.iter().chain(&selection.catalogs);
-    let own_id = leader.raft.view().read().cluster.owner_id.clone();
-    if let Some(other) = all.find(|found| found.backup.owner().owner_id != own_id)
-        && lease::is_renewed(leader, &response.storage, &other.backup.owner().owner_id)
-            .await
-            .map_err(BackupError::from)?
-    {
-        let owner = other.backup.describe_owner(&own_id);
-        return Err(Status::failed_precondition(format!(
-            "{owner} is still running; `weir recover` takes over anyway"
-        )));
-    }
+    check_lost(leader, &selection, &response.storage, |_| true).await?;
     take_over(leader, &selection, "recovery").await?;
     response
         .errors
         .first()
         .map_or(Ok(()), |error| Err(Status::data_loss(error)))
+}
+
+/// Fails if the selected cluster is alive and may be a mere neighbor in the bucket.
+async fn check_lost(
+    leader: &Leadership,
+    selection: &Selection,
+    root: &str,
+    may_be_neighbor: impl Fn(&v1::BackupOwner) -> bool,
+) -> Result<(), Status> {
+    let own_id = leader.raft.view().read().cluster.owner_id.clone();
+    for Found { backup, .. } in selection.applications.iter().chain(&selection.catalogs) {
+        let id = &backup.owner().owner_id;
+        if *id == own_id {
+            continue;
+        }
+        if may_be_neighbor(backup.owner())
+            && lease::is_renewed(leader, root, id)
+                .await
+                .map_err(BackupError::from)?
+        {
+            let message = format!(
+                "{} is still running; to take over anyway, run `weir recover --from-cluster {id}`",
+                backup.describe_owner(&own_id)
+            );
+            return Err(refusal_status(Problem::new(
+                ErrorCode::OtherCluster,
+                message,
+            )));
+        }
+        break;
+    }
+    Ok(())
 }
 
 /// The response lacks the selected applications.
@@ -121,7 +146,7 @@ async fn survey(
         response.storage.clone(),
         content::clusters(&response.storage),
     ] {
-        let scan = journal::scan(&parent, "", &leader.s3)
+        let scan = journal::scan(&parent, None, &leader.s3)
             .await
             .map_err(BackupError::from)?;
         found.extend(scan.found);

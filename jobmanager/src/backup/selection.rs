@@ -61,6 +61,13 @@ pub fn select(
         return Err(SelectionError::Unknown(id.to_owned()));
     }
     found.retain(|found| is_recoverable(state, found));
+    if matches!(wanted, Wanted::Named { .. }) {
+        // The newer copy of this log may be running, and renews the same lease.
+        found.retain(|found| {
+            found.backup.owner().owner_id != state.cluster.owner_id
+                || state.continues(&found.backup)
+        });
+    }
     found.sort_by_key(|found| std::cmp::Reverse(found.backup.written_ms));
     let source = source(state, &found, wanted)?;
     let is_chosen = |id: &String| *id == state.cluster.owner_id || Some(id) == source.as_ref();
@@ -214,6 +221,10 @@ mod tests {
 
     #[test]
     fn a_neighbor_in_the_bucket_is_recovered_only_on_request() {
+        assert_eq!(
+            chosen(&[found("a", "own", "prod")], Wanted::Named { name: "prod" }).unwrap(),
+            [""; 0]
+        );
         let shared = [
             found("a", "1", "prod"),
             found("b", "2", "test"),

@@ -291,6 +291,15 @@ fn finish(leader: Arc<Leadership>, context: &Context, attempt: Attempt) -> Call 
     let (is_hosted, keeps_copies) = (context.is_hosted(), context.has_successor);
     let flushes = is_hosted || !context.has_checkpoint_directory();
     Box::pin(async move {
+        if flushes
+            && let Err(error) =
+                guard::before_commit(&leader, &attempt.fence.job_id, Check::Always).await
+        {
+            return Ok(Some(Input::Finished(
+                attempt.fence.attempt,
+                Err(error.to_string()),
+            )));
+        }
         let finished = io::finish(&leader.task_managers, &attempt, flushes, keeps_copies).await;
         let subtasks = finished.map(|answer| {
             if is_hosted {

@@ -43,7 +43,7 @@ impl Commit {
 
     /// Commits a snapshot that the log has. Idempotent.
     pub(super) async fn run(&self, leader: &Leadership, id: u64) -> Result<(), String> {
-        guard::before_commit(leader, &self.attempt.fence.job_id)
+        guard::before_commit(leader, &self.attempt.fence.job_id, Check::IfChanged)
             .await
             .map_err(|error| error.to_string())?;
         let Some(missing) = self.commit(leader, id).await? else {

@@ -28,7 +28,7 @@ pub async fn carry_out(
     let fence = &attempt.fence;
     match request {
         Request::Allocate => {
-            if let Err(error) = guard::before_checkpoint(&leader, &fence.job_id).await {
+            if let Err(error) = guard::before_checkpoint(&leader, &fence.job_id, &graph).await {
                 return Ok(Some(Event::Allocated(Err(error.to_string()))));
             }
             let begin = v1::BeginCheckpointCommand {

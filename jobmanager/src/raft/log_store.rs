@@ -310,6 +310,13 @@ impl LogStore {
         Ok(())
     }
 
+    /// Raises the term without an election.
+    pub fn skip_terms(&mut self, count: u64) -> Result<(), LogStoreError> {
+        let mut hard_state = self.hard_state.clone();
+        (hard_state.term, hard_state.vote) = (hard_state.term + count, 0);
+        self.persist(&[], Some(&hard_state))
+    }
+
     /// Records how far the log is committed. Not synced: a lost value only means that entries are committed anew.
     pub fn set_commit(&mut self, commit: u64) -> Result<(), LogStoreError> {
         self.hard_state.commit = commit;

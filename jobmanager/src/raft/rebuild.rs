@@ -10,6 +10,9 @@ use super::log_store::{LogStore, LogStoreError};
 use super::meta::MetaState;
 use super::snapshot;
 
+/// Task managers may have seen terms that the survivor has missed, and refuse older ones.
+const SKIPPED_TERMS: u64 = 1000;
+
 /// Why the quorum was not rebuilt.
 #[derive(Debug, thiserror::Error)]
 pub enum RebuildError {
@@ -65,6 +68,7 @@ pub fn rebuild_quorum(config: &Config) -> Result<MetaState, RebuildError> {
     }
     let mut voters = ConfState::default();
     voters.set_voters(vec![id]);
+    log.skip_terms(SKIPPED_TERMS)?;
     snapshot::compact(&mut log, &state, index, &voters)?;
     Ok(state)
 }

@@ -1,6 +1,7 @@
 //! Flink programs as applications of `weir serve`.
 
 mod adaptive;
+mod disaster;
 mod uploads;
 
 use std::path::Path;

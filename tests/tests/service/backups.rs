@@ -49,7 +49,9 @@ fn an_application_starts_from_the_chosen_state() {
     service.app(&["delete-snapshot", "app", "early"]).fine();
     assert!(!early.exists());
     service.app(&["delete", "app", "--keep-snapshots"]).fine();
-    assert_eq!(names_in(last.ancestors().nth(2).unwrap()), ["snapshots"]);
+    let mut left = names_in(last.ancestors().nth(2).unwrap());
+    left.sort();
+    assert_eq!(left, ["backup", "snapshots"]);
     let savepoint = last.to_str().unwrap();
     let from = ["--from-savepoint", savepoint, "--parallelism", "2"];
     service

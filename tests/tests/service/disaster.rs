@@ -1,6 +1,7 @@
 //! Lost, stale and copied data of job managers, and `weir recover`.
 
 mod quorum;
+mod stored;
 
 use std::path::Path;
 use std::process::Command;
@@ -212,8 +213,14 @@ fn an_empty_cluster_refuses_to_start_over_and_can_recover_by_itself() {
     let storage = tempfile::tempdir().unwrap();
     let mut service = on_storage(storage.path());
     let mut pipeline = load(&service);
-    let neighbor = on_storage(storage.path()).deploy("app", "", "");
-    assert!(!neighbor.err.contains("weir recover"), "{neighbor:?}");
+    let neighbor = on_storage(storage.path());
+    assert!(
+        neighbor
+            .deploy("app", IDLE, "")
+            .err
+            .contains("a separate one")
+    );
+    neighbor.app(&["delete", "app"]).fine();
 
     erase(&mut service);
     service.restart().unwrap();

@@ -14,7 +14,7 @@ fn check(group: &str) {
     paths.sort();
     assert!(!paths.is_empty(), "{group} has no cases");
     let mut failures = String::new();
-    for path in tier::sample(paths, 4) {
+    for path in tier::sample(paths, 8) {
         let name = format!("{group}/{}", path.file_stem().unwrap().display());
         let case = read_named(&name).unwrap();
         failures.extend(runner.check(&case, modes(&case).pop().unwrap()).err());

@@ -108,8 +108,17 @@ impl Cleaner {
             None => Owner::Unknown,
         };
         let own = self.jobs.get(&self.ids.info.job)?;
+        let is_application = own
+            .iter()
+            .flat_map(|own| &own.job)
+            .any(|job| !job.application.is_empty());
         let is_restored = own.is_none_or(|it| !it.restored_from.is_empty());
-        let is_abandoned = relation.allows_abort(owner, is_restored);
+        // Another cluster may have recovered the application while this attempt was restoring.
+        let may_be_successor = owner == Owner::Unknown
+            && !is_predecessor
+            && is_application
+            && (is_restored || self.ids.info.attempt.0 > 1);
+        let is_abandoned = !may_be_successor && relation.allows_abort(owner, is_restored);
         if !is_abandoned && owner != Owner::Running {
             tracing::warn!(
                 transactional_id = id,

@@ -22,6 +22,7 @@ use crate::application::planning::settings::Plan;
 use crate::application::planning::site::Site;
 use crate::application::planning::source::Source;
 use crate::application::{self, Artifacts, refusal_status, with_reason};
+use crate::backup::namesakes;
 
 /// A deployment that has passed all checks that are not deferred.
 struct Checked {
@@ -69,7 +70,7 @@ pub async fn deploy(
     }
     let mut warning = check_preconditions(call, record, &request)?;
     if record.is_none() {
-        warning = crate::backup::namesakes::check(leader, &spec.name, &request).await?;
+        warning = namesakes::check(leader, &spec.name, &request).await?;
     }
     let source = Source::of_request(&site, &spec, &mut request).await?;
     let mut checked = unchecked(call, record, spec, &source, &mut request).await?;
@@ -84,7 +85,15 @@ pub async fn deploy(
     } else {
         checked.artifacts.files.extend(source.artifacts.files);
     }
-    submit(call, record, checked, request).await
+    let creator = Some(request.owner.clone())
+        .filter(|owner| record.is_none() && !request.dry_run && !owner.is_empty());
+    let response = submit(call, record, checked, request).await?;
+    if let Some(controller) = creator
+        && let Err(status) = namesakes::retire(leader, &call.name, &controller).await
+    {
+        tracing::warn!(application = %call.name, "failed to mark its predecessor's state as replaced: {}", status.message());
+    }
+    Ok(response)
 }
 
 /// The version as the request states it, without a plan.

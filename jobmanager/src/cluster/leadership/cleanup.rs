@@ -111,7 +111,13 @@ impl Leadership {
         while !self.raft.view().read().references(path, None).is_empty() {
             tokio::time::sleep(BORROWED_INTERVAL).await;
         }
-        let delete = || async { Ok(storage::delete_claimed(&self.s3, path).await?) };
+        let delete = || async {
+            if guard::is_application_state(self, path).await? {
+                tracing::warn!(job = %job_id, "keeping {what}, because it belongs to an application");
+                return Ok(0);
+            }
+            Ok(storage::delete_claimed(&self.s3, path).await?)
+        };
         let Some(count) = delete_owed(&job_id, &what, delete).await else {
             return;
         };

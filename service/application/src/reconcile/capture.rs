@@ -195,8 +195,10 @@ impl Pass<'_> {
             from: capture.checkpoint.clone(),
             to: snapshot.path.clone(),
         };
-        // The checkpoint that an update has replaced is deleted when its capture ends.
-        let outcome = if snapshot.trigger() == Trigger::Update {
+        // A checkpoint that a later job has replaced is deleted when its capture ends.
+        let is_awaited =
+            first.is_some_and(|progress| progress.operation_id == capture.operation_id);
+        let outcome = if snapshot.trigger() == Trigger::Update || !is_awaited {
             self.want(effect)
         } else {
             self.want_in_time(effect, capture.started_ms)

@@ -17,6 +17,11 @@ pub(super) fn id(directory: &str) -> &str {
     directory.rsplit('-').next().unwrap_or(directory)
 }
 
+/// Whether the name has the form `NAME-ID`.
+pub fn is_application_directory(directory: &str) -> bool {
+    id(directory).len() == 12 && id(directory).bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
 /// The storage that has an application's directory.
 pub fn root(directory: &str) -> &str {
     directory.rsplit_once('/').map_or("", |(root, _)| root)

@@ -5,6 +5,7 @@ use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::application_state::Ending;
 
 use super::draft::Draft;
+use super::record::changes_job;
 use super::world::Pass;
 use super::{Decision, Effect, RecordExt as _, Refusal, layout, remainder};
 
@@ -68,6 +69,23 @@ pub fn recovered(
         );
         draft.state.set_desired_state(v1::DesiredState::Stopped);
     } else if draft.state.job_active && draft.state.desired_state() == v1::DesiredState::Running {
+        let state = &mut draft.state;
+        let running = v1::Fallback {
+            version: state.version,
+            previous_version: state.previous_version,
+            parallelism: state.parallelism,
+        };
+        // The update would have noted this when it stopped the job.
+        let update = state
+            .queue
+            .iter_mut()
+            .find(|progress| changes_job(progress.kind()) && !progress.background);
+        if let Some(update) =
+            update.filter(|update| ![0, running.version].contains(&update.version))
+        {
+            update.fallback.get_or_insert(running);
+            update.restarts_job = true;
+        }
         let operation = v1::ApplicationOperation {
             started_ms: now_ms,
             requested_by: requested_by.to_owned(),

@@ -119,10 +119,6 @@ impl Pass<'_> {
         if progress.keep_snapshots || self.draft.snapshots.iter().any(|it| it.standalone) {
             let directory = &state.directory;
             paths = vec![layout::versions(directory), layout::checkpoints(directory)];
-            // The backup tells a controller that creates the application again about the kept state.
-            if state.owner.is_empty() && self.remainder().is_none() {
-                paths.push(layout::backup(directory));
-            }
             paths.extend(state.garbage.iter().map(|it| it.path.clone()));
             let is_kept = |it: &v1::ApplicationSnapshot| match it.status() {
                 SnapshotStatus::Ready => it.standalone || progress.keep_snapshots,

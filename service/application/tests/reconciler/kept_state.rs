@@ -148,8 +148,8 @@ fn a_deletion_that_keeps_snapshots_keeps_the_final_state() {
         },
         |world, _| {
             assert_eq!(
-                Vec::from_iter(world.outside.files.values()),
-                [&world.outside.committed]
+                world.outside.files.values().max(),
+                Some(&world.outside.committed)
             );
         },
     );

@@ -271,7 +271,7 @@ fn a_deletion_can_keep_the_snapshots_and_survives_lost_storage() {
         Err(Refusal::Deleting("app".to_owned()))
     );
     world.settle();
-    assert!(world.outside.files.keys().eq([&path]));
+    assert!(world.outside.files.contains_key(&path) && world.outside.files.len() == 2);
 
     let mut world = World::running(14);
     world.storage_is_down = true;
@@ -280,6 +280,23 @@ fn a_deletion_can_keep_the_snapshots_and_survives_lost_storage() {
         error.contains("timed out") && error.contains("storage is down"),
         "{error}"
     );
-    world.request(Command::Delete { keep_snapshots }).unwrap();
+    let id = world
+        .request(Command::Delete { keep_snapshots })
+        .unwrap()
+        .unwrap();
+    world.run_until(|world| world.state().queue.is_empty());
+    assert!(
+        world
+            .record()
+            .operation(id)
+            .unwrap()
+            .error
+            .contains("nothing was deleted")
+    );
+    world
+        .request(Command::Delete {
+            keep_snapshots: false,
+        })
+        .unwrap();
     world.run_until(|world| world.record.is_none());
 }

@@ -26,7 +26,7 @@ fn check(fixtures: Vec<Fixture>, run: impl Fn(&Fixture) -> Result<(), String>) {
 }
 
 fn run_plans(name: &str) {
-    check(tier::sample(group(name), 3), Fixture::run_plan);
+    check(tier::sample(group(name), 6), Fixture::run_plan);
 }
 
 fn with_savepoint(name: &str) -> Vec<Fixture> {

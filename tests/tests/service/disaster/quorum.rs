@@ -8,8 +8,11 @@ use crate::service::backups::pipeline::Pipeline;
 use crate::service::failover::Site;
 
 /// Kills all job managers under load, and starts these again with empty disks.
-fn lose(disks: &[usize]) -> (Site, Pipeline) {
-    let (mut site, pipeline) = (Site::start(&[]), Pipeline::start());
+fn lose(storage: &tempfile::TempDir, disks: &[usize]) -> (Site, Pipeline) {
+    let (mut site, pipeline) = (
+        Site::start(&[("applications.storage", storage.path().to_str().unwrap())]),
+        Pipeline::start(),
+    );
     site.define(&pipeline.script("'a'"), 1, "300ms");
     site.app(&["deploy", "app.yaml"]).fine();
     pipeline.wait_for_output("a");
@@ -34,7 +37,8 @@ fn wait_for_log(site: &Site, text: &str) {
 #[test]
 #[ignore = "long: make test-full"]
 fn an_empty_majority_waits_for_the_survivor_which_rebuilds_the_quorum() {
-    let (mut site, mut pipeline) = lose(&[1, 2]);
+    let storage = tempfile::tempdir().unwrap();
+    let (mut site, mut pipeline) = lose(&storage, &[1, 2]);
     wait_for_log(
         &site,
         "founded only if all job managers are running and empty",
@@ -58,7 +62,8 @@ fn an_empty_majority_waits_for_the_survivor_which_rebuilds_the_quorum() {
 #[test]
 #[ignore = "long: make test-full"]
 fn a_task_manager_obeys_a_new_cluster_only_after_the_recovery() {
-    let (site, mut pipeline) = lose(&[0, 1, 2]);
+    let storage = tempfile::tempdir().unwrap();
+    let (site, mut pipeline) = lose(&storage, &[0, 1, 2]);
     let cluster = eventually("there is a leader", TIMEOUT, || {
         site.cluster.describe().ok()
     });

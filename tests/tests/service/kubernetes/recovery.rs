@@ -42,6 +42,7 @@ fn a_failed_update_is_rolled_back_once_and_a_restore_is_applied_once() {
     restore(&release, &mut spec, &mut ledger);
     lose_the_leader_during_an_update(&mut release, &mut spec, &mut ledger);
     delete_and_keep_the_snapshot(&release);
+    create_it_again(&release, &mut spec, &mut ledger);
     deploy_the_manuals_example(&release);
 }
 
@@ -132,6 +133,23 @@ fn delete_and_keep_the_snapshot(release: &Release) {
         .weir(&["state", "ls", kept["status"]["path"].as_str().unwrap()])
         .fine();
     release.delete(snapshot("monday"));
+}
+
+fn create_it_again(release: &Release, spec: &mut Value, ledger: &mut Ledger) {
+    let event = release.events(ORDERS, "FinalSnapshot", 1).remove(0);
+    let name = event.split('\'').nth(1).unwrap();
+    spec["restore"] = json!({});
+    release.apply(ORDERS, spec).fine();
+    let refused = release.wait_for(ORDERS, "Refused", "restore.no_state");
+    let mut words = refused["status"]["attempt"]["message"]
+        .as_str()
+        .unwrap()
+        .split([' ', ';']);
+    spec["restore"] = json!({"from_savepoint": words.find(|word| word.ends_with(name)).unwrap()});
+    spec["keep_snapshots"] = json!(false);
+    release.apply(ORDERS, spec).fine();
+    ledger.assert_processed_by("again");
+    release.delete(ORDERS);
 }
 
 fn deploy_the_manuals_example(release: &Release) {

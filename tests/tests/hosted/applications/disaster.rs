@@ -1,0 +1,34 @@
+//! A jar is recovered from S3, first from a lost cluster and then from one that still runs.
+
+use serde_json::json;
+use weir_tests::{hosted, services};
+
+use super::{Counts, app, assert_exact, serve};
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_jar_is_recovered_with_exact_output() {
+    let s3 = services::Service::s3("hosted-disaster").unwrap();
+    let conf = [
+        ("applications.storage", "s3://weir/applications"),
+        ("s3.endpoint", &s3.endpoint()),
+        ("s3.region", "us-east-1"),
+        ("s3.access_key_id", "weirtest"),
+        ("s3.secret_access_key", "weirtest123"),
+    ];
+    let mut counts = Counts::start("1.20", &conf);
+    counts.deploy(json!({"tag": "v1"}), json!({})).fine();
+    counts.wait_for_rows("v1");
+    counts.service.kill_all();
+    std::fs::remove_dir_all(counts.service.data_dir()).unwrap();
+    counts.service.restart().unwrap();
+
+    let successor = serve("1.20", &conf);
+    for service in [&counts.service, &successor] {
+        hosted::finish(&mut service.command(&["recover"])).fine();
+        counts.wait_for_rows("v1");
+        counts.wait_for_rows("v1");
+    }
+    app(&successor, &["stop", "counts"], &[]).fine();
+    assert_exact(counts.committed());
+}
