@@ -125,6 +125,29 @@ fn a_task_manager_started_by_hand_is_used_first_and_never_stopped() -> anyhow::R
 }
 
 #[test]
+fn a_waiting_application_does_not_displace_a_running_one() -> anyhow::Result<()> {
+    let service = eager_service(&[("provisioner.max_task_managers", "1")])?;
+    let fields = "parallelism: 2\ncheckpoints: {interval: 200ms}";
+    service.deploy("prod", IDLE, fields).fine();
+    service
+        .app(&["deploy", "prod.sql", "--name", "extra", "--no-wait"])
+        .fine();
+    service.wait_until("extra", "its job exists", |status| {
+        status["job"].is_object()
+    })?;
+
+    let faster = IDLE.replace("'rows-per-second' = '1'", "'rows-per-second' = '50'");
+    service.deploy("prod", &faster, fields).fine();
+    signal(&service, &task_managers(&service)[0], Signal::SIGKILL);
+    service.wait_until("prod", "it has restarted", |status| {
+        status["job"]["restarts"] != 0 && status["job"]["state"] == "RUNNING"
+    })?;
+
+    service.app(&["stop", "prod"]).fine();
+    service.wait_until_running("extra").map(drop)
+}
+
+#[test]
 fn health_says_why_task_managers_do_not_start() -> anyhow::Result<()> {
     let service = eager_service(&[])?;
     // A file in place of the first task manager's data directory.

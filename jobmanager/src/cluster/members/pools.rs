@@ -3,6 +3,7 @@
 //! A pool is named by a string, and the empty string is the shared pool. The owner of a job is its
 //! application, or the job itself.
 
+use std::cell::{Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_provisioner::{Cluster, Culprit, Demand, Pool, Suspects, Worker};
@@ -23,6 +24,28 @@ pub struct Claim {
     pub is_greedy: bool,
     /// It can change task managers without losing state.
     pub is_movable: bool,
+    /// The task managers of its latest attempt. Empty if it has never run.
+    pub hosts: BTreeSet<String>,
+}
+
+/// The order in which owners get free slots.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Turn {
+    /// An application between two attempts, whose task managers are all still there.
+    Restarting,
+    /// By the ID of the booking.
+    Booked(u64),
+    /// An application that has lost a task manager, or a plain job that restarts.
+    Displaced,
+    New,
+}
+
+/// The jobs that have run and now lack slots. Cached, because every job asks after each change.
+#[derive(Debug, Default)]
+struct Returning {
+    version: u64,
+    /// By job ID.
+    turns: BTreeMap<String, Turn>,
 }
 
 /// Slots that other owners may not take.
@@ -43,6 +66,7 @@ pub(super) struct Pools {
     /// Earlier bookings have priority.
     bookings: BTreeMap<u64, Booking>,
     last_booking: u64,
+    returning: RefCell<Returning>,
     suspects: Suspects,
     /// The owners that were on each provisioned task manager when its heartbeat timed out.
     silent: BTreeMap<String, BTreeSet<String>>,
@@ -113,7 +137,10 @@ impl Members {
     }
 
     /// Returns the ID with which to [`unbook`](Self::unbook) it.
-    pub fn book(&mut self, booking: Booking) -> u64 {
+    pub fn book(&mut self, mut booking: Booking) -> u64 {
+        // An update that needs fewer slots may yet be rolled back.
+        let pool = self.pool_for(&booking.owner, booking.is_dedicated);
+        booking.slots = booking.slots.max(self.held_by(&booking.owner, pool));
         self.version += 1;
         self.pools.last_booking += 1;
         self.pools.bookings.insert(self.pools.last_booking, booking);
@@ -140,18 +167,63 @@ impl Members {
         Some(&member.address)
     }
 
-    /// Free slots of a pool that bookings keep from this owner.
+    /// Free slots of a pool that are kept for those whose [`Turn`] comes before this owner's.
+    /// Equals keep nothing from each other, or they could all wait forever.
     pub(super) fn withheld(&self, owner: &str, pool: &str) -> usize {
-        let in_pool = (self.pools.bookings.values())
-            .filter(|it| self.pool_for(&it.owner, it.is_dedicated) == pool);
-        let mut booked: BTreeMap<&str, usize> = BTreeMap::new();
-        for booking in in_pool.take_while(|booking| booking.owner != owner) {
-            let slots = booked.entry(&booking.owner).or_default();
-            *slots = booking.slots.max(*slots);
+        let returning = self.returning();
+        let jobs = returning.turns.iter().filter_map(|(job_id, turn)| {
+            let claim = self
+                .claim(job_id)
+                .filter(|_| self.pool_of(job_id) == pool)?;
+            let is_application = claim.owner != *job_id;
+            let slots = if is_application { claim.slots } else { 0 };
+            Some((*turn, claim.owner.as_str(), slots))
+        });
+        let bookings = (self.pools.bookings.iter())
+            .filter(|(_, booking)| self.pool_for(&booking.owner, booking.is_dedicated) == pool)
+            .map(|(id, booking)| (Turn::Booked(*id), booking.owner.as_str(), booking.slots));
+        let queue = jobs.chain(bookings);
+        let own = queue.clone().filter(|(_, other, _)| *other == owner);
+        let own_turn = own.map(|(turn, ..)| turn).min().unwrap_or(Turn::New);
+        let mut ahead: BTreeMap<&str, usize> = BTreeMap::new();
+        for (_, other, slots) in queue.filter(|(turn, ..)| *turn < own_turn) {
+            let most = ahead.entry(other).or_default();
+            *most = slots.max(*most);
         }
         let lacking =
             |(owner, slots): (&str, usize)| slots.saturating_sub(self.held_by(owner, pool));
-        booked.into_iter().map(lacking).sum()
+        ahead.into_iter().map(lacking).sum()
+    }
+
+    fn returning(&self) -> Ref<'_, Returning> {
+        if self.pools.returning.borrow().version != self.version {
+            let turns = self.pools.claims.iter().filter_map(|(job_id, claim)| {
+                let lacks_slots = self.held_by(&claim.owner, self.pool_of(job_id)) < claim.slots;
+                let turn = self.turn(job_id, claim);
+                (lacks_slots && turn != Turn::New).then(|| (job_id.clone(), turn))
+            });
+            self.pools.returning.replace(Returning {
+                version: self.version,
+                turns: turns.collect(),
+            });
+        }
+        self.pools.returning.borrow()
+    }
+
+    fn turn(&self, job_id: &str, claim: &Claim) -> Turn {
+        let pool = self.pool_for(&claim.owner, claim.is_dedicated);
+        if claim.hosts.is_empty() {
+            Turn::New
+        } else if claim.owner != job_id && claim.hosts.iter().all(|id| self.is_serving(id, pool)) {
+            Turn::Restarting
+        } else {
+            Turn::Displaced
+        }
+    }
+
+    fn is_serving(&self, id: &str, pool: &str) -> bool {
+        let member = self.members.get(id);
+        member.is_some_and(|member| self.serves(id, member, pool))
     }
 
     /// Whether a task manager takes new work of this pool.
@@ -168,12 +240,7 @@ impl Members {
         let hosts = self
             .jobs_of(owner)
             .flat_map(|job_id| self.held.hosts(job_id));
-        let serves = |id: &&str| {
-            self.members
-                .get(*id)
-                .is_some_and(|it| self.serves(id, it, pool))
-        };
-        hosts.filter(serves).count()
+        hosts.filter(|id| self.is_serving(id, pool)).count()
     }
 
     /// Supply and demand for the provisioner.
@@ -196,7 +263,7 @@ impl Members {
         }
     }
 
-    /// One demand per owner and pool: first jobs that hold slots, then bookings, then waiting jobs.
+    /// One demand per owner and pool: first jobs that hold slots, then the others by [`Turn`].
     fn demands(&self, is_settling: bool) -> Vec<Demand> {
         let expected = |job_id: &str| {
             let hosts = self.held.hosts(job_id);
@@ -217,11 +284,14 @@ impl Members {
         };
         let (holding, waiting): (Vec<_>, Vec<_>) = (self.pools.claims.iter())
             .partition(|(job_id, _)| self.held.hosts(job_id).next().is_some());
-        merged(
-            (holding.into_iter().map(of_job))
-                .chain(self.pools.bookings.values().map(of_booking))
-                .chain(waiting.into_iter().map(of_job)),
-        )
+        let waiting = (waiting.into_iter())
+            .map(|(job_id, claim)| (self.turn(job_id, claim), of_job((job_id, claim))));
+        let bookings = (self.pools.bookings.iter())
+            .map(|(id, booking)| (Turn::Booked(*id), of_booking(booking)));
+        let mut queue: Vec<_> = waiting.chain(bookings).collect();
+        queue.sort_by_key(|(turn, _)| *turn);
+        let queue = queue.into_iter().map(|(_, demand)| demand);
+        merged(holding.into_iter().map(of_job).chain(queue))
     }
 
     /// The ID and address of the task manager with this instance name.

@@ -71,8 +71,12 @@ fn obtainable_from(
         return members.available(owner, name);
     };
     let mut cluster = members.cluster(false);
-    cluster.demands.retain(|demand| demand.owner != owner);
-    Sizing::new(limits, &cluster).room(&pool(name))
+    let pool = pool(name);
+    // The owner's demand keeps its place, or a waiting job would be granted its slots.
+    cluster
+        .demands
+        .retain(|demand| demand.owner != owner || demand.pool == pool);
+    Sizing::new(limits, &cluster).obtainable(owner, &pool)
 }
 
 /// Checks that `needed` slots are [`obtainable`].

@@ -53,6 +53,11 @@ fn claim_of(record: &v1::JobRecord, is_dedicated: bool) -> Option<Claim> {
         optional_slots: 0,
         is_greedy: false,
         is_movable: (graph.checkpoint.as_ref()).is_some_and(|it| !it.directory.is_empty()),
+        hosts: record
+            .slots
+            .iter()
+            .map(|slot| slot.task_manager_id.clone())
+            .collect(),
     };
     if let Some(adaptive) = &graph.adaptive {
         if record.attempt == 0 {

@@ -126,3 +126,71 @@ fn only_a_confirmed_crash_makes_suspects() {
     members.blame("t", 5000);
     assert_eq!(members.pool_of("a1"), "a");
 }
+
+/// Gives the job its slots and records the attempt.
+fn run(members: &mut Members, id: &str, slots: usize) {
+    claim(members, id, slots, false);
+    let claim = Claim {
+        hosts: allocate(members, id, slots).into_iter().collect(),
+        ..members.claim(id).unwrap().clone()
+    };
+    members.set_claim(id, Some(claim));
+}
+
+#[test]
+fn replacement_task_managers_go_to_the_application_that_lost_its_own() {
+    let mut members = Members::default();
+    register(&mut members, "t1", "", 2);
+    run(&mut members, "b1", 2);
+    claim(&mut members, "a1", 1, false);
+    members.remove("t1");
+    members.release("b1");
+    assert_eq!(members.cluster(false).demands[0].owner, "b");
+    for id in ["t2", "t3"] {
+        register(&mut members, id, "", 1);
+        assert!(allocate(&mut members, "a1", 1).is_empty());
+    }
+    assert_eq!(allocate(&mut members, "b1", 2).len(), 2);
+}
+
+#[test]
+fn a_restart_loses_no_slot_to_a_new_a_displaced_or_a_growing_application() {
+    let mut members = Members::default();
+    for (host, id) in [("t1", "a1"), ("t2", "b1"), ("t3", "c1")] {
+        register(&mut members, host, "", 1);
+        run(&mut members, id, 1);
+    }
+    members.book(booking("c", 2));
+    members.remove("t2");
+    members.release("b1");
+    members.release("a1");
+    let available = ["a", "b", "c", "d"].map(|owner| members.available(owner, ""));
+    assert_eq!(available, [1, 0, 1, 0]);
+}
+
+#[test]
+fn displaced_applications_do_not_block_each_other() {
+    let mut members = Members::default();
+    register(&mut members, "t1", "", 4);
+    run(&mut members, "a1", 3);
+    run(&mut members, "b1", 1);
+    members.remove("t1");
+    members.release("a1");
+    members.release("b1");
+    register(&mut members, "t2", "", 2);
+    assert_eq!(allocate(&mut members, "b1", 1), ["t2"]);
+}
+
+#[test]
+fn an_update_to_fewer_slots_keeps_enough_for_a_rollback() {
+    let mut members = Members::default();
+    register(&mut members, "t", "", 2);
+    run(&mut members, "a1", 2);
+    let id = members.book(booking("a", 1));
+    members.release("a1");
+    members.set_claim("a1", None);
+    run(&mut members, "a2", 1);
+    assert_eq!(members.available("b", ""), 0);
+    members.unbook(id);
+    assert_eq!(members.available("b", ""), 1);
+}
