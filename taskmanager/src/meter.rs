@@ -31,12 +31,14 @@ pub enum Wait {
 pub struct SourceReport {
     /// Unread records.
     pub pending_records: Option<u64>,
-    /// Distance from the newest record.
+    /// The age of the oldest unprocessed record.
     pub behind_ms: Option<u64>,
     /// Partitions or shards that it reads.
     pub splits: Option<usize>,
     /// What determines its watermark.
     pub watermark_hold: Option<v1::WatermarkHold>,
+    /// `None` if the source does not tell.
+    pub contact: Option<v1::SourceContact>,
 }
 
 /// A number that Prometheus and the heartbeat both show.
@@ -310,6 +312,7 @@ impl Meter {
             splits: source.splits.and_then(|it| u32::try_from(it).ok()),
             external_wait_total_ms,
             watermark_hold: source.watermark_hold,
+            contact: source.contact,
             split_watermarks,
             omitted_splits,
             barrier_checkpoint_id: self.barrier_checkpoint.load(Ordering::Relaxed),

@@ -34,6 +34,8 @@ pub(super) enum Event {
         path: String,
         /// More files of the same listing follow, and they hold the watermark back.
         has_queued: bool,
+        /// The earliest modification time of this file and those that follow.
+        oldest_ms: i64,
     },
     Batch {
         split: u32,
@@ -51,6 +53,14 @@ pub(super) enum Event {
     CaughtUp,
     /// A replay has read all records before its limit, and the table has not ended.
     AtLimit,
+}
+
+/// A file that is about to be read. See [`Event::Started`].
+struct Queued<'a> {
+    file: &'a Listed,
+    limit: Position,
+    has_queued: bool,
+    oldest_ms: i64,
 }
 
 /// The rule by which files are dealt out.
@@ -287,14 +297,24 @@ impl Scan {
             let has_queued =
                 !self.table.options.time_ordered && (leaves_rest || index + 1 < unread.len());
             match step {
-                Step::ReadTo(limit) => queue.push((file, limit, has_queued)),
+                Step::ReadTo(limit) => queue.push(Queued {
+                    file,
+                    limit,
+                    has_queued,
+                    oldest_ms: file.modified_ms,
+                }),
                 Step::SkipTo(limit) => skipped.push((file.path.clone(), limit)),
                 Step::Leave => {}
             }
         }
         self.skip(skipped, outlet)?;
-        for (file, limit, has_queued) in queue {
-            self.read_file(files, file, limit, has_queued, outlet)?;
+        let mut oldest_ms = i64::MAX;
+        for queued in queue.iter_mut().rev() {
+            oldest_ms = oldest_ms.min(queued.oldest_ms);
+            queued.oldest_ms = oldest_ms;
+        }
+        for queued in queue {
+            self.read_file(files, queued, outlet)?;
         }
         Ok(())
     }
@@ -324,14 +344,13 @@ impl Scan {
         Ok(())
     }
 
-    fn read_file(
-        &mut self,
-        files: &Files,
-        file: &Listed,
-        limit: Position,
-        has_queued: bool,
-        outlet: &Outlet<Event>,
-    ) -> Outcome {
+    fn read_file(&mut self, files: &Files, queued: Queued<'_>, outlet: &Outlet<Event>) -> Outcome {
+        let Queued {
+            file,
+            limit,
+            has_queued,
+            oldest_ms,
+        } = queued;
         let split = self.next_split;
         self.next_split += 1;
         let offsets =
@@ -340,6 +359,7 @@ impl Scan {
             split,
             path: file.path.clone(),
             has_queued,
+            oldest_ms,
         })?;
         let pass = Pass {
             table: &self.table,

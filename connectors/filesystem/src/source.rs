@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use weir_common::clock::Clock;
 use weir_connectors_api::SourceContext;
 use weir_connectors_support::io_thread::{Outlet, Produced, Producer};
 use weir_dataflow::{Result, SourceEvent, SourceReader};
@@ -29,6 +30,11 @@ pub(super) struct FileReader {
     discovering: bool,
     has_queued: bool,
     owner: Owner,
+    has_responded: bool,
+    is_monitored: bool,
+    /// When the oldest unfinished file was written.
+    oldest_ms: Option<i64>,
+    clock: Clock,
 }
 
 impl FileReader {
@@ -65,13 +71,19 @@ impl FileReader {
             discovering: true,
             has_queued: false,
             owner,
+            has_responded: false,
+            is_monitored,
+            oldest_ms: None,
+            clock: context.clock,
         })
     }
 }
 
 impl SourceReader for FileReader {
     fn poll(&mut self) -> Result<SourceEvent> {
-        Ok(match self.producer.poll()? {
+        let produced = self.producer.poll()?;
+        self.has_responded |= !matches!(produced, Produced::Nothing);
+        Ok(match produced {
             Produced::Nothing => SourceEvent::Pending,
             Produced::End if self.has_reached_limit => SourceEvent::Pending,
             Produced::End => {
@@ -79,6 +91,7 @@ impl SourceReader for FileReader {
                 SourceEvent::EndOfData
             }
             Produced::Item(Event::CaughtUp) => {
+                self.oldest_ms = None;
                 self.discovering = false;
                 SourceEvent::Pending
             }
@@ -86,7 +99,9 @@ impl SourceReader for FileReader {
                 split,
                 path,
                 has_queued,
+                oldest_ms,
             }) => {
+                self.oldest_ms = Some(oldest_ms);
                 self.has_queued = has_queued;
                 self.discovering = true;
                 self.positions
@@ -123,6 +138,7 @@ impl SourceReader for FileReader {
                 SourceEvent::SplitFinished(split)
             }
             Produced::Item(Event::AtLimit) => {
+                self.oldest_ms = None;
                 (self.discovering, self.has_reached_limit) = (false, true);
                 SourceEvent::Pending
             }
@@ -144,6 +160,18 @@ impl SourceReader for FileReader {
     fn split_name(&self, split: u32) -> Option<String> {
         let path = self.open.get(&split)?;
         Some(format!("file '{path}'"))
+    }
+
+    fn behind_ms(&self) -> Option<u64> {
+        let age_ms = self
+            .oldest_ms
+            .map_or(0, |oldest_ms| self.clock.now_ms().saturating_sub(oldest_ms));
+        // The files of a bounded table do not arrive, so their age is no lag.
+        (self.is_monitored && self.has_responded).then(|| u64::try_from(age_ms).unwrap_or(0))
+    }
+
+    fn outage(&self) -> Option<String> {
+        (!self.has_responded).then(|| "its files have not been listed yet".to_owned())
     }
 
     fn has_queued_splits(&self) -> bool {

@@ -141,6 +141,11 @@ impl Consumer {
         self.is_login_refused.load(Ordering::Relaxed)
     }
 
+    /// A recent connection failure, unless a request has succeeded since.
+    pub fn last_failure(&self) -> Option<String> {
+        self.events.last_failure()
+    }
+
     /// Makes running and future lookups give up.
     pub fn cancel(&self) {
         self.is_cancelled.store(true, Ordering::Relaxed);

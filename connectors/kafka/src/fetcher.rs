@@ -42,6 +42,7 @@ struct Shared {
     is_stopped: AtomicBool,
     /// The offsets to commit to the group. Newer ones replace them.
     commit: Mutex<Option<Vec<Split>>>,
+    outage: Mutex<Option<String>>,
 }
 
 /// The reader's handle of the thread.
@@ -72,6 +73,9 @@ impl Fetcher {
             established: Established::new(&context.info),
             discovering: None,
             measuring: None,
+            probing: None,
+            probed_at: now,
+            unanswered_since: None,
             committing: None,
             discovered_at: Some(now),
             listed_at: now,
@@ -97,6 +101,11 @@ impl Fetcher {
             Err(TryRecvError::Empty) => Ok(None),
             Err(TryRecvError::Disconnected) => Err(thread_failed()),
         }
+    }
+
+    /// Why some partition's broker does not respond.
+    pub fn outage(&self) -> Option<String> {
+        self.shared.outage.lock().clone()
     }
 
     /// Commits these offsets to the group in the background.
@@ -168,6 +177,10 @@ struct Worker {
     established: Established,
     discovering: Option<Task<Result<Found>>>,
     measuring: Option<Task<Result<Ends>>>,
+    /// Finds out whether the leaders of all partitions respond.
+    probing: Option<Task<bool>>,
+    probed_at: Instant,
+    unanswered_since: Option<Instant>,
     committing: Option<Task<()>>,
     /// When new partitions were last looked for. `None` makes that due.
     discovered_at: Option<Instant>,
@@ -230,6 +243,7 @@ impl Worker {
         }
         Task::finish(&mut self.discovering);
         Task::finish(&mut self.measuring);
+        Task::finish(&mut self.probing);
     }
 
     fn is_discovery_periodic(&self) -> bool {
@@ -334,6 +348,7 @@ impl Worker {
     fn tick(&mut self, consumer: &Arc<Consumer>) -> Result<()> {
         self.discover(consumer)?;
         self.measure(consumer)?;
+        self.probe(consumer)?;
         self.partitions.check_limits(consumer)?;
         self.partitions.apply(consumer)?;
         match self.partitions.update_ends(consumer) {
@@ -423,6 +438,30 @@ impl Worker {
             true => Ok(()),
             false => self.partitions.add(found.splits, &self.discovery.restored),
         }
+    }
+
+    /// librdkafka reconnects silently, so only a request tells an outage from a quiet topic.
+    fn probe(&mut self, consumer: &Arc<Consumer>) -> Result<()> {
+        if Task::poll(&mut self.probing, Duration::ZERO)? == Some(true) {
+            self.unanswered_since = None;
+        }
+        let failure = consumer.last_failure();
+        let is_in_doubt =
+            failure.is_some() || self.unanswered_since.is_some() || self.is_stall_logged;
+        if is_in_doubt && self.probing.is_none() && self.probed_at.elapsed() >= CHECK_INTERVAL {
+            self.probed_at = Instant::now();
+            self.unanswered_since.get_or_insert(self.probed_at);
+            let (partitions, client) = (self.partitions.readable(), Arc::clone(consumer));
+            let responds = move || offsets::at(&client, &partitions, Offset::End).is_ok();
+            self.probing = Some(Task::spawn("kafka-probe", responds)?);
+        }
+        let is_overdue = self
+            .unanswered_since
+            .is_some_and(|since| since.elapsed() >= CHECK_INTERVAL);
+        *self.shared.outage.lock() = is_overdue.then(|| {
+            failure.unwrap_or_else(|| "no broker serves one of its partitions".to_owned())
+        });
+        Ok(())
     }
 
     /// Keeps the lag current under backpressure. After an error it stays as it is.

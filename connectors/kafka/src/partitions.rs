@@ -151,6 +151,16 @@ impl Partitions {
         self.all.iter().map(|it| &it.split)
     }
 
+    /// The unfinished partitions that still exist.
+    pub fn readable(&self) -> Vec<Partition> {
+        let existing = self.all.iter().filter(|progress| !progress.is_missing);
+        let splits = existing.map(|progress| &progress.split);
+        splits
+            .filter(|split| !split.is_at_end())
+            .map(Split::key)
+            .collect()
+    }
+
     fn number(&self, (topic, partition): (&str, i32)) -> Option<usize> {
         self.numbers.get(topic)?.get(&partition).copied()
     }

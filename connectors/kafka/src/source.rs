@@ -272,6 +272,13 @@ impl SourceReader for KafkaSource {
         self.lag.pending()
     }
 
+    fn outage(&self) -> Option<String> {
+        if !self.is_discovered {
+            return Some("the brokers have not listed the partitions yet".to_owned());
+        }
+        self.fetcher.outage()
+    }
+
     fn backlogged_splits(&self) -> &[u32] {
         &self.backlogged
     }

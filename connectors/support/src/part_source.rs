@@ -70,6 +70,7 @@ pub struct PartSource {
     /// Nothing came from the thread yet.
     discovering: bool,
     has_queued: bool,
+    has_responded: bool,
 }
 
 impl PartSource {
@@ -102,6 +103,7 @@ impl PartSource {
             parts,
             discovering: true,
             has_queued: false,
+            has_responded: false,
         })
     }
 
@@ -116,7 +118,9 @@ impl PartSource {
 
 impl SourceReader for PartSource {
     fn poll(&mut self) -> Result<SourceEvent> {
-        Ok(match self.producer.poll()? {
+        let produced = self.producer.poll()?;
+        self.has_responded |= !matches!(produced, Produced::Nothing);
+        Ok(match produced {
             Produced::Nothing => SourceEvent::Pending,
             Produced::End => {
                 self.discovering = false;
@@ -149,6 +153,10 @@ impl SourceReader for PartSource {
 
     fn is_discovering(&self) -> bool {
         self.discovering
+    }
+
+    fn outage(&self) -> Option<String> {
+        (!self.has_responded).then(|| "its system has not responded yet".to_owned())
     }
 
     fn has_queued_splits(&self) -> bool {

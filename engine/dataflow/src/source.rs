@@ -90,8 +90,14 @@ pub trait SourceReader: Send {
         None
     }
 
-    /// How far the slowest split is behind its newest record, if the system reports that.
+    /// The age of the oldest record that has not been polled, fetched or not, if the system dates its records.
     fn behind_ms(&self) -> Option<u64> {
+        None
+    }
+
+    /// Why the reader is not in contact with its system: the first response is outstanding, or calls fail and are being retried.
+    /// Its lag is unknown meanwhile, and an update does not take its first checkpoint.
+    fn outage(&self) -> Option<String> {
         None
     }
 

@@ -67,6 +67,8 @@ pub enum Reason {
     Verifying,
     /// The last scale-up is undone.
     Undo(Obstacle),
+    /// Fewer slots seem to suffice, but this source may have a backlog.
+    UnknownLag { source: String },
     /// Fewer slots suffice, but have not done so for long enough.
     AwaitingScaleDown { needed: u32, remaining_ms: u64 },
     /// Fewer slots have sufficed for this long.
@@ -147,6 +149,7 @@ impl fmt::Display for Reason {
             Self::Overloaded(Some(obstacle)) | Self::Blocked(obstacle) | Self::Undo(obstacle) => {
                 obstacle.fmt(f)
             }
+            Self::UnknownLag { source } => write!(f, "the lag of '{source}' is unknown"),
             Self::Verifying => f.write_str("checking whether the last scale-up has helped"),
             Self::AwaitingScaleDown {
                 needed,

@@ -153,7 +153,10 @@ impl SubtaskLag {
         if !is_held_up {
             self.drift_ms = 0.0;
             // A source that has never read a record may be unable to reach its system.
-            return (new.records_in > 0).then_some(0.0);
+            return new
+                .is_connected
+                .unwrap_or(new.records_in > 0)
+                .then_some(0.0);
         }
         let advance_ms = new.watermark_ms?.saturating_sub(old.watermark_ms?) as f64;
         self.drift_ms = (self.drift_ms + elapsed_ms - advance_ms).max(0.0);
@@ -170,6 +173,8 @@ pub(crate) struct LagTracker {
     /// When each operator's oldest unread record arrived. Dates the next attempt's backlog.
     oldest_ms: BTreeMap<usize, f64>,
     latest: Option<(u64, Lag)>,
+    /// A source whose lag is unknown, which makes `latest` a lower bound.
+    unknown: Option<String>,
 }
 
 impl LagTracker {
@@ -184,12 +189,15 @@ impl LagTracker {
         (now_ms.saturating_sub(*at_ms) <= EXPIRY_MS).then(|| lag.clone())
     }
 
+    pub fn unknown_source(&self) -> Option<&str> {
+        self.unknown.as_deref()
+    }
+
     pub fn add(&mut self, now_ms: u64, graph: &[Operator], sample: &Sample) {
-        let sources = graph.iter().zip(sample).filter(|(it, _)| it.is_source());
-        if sources
-            .flat_map(|(_, subtasks)| subtasks)
-            .any(is_connecting)
+        let mut sources = graph.iter().zip(sample).filter(|(it, _)| it.is_source());
+        if let Some((source, _)) = sources.find(|(_, subtasks)| subtasks.iter().any(is_connecting))
         {
+            self.unknown = Some(source.name.clone());
             return;
         }
         let Some(previous) = self.previous.replace(sample.clone()) else {
@@ -197,6 +205,7 @@ impl LagTracker {
         };
         let load = Load::between(graph, &previous, sample);
         let mut lags = Vec::new();
+        self.unknown = None;
         for (index, operator) in graph.iter().enumerate().filter(|(_, it)| it.is_source()) {
             let oldest_ms = self.oldest_ms.get(&index).copied();
             let counters = previous[index].iter().zip(&sample[index]);
@@ -210,7 +219,17 @@ impl LagTracker {
                 }
                 *estimate
             });
-            if let Some(ms) = estimates.reduce(f64::max) {
+            // A source that is cut off knows of no new records, however many there are.
+            let is_cut_off = sample[index]
+                .iter()
+                .any(|counters| counters.is_connected == Some(false));
+            let estimate = estimates
+                .reduce(f64::max)
+                .filter(|ms| !is_cut_off || *ms > 0.0);
+            if is_cut_off || estimate.is_none() {
+                self.unknown = Some(operator.name.clone());
+            }
+            if let Some(ms) = estimate {
                 self.oldest_ms.insert(index, now_ms as f64 - ms);
                 lags.push((ms as u64, &operator.name));
             }

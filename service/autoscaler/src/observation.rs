@@ -83,12 +83,14 @@ pub struct Counters {
     pub idle_ms: u64,
     /// Unread records, as Kafka reports them.
     pub pending_records: Option<u64>,
-    /// Distance from the newest record, as Kinesis reports it.
+    /// The age of the oldest unprocessed record, as Kinesis and file sources report it.
     pub behind_ms: Option<u64>,
     /// The current watermark.
     pub watermark_ms: Option<i64>,
     /// Partitions or shards that it reads.
     pub splits: Option<u32>,
+    /// Whether the source is in contact with its system, if it tells.
+    pub is_connected: Option<bool>,
 }
 
 impl Counters {

@@ -293,6 +293,11 @@ impl Autoscaler {
             (self.lull, self.is_descending) = (None, false);
             return (from, Reason::Steady);
         };
+        if let Some(source) = self.lag.unknown_source() {
+            let source = source.to_owned();
+            (self.lull, self.is_descending) = (None, false);
+            return (from, Reason::UnknownLag { source });
+        }
         let lull = self.lull.get_or_insert(Lull {
             since_ms: it.now_ms,
             needed,

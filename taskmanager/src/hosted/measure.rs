@@ -31,6 +31,7 @@ impl Totals {
             behind_ms: metrics.behind_ms,
             splits: metrics.splits,
             watermark_hold: None,
+            contact: None,
         });
     }
 }

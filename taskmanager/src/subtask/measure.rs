@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use weir_common::secrets;
 use weir_operators::source::SourceOperator;
 use weir_proto::v1;
 use weir_proto::v1::watermark_hold::Cause;
@@ -94,11 +95,16 @@ impl Subtask {
             true => idle_hold(source, reading_ms - since_ms),
             false => hold(source, reading_ms, active_ms),
         });
+        // A reader that is not polled may not have seen its system's response.
+        let is_polled = !self.was_blocked && !self.ended;
+        let outage = source.reader().outage().filter(|_| is_polled);
+        let outage = outage.map(|text| secrets::redact(&text).into_owned());
         self.meter.set_source(SourceReport {
             pending_records: source.reader().pending_records(),
             behind_ms: source.reader().behind_ms(),
             splits: source.reader().split_count(),
             watermark_hold: hold.flatten(),
+            contact: Some(v1::SourceContact { outage }),
         });
     }
 }

@@ -1,23 +1,21 @@
-//! Autoscaling under `weir serve`, with real Kafka. The job is bound by its sink rather than by the
-//! CPU, so that its capacity depends little on what else the machine runs.
+//! Autoscaling under `weir serve`, with real Kafka and a mock of Kinesis. The job is bound by its sink
+//! rather than by the CPU, so that its capacity depends little on what else the machine runs.
 
 mod function;
 mod load;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use weir_tests::aws::access;
 use weir_tests::eventually::eventually;
-use weir_tests::kafka::create_topic;
 use weir_tests::service::{Service, TIMEOUT};
-use weir_tests::services::SharedKafka;
 
 use function::Function;
-use load::Load;
+use load::{Input, Load};
 
-const PARTITIONS: i32 = 12;
 const KEYS: u64 = 997;
 /// With one request of 100 rows at a time, a subtask writes at most 500 rows per second.
 const LATENCY: Duration = Duration::from_millis(200);
@@ -40,23 +38,18 @@ struct Pipeline {
     service: Service,
     function: Function,
     load: Load,
-    _kafka: SharedKafka,
+    _input: Arc<Input>,
 }
 
 impl Pipeline {
-    fn start(conf: &[(&str, &str)], fields: &str) -> Self {
-        let kafka = SharedKafka::connect().unwrap();
-        let (brokers, topic) = (
-            kafka.address(),
-            format!("autoscaling-{}", rand::random::<u64>()),
-        );
-        create_topic(&brokers, &topic, PARTITIONS).unwrap();
+    fn start(input: Input, conf: &[(&str, &str)], fields: &str) -> Self {
+        let source = input.options();
+        let input = Arc::new(input);
         let function = Function::start(LATENCY).unwrap();
         let service = Service::with_conf(&[&TIGHT_CLUSTER, conf].concat()).unwrap();
         let script = format!(
             "CREATE TABLE events (id BIGINT, k AS MOD(id, {KEYS}), arrival AS PROCTIME())
-             WITH ('connector' = 'kafka', 'topic' = '{topic}', 'format' = 'json',
-                   'properties.bootstrap.servers' = '{brokers}', 'scan.startup.mode' = 'earliest-offset');
+             WITH ({source}, 'format' = 'json');
              CREATE TABLE calls (id BIGINT, n BIGINT)
              WITH ('connector' = 'lambda', 'function-name' = 'f', 'format' = 'json', {},
                    'sink.requests.max-inflight' = '1', 'sink.requests.max-buffered' = '200',
@@ -65,12 +58,12 @@ impl Pipeline {
             access(&function.endpoint)
         );
         service.deploy("counts", &script, fields).fine();
-        let load = Load::start(&brokers, &topic, PARTITIONS, BASE_RATE);
+        let load = Load::start(Arc::clone(&input), BASE_RATE);
         let pipeline = Self {
             service,
             function,
             load,
-            _kafka: kafka,
+            _input: input,
         };
         pipeline.wait_until_steady("the base load is measured", |_| true);
         pipeline
@@ -79,7 +72,9 @@ impl Pipeline {
     fn wait_until_steady(&self, description: &str, accepts: impl Fn(u64) -> bool) -> Value {
         let is_steady = |status: &Value| {
             println!("{}", decision(status));
-            decision(status).contains("the parallelism fits the load")
+            // Records from Kinesis come in bursts, which can keep a sink busy without any lag.
+            let keeps_up = decision(status).contains("keeping up") && status["lag_ms"] == 0;
+            (keeps_up || decision(status).contains("the parallelism fits the load"))
                 && status["parallelism"].as_u64().is_some_and(&accepts)
         };
         self.service
@@ -155,8 +150,18 @@ fn rescales(service: &Service, name: &str) -> Vec<String> {
 #[test]
 #[ignore = "long: make test-full"]
 fn task_managers_follow_a_load_that_rises_fourfold_and_falls_again() {
+    follow_a_rising_and_falling_load(Input::kafka());
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn task_managers_follow_the_same_load_on_kinesis() {
+    follow_a_rising_and_falling_load(Input::kinesis());
+}
+
+fn follow_a_rising_and_falling_load(input: Input) {
     let fields = "autoscaling: {enabled: true, max: 4, max_lag: 6s}";
-    let pipeline = Pipeline::start(&SHORT_WINDOWS, fields);
+    let pipeline = Pipeline::start(input, &SHORT_WINDOWS, fields);
     let service = &pipeline.service;
     pipeline.wait_for_task_managers(|it| it == 1);
 
@@ -234,7 +239,7 @@ fn a_throttled_sink_and_a_full_cluster_are_named_instead_of_scaled_for() {
 #[test]
 #[ignore = "long: make test-full"]
 fn default_settings_scale_up_an_overloaded_job() {
-    let pipeline = Pipeline::start(&[], "autoscaling: {enabled: true}");
+    let pipeline = Pipeline::start(Input::kafka(), &[], "autoscaling: {enabled: true}");
     let service = &pipeline.service;
     let overloaded = Instant::now();
     pipeline.load.set_rate(PEAK_RATE);

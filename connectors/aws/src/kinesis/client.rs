@@ -20,7 +20,7 @@ use super::hash_range::HashRange;
 use super::options::Stream;
 
 /// How long a call that a start waits for is repeated while nothing answers.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 /// How long a job that reads goes on without an answer, before it is restarted with the error. Throttling is no reason.
 pub(super) const OUTAGE: Duration = Duration::from_secs(600);
 const FIRST_WAIT: Duration = Duration::from_millis(200);
@@ -60,6 +60,11 @@ impl Attempts {
     pub(super) fn succeeded(&mut self) {
         self.backoff.reset();
         self.failing_since = None;
+    }
+
+    /// Whether the last call failed for another reason than throttling.
+    pub(super) fn is_failing(&self) -> bool {
+        self.failing_since.is_some()
     }
 
     /// Waits after a failure that may pass; gives the others back, and those that last.

@@ -14,7 +14,7 @@ use weir_connectors_formats::{Format, Registry};
 use weir_connectors_support::start_positions::Resolver;
 use weir_dataflow::{Error, OperatorInfo, Result};
 
-use super::client::{Kinesis, OUTAGE, Shards, of_listed};
+use super::client::{Kinesis, OUTAGE, PATIENCE, Shards, of_listed};
 use super::frontier::{Position, Shard, Slice, first_keys, place};
 use super::hash_range::HashRange;
 use super::options::{SourceOptions, Stream};
@@ -174,6 +174,11 @@ impl Work {
         resolver.resolve(found.clone());
         let shared = Arc::new(Shared {
             clock: self.clock,
+            first_patience: if self.info.attempt.0 > 1 {
+                OUTAGE
+            } else {
+                PATIENCE
+            },
             registry: self.registry,
             retentions: self.retentions,
             kinesis,

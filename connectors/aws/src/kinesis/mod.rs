@@ -10,6 +10,7 @@ mod expiry;
 mod fetcher;
 mod frontier;
 mod hash_range;
+mod lag;
 pub(crate) mod legacy;
 mod options;
 mod records;

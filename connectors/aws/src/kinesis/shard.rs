@@ -23,6 +23,7 @@ use weir_dataflow::{Error, Result, SlotWaker};
 use super::client::{Attempts, Kinesis, OUTAGE};
 use super::expiry::{Expiry, Progress};
 use super::frontier::{Position, Shard, Slice};
+use super::lag::ShardLag;
 use super::options::{ConsumerOptions, SourceOptions, Stream};
 use super::records::{Filter, UserRecord};
 use super::replay::{Bound, Outcome, Stop};
@@ -78,6 +79,8 @@ pub(super) struct Shared {
     pub(super) consumers: Mutex<HashMap<Stream, String>>,
     pub(super) retentions: Retentions,
     pub(super) clock: Clock,
+    /// How long a shard may take to respond for the first time. A new job may have a wrong endpoint.
+    pub(super) first_patience: Duration,
     /// Must have the schemas of records before the slot decodes them.
     pub(super) registry: Option<Arc<Registry>>,
 }
@@ -91,7 +94,7 @@ pub(super) struct Reading {
     pub(super) slices: Vec<Slice>,
     /// Set in a replay.
     pub(super) stop: Option<Stop>,
-    pub(super) millis_behind_latest: weir_connectors_support::lag_gauge::LagGauge,
+    pub(super) lag: ShardLag,
     pub(super) expired_positions: metrics::Counter,
 }
 
@@ -179,9 +182,9 @@ impl ShardReader {
             position: first.map_or(Position::Beginning, |slice| slice.position.clone()),
             expiry: Expiry::new(progress, shared.options.consumer.is_none()),
             reported: None,
+            attempts: Attempts::new(shared.first_patience),
             shared,
             reading,
-            attempts: Attempts::new(OUTAGE),
             gap: SHORTEST_GAP,
         }
     }
@@ -229,7 +232,7 @@ impl ShardReader {
             self.report_expiry("the shards that followed it no longer exist")?;
             return self.stop().await;
         };
-        reading.millis_behind_latest.set(0.0);
+        reading.lag.responded(0);
         let number = reading.number;
         drop(
             self.shared
@@ -241,7 +244,7 @@ impl ShardReader {
 
     async fn stop(&self) -> Result<()> {
         if let Some(stop) = &self.reading.stop {
-            self.reading.millis_behind_latest.set(0.0);
+            self.reading.lag.responded(0);
             let (number, bound) = (self.reading.number, stop.bound.clone());
             drop(
                 self.shared
@@ -296,6 +299,19 @@ impl ShardReader {
             .context(&attempted, &self.reading.stream)
     }
 
+    /// Neither throttling nor a single failure is an outage.
+    async fn retry_after(&mut self, failure: Failure) -> Result<()> {
+        let context = self.context();
+        if failure.class == Class::Throttled {
+            self.reading.lag.set_outage(None);
+        } else if self.attempts.is_failing() {
+            self.reading
+                .lag
+                .set_outage(Some(format!("{context}: {failure}")));
+        }
+        self.attempts.wait(failure, &context).await
+    }
+
     async fn iterator(&mut self) -> Result<Option<String>> {
         let (kind, sequence_number, time) = self.starting_position();
         loop {
@@ -315,7 +331,7 @@ impl ShardReader {
                     if failure.code == MISSING && self.is_expired().await? {
                         return Ok(None);
                     }
-                    self.attempts.wait(failure, &self.context()).await?;
+                    self.retry_after(failure).await?;
                 }
             }
         }
@@ -365,12 +381,12 @@ impl ShardReader {
                     // After an answer that was lost the same iterator gives the same records.
                     if failure.code != EXPIRED {
                         iterator = (failure.class == Class::Throttled).then_some(current);
-                        self.attempts.wait(failure, &self.context()).await?;
+                        self.retry_after(failure).await?;
                     }
                     continue;
                 }
             };
-            self.attempts.succeeded();
+            self.attempts = Attempts::new(OUTAGE);
             self.gap = self.gap.mul_f64(0.9).max(SHORTEST_GAP);
             let is_empty = answer.records.is_empty();
             let behind = answer.millis_behind_latest.unwrap_or_default();
@@ -431,11 +447,11 @@ impl ShardReader {
                     } else if failure.code == SUBSCRIBED {
                         failure.class = Class::Throttled;
                     }
-                    self.attempts.wait(failure, &self.context()).await?;
+                    self.retry_after(failure).await?;
                     continue;
                 }
                 Err(_) => {
-                    self.attempts.wait(silence(), &self.context()).await?;
+                    self.retry_after(silence()).await?;
                     continue;
                 }
             };
@@ -444,7 +460,7 @@ impl ShardReader {
             loop {
                 match timeout(SILENCE, events.recv()).await {
                     Ok(Ok(Some(SubscribeToShardEventStream::SubscribeToShardEvent(event)))) => {
-                        self.attempts.succeeded();
+                        self.attempts = Attempts::new(OUTAGE);
                         let behind = event.millis_behind_latest;
                         let read = Some(event.continuation_sequence_number);
                         let read = read.filter(|number| !number.is_empty());
@@ -459,11 +475,11 @@ impl ShardReader {
                     Ok(Ok(None)) => break,
                     Ok(Err(error)) => {
                         let failure = of_events(&error);
-                        self.attempts.wait(failure, &self.context()).await?;
+                        self.retry_after(failure).await?;
                         break;
                     }
                     Err(_) => {
-                        self.attempts.wait(silence(), &self.context()).await?;
+                        self.retry_after(silence()).await?;
                         break;
                     }
                 }
@@ -478,7 +494,7 @@ impl ShardReader {
         read: Option<String>,
         behind_ms: i64,
     ) -> std::result::Result<(), Closed> {
-        self.reading.millis_behind_latest.set(behind_ms as f64);
+        self.reading.lag.responded(behind_ms);
         if let Err(error) = self.check_expiry(&mut fetched, behind_ms).await {
             self.shared.hand_over(Err(error)).await?;
             return Err(Closed);
@@ -544,6 +560,9 @@ impl ShardReader {
         read: Position,
         is_behind: bool,
     ) -> std::result::Result<(), Closed> {
+        // A record without a timestamp has 0.
+        let arrival_ms = records.first().map(|record| record.arrival_ms);
+        self.reading.lag.enqueued(arrival_ms.filter(|ms| *ms > 0));
         if let Some(registry) = &self.shared.registry {
             for record in &records {
                 if let Err(error) = registry.prefetch(&record.data).await {

@@ -7,11 +7,11 @@ use std::time::Duration;
 use arrow::array::{ArrayRef, StringArray, TimestampMillisecondArray};
 use arrow::datatypes::Field;
 use bytes::Bytes;
+use weir_common::clock::Clock;
 use weir_common::key_group::hash_key;
 use weir_common::metric_names;
 use weir_connectors_api::{Established, OptionReader, SourceContext};
 use weir_connectors_formats::{Decoder, Format, Layout};
-use weir_connectors_support::lag_gauge::LagGauge;
 use weir_connectors_support::start_positions::{self, StartPositions};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Deferred, Error, Result, SourceEvent, SourceReader};
@@ -19,6 +19,7 @@ use weir_proto::v1;
 
 use super::fetcher::{Fetcher, Unread};
 use super::frontier::{Frontier, Shard, Slice, restored};
+use super::lag::ShardLag;
 use super::options::{SourceOptions, Stream};
 use super::records::UserRecord;
 use super::replay::{Bound, Replay};
@@ -31,7 +32,7 @@ struct Split {
     shard: Shard,
     is_read: bool,
     /// Set while the shard is being read.
-    behind: Option<LagGauge>,
+    behind: Option<ShardLag>,
 }
 
 /// Reads the keys of one subtask.
@@ -55,6 +56,7 @@ pub(super) struct KinesisSource {
     is_discovered: bool,
     start_positions: StartPositions<Vec<Vec<Slice>>>,
     established: Established,
+    clock: Clock,
     expired_positions: metrics::Counter,
     decode_errors: metrics::Counter,
 }
@@ -112,6 +114,7 @@ impl KinesisSource {
             is_discovered: false,
             start_positions,
             established: Established::new(info),
+            clock: context.clock.clone(),
         })
     }
 
@@ -136,6 +139,10 @@ impl KinesisSource {
                 is_behind,
             } => {
                 self.established.confirm();
+                let split = self.splits.get(number as usize);
+                if let Some(lag) = split.and_then(|split| split.behind.as_ref()) {
+                    lag.dequeued();
+                }
                 self.backlogged.retain(|other| *other != number);
                 self.backlogged.extend(is_behind.then_some(number));
                 let (stream, id) = self.split(number)?;
@@ -235,7 +242,8 @@ impl KinesisSource {
             let name = stream.shown_among(&self.streams).to_owned();
             labels.push(metrics::Label::new("stream", name));
             labels.push(metrics::Label::new("shard", split.shard.id.clone()));
-            let behind = LagGauge::new(metrics::gauge!(metric_names::MILLIS_BEHIND_LATEST, labels));
+            let gauge = metrics::gauge!(metric_names::MILLIS_BEHIND_LATEST, labels);
+            let behind = ShardLag::new(&split.shard.id, gauge);
             split.behind = Some(behind.clone());
             self.fetcher.read(Reading {
                 number,
@@ -246,7 +254,7 @@ impl KinesisSource {
                     .get(split.stream)
                     .map(|replay| replay.stop(&slices)),
                 slices,
-                millis_behind_latest: behind,
+                lag: behind,
                 expired_positions: self.expired_positions.clone(),
             });
         }
@@ -400,10 +408,20 @@ impl SourceReader for KinesisSource {
     }
 
     fn behind_ms(&self) -> Option<u64> {
+        let now_ms = self.clock.now_ms();
         let splits = self.splits.iter();
         splits
-            .filter_map(|split| split.behind.as_ref()?.get())
+            .filter_map(|split| split.behind.as_ref()?.age_ms(now_ms))
             .max()
+    }
+
+    fn outage(&self) -> Option<String> {
+        if !self.is_discovered {
+            return Some("Kinesis has not listed the shards yet".to_owned());
+        }
+        self.splits
+            .iter()
+            .find_map(|split| split.behind.as_ref()?.outage())
     }
 
     fn has_reached_limit(&self) -> bool {

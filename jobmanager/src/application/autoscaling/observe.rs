@@ -72,6 +72,10 @@ fn counters(metrics: &v1::SubtaskMetrics, activity: &v1::SubtaskActivity) -> Opt
         behind_ms: activity.behind_ms,
         watermark_ms: (metrics.watermark_ms != i64::MIN).then_some(metrics.watermark_ms),
         splits: activity.splits,
+        is_connected: activity
+            .contact
+            .as_ref()
+            .map(|contact| contact.outage.is_none()),
     })
 }
 

@@ -1,9 +1,9 @@
 //! One test per rule of the policy, each over several seeds.
 
-use weir_autoscaler::{Objective, Obstacle, Reason};
+use weir_autoscaler::{Autoscaler, Counters, Objective, Observation, Obstacle, Operator, Reason};
 
 use crate::job::{Conditions, Connector, Shape};
-use crate::run::{HOUR, MINUTE, Outcome, Scenario, objective};
+use crate::run::{HOUR, MINUTE, Outcome, SETTINGS, Scenario, objective};
 
 /// When the load changes in most scenarios.
 const CHANGE: u64 = 2 * MINUTE;
@@ -398,4 +398,63 @@ fn a_decision_is_one_line_with_its_inputs() {
         assert!(line.contains(part), "{line}");
     }
     assert_eq!(outcome.log().lines().count(), outcome.decisions.len());
+}
+
+/// Whether an idle job with these sources is scaled down within an hour.
+fn scales_down(sources: &[Counters]) -> bool {
+    let mut autoscaler = Autoscaler::new(SETTINGS);
+    (1..HOUR).map(|second| second * 1000).any(|now_ms| {
+        let operator = |counters: &Counters| Operator {
+            is_scalable: true,
+            subtasks: vec![
+                Some(Counters {
+                    idle_ms: now_ms,
+                    ..*counters
+                });
+                4
+            ],
+            ..Operator::default()
+        };
+        let decision = autoscaler.step(&Observation {
+            now_ms,
+            attempt: 1,
+            parallelism: 4,
+            objective: Some(Objective {
+                min: 1,
+                max: 4,
+                max_lag_ms: 30_000,
+            }),
+            available_slots: 4,
+            operation_in_progress: false,
+            operators: sources.iter().map(operator).collect(),
+        });
+        decision.rescale().is_some()
+    })
+}
+
+#[test]
+fn a_job_is_not_scaled_down_while_the_lag_of_any_source_is_unknown() {
+    let silent = Counters::default();
+    let quiet = Counters {
+        is_connected: Some(true),
+        ..silent
+    };
+    let cut_off = Counters {
+        records_in: 1,
+        is_connected: Some(false),
+        ..silent
+    };
+    let kafka = Counters {
+        pending_records: Some(0),
+        ..cut_off
+    };
+    let kinesis = Counters {
+        behind_ms: Some(0),
+        ..cut_off
+    };
+    assert!(scales_down(&[quiet]));
+    for unknown in [silent, cut_off, kafka, kinesis] {
+        assert!(!scales_down(&[unknown]), "{unknown:?}");
+        assert!(!scales_down(&[unknown, quiet]), "{unknown:?}");
+    }
 }

@@ -9,7 +9,7 @@ pub const MINUTE: u64 = 60;
 pub const HOUR: u64 = 60 * MINUTE;
 
 /// The defaults of the `autoscaler` configuration section.
-const SETTINGS: Settings = Settings {
+pub const SETTINGS: Settings = Settings {
     window_ms: 10_000,
     stabilization_ms: 5_000,
     catch_up_ms: 60_000,

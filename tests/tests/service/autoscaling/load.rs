@@ -1,12 +1,72 @@
-//! Writes numbered records to a Kafka topic at an adjustable rate.
+//! Writes numbered records to a Kafka topic or a Kinesis stream at an adjustable rate.
 
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use weir_tests::kafka::produce;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use serde_json::json;
+use weir_tests::aws::access;
+use weir_tests::aws::kinesis::{Kinesis, Settings};
+use weir_tests::kafka::{create_topic, produce};
+use weir_tests::services::SharedKafka;
 
 const TICK: Duration = Duration::from_millis(50);
+
+const PARTITIONS: i32 = 12;
+const SHARDS: u32 = 4;
+
+/// Where the records go.
+pub enum Input {
+    Kafka { kafka: SharedKafka, topic: String },
+    Kinesis(Kinesis),
+}
+
+impl Input {
+    pub fn kafka() -> Self {
+        let kafka = SharedKafka::connect().unwrap();
+        let topic = format!("autoscaling-{}", rand::random::<u64>());
+        create_topic(&kafka.address(), &topic, PARTITIONS).unwrap();
+        Self::Kafka { kafka, topic }
+    }
+
+    pub fn kinesis() -> Self {
+        let kinesis = Kinesis::start(Settings::default(), None).unwrap();
+        let request = json!({"StreamName": "events", "ShardCount": SHARDS});
+        kinesis.call("CreateStream", &request).unwrap();
+        Self::Kinesis(kinesis)
+    }
+
+    /// The options of a table that reads all records.
+    pub fn options(&self) -> String {
+        match self {
+            Self::Kafka { kafka, topic } => format!(
+                "'connector' = 'kafka', 'topic' = '{topic}', 'properties.bootstrap.servers' = '{}',
+                 'scan.startup.mode' = 'earliest-offset'",
+                kafka.address()
+            ),
+            Self::Kinesis(kinesis) => format!(
+                "'connector' = 'kinesis', 'stream' = 'events', 'source.init.position' = 'TRIM_HORIZON', {}",
+                access(&kinesis.endpoint)
+            ),
+        }
+    }
+
+    fn write(&self, mut records: impl Iterator<Item = String>) -> anyhow::Result<()> {
+        match self {
+            Self::Kafka { kafka, topic } => produce(&kafka.address(), topic, PARTITIONS, records),
+            Self::Kinesis(kinesis) => records.try_for_each(|record| {
+                let entry =
+                    json!({"Data": BASE64_STANDARD.encode(&record), "PartitionKey": record});
+                let request = json!({"StreamName": "events", "Records": [entry]});
+                let response = kinesis.call("PutRecords", &request)?;
+                anyhow::ensure!(response["FailedRecordCount"] == 0, "{response}");
+                Ok(())
+            }),
+        }
+    }
+}
 
 /// Stops when it is dropped.
 pub struct Load {
@@ -15,9 +75,8 @@ pub struct Load {
 }
 
 impl Load {
-    pub fn start(brokers: &str, topic: &str, partitions: i32, per_second: f64) -> Self {
+    pub fn start(input: Arc<Input>, per_second: f64) -> Self {
         let (rates, changes) = channel();
-        let (brokers, topic) = (brokers.to_owned(), topic.to_owned());
         let thread = std::thread::spawn(move || {
             let mut pace = Pace {
                 changes,
@@ -27,7 +86,7 @@ impl Load {
                 sent: 0,
             };
             let records = pace.by_ref().map(|id| format!(r#"{{"id":{id}}}"#));
-            produce(&brokers, &topic, partitions, records)?;
+            input.write(records)?;
             Ok(pace.sent)
         });
         Self { rates, thread }
