@@ -60,6 +60,8 @@ pub enum Input {
         /// Where it is.
         address: String,
         subtasks: Vec<v1::SubtaskStatus>,
+        /// The source subtasks that are not in contact with their systems.
+        cut_off: Vec<SubtaskId>,
     },
     /// These are gone.
     Lost(Vec<String>),

@@ -100,6 +100,7 @@ impl Execution {
                 task_manager_id,
                 address,
                 subtasks,
+                ..
             } => self.heard(context, (&task_manager_id, &address), &subtasks, patience),
             Input::Lost(gone) => match context.uses_any(&gone) {
                 Some(id) => Err(Failure {

@@ -520,6 +520,7 @@ fn a_new_leader_restarts_a_job_whose_task_managers_do_not_come() {
         task_manager_id: "a2".to_owned(),
         address: "a:1".to_owned(),
         subtasks: Vec::new(),
+        cut_off: Vec::new(),
     };
     course.does(heard, "record RESTARTING");
 }
@@ -531,6 +532,7 @@ fn an_attempt_that_the_old_leader_did_not_deploy_is_followed_by_the_next_without
         task_manager_id: "a".to_owned(),
         address: "a:1".to_owned(),
         subtasks: Vec::new(),
+        cut_off: Vec::new(),
     };
     // Without checkpoints a failure would be the end of this job.
     course.does(heard, "record RESTARTING");
@@ -553,6 +555,7 @@ fn a_new_leader_lets_an_attempt_go_on_that_restores_its_state() {
             task_manager_id: id.to_owned(),
             address: format!("{id}:1"),
             subtasks: vec![restoring],
+            cut_off: Vec::new(),
         };
         course.does(heard, "");
     }
@@ -587,6 +590,7 @@ fn a_task_manager_that_has_forgotten_the_attempt_fails_it() {
         task_manager_id: "a".to_owned(),
         address: "a:1".to_owned(),
         subtasks: Vec::new(),
+        cut_off: Vec::new(),
     };
     course.does(heard(), "");
     course.does(heard(), "");

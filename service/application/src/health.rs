@@ -26,6 +26,7 @@ use wording::{Deployment, duration};
 /// Starting a task manager, or a single restart, normally takes less than this.
 const CAPACITY_AFTER_MS: i64 = 3_000;
 const NOT_RUNNING_AFTER_MS: i64 = 10_000;
+const UNREACHABLE_AFTER_MS: i64 = 10_000;
 const LAGGING_AFTER_MS: i64 = 5_000;
 const BACKPRESSURED_AFTER_MS: i64 = 10_000;
 const RECOVERED_AFTER_MS: i64 = 10_000;
@@ -81,6 +82,7 @@ pub struct HealthTracker {
     watermarks: Watermarks,
     capacity: Latch,
     not_running: Latch,
+    unreachable: Latch,
     stalled: Latch,
     lagging: Latch,
     backpressured: Latch,
@@ -106,6 +108,12 @@ impl HealthTracker {
             self.restarts.observe(seen, self.shortage.is_some()),
             self.checkpoints.observe(seen),
             (self.not_running).update(not_running(seen), now_ms, pause_ms, 0),
+            self.unreachable.update(
+                unreachable_source(seen),
+                now_ms,
+                UNREACHABLE_AFTER_MS,
+                RECOVERED_AFTER_MS,
+            ),
             self.stalled.update(stall, now_ms, 0, RECOVERED_AFTER_MS),
             (self.lagging).update(lag, now_ms, LAGGING_AFTER_MS, RECOVERED_AFTER_MS),
             self.backpressured.update(
@@ -173,6 +181,23 @@ fn not_running(seen: &Observation<'_>) -> Option<ApplicationHealth> {
         (_, None) => "the job is starting".to_owned(),
     };
     Some(health(Condition::NotRunning, cause, ""))
+}
+
+fn unreachable_source(seen: &Observation<'_>) -> Option<ApplicationHealth> {
+    seen.job.activity.iter().find_map(|activity| {
+        let outage = activity.contact.as_ref()?.outage.as_ref()?;
+        let id = activity.subtask?.vertex;
+        let vertex = seen.job.vertices.iter().find(|vertex| vertex.id == id)?;
+        let name = vertex
+            .operators
+            .first()
+            .map_or(&vertex.name, |source| &source.name);
+        Some(health(
+            Condition::Lagging,
+            format!("'{name}' cannot reach its input: {outage}"),
+            "check the table's connection options, and that the task managers can reach its system",
+        ))
+    })
 }
 
 /// Shortens a Java stack trace to its exceptions, on one line. Other text stays as it is.

@@ -1,6 +1,7 @@
 //! Each health condition appears with its cause and ends again; logs and metrics follow.
 
 mod logs;
+mod unreachable;
 
 use std::path::Path;
 
@@ -222,4 +223,28 @@ fn capacity_failure_and_deletion_show_in_health_and_metrics() {
         "weir app start second",
     );
     expect_series(&service, "weir_application", &[first], &[]);
+}
+
+#[test]
+fn a_monitored_directory_lags_by_the_age_of_its_oldest_unread_file() {
+    let service = Service::start().unwrap();
+    service.write("input/a.csv", "1\n".repeat(200_000));
+    let old = service.write("input/b.csv", "1\n");
+    let written = std::time::SystemTime::now() - std::time::Duration::from_secs(3600);
+    std::fs::File::open(&old)
+        .unwrap()
+        .set_modified(written)
+        .unwrap();
+    let script = format!(
+        "CREATE TABLE files (n INT) WITH ('connector' = 'filesystem', 'format' = 'csv',
+           'path' = '{}', 'source.monitor-interval' = '100 ms');
+         CREATE TABLE slow (n INT) WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '1000');
+         INSERT INTO slow SELECT n FROM files;",
+        old.parent().unwrap().display()
+    );
+    service.deploy("files", &script, "").fine();
+    let is_behind = |status: &Value| status["lag_ms"].as_u64() >= Some(3_600_000);
+    service
+        .wait_until("files", "an hour of lag", is_behind)
+        .unwrap();
 }

@@ -6,12 +6,15 @@ use aws_sdk_lambda::Client;
 use aws_sdk_lambda::types::InvocationType;
 use aws_smithy_types::Blob;
 use serde_json::Value;
+use weir_connectors_api::retry::Retry;
 use weir_connectors_support::aws::{AwsOptions, Class, Failure};
 use weir_dataflow::Result;
 
 use super::message::{Message, payload};
 use super::{Invocation, SYSTEM};
 use crate::async_sink::{Destination, Entry, Sent, with_timeout};
+
+const FIRST_CONTACT: Retry = Retry::CALLS.timeout(Duration::from_secs(10));
 
 /// The client, and which function it invokes.
 pub(super) struct Function {
@@ -33,9 +36,13 @@ impl Function {
             invocation,
             region: config.region().map(ToString::to_string).unwrap_or_default(),
         };
-        let asked = function.invoke(InvocationType::DryRun, Vec::new()).await;
+        // Without rows, nothing else would reveal a wrong endpoint before the first checkpoint.
+        let is_unanswered =
+            |failure: &Failure| failure.class == Class::Transient && failure.code.is_empty();
+        let dry_run = || function.invoke(InvocationType::DryRun, Vec::new());
+        let asked = FIRST_CONTACT.run(dry_run, is_unanswered).await;
         match asked {
-            Err(failure) if failure.class == Class::Fatal => {
+            Err(failure) if failure.class == Class::Fatal || is_unanswered(&failure) => {
                 let context = format!("cannot invoke {}", function.name());
                 Err(failure.into_error(SYSTEM, &context))
             }

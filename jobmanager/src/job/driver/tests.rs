@@ -49,6 +49,7 @@ fn only_empty_heartbeats_from_before_a_deployment_are_outdated() {
             task_manager_id: "a".to_owned(),
             address: "host:1".to_owned(),
             subtasks: vec![v1::SubtaskStatus::default(); subtasks],
+            cut_off: Vec::new(),
         };
         Message::Said(1, heard)
     };

@@ -94,8 +94,8 @@ impl Running {
             coordinator.require_checkpoint();
         }
         let probation = Probation::begin(context);
-        if let Some(probation) = &probation {
-            coordinator.postpone(probation.latest_ms);
+        if probation.is_some() {
+            coordinator.postpone(i64::MAX);
         }
         Self {
             execution,
@@ -215,7 +215,7 @@ impl Running {
     }
 
     pub(super) fn on(mut self, context: &mut Context, input: Input) -> State {
-        let probation = self.probation.as_ref();
+        let probation = self.probation.as_mut();
         if let Some(due_ms) = probation.and_then(|it| it.end_after(&input, context.now_ms)) {
             self.coordinator.postpone(due_ms);
             self.probation = None;

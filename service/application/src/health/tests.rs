@@ -269,6 +269,26 @@ fn lag_around_the_objective_does_not_flap() {
 }
 
 #[test]
+fn a_source_that_stays_unreachable_is_named() {
+    let mut scene = Scene::running();
+    scene.job.vertices = vec![v1::VertexInfo {
+        name: "Source: clicks".to_owned(),
+        ..Default::default()
+    }];
+    scene.job.activity[0].subtask = Some(v1::SubtaskId::default());
+    for (is_down, seconds) in [(true, 5), (false, 15), (true, 15)] {
+        let outage = is_down.then(|| "connection refused".to_owned());
+        scene.job.activity[0].contact = Some(v1::SourceContact { outage });
+        scene.run(seconds);
+    }
+    let cause = "'Source: clicks' cannot reach its input: connection refused";
+    assert_says(&scene.tick(), cause, "connection options");
+    scene.job.activity[0].contact = Some(v1::SourceContact::default());
+    scene.run(12);
+    scene.assert_one_spell_of(Condition::Lagging);
+}
+
+#[test]
 fn lasting_backpressure_names_the_sink_and_ignores_short_breaks() {
     let mut scene = Scene::running();
     for (is_slow, seconds) in [(true, 5), (false, 5), (true, 15), (false, 5), (true, 5)] {
