@@ -328,6 +328,26 @@ fn a_job_without_input_is_healthy() {
 }
 
 #[test]
+fn rows_between_operators_do_not_make_a_quiet_source_stalled() {
+    let mut scene = Scene::running();
+    scene.job.vertices = vec![v1::VertexInfo {
+        id: 2,
+        inputs: vec![v1::VertexInput::default()],
+        ..Default::default()
+    }];
+    scene.job.activity.push(v1::SubtaskActivity {
+        subtask: Some(v1::SubtaskId {
+            vertex: 2,
+            index: 0,
+        }),
+        records_in_per_second: 5.0,
+        ..Default::default()
+    });
+    scene.stall(100, Some(1));
+    assert_eq!(scene.conditions, [Condition::Healthy]);
+}
+
+#[test]
 fn an_application_without_a_job_says_why() {
     let of = |ending: Ending| {
         let state = v1::ApplicationState {

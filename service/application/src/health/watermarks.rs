@@ -18,7 +18,15 @@ impl Watermarks {
     /// A watermark that stands still because the job has no input at all is not a fault.
     pub fn observe(&mut self, seen: &Observation<'_>) -> Option<ApplicationHealth> {
         let job = seen.job;
-        if job.activity.iter().any(|it| it.records_in_per_second > 0.0) {
+        // Other vertices also get rows that a checkpoint or a timer releases long after their arrival.
+        let is_downstream = |subtask: v1::SubtaskId| {
+            let mut vertices = job.vertices.iter();
+            vertices.any(|vertex| vertex.id == subtask.vertex && !vertex.inputs.is_empty())
+        };
+        let reads_input = |activity: &v1::SubtaskActivity| {
+            activity.records_in_per_second > 0.0 && !activity.subtask.is_some_and(is_downstream)
+        };
+        if job.activity.iter().any(reads_input) {
             self.last_input_ms = Some(seen.now_ms);
         }
         let mut metrics = job.subtasks.iter().filter_map(|it| it.status?.metrics);
