@@ -347,7 +347,11 @@ fn summary(found: &Found, recovered: &v1::Backup) -> v1::RecoveredApplication {
     v1::RecoveredApplication {
         name: record.name.clone(),
         action: start.map_or(Action::StayStopped, |_| Action::Resume).into(),
-        reason: if is_copy(found) {
+        reason: if record.is_remainder() {
+            "the standalone snapshots of a deleted application".to_owned()
+        } else if state.replay.is_some() && !is_copy(found) {
+            "a backfill was interrupted; repeat it if the history shows it as failed".to_owned()
+        } else if is_copy(found) {
             "the storage is a copy, so the original may still be running".to_owned()
         } else {
             state.error.clone()

@@ -87,13 +87,27 @@ pub fn select(
             Some(_) => selection.applications.push(found),
         }
     }
-    // A repeated recovery must not undo later changes to the catalog.
-    selection.catalogs.retain(|catalog| {
-        let owner = catalog.backup.owner();
-        owner.owner_id == state.cluster.owner_id
-            || !state.cluster.predecessors.contains(&owner.identity)
-            || (owned(state).next().is_none() && !selection.applications.is_empty())
-    });
+    // A repeated recovery adds only the definitions that the catalog lacks.
+    let takes_back = owned(state).next().is_none() && !selection.applications.is_empty();
+    for Found { backup, .. } in &mut selection.catalogs {
+        let is_repeated = backup.owner().owner_id != state.cluster.owner_id
+            && state
+                .cluster
+                .predecessors
+                .contains(&backup.owner().identity);
+        if let Some(v1::backup::Content::Catalog(catalog)) = &mut backup.content
+            && is_repeated
+            && !takes_back
+        {
+            catalog.entries.retain(|entry| {
+                state
+                    .catalog
+                    .entries
+                    .binary_search_by_key(&&entry.name, |own| &own.name)
+                    .is_err()
+            });
+        }
+    }
     Ok(selection)
 }
 

@@ -5,7 +5,7 @@ use weir_tests::sql::run::{Runner, modes};
 use weir_tests::tier;
 
 /// Runs each case of a directory in its last mode, which has a restore unless the case rules that out.
-/// `make test` runs every fourth case, and which ones depends on the commit.
+/// `make test` runs every eighth case, and which ones depends on the commit.
 fn check(group: &str) {
     let runner = Runner::with_memory(Some("1".to_owned())).unwrap();
     let entries = std::fs::read_dir(folder().join(group)).unwrap();

@@ -3,6 +3,7 @@
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::application_state::Ending;
+use weir_proto::v1::operation_progress::Step;
 
 use super::draft::Draft;
 use super::record::changes_job;
@@ -62,6 +63,18 @@ pub fn recovered(
     now_ms: i64,
 ) -> v1::ApplicationRecord {
     let mut draft = Draft::of(record);
+    if let Some(first) = draft.state.queue.first_mut() {
+        // The sinks have the result of this backfill, so only its start is repeated.
+        if first.backfill.is_some() && first.step() == Step::Await {
+            first.set_step(Step::Launch);
+        }
+        let id = first.operation_id;
+        draft.note(
+            id,
+            "continuing after the loss of the cluster, which has cancelled its jobs",
+            now_ms,
+        );
+    }
     if !may_run {
         draft.cancel_all_but_deletion(
             "cancelled by the recovery from a copy of the storage",
