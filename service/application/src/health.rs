@@ -135,6 +135,11 @@ pub fn without_job(application: &str, state: &v1::ApplicationState) -> Applicati
         _ if !state.queue.is_empty() => {
             health(Condition::NotRunning, "an operation is in progress", "")
         }
+        Ending::Failed if !state.taken_by.is_empty() => health(
+            Condition::Failed,
+            &state.error,
+            "take it over with `weir recover`, or delete it here, which leaves its files",
+        ),
         Ending::Failed => health(
             Condition::Failed,
             &state.error,

@@ -151,7 +151,10 @@ fn every_operation_survives_the_death_of_the_leader() {
             .then_some(())
     })
     .unwrap();
-    assert_eq!(std::fs::read_dir(storage.path()).unwrap().count(), 0);
+    let left = std::fs::read_dir(storage.path())
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name());
+    assert_eq!(Vec::from_iter(left), ["_clusters"]);
     let jobs = site.cluster.call("list", &["--format", "json"]).unwrap();
     for job in jobs
         .lines()

@@ -32,7 +32,7 @@ pub(super) enum Step {
 impl Step {
     pub(super) fn leaves_rest(self) -> bool {
         match self {
-            Self::ReadTo(limit) | Self::SkipTo(limit) => limit.offset().is_some(),
+            Self::ReadTo(limit) | Self::SkipTo(limit) => matches!(limit, Position::At(_)),
             Self::Leave => true,
         }
     }
