@@ -34,6 +34,9 @@ pub(super) struct FileReader {
     is_monitored: bool,
     /// When the oldest unfinished file was written.
     oldest_ms: Option<i64>,
+    /// When a listing last found no new file. A file that is moved in keeps its older modification time.
+    caught_up_ms: i64,
+    interval_ms: i64,
     clock: Clock,
 }
 
@@ -46,6 +49,8 @@ impl FileReader {
         let owner = Owner::of(&context.info, &options, spec);
         let owns = |path: &str| owner.owns(path);
         let is_monitored = options.monitor_interval.is_some();
+        let interval_ms = i64::try_from(options.monitor_interval.unwrap_or_default().as_millis())
+            .unwrap_or(i64::MAX);
         let mut positions = Positions::decode(&context.restored, owns)?;
         let read_replay = |replay| Replay::read(replay, is_monitored, owns);
         let replay = context.replay.as_ref().map(read_replay).transpose()?;
@@ -74,6 +79,8 @@ impl FileReader {
             has_responded: false,
             is_monitored,
             oldest_ms: None,
+            caught_up_ms: i64::MIN,
+            interval_ms,
             clock: context.clock,
         })
     }
@@ -101,7 +108,10 @@ impl SourceReader for FileReader {
                 has_queued,
                 oldest_ms,
             }) => {
-                self.oldest_ms = Some(oldest_ms);
+                if !self.discovering {
+                    self.caught_up_ms = self.clock.now_ms().saturating_sub(self.interval_ms);
+                }
+                self.oldest_ms = Some(oldest_ms.max(self.caught_up_ms));
                 self.has_queued = has_queued;
                 self.discovering = true;
                 self.positions

@@ -287,7 +287,7 @@ impl ShardReader {
             && failure.code == INVALID
             && ms.abs_diff(self.shared.clock.now_ms()) < CLOCK_DIFFERENCE_MS
         {
-            failure.class = Class::Transient;
+            failure.class = Class::Throttled;
         }
         failure
     }

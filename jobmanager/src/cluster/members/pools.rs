@@ -24,8 +24,8 @@ pub struct Claim {
     pub is_greedy: bool,
     /// It can change task managers without losing state.
     pub is_movable: bool,
-    /// The task managers of its latest attempt. Empty if it has never run.
-    pub hosts: BTreeSet<String>,
+    /// The task manager and number of each slot of its latest attempt. Empty if it has never run.
+    pub hosts: BTreeSet<(String, u32)>,
 }
 
 /// The order in which owners get free slots.
@@ -212,9 +212,13 @@ impl Members {
 
     fn turn(&self, job_id: &str, claim: &Claim) -> Turn {
         let pool = self.pool_for(&claim.owner, claim.is_dedicated);
+        let is_intact = |(id, slot): &(String, u32)| {
+            let holder = self.held.holder(id, *slot);
+            self.is_serving(id, pool) && holder.is_none_or(|job| self.owner_of(job) == claim.owner)
+        };
         if claim.hosts.is_empty() {
             Turn::New
-        } else if claim.owner != job_id && claim.hosts.iter().all(|id| self.is_serving(id, pool)) {
+        } else if claim.owner != job_id && claim.hosts.iter().all(is_intact) {
             Turn::Restarting
         } else {
             Turn::Displaced

@@ -56,7 +56,7 @@ fn claim_of(record: &v1::JobRecord, is_dedicated: bool) -> Option<Claim> {
         hosts: record
             .slots
             .iter()
-            .map(|slot| slot.task_manager_id.clone())
+            .map(|slot| (slot.task_manager_id.clone(), slot.slot))
             .collect(),
     };
     if let Some(adaptive) = &graph.adaptive {

@@ -352,7 +352,6 @@ impl<'a> Pass<'a> {
         }
         // The sinks have the new version's rows, so there is no way back.
         progress.fallback = None;
-        progress.slots = progress.slots.min(progress.parallelism);
         let description = format!("starting version {}", progress.version);
         self.enter(progress, Step::Launch, &description);
     }

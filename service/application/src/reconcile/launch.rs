@@ -267,7 +267,6 @@ impl Pass<'_> {
         state.next_snapshot_ms = 0;
         progress.version = fallback.version;
         progress.parallelism = fallback.parallelism;
-        progress.slots = progress.slots.min(fallback.parallelism);
         progress.restore = Some(latest_state());
         let description = format!("rolling back to version {}", fallback.version);
         self.enter(progress, Step::Launch, &description);

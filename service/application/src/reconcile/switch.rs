@@ -142,8 +142,10 @@ impl Pass<'_> {
         progress.slots = slots_of(&graph);
         progress.in_place &= graph.adaptive.is_none();
         if graph.adaptive.is_some() || self.job_state() != v1::JobState::Running {
-            // An adaptive job takes what there is, and a job that is down has nothing to lose.
-            progress.slots = 0;
+            // An adaptive job takes what there is. A job that is down keeps its slots without waiting for more.
+            if graph.adaptive.is_some() {
+                progress.slots = 0;
+            }
             return self.replace_job(progress, "the job cannot be rescaled while it runs");
         }
         let description = match progress.slots {

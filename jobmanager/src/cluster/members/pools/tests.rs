@@ -130,8 +130,13 @@ fn only_a_confirmed_crash_makes_suspects() {
 /// Gives the job its slots and records the attempt.
 fn run(members: &mut Members, id: &str, slots: usize) {
     claim(members, id, slots, false);
+    let places = allocate(members, id, slots)
+        .into_iter()
+        .flat_map(|host| (0..16).map(move |slot| (host.clone(), slot)));
     let claim = Claim {
-        hosts: allocate(members, id, slots).into_iter().collect(),
+        hosts: places
+            .filter(|(host, slot)| members.held.holder(host, *slot) == Some(id))
+            .collect(),
         ..members.claim(id).unwrap().clone()
     };
     members.set_claim(id, Some(claim));
