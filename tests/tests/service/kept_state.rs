@@ -81,13 +81,13 @@ fn state_that_another_application_starts_from_is_not_deleted() {
     service.app(&["stop", "a"]).fine();
     service
         .app(&["delete-snapshot", "a", name])
-        .refuses(&["application 'b' would start from"]);
+        .refuses(&["application 'b' starts from"]);
     service
         .app(&["delete", "a"])
-        .refuses(&["application 'b' would start from"]);
+        .refuses(&["application 'b' starts from"]);
     service
         .app(&["delete", "a", "--keep-snapshots"])
-        .refuses(&["application 'c' would start from"]);
+        .refuses(&["application 'c' starts from"]);
     service.app(&["start", "c"]).fine();
     service.app(&["delete", "a", "--keep-snapshots"]).fine();
     pipeline.wait_for_output("a");

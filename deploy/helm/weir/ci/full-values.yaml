@@ -72,7 +72,7 @@ taskmanager:
   extraEnv: [{name: ROLE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}]
   extraVolumes: [{name: trust, configMap: {name: trust}}]
   extraVolumeMounts: [{name: trust, mountPath: /etc/ssl/private-ca, readOnly: true}]
-applications: {storage: "s3://streams/applications"}
+applications: {storage: "s3://streams/applications", recover: true}
 provisioner:
   enabled: true
   minTaskManagers: 1

@@ -102,7 +102,7 @@ pub enum Refusal {
         "application '{name}' belongs to {owner}; `weir recover` takes it over, and deleting it here leaves its files untouched"
     )]
     OtherCluster { name: String, owner: String },
-    #[error("{user} would start from {location}; start it first, or choose other state for it")]
+    #[error("{user} starts from {location}; start it first, or choose other state for it")]
     Borrowed { user: String, location: String },
     #[error("application '{0}' is being deleted")]
     Deleting(String),
