@@ -301,7 +301,7 @@ fn tag(text: &str) -> Result<(String, String), String> {
 pub struct RollbackArgs {
     #[command(flatten)]
     pub target: NameArgs,
-    /// Version to return to. Default: the one that ran before the current one.
+    /// Version to return to. Default: the last one with different code that worked.
     #[arg(long, value_name = "VERSION", value_parser = clap::value_parser!(u64).range(1..))]
     pub to: Option<u64>,
     /// If the current state does not fit that version, restore its last snapshot. The output

@@ -34,7 +34,11 @@ pub async fn check(
             "applications are being recovered or created; try again",
         ));
     }
-    if !request.restore.as_ref().is_none_or(is_latest) {
+    let chosen = request
+        .restore
+        .as_ref()
+        .filter(|restore| !is_latest(restore));
+    if chosen.is_some() && request.owner.is_empty() {
         return Ok(None);
     }
     let root = storage::root(leader)?;
@@ -47,12 +51,15 @@ pub async fn check(
     let journal::Scan { mut found, damaged } = scan
         .unwrap_or(Err(timed_out))
         .map_err(StorageError::NotWritable)?;
-    if let Some(error) = damaged.first() {
+    if let Some(error) = damaged.first().filter(|_| chosen.is_none()) {
         return Err(refusal_status(refusal(&format!(
             "the storage may have state of application '{name}': {error}"
         ))));
     }
     found.sort_by_key(|found| std::cmp::Reverse(found.backup.written_ms));
+    if let Some(restore) = chosen {
+        return Ok(outdated_choice(&found, &request.owner, restore));
+    }
     let mut warning = None;
     for Found { directory, backup } in &found {
         let Some(record) = backup
@@ -99,6 +106,21 @@ pub async fn check(
     Ok(warning)
 }
 
+/// A controller's choice of state stays in its resource, so it may be left over from an earlier start. `found` is ordered newest first.
+fn outdated_choice(found: &[Found], controller: &str, restore: &v1::Restore) -> Option<String> {
+    let path = found.iter().find_map(|Found { backup, .. }| {
+        let record = backup
+            .record()
+            .filter(|record| record.state().owner == controller)?;
+        if record.is_removing() {
+            kept_state(record)
+        } else {
+            Some(backup.latest_state()?.path)
+        }
+    })?;
+    (!layout::contains(&path, &restore.source)).then(|| format!("an earlier application of this resource has its latest state in {path}; starting from other state repeats output"))
+}
+
 /// Once a controller has created the application again, the state that its predecessor has kept is no longer the latest.
 pub async fn retire(leader: &Leadership, name: &str, controller: &str) -> Result<(), Status> {
     let scan = journal::scan(&storage::root(leader)?, Some(name), &leader.s3).await;
@@ -136,4 +158,50 @@ fn refusal(message: &str) -> Problem {
         format!("{message}; to start empty and repeat its output, {remedy}"),
     )
     .marking(remedy)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_choice_that_ignores_the_latest_state_is_named() {
+        let resume = Some(v1::RestorePoint {
+            path: "/latest".to_owned(),
+            ..Default::default()
+        });
+        let state = Some(v1::ApplicationState {
+            owner: "resource".to_owned(),
+            resume,
+            ..Default::default()
+        });
+        let record = Some(v1::ApplicationRecord {
+            state,
+            ..Default::default()
+        });
+        let content = Some(v1::backup::Content::Application(v1::ApplicationBackup {
+            record,
+            jobs: Vec::new(),
+        }));
+        let found = [Found {
+            directory: String::new(),
+            backup: v1::Backup {
+                content,
+                ..Default::default()
+            },
+        }];
+        let warns = |controller, source: &str| {
+            outdated_choice(
+                &found,
+                controller,
+                &v1::Restore {
+                    source: source.to_owned(),
+                    ..Default::default()
+                },
+            )
+            .is_some()
+        };
+        assert!(warns("resource", "/old") && warns("resource", ""));
+        assert!(!warns("resource", "file:///latest/") && !warns("other", "/old"));
+    }
 }

@@ -39,11 +39,13 @@ struct Pipeline {
     function: Function,
     load: Load,
     _input: Arc<Input>,
+    is_kinesis: bool,
 }
 
 impl Pipeline {
     fn start(input: Input, conf: &[(&str, &str)], fields: &str) -> Self {
         let source = input.options();
+        let is_kinesis = source.contains("'kinesis'");
         let input = Arc::new(input);
         let function = Function::start(LATENCY).unwrap();
         let service = Service::with_conf(&[&TIGHT_CLUSTER, conf].concat()).unwrap();
@@ -64,6 +66,7 @@ impl Pipeline {
             function,
             load,
             _input: input,
+            is_kinesis,
         };
         pipeline.wait_until_steady("the base load is measured", |_| true);
         pipeline
@@ -73,7 +76,8 @@ impl Pipeline {
         let is_steady = |status: &Value| {
             println!("{}", decision(status));
             // Records from Kinesis come in bursts, which can keep a sink busy without any lag.
-            let keeps_up = decision(status).contains("keeping up") && status["lag_ms"] == 0;
+            let keeps_up =
+                self.is_kinesis && decision(status).contains("keeping up") && status["lag_ms"] == 0;
             (keeps_up || decision(status).contains("the parallelism fits the load"))
                 && status["parallelism"].as_u64().is_some_and(&accepts)
         };

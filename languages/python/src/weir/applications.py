@@ -169,7 +169,7 @@ class Application:
         return self._operate("stop", force=force, wait=wait, timeout=timeout)
 
     def rollback(self, to: int | None = None, *, allow_repeated_output: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
-        """Returns to an earlier version, by default the one that ran before."""
+        """Returns to an earlier version, by default the last different code that worked."""
         return self._operate("rollback", to=to, allow_repeated_output=allow_repeated_output, wait=wait, timeout=timeout)
 
     def cancel_backfill(self) -> Operation:
