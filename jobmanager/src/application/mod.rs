@@ -27,10 +27,13 @@ pub use refusal::{RequestError, check_snapshot_name, refusal_status, refused, wi
 pub use requests::{Artifacts, isolate, request, submit};
 
 use crate::cluster::leadership::Leadership;
+use crate::raft::ProposeError;
 use crate::raft::meta::MetaState;
+use crate::raft::meta::view::has_ended;
 
 /// Finds applications whose creation took effect after its proposer had given up.
 const ADOPT_EVERY: Duration = Duration::from_secs(1);
+const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The tasks that drive applications in one term of leadership.
 #[derive(Default)]
@@ -85,6 +88,29 @@ pub async fn run(leader: Arc<Leadership>) {
         }
         tokio::time::sleep(ADOPT_EVERY).await;
     }
+}
+
+/// Waits until the record shows the end of a job that has ended. Before that, a start would find the application running.
+pub async fn follow_ended_job(leader: &Arc<Leadership>, name: &str) -> Result<(), ProposeError> {
+    let is_current = || {
+        let (record, job) = prepare::read(leader, name);
+        record.is_none_or(|record| !record.state().job_active)
+            || job.is_some_and(|job| !has_ended(job.state()))
+    };
+    if is_current() {
+        return Ok(());
+    }
+    let mut changes = leader.applications.changes();
+    ensure_driver(leader, name);
+    leader.applications.wake(name);
+    let followed = async { while !is_current() && changes.changed().await.is_ok() {} };
+    tokio::time::timeout(FOLLOW_TIMEOUT, followed)
+        .await
+        .map_err(|_| {
+            ProposeError::Unknown(format!(
+                "timed out while recording that the job of '{name}' has ended"
+            ))
+        })
 }
 
 fn ensure_driver(leader: &Arc<Leadership>, name: &str) {

@@ -17,7 +17,7 @@ use super::guard::{self, Check};
 use super::journal::{self, Found};
 use super::selection::{Selection, Wanted, select};
 use super::{BackupError, lease};
-use crate::application::{RequestError, refusal_status, storage};
+use crate::application::{RequestError, follow_ended_job, refusal_status, storage};
 use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
@@ -266,6 +266,9 @@ async fn take_over(
         leader.clean(&job.job_id);
     }
     for summary in &summaries {
+        follow_ended_job(leader, &summary.name)
+            .await
+            .map_err(|error| propose_status(&error))?;
         tracing::info!(application = %summary.name, "recovered from cluster {}", summary.cluster);
     }
     Ok(summaries)
