@@ -65,6 +65,8 @@ impl Announced {
 struct Local {
     /// Elements that were sent and have not given their room back.
     used: AtomicUsize,
+    /// The batches among them.
+    batches: AtomicUsize,
     waiting: Waiting,
     memory: ChannelMemory,
 }
@@ -116,6 +118,8 @@ enum Release {
 pub struct Returned {
     /// Batches that were processed.
     pub credits: AtomicU32,
+    /// The same batches. Unlike credits, receipts are never withheld.
+    pub receipts: AtomicU32,
     /// Elements stand behind the full queue: any taken element makes room.
     pub staged: AtomicBool,
     /// The task that receives the stream.
@@ -131,6 +135,7 @@ impl Returned {
     pub fn new(notify: Arc<Notify>, memory: Arc<ExchangeMemory>) -> Self {
         Self {
             credits: AtomicU32::new(0),
+            receipts: AtomicU32::new(0),
             staged: AtomicBool::new(false),
             notify,
             announced: Arc::default(),
@@ -149,6 +154,7 @@ pub fn local(
     let (sender, queue) = crossbeam_channel::unbounded();
     let shared = Arc::new(Local {
         used: AtomicUsize::new(0),
+        batches: AtomicUsize::new(0),
         waiting: Waiting::default(),
         memory: ChannelMemory::new(memory),
     });
@@ -191,6 +197,8 @@ impl LocalSender {
         if let Element::Barrier(barrier) = &element {
             self.announced.announce(barrier);
         }
+        let batches = usize::from(matches!(element, Element::Batch(_)));
+        self.shared.batches.fetch_add(batches, Ordering::AcqRel);
         let parcel = Parcel::from(element);
         let bytes = parcel.bytes;
         self.shared.memory.add(bytes);
@@ -198,10 +206,21 @@ impl LocalSender {
         match self.queue.send(parcel) {
             Ok(()) => self.consumer.wake(),
             Err(_) => {
+                self.shared.batches.fetch_sub(batches, Ordering::AcqRel);
                 self.shared.used.fetch_sub(1, Ordering::AcqRel);
                 self.shared.memory.remove(bytes);
             }
         }
+    }
+
+    /// Batches that the consumer has not begun to process.
+    pub fn queued_batches(&self) -> usize {
+        self.shared.batches.load(Ordering::Acquire)
+    }
+
+    /// Has the producer's slot woken when the consumer takes something.
+    pub fn await_progress(&self) {
+        self.shared.waiting.raise();
     }
 
     /// More was sent than there is room for; the producer's slot is woken when that changes.
@@ -265,11 +284,13 @@ impl ChannelReceiver {
         match &self.release {
             Release::Local { shared, producer } => {
                 shared.memory.remove(bytes);
+                shared.batches.fetch_sub(1, Ordering::AcqRel);
                 free(shared, producer);
             }
             Release::Remote(returned) => {
                 returned.memory.remove(bytes);
                 returned.credits.fetch_add(1, Ordering::AcqRel);
+                returned.receipts.fetch_add(1, Ordering::AcqRel);
                 returned.notify.notify_one();
             }
         }

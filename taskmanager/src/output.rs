@@ -5,6 +5,8 @@
 
 use std::collections::VecDeque;
 
+use weir_common::clock::Clock;
+use weir_dataflow::debloat::{MIN_ROWS, QueueLimit};
 use weir_dataflow::{Batch, Element, Result};
 
 use crate::channel::LocalSender;
@@ -38,6 +40,20 @@ impl ChannelSender {
         }
     }
 
+    fn queued_batches(&self) -> usize {
+        match self {
+            Self::Local(sender) => sender.queued_batches(),
+            Self::Remote(sender) => sender.queued_batches(),
+        }
+    }
+
+    fn await_progress(&self) {
+        match self {
+            Self::Local(sender) => sender.await_progress(),
+            Self::Remote(sender) => sender.await_progress(),
+        }
+    }
+
     fn is_overdrawn(&self) -> bool {
         match self {
             Self::Local(sender) => sender.is_overdrawn(),
@@ -50,14 +66,19 @@ impl ChannelSender {
 pub struct ChannelOutput {
     sender: ChannelSender,
     pending: VecDeque<Element>,
+    limit: QueueLimit,
+    size_of: fn(&Batch) -> usize,
     /// Something was sent ahead and may not be paid back yet.
     overdrawn: bool,
 }
 
 impl ChannelOutput {
-    pub fn new(sender: ChannelSender) -> Self {
+    /// The channel may hold `minimum`, in the unit of `size_of`, however slow its consumer is.
+    pub fn new(sender: ChannelSender, size_of: fn(&Batch) -> usize, minimum: usize) -> Self {
         Self {
             sender,
+            limit: QueueLimit::new(minimum),
+            size_of,
             pending: VecDeque::new(),
             overdrawn: false,
         }
@@ -73,7 +94,7 @@ impl ChannelOutput {
             self.pending.push_back(element);
             return Ok(());
         }
-        if let Some(element) = self.sender.try_send(element)? {
+        if let Some(element) = self.offer(element, false)? {
             self.pending.push_back(element);
         }
         Ok(())
@@ -84,19 +105,53 @@ impl ChannelOutput {
         let mut ahead = self.ahead(now_ms);
         self.overdrawn |= ahead > 0;
         while let Some(element) = self.pending.pop_front() {
-            let refused = if ahead > 0 {
-                self.sender.send_ahead(element)?
-            } else {
-                self.sender.try_send(element)?
-            };
-            if let Some(element) = refused {
+            if let Some(element) = self.offer(element, ahead > 0)? {
                 self.pending.push_front(element);
                 return Ok(false);
             }
             ahead = ahead.saturating_sub(1);
         }
-        self.overdrawn = self.overdrawn && self.sender.is_overdrawn();
+        self.overdrawn = self.overdrawn
+            && (self.sender.is_overdrawn() || self.waits_while(QueueLimit::is_exceeded));
         Ok(!self.overdrawn)
+    }
+
+    /// How much the channel may hold at its consumer's current throughput.
+    pub fn allowance(&self) -> usize {
+        self.limit.allowance()
+    }
+
+    /// Gives the element back if it has to wait.
+    fn offer(&mut self, element: Element, is_ahead: bool) -> Result<Option<Element>> {
+        let size = match &element {
+            Element::Batch(batch) => Some((self.size_of)(batch)),
+            _ => None,
+        };
+        let refused = if is_ahead {
+            self.sender.send_ahead(element)?
+        } else if size.is_some_and(|size| self.waits_while(|limit| !limit.admits(size))) {
+            Some(element)
+        } else {
+            self.sender.try_send(element)?
+        };
+        if let (Some(size), None) = (size, &refused) {
+            self.limit.push(size);
+        }
+        Ok(refused)
+    }
+
+    /// Whether the channel `is_full`. If so, the consumer's next batch wakes the producer.
+    fn waits_while(&mut self, is_full: impl Fn(&QueueLimit) -> bool) -> bool {
+        let now_ms = Clock::System.steady_ms();
+        let mut look = || {
+            self.limit.observe(self.sender.queued_batches(), now_ms);
+            is_full(&self.limit)
+        };
+        if !look() {
+            return false;
+        }
+        self.sender.await_progress();
+        look()
     }
 
     /// How many of the waiting elements go up to a barrier that overtakes.
@@ -118,7 +173,9 @@ pub struct EdgeOutput {
 impl EdgeOutput {
     /// `channels` in the order of the target's subtasks.
     pub fn new(partitioner: Partitioner, channels: Vec<ChannelSender>) -> Self {
-        let channels = channels.into_iter().map(ChannelOutput::new).collect();
+        let minimum = MIN_ROWS / channels.len().max(1);
+        let output = |sender| ChannelOutput::new(sender, Batch::num_rows, minimum);
+        let channels = channels.into_iter().map(output).collect();
         Self {
             partitioner,
             channels,

@@ -17,6 +17,8 @@ const ROWS: i64 = 1000;
 async fn full_of_rows() -> Cluster {
     let cluster = Cluster::start(2).await;
     cluster.world.is_closed.store(true, Ordering::SeqCst);
+    // Channels to a closed sink hold few rows. As many batches, they are still too large for the manifest.
+    cluster.world.batch_rows.store(1, Ordering::SeqCst);
     cluster.allow(ROWS, ROWS);
     cluster.deploy(1, (2, 2), None).await;
     cluster.master.all_report(1, SubtaskState::Running, 4).await;
@@ -61,6 +63,7 @@ async fn goes_on_exactly(
         worker.cancel(fence(1, 1)).await.unwrap();
     }
     cluster.world.is_closed.store(false, Ordering::SeqCst);
+    cluster.world.batch_rows.store(7, Ordering::SeqCst);
     let restore = v1::RestoreFrom {
         base: cluster.url("checkpoints"),
         manifest: Some(manifest),

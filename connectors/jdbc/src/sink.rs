@@ -7,9 +7,11 @@ use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
 use crossbeam_channel::{Sender, bounded};
 use tokio::runtime::Handle;
+use weir_common::clock::Clock;
 use weir_connectors_api::retry::Retry;
 use weir_connectors_api::{Established, SinkContext};
 use weir_connectors_support::io_thread::{Work, Worker, answer};
+use weir_dataflow::debloat::{MIN_ROWS, QueueLimit};
 use weir_dataflow::{Batch, Deferred, Error, Result, SinkWriter};
 
 use super::changes::Changes;
@@ -21,7 +23,11 @@ use super::table::Table;
 const QUEUE: usize = 8;
 
 /// The writer of one subtask.
-pub(super) struct JdbcSink(Worker<Command>);
+pub(super) struct JdbcSink {
+    worker: Worker<Command>,
+    limit: QueueLimit,
+    clock: Clock,
+}
 
 enum Command {
     /// Find the table, so that a wrong setting shows before there are rows.
@@ -49,27 +55,35 @@ impl JdbcSink {
         };
         let worker = Worker::spawn("weir-jdbc", QUEUE, context.waker, rows)?;
         worker.submit(Command::Connect)?;
-        Ok(Self(worker))
+        Ok(Self {
+            worker,
+            limit: QueueLimit::new(MIN_ROWS),
+            clock: context.clock,
+        })
     }
 }
 
 impl SinkWriter for JdbcSink {
     fn ready(&mut self) -> Result<bool> {
-        self.0.ready()
+        self.limit
+            .observe(self.worker.queued(), self.clock.steady_ms());
+        Ok(self.worker.ready()? && self.limit.admits(1))
     }
 
     fn write(&mut self, batch: &Batch) -> Result<()> {
-        self.0.submit(Command::Write(batch.clone()))
+        self.limit.push(batch.num_rows());
+        self.worker.submit(Command::Write(batch.clone()))
     }
 
     fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {
         let (sender, written) = bounded(1);
-        self.0.submit(Command::Barrier(sender))?;
+        self.limit.push(0);
+        self.worker.submit(Command::Barrier(sender))?;
         Ok(Box::new(move || answer("jdbc", &written)))
     }
 
     fn close(&mut self) {
-        self.0.close();
+        self.worker.close();
     }
 }
 

@@ -102,7 +102,6 @@ pub fn wanted(schema: &Schema) -> Wanted {
         keys: false,
         headers: has("headers"),
         timestamp_types: has("timestamp-type"),
-        leader_epochs: has("leader-epoch"),
     }
 }
 

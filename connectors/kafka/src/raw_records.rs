@@ -5,15 +5,15 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, BinaryBuilder, Int32Array, MapBuilder, StringArray, StringBuilder};
 use rdkafka::Timestamp;
 
+use super::consumer::Position;
 use super::ffi::consume::Message;
 
-/// What is kept besides values, offsets and times.
+/// What is kept besides values, offsets, leader epochs and times.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Wanted {
     pub keys: bool,
     pub headers: bool,
     pub timestamp_types: bool,
-    pub leader_epochs: bool,
 }
 
 /// Records of one partition, in order.
@@ -26,13 +26,9 @@ pub struct RawRecords {
     keys: Option<Keys>,
     headers: Option<MapBuilder<StringBuilder, BinaryBuilder>>,
     timestamp_types: Option<Vec<&'static str>>,
-    leader_epochs: Option<Vec<Option<i32>>>,
+    leader_epochs: Vec<Option<i32>>,
     pub offsets: Vec<i64>,
     pub timestamps_ms: Vec<i64>,
-    /// After the last record.
-    pub next_offset: i64,
-    /// Of the last record.
-    pub leader_epoch: Option<i32>,
 }
 
 impl RawRecords {
@@ -44,18 +40,22 @@ impl RawRecords {
             keys: wanted.keys.then(Keys::default),
             headers: wanted.headers.then(headers),
             timestamp_types: wanted.timestamp_types.then(Vec::new),
-            leader_epochs: wanted.leader_epochs.then(Vec::new),
+            leader_epochs: Vec::new(),
             bytes: Vec::with_capacity(payload_bytes),
             ends: Vec::new(),
             offsets: Vec::new(),
             timestamps_ms: Vec::new(),
-            next_offset: 0,
-            leader_epoch: None,
         }
     }
 
     pub fn len(&self) -> usize {
         self.offsets.len()
+    }
+
+    /// Where reading continues after a record.
+    pub fn position_after(&self, index: usize) -> Option<Position> {
+        let leader_epoch = self.leader_epochs.get(index).copied().flatten();
+        Some((self.offsets.get(index)? + 1, leader_epoch))
     }
 
     /// Of all values together.
@@ -84,10 +84,7 @@ impl RawRecords {
         if let Some(types) = &mut self.timestamp_types {
             types.push(timestamp_type);
         }
-        self.leader_epoch = record.leader_epoch();
-        if let Some(epochs) = &mut self.leader_epochs {
-            epochs.push(self.leader_epoch);
-        }
+        self.leader_epochs.push(record.leader_epoch());
         if let Some(all) = &mut self.headers {
             push_headers(all, record);
         }
@@ -110,7 +107,6 @@ impl RawRecords {
         }
         self.offsets.push(offset);
         self.timestamps_ms.push(timestamp_ms);
-        self.next_offset = offset + 1;
     }
 }
 
@@ -124,9 +120,8 @@ impl RawRecords {
         ))
     }
 
-    /// Empty if they are not fetched.
     pub fn leader_epochs(&self) -> ArrayRef {
-        Arc::new(self.leader_epochs.iter().flatten().collect::<Int32Array>())
+        Arc::new(self.leader_epochs.iter().collect::<Int32Array>())
     }
 
     /// Flink's names of them; none if they are not fetched.

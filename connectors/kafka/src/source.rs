@@ -7,6 +7,7 @@ use bytes::Bytes;
 use weir_common::metric_names;
 use weir_connectors_api::{OptionReader, SourceContext};
 use weir_connectors_formats::{Decoded, Layout};
+use weir_connectors_support::portions::{Portion, Portions};
 use weir_connectors_support::start_positions::{self, StartPositions};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Batch, Deferred, Error, Result, SourceEvent, SourceReader};
@@ -25,6 +26,12 @@ use super::replay::Replay;
 use super::restored::Restored;
 use super::split::Split;
 
+/// Records whose rows have not all been emitted.
+struct Remainder {
+    records: RawRecords,
+    rows: Portions,
+}
+
 /// Reads the partitions of one subtask.
 pub struct KafkaSource {
     table: String,
@@ -37,6 +44,8 @@ pub struct KafkaSource {
     splits: Vec<Split>,
     backlogged: Vec<u32>,
     events: VecDeque<SourceEvent>,
+    remainder: Option<Remainder>,
+    row_limit: usize,
     is_discovered: bool,
     no_more_splits: bool,
     is_replay: bool,
@@ -103,6 +112,8 @@ impl KafkaSource {
             splits: Vec::new(),
             backlogged: Vec::new(),
             events: VecDeque::new(),
+            remainder: None,
+            row_limit: usize::MAX,
             is_discovered: false,
             no_more_splits: false,
             is_replay: context.replay.is_some(),
@@ -120,7 +131,7 @@ impl KafkaSource {
                 self.splits.extend(splits);
             }
             Fetched::NoMoreSplits => self.no_more_splits = true,
-            Fetched::Records(records) => self.decode(*records)?,
+            Fetched::Records(records) => return self.decode(*records),
             Fetched::Moved(number, split) => {
                 if split.is_finished() {
                     self.events.push_back(SourceEvent::SplitFinished(number));
@@ -133,9 +144,13 @@ impl KafkaSource {
                 }
             }
         }
+        self.update_lag();
+        Ok(())
+    }
+
+    fn update_lag(&mut self) {
         self.lag.set_positions(&self.splits);
         self.lag.backlogged(&mut self.backlogged);
-        Ok(())
     }
 
     fn decode(&mut self, records: RawRecords) -> Result<()> {
@@ -155,12 +170,24 @@ impl KafkaSource {
             )
         })?;
         self.decode_errors.increment(decoded.skipped);
-        let batch = self.assemble(split, &records, decoded)?;
+        let origins = decoded.record_of_row.clone();
+        let rows = Portions::new(self.assemble(split, &records, decoded)?, origins);
+        self.remainder = Some(Remainder { records, rows });
+        Ok(())
+    }
+
+    fn emit_portion(&mut self, mut remainder: Remainder) -> Result<()> {
+        let Portion { batch, cut_after } = remainder.rows.take(self.row_limit, |record| record)?;
+        let records = &remainder.records;
+        let last = cut_after.unwrap_or(records.len().saturating_sub(1));
         let number = records.split;
-        if let Some(state) = self.splits.get_mut(number as usize) {
-            state.next_offset = records.next_offset;
-            state.leader_epoch = records.leader_epoch;
+        if let Some(state) = self.splits.get_mut(number as usize)
+            && let Some(position) = records.position_after(last)
+        {
+            (state.next_offset, state.leader_epoch) = position;
         }
+        self.update_lag();
+        self.remainder = cut_after.map(|_| remainder);
         if batch.num_rows() > 0 {
             self.events.push_back(SourceEvent::Batch {
                 split: number,
@@ -204,6 +231,10 @@ impl SourceReader for KafkaSource {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
             }
+            if let Some(remainder) = self.remainder.take() {
+                self.emit_portion(remainder)?;
+                continue;
+            }
             if self.is_discovered
                 && self.no_more_splits
                 && self.splits.iter().all(Split::is_finished)
@@ -218,6 +249,14 @@ impl SourceReader for KafkaSource {
                 }
             }
         }
+    }
+
+    fn limit_rows(&mut self, rows: usize) {
+        self.row_limit = rows;
+    }
+
+    fn has_remainder(&self) -> bool {
+        self.remainder.is_some()
     }
 
     fn snapshot(&mut self, checkpoint_id: u64) -> Result<Vec<Bytes>> {

@@ -218,6 +218,11 @@ impl<C: Send + 'static> Worker<C> {
             .is_some_and(|commands| commands.len() < self.capacity))
     }
 
+    /// Commands that the thread has not begun.
+    pub fn queued(&self) -> usize {
+        self.commands.as_ref().map_or(0, Sender::len)
+    }
+
     /// Does not wait.
     pub fn submit(&self, command: C) -> Result<()> {
         let sent = match &self.commands {

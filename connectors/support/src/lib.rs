@@ -10,6 +10,7 @@ pub mod lag_gauge;
 pub mod missing_input;
 pub mod pace;
 pub mod part_source;
+pub mod portions;
 pub mod split_state;
 pub mod start_positions;
 pub mod tls;

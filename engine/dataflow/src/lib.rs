@@ -7,6 +7,7 @@
 
 pub mod agg;
 pub mod batch;
+pub mod debloat;
 pub mod element;
 pub mod error;
 pub mod guard;

@@ -39,6 +39,17 @@ pub trait SourceReader: Send {
     /// Next event. Called again at once after anything but `Pending` and `EndOfData`.
     fn poll(&mut self) -> Result<SourceEvent>;
 
+    /// Asks for batches of at most `rows` rows from now on. A reader divides a batch only where it can store a position.
+    fn limit_rows(&mut self, rows: usize) {
+        let _ = rows;
+    }
+
+    /// The limit has cut the last batch short, and the next batch continues it. The watermark waits for the last portion, so
+    /// that the limit makes no row late.
+    fn has_remainder(&self) -> bool {
+        false
+    }
+
     /// State of each split as of the last polled batch. One item a split, self-describing (it names its split), versioned by its first byte.
     /// Items of splits that this reader was given at restore but does not own are not returned.
     fn snapshot(&mut self, checkpoint_id: u64) -> Result<Vec<Bytes>>;

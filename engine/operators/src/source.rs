@@ -56,6 +56,8 @@ pub struct SourceOperator {
     eager: BTreeMap<u32, EagerWatermarks>,
     /// What follows behind the next watermark.
     rest: Option<Rest>,
+    /// The watermark of the portions so far, while the reader has a remainder.
+    withheld_ms: Option<i64>,
     stopped: bool,
     ended: bool,
     read: RowsRead,
@@ -102,6 +104,7 @@ impl SourceOperator {
             eager_interval_ms,
             eager: BTreeMap::new(),
             rest: None,
+            withheld_ms: None,
             stopped: false,
             ended: false,
             read: RowsRead::default(),
@@ -128,6 +131,11 @@ impl SourceOperator {
             self.watermarks.resume_at(self.restored_ms);
         }
         Ok(())
+    }
+
+    /// See [`SourceReader::limit_rows`].
+    pub fn limit_rows(&mut self, rows: usize) {
+        self.reader.limit_rows(rows);
     }
 
     /// Reads once. Emits at most one batch. Here as below, `now_ms` is of a clock that stands still while nothing can be read.
@@ -203,9 +211,14 @@ impl SourceOperator {
             };
             return self.emit_part(rest, out, now_ms);
         }
-        let largest = arrow::compute::max(&watermarks);
+        let largest = self.watermark_after_batch(&watermarks);
         self.watermarks.advance(split, largest, now_ms);
         self.emit_filtered(projected, out)
+    }
+
+    fn watermark_after_batch(&mut self, watermarks: &TimestampMillisecondArray) -> Option<i64> {
+        self.withheld_ms = self.withheld_ms.max(arrow::compute::max(watermarks));
+        self.withheld_ms.take_if(|_| !self.reader.has_remainder())
     }
 
     /// Up to the next row that the rows in front of it make late, or all that is left.
@@ -221,7 +234,10 @@ impl SourceOperator {
         });
         let (end, watermark) = match cut {
             Some((row, watermark)) => (rest.from + row, Some(watermark)),
-            None => (rest.batch.num_rows(), arrow::compute::max(&rest.watermarks)),
+            None => (
+                rest.batch.num_rows(),
+                self.watermark_after_batch(&rest.watermarks),
+            ),
         };
         self.watermarks.advance(rest.split, watermark, now_ms);
         let whole = rest.from == 0 && cut.is_none();

@@ -31,6 +31,7 @@ const METHODS: &[NativeMethod] = &[
     native_method! {
         static fn send(channels: jlong, output: jint, channel: jint, bytes: jbyte[], length: jint) -> jboolean
     },
+    native_method! { static fn chunk_bytes(channels: jlong, output: jint, channel: jint) -> jint },
     native_method! { static fn flush(channels: jlong) -> jboolean },
     native_method! { static fn barrier(channels: jlong, checkpoint: jlong) -> void },
     native_method! { static fn is_empty(store: jlong) -> jboolean },
@@ -93,6 +94,18 @@ fn send<'a>(
     let bytes = prefix(env, &bytes, length)?;
     let (output, channel) = (output.cast_unsigned(), channel.cast_unsigned());
     throwing(env, || CHANNELS.get(channels)?.send(output, channel, bytes))
+}
+
+fn chunk_bytes<'a>(
+    env: &mut Env<'a>,
+    _: JClass<'a>,
+    channels: jlong,
+    output: jint,
+    channel: jint,
+) -> Result<jint> {
+    let (output, channel) = (output.cast_unsigned(), channel.cast_unsigned());
+    let bytes = throwing(env, || CHANNELS.get(channels)?.chunk_bytes(output, channel))?;
+    Ok(jint::try_from(bytes).unwrap_or(jint::MAX))
 }
 
 fn flush<'a>(env: &mut Env<'a>, _: JClass<'a>, channels: jlong) -> Result<jboolean> {

@@ -33,6 +33,9 @@ pub trait Channels: Send + Sync {
     /// Returns false if the output has no room for more.
     fn send(&self, output: u32, channel: u32, bytes: Vec<u8>) -> Result<bool>;
 
+    /// How many bytes to collect for one [`Self::send`], given the throughput of the channel.
+    fn chunk_bytes(&self, output: u32, channel: u32) -> Result<usize>;
+
     /// Returns true if nothing waits for room.
     fn flush(&self) -> Result<bool>;
 

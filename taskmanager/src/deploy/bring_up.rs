@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use tonic::Code;
 use weir_common::backoff::Backoff;
 use weir_common::ids::SubtaskId;
+use weir_dataflow::debloat::BatchLimit;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result, SlotWaker};
 use weir_proto::v1;
@@ -162,12 +163,15 @@ impl Region<'_> {
         let (attempt, id) = (self.attempt, ends.id);
         let member = attempt.members.get(&id);
         let member = member.ok_or_else(|| Error::Internal(format!("{id} is not deployed here")))?;
+        let checkpoints = self.site.graph.checkpoint.as_ref();
+        let has_checkpoints = checkpoints.is_some_and(|config| config.interval_ms > 0);
         let input = match opened.source {
             Some((info, source)) => Input::Source {
                 info,
                 source,
                 idle: false,
                 alignment: member.alignment.clone(),
+                limit: has_checkpoints.then(BatchLimit::default),
             },
             None => Input::Channels(Box::new(ChannelInput::new(ends.inputs, opened.in_flight))),
         };

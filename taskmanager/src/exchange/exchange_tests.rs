@@ -153,6 +153,19 @@ fn barrier(overtakes_from_ms: Option<i64>) -> Element {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn receipts_arrive_while_credits_are_withheld() {
+    let mut link = link_within(1, ExchangeMemory::new(0)).await;
+    for value in 0..3 {
+        send_it(&mut link.senders[0], rows(value)).await;
+    }
+    assert_eq!(link.senders[0].queued_batches(), 3);
+    for left in [2, 1, 0] {
+        recv(&mut link.receivers[0]).await;
+        until(|| (link.senders[0].queued_batches() == left).then_some(())).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_channel_stops_neither_its_neighbour_nor_barriers() {
     let mut link = link(2).await;
     // Nobody reads channel 0: it takes as many batches as it has credits, and then none.

@@ -9,3 +9,7 @@ mod deadline;
 mod failure;
 pub mod receive;
 pub mod send;
+
+/// A grant of no credits is a receipt: one opens the channel, and one follows each processed batch. Credits cannot tell that,
+/// because they are withheld while memory is short. Earlier releases ignore receipts and send none.
+const RECEIPT: u32 = 0;

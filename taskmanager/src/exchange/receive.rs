@@ -13,9 +13,9 @@ use weir_common::limits::CHANNEL_ELEMENTS;
 use weir_dataflow::{Element, Result, SlotWaker};
 use weir_proto::v1;
 
-use super::codec;
 use super::failure::{Peer, reason};
 use super::send::describe;
+use super::{RECEIPT, codec};
 use crate::channel::{self, ChannelReceiver, Returned};
 use crate::deploy::wiring::Location;
 use crate::exchange_memory::{ExchangeMemory, Parcel};
@@ -174,6 +174,7 @@ impl ExpectedStream {
         let first = u32::try_from(CHANNEL_ELEMENTS).unwrap_or(u32::MAX);
         for (key, inbox) in &mut self.inboxes {
             inbox.outstanding = first.into();
+            send_credit(&credits, &self.peer, *key, RECEIPT).await?;
             send_credit(&credits, &self.peer, *key, first).await?;
         }
         let notify = Arc::clone(&self.notify);
@@ -205,6 +206,9 @@ impl ExpectedStream {
         for (key, inbox) in &mut self.inboxes {
             if !inbox.staged.is_empty() {
                 inbox.flush();
+            }
+            for _ in 0..inbox.returned.receipts.swap(0, Ordering::AcqRel) {
+                send_credit(credits, &self.peer, *key, RECEIPT).await?;
             }
             let freed = inbox.returned.credits.load(Ordering::Acquire);
             let granted = grant(freed, inbox.outstanding, self.memory.has_room());

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
 use tokio::sync::mpsc;
@@ -15,6 +15,7 @@ use weir_proto::transport::Channel;
 use weir_proto::v1;
 use weir_proto::v1::exchange_client::ExchangeClient;
 
+use super::RECEIPT;
 use super::codec::Encoder;
 use super::failure::{Peer, reason};
 use crate::channel::Waiting;
@@ -25,6 +26,8 @@ use crate::deploy::wiring::Location;
 struct Credits {
     /// Below 0: batches were sent ahead of a barrier that overtakes, and are not paid back yet.
     available: AtomicI64,
+    /// Including the one that opens the channel.
+    receipts: AtomicUsize,
     waiting: Waiting,
     waker: SlotWaker,
 }
@@ -42,6 +45,7 @@ struct Shared {
 pub struct RemoteSender {
     channel: v1::Channel,
     sequence: u64,
+    sent_batches: usize,
     credits: Arc<Credits>,
     shared: Arc<Shared>,
     frames: mpsc::Sender<v1::ExchangeFrame>,
@@ -73,6 +77,17 @@ impl RemoteSender {
         self.send(element, overdraft)
     }
 
+    /// Batches that the consumer has not begun to process; 0 if it sends no receipts.
+    pub fn queued_batches(&self) -> usize {
+        let processed = self.credits.receipts.load(Ordering::Acquire).checked_sub(1);
+        processed.map_or(0, |processed| self.sent_batches.saturating_sub(processed))
+    }
+
+    /// Has the slot woken by the next credit or receipt.
+    pub fn await_progress(&self) {
+        self.credits.waiting.raise();
+    }
+
     /// More was sent than there was credit for; the slot is woken when that changes.
     pub fn is_overdrawn(&self) -> bool {
         let overdrawn = || self.credits.available.load(Ordering::Acquire) < 0;
@@ -101,6 +116,7 @@ impl RemoteSender {
             frame: Some(v1::exchange_frame::Frame::Data(data)),
         });
         self.sequence += 1;
+        self.sent_batches += usize::from(matches!(element, Element::Batch(_)));
         Ok(None)
     }
 
@@ -208,6 +224,7 @@ pub async fn open(
         senders.push(RemoteSender {
             channel: *channel,
             sequence: 0,
+            sent_batches: 0,
             credits: own,
             shared: Arc::clone(&shared),
             frames: sender.clone(),
@@ -238,6 +255,9 @@ impl CreditPump {
                     channel.source, channel.target
                 ));
             };
+            if credit.credits == RECEIPT {
+                own.receipts.fetch_add(1, Ordering::AcqRel);
+            }
             own.available
                 .fetch_add(credit.credits.into(), Ordering::AcqRel);
             if own.waiting.take() {

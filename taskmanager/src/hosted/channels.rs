@@ -9,7 +9,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use weir_common::clock::Clock;
 use weir_common::ids::CheckpointId;
-use weir_dataflow::{Barrier, Element, Error, Result};
+use weir_dataflow::{Barrier, Batch, Element, Error, Result};
 use weir_jvm::{Channels, Input};
 
 use super::payload;
@@ -22,6 +22,10 @@ use crate::output::{ChannelOutput, ChannelSender};
 
 /// Java may still be working on a checkpoint that was aborted, so several barriers are remembered.
 const REMEMBERED_BARRIERS: usize = 128;
+/// The bytes that a channel may hold at any throughput.
+const MIN_BYTES: usize = 256;
+/// Java's buffer, the chunk that waits for room and the chunk that is being read are in flight too, so they are kept smaller.
+const CHUNKS_PER_ALLOWANCE: usize = 4;
 
 /// The barriers that were handed to Java, which names them only by their checkpoint ID.
 #[derive(Default)]
@@ -87,6 +91,18 @@ struct Outputs {
     is_blocked: bool,
 }
 
+impl Outputs {
+    fn channel(&mut self, output: u32, channel: u32) -> Result<&mut ChannelOutput> {
+        let channels = self.channels.get_mut(output as usize);
+        let target = channels.and_then(|channels| channels.get_mut(channel as usize));
+        target.ok_or_else(|| {
+            Error::Internal(format!(
+                "the subtask has no channel {channel} on output {output}"
+            ))
+        })
+    }
+}
+
 impl SubtaskChannels {
     /// Java numbers the input channels in the order given.
     pub fn new(
@@ -98,7 +114,8 @@ impl SubtaskChannels {
         for (index, channel) in inputs.iter_mut().enumerate() {
             channel.id.input = index;
         }
-        let queued = |senders: Vec<_>| senders.into_iter().map(ChannelOutput::new).collect();
+        let output = |sender| ChannelOutput::new(sender, Batch::data_bytes, MIN_BYTES);
+        let queued = |senders: Vec<_>| senders.into_iter().map(output).collect();
         Self {
             inputs: Mutex::new(Inputs {
                 gate: ChannelInput::new(inputs, Vec::new()),
@@ -207,16 +224,15 @@ impl Channels for SubtaskChannels {
         self.context.meter.count_out(0, bytes.len() as u64);
         let batch = payload::to_batch(bytes)?;
         let mut outputs = self.outputs.lock();
-        let target = outputs.channels.get_mut(output as usize);
-        let Some(target) = target.and_then(|channels| channels.get_mut(channel as usize)) else {
-            return Err(Error::Internal(format!(
-                "the subtask has no channel {channel} on output {output}"
-            )));
-        };
+        let target = outputs.channel(output, channel)?;
         target.send(Element::Batch(batch))?;
         let is_waiting = target.is_waiting();
         outputs.is_blocked |= is_waiting;
         self.drain(&mut outputs)
+    }
+
+    fn chunk_bytes(&self, output: u32, channel: u32) -> Result<usize> {
+        Ok(self.outputs.lock().channel(output, channel)?.allowance() / CHUNKS_PER_ALLOWANCE)
     }
 
     fn flush(&self) -> Result<bool> {

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 use weir_common::clock::Clock;
 use weir_common::ids::{AttemptId, CheckpointId, JobId, SubtaskId};
+use weir_dataflow::debloat::BatchLimit;
 use weir_dataflow::guard::guarded;
 use weir_dataflow::{
     Barrier, BarrierRole, Deferred, Element, Error, OperatorInfo, Result, SnapshotTarget,
@@ -96,6 +97,8 @@ pub enum Input {
         idle: bool,
         /// How it keeps near other sources, if it does.
         alignment: Option<Arc<AlignedSource>>,
+        /// `None` in a job without checkpoints, which always reads full batches.
+        limit: Option<BatchLimit>,
     },
     /// Other subtasks.
     Channels(Box<ChannelInput>),

@@ -37,7 +37,13 @@ impl Subtask {
     }
 
     fn poll_source_once(&mut self, now_ms: i64) -> Result<bool> {
-        let Input::Source { source, idle, .. } = &mut self.input else {
+        let Input::Source {
+            source,
+            idle,
+            limit,
+            ..
+        } = &mut self.input
+        else {
             return Ok(false);
         };
         if self.ended {
@@ -47,10 +53,18 @@ impl Subtask {
         // Flink since FLINK-35886).
         let reading_ms = self.turned_ms - self.blocked_ms;
         let was_at_limit = source.is_at_limit();
+        if let Some(limit) = limit
+            && !source.has_rest()
+        {
+            source.limit_rows(limit.next_rows(self.clock.steady_ms()));
+        }
         let status = self
             .chain
             .in_source(now_ms, |out| source.poll(out, reading_ms))?;
         let read = source.take_read();
+        if let Some(limit) = limit {
+            limit.emitted(read.rows as usize);
+        }
         self.meter.count_in(read.rows, read.bytes);
         let watermark = source.take_watermark(reading_ms);
         // Behind its last split a source may have ended. Others must not pass it before what waits for its last watermark has come.

@@ -23,11 +23,35 @@ use crate::partition::Partitioner;
 const IDLE_TIMEOUT_MS: u64 = 1000;
 
 /// Gives what a test put in.
-struct Script(VecDeque<SourceEvent>);
+struct Script {
+    events: VecDeque<SourceEvent>,
+    row_limit: usize,
+    has_remainder: bool,
+}
 
 impl SourceReader for Script {
     fn poll(&mut self) -> Result<SourceEvent> {
-        Ok(self.0.pop_front().unwrap_or(SourceEvent::Pending))
+        let mut event = self.events.pop_front().unwrap_or(SourceEvent::Pending);
+        self.has_remainder = false;
+        if let SourceEvent::Batch { split, batch } = &mut event
+            && batch.num_rows() > self.row_limit
+        {
+            self.events.push_front(SourceEvent::Batch {
+                split: *split,
+                batch: batch.slice(self.row_limit, batch.num_rows() - self.row_limit),
+            });
+            *batch = batch.slice(0, self.row_limit);
+            self.has_remainder = true;
+        }
+        Ok(event)
+    }
+
+    fn limit_rows(&mut self, rows: usize) {
+        self.row_limit = rows;
+    }
+
+    fn has_remainder(&self) -> bool {
+        self.has_remainder
     }
 
     fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {
@@ -78,7 +102,12 @@ fn source_that_tells(
         }),
         ..v1::Source::default()
     };
-    let mut operator = SourceOperator::new(spec, Box::new(Script(events.into())));
+    let script = Script {
+        events: events.into(),
+        row_limit: usize::MAX,
+        has_remainder: false,
+    };
+    let mut operator = SourceOperator::new(spec, Box::new(script));
     let context = open_context(Vec::new(), Arc::clone(&schema), 0, 1);
     operator.open(&context).unwrap();
     let edge = v1::Edge {
@@ -103,6 +132,7 @@ fn source_that_tells(
         source: Box::new(operator),
         idle: false,
         alignment: None,
+        limit: Some(BatchLimit::default()),
     };
     let meter = Arc::new(Meter::new(&key.job, "job", "source", id));
     let (events, _) = mpsc::channel(8);
@@ -128,6 +158,28 @@ fn taken(receiver: &mut ChannelReceiver) -> Vec<String> {
         });
     }
     taken
+}
+
+#[test]
+fn a_divided_batch_waits_for_its_consumer_and_makes_no_row_late() {
+    for eager_interval_ms in [None, Some(200)] {
+        let times_ms: Vec<i64> = (1..=100).rev().collect();
+        let events = vec![rows(0, &times_ms)];
+        let (mut subtask, mut receiver) =
+            source_that_tells(events, &Clock::manual(0), eager_interval_ms);
+        while subtask.step().unwrap() == Progress::Busy {}
+        let mut seen = taken(&mut receiver);
+        assert_eq!(
+            seen.join(",").split(',').count(),
+            weir_dataflow::debloat::MIN_ROWS
+        );
+        for _ in &times_ms {
+            subtask.step().unwrap();
+            seen.extend(taken(&mut receiver));
+        }
+        let expected: Vec<String> = times_ms.iter().map(i64::to_string).collect();
+        assert_eq!(seen.join(","), expected.join(",") + ",w100");
+    }
 }
 
 #[test]

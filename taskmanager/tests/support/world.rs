@@ -27,6 +27,8 @@ pub struct World {
     pub allowed: AtomicI64,
     /// Rows of each split; then it ends.
     pub end: AtomicI64,
+    /// The most rows in a batch.
+    pub batch_rows: AtomicI64,
     /// Rows that were read, by all attempts.
     pub read: AtomicI64,
     /// A row with this number can't be decoded.
@@ -47,6 +49,7 @@ struct Committed {
 impl World {
     pub fn new() -> Arc<Self> {
         Arc::new(Self {
+            batch_rows: AtomicI64::new(7),
             poison: AtomicI64::new(-1),
             panic_at: AtomicI64::new(-1),
             ..Self::default()
@@ -138,7 +141,8 @@ impl SourceReader for Numbers {
                 SourceEvent::Pending
             });
         };
-        let numbers: Vec<i64> = (*position..allowed.min(*position + 7)).collect();
+        let batch_rows = self.world.batch_rows.load(Ordering::SeqCst);
+        let numbers: Vec<i64> = (*position..allowed.min(*position + batch_rows)).collect();
         *position += numbers.len() as i64;
         if numbers.contains(&self.world.poison.load(Ordering::SeqCst)) {
             return Err(Error::Data(format!("split {split}: a poisoned row")));

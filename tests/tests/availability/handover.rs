@@ -163,12 +163,12 @@ fn a_handover_that_is_broken_off_half_way_loses_nothing() {
     let settings = "SET 'execution.checkpointing.unaligned.enabled' = 'true';
         SET 'execution.checkpointing.externalized-checkpoint-retention' = 'RETAIN_ON_CANCELLATION';";
     let script = |sink| stream.script_with(&checkpoints, "500 ms", settings, sink);
-    let slow = script(", 'sink.rows-per-second' = '50'");
+    let slow = script(", 'sink.rows-per-second' = '1'");
     let job = cluster.submit(&slow, &["--parallelism", "2"]).unwrap();
     eventually("rows are in flight", PATIENCE, || {
         let status = cluster.status(&job).ok()?;
         let newest = status["checkpoints"].as_array()?.last()?;
-        (newest["in_flight_bytes"].as_u64()? > 200_000).then_some(())
+        (newest["in_flight_bytes"].as_u64()? > 0).then_some(())
     })
     .unwrap();
 

@@ -126,7 +126,7 @@ fn a_loss_by_time_out_ends_the_job_and_is_named() {
         "{tables}
          CREATE TABLE fast (id BIGINT) WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1',
            'fields.id.end' = '1000000');
-         CREATE TABLE slow (n BIGINT) WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '50');
+         CREATE TABLE slow (n BIGINT) WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '3');
          EXECUTE STATEMENT SET BEGIN INSERT {insert} INSERT INTO slow SELECT COUNT(*) FROM fast GROUP BY id; END;"
     );
     let job = cluster.submit(&script, &["--parallelism", "1"]).unwrap();

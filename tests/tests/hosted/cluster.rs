@@ -1,5 +1,6 @@
 //! Flink programs on a cluster, where each job has a worker process on each of its task managers.
 
+mod backpressure;
 mod exactly_once;
 mod support;
 

@@ -1,6 +1,7 @@
 //! Autoscaling under `weir serve`, with real Kafka and a mock of Kinesis. The job is bound by its sink
 //! rather than by the CPU, so that its capacity depends little on what else the machine runs.
 
+mod backlog;
 mod function;
 mod load;
 

@@ -207,7 +207,7 @@ fn a_slow_sink_is_the_bottleneck_and_what_a_checkpoint_waits_for() {
     let (topic, table) = kafka_table(&kafka, 2, 300_000);
     let script = format!(
         "{} {table} CREATE TABLE o (k BIGINT, n BIGINT, PRIMARY KEY (k) NOT ENFORCED)
-         WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '20');
+         WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '1');
          INSERT INTO o SELECT k, COUNT(*) FROM t GROUP BY k;",
         site.checkpoints()
     );

@@ -53,6 +53,8 @@ pub(super) struct Buffer<T> {
     /// Since the beginning: entries that wait no more for their first request, and bytes that need no memory any more.
     pub(super) taken_entries: u64,
     pub(super) done_bytes: u64,
+    /// Entries that were written or replaced since [`Self::take_finished`].
+    finished: usize,
 }
 
 /// A request that is being put together.
@@ -102,6 +104,7 @@ impl<T> Buffer<T> {
             flush_up_to: None,
             taken_entries: 0,
             done_bytes: 0,
+            finished: 0,
         }
     }
 
@@ -120,6 +123,15 @@ impl<T> Buffer<T> {
     /// What came up to `epoch` does not wait for others.
     pub(super) fn flush(&mut self, epoch: u64) {
         self.flush_up_to = Some(epoch);
+    }
+
+    pub(super) fn take_finished(&mut self) -> usize {
+        std::mem::take(&mut self.finished)
+    }
+
+    /// Entries that wait for another attempt.
+    pub(super) fn repeating(&self) -> usize {
+        self.repeats.iter().map(|repeat| repeat.entries.len()).sum()
     }
 
     /// Nothing up to `epoch` is left.
@@ -256,6 +268,7 @@ impl<T> Buffer<T> {
     }
 
     fn forget(&mut self, epoch: u64) {
+        self.finished += 1;
         if let Some(count) = self.unwritten.get_mut(&epoch) {
             *count -= 1;
             if *count == 0 {

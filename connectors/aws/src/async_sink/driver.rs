@@ -10,9 +10,11 @@ use metrics::{Counter, Gauge};
 use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
+use weir_common::clock::Clock;
 use weir_common::metric_names;
 use weir_connectors_api::Established;
 use weir_connectors_support::aws::{Class, Failure};
+use weir_dataflow::debloat::Throughput;
 use weir_dataflow::{Error, Result, SlotWaker};
 
 use super::buffer::{Buffer, Repeat};
@@ -62,8 +64,9 @@ impl Fault {
 /// What the writer sees of the task.
 pub(super) struct Shared {
     pub(super) fault: Mutex<Option<Fault>>,
-    /// See the fields of [`Buffer`].
-    pub(super) taken_entries: AtomicU64,
+    /// The writer has room until it has handed over so many entries in total.
+    pub(super) admitted_entries: AtomicU64,
+    /// See the field of [`Buffer`].
     pub(super) done_bytes: AtomicU64,
     /// The slot waits for room.
     pub(super) waits: AtomicBool,
@@ -99,6 +102,7 @@ pub(super) struct Start<T> {
     pub(super) dead_letters: Option<DeadLetters>,
     pub(super) established: Established,
     pub(super) metrics: Metrics,
+    pub(super) clock: Clock,
     pub(super) shared: Arc<Shared>,
 }
 
@@ -107,6 +111,7 @@ struct Driver<D: Destination> {
     start: Start<D::Content>,
     buffer: Buffer<D::Content>,
     congestion: Congestion,
+    throughput: Throughput,
     requests: JoinSet<Answer<D::Content>>,
     /// Barriers that wait.
     flushes: Vec<(u64, Sender<Result<()>>)>,
@@ -172,6 +177,7 @@ impl<D: Destination> Driver<D> {
             destination: Arc::new(destination),
             congestion: Congestion::new(limits.entries * options.requests_in_flight),
             buffer: Buffer::new(options.same_key, limits),
+            throughput: Throughput::default(),
             requests: JoinSet::new(),
             flushes: Vec::new(),
             start,
@@ -249,9 +255,11 @@ impl<D: Destination> Driver<D> {
     /// Tells the writer of room, and barriers that they are reached.
     fn report(&mut self) {
         let shared = &self.start.shared;
-        let taken = self.buffer.taken_entries;
+        let limit = self.start.options.buffer_limit(&self.throughput);
+        let admitted =
+            (self.buffer.taken_entries + limit).saturating_sub(self.buffer.repeating() as u64);
         let done = self.buffer.done_bytes;
-        let changed = (shared.taken_entries.swap(taken, Ordering::Release) != taken)
+        let changed = (shared.admitted_entries.swap(admitted, Ordering::Release) != admitted)
             | (shared.done_bytes.swap(done, Ordering::Release) != done);
         if changed && shared.waits.swap(false, Ordering::AcqRel) {
             shared.waker.wake();
@@ -319,6 +327,8 @@ impl<D: Destination> Driver<D> {
             not_before: now + wait,
         });
         self.buffer.answered(&done, repeat);
+        self.throughput
+            .record(self.buffer.take_finished(), self.start.clock.steady_ms());
         Ok(())
     }
 

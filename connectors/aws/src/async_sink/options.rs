@@ -4,10 +4,14 @@ use std::time::Duration;
 
 use weir_connectors_api::OptionReader;
 use weir_connectors_support::aws::{max_concurrency, read_timeout};
+use weir_dataflow::debloat::Throughput;
 use weir_dataflow::{Error, Result};
 
 use super::buffer::{Limits, SameKey};
 use super::refused::OnRefusal;
+
+/// With tiny requests, a few records that are being retried must not hold up all others.
+const MIN_BUFFERED: usize = 100;
 
 /// What a service allows, and what is good for it.
 #[derive(Debug, Clone)]
@@ -33,7 +37,7 @@ pub(crate) struct AsyncSinkOptions {
     pub(super) limits: Limits,
     pub(super) entry_bytes: usize,
     pub(super) requests_in_flight: usize,
-    pub(super) max_buffered: u64,
+    max_buffered: u64,
     pub(super) request_timeout: Duration,
     /// No repetitions.
     pub(crate) fail_on_error: bool,
@@ -97,6 +101,13 @@ impl AsyncSinkOptions {
             on_refusal: OnRefusal::read(reader)?,
             same_key: SameKey::Follows,
         })
+    }
+
+    /// How many entries may wait beside those in requests. A full request always may, because its cost may not depend on its size.
+    pub(super) fn buffer_limit(&self, throughput: &Throughput) -> u64 {
+        let minimum = self.limits.entries.max(MIN_BUFFERED);
+        self.max_buffered
+            .min(throughput.allowance().max(minimum) as u64)
     }
 
     /// How long an answer may take.

@@ -12,6 +12,7 @@ use tracing::Instrument as _;
 use weir_connectors_api::{Established, SinkContext};
 use weir_connectors_formats::{Format, Registration};
 use weir_connectors_support::io_thread::answer;
+use weir_dataflow::debloat::Throughput;
 use weir_dataflow::{Batch, Committer, Deferred, Error, Result, SinkWriter};
 
 use super::driver::{Command, Metrics, Shared, Start, run};
@@ -30,7 +31,6 @@ pub(crate) struct AsyncSink<E: Encode> {
     task: JoinHandle<()>,
     registration: Registration,
     numbers: Option<Numbers>,
-    max_buffered: u64,
     max_bytes: u64,
     /// Number of barriers so far.
     epoch: u64,
@@ -68,7 +68,7 @@ impl<E: Encode + 'static> AsyncSink<E> {
         let (commands, receiver) = unbounded_channel();
         let shared = Arc::new(Shared {
             fault: Mutex::new(None),
-            taken_entries: AtomicU64::new(0),
+            admitted_entries: AtomicU64::new(options.buffer_limit(&Throughput::default())),
             done_bytes: AtomicU64::new(0),
             waits: AtomicBool::new(false),
             waker: context.waker.clone(),
@@ -78,7 +78,6 @@ impl<E: Encode + 'static> AsyncSink<E> {
             ("table", table.to_owned()),
             ("subtask", context.info.subtask.to_string()),
         ];
-        let max_buffered = options.max_buffered;
         let max_bytes = MAX_BYTES.max(options.limits.bytes as u64);
         let start = Start {
             system,
@@ -87,6 +86,7 @@ impl<E: Encode + 'static> AsyncSink<E> {
             dead_letters,
             established: Established::new(&context.info),
             metrics: Metrics::new(&labels),
+            clock: context.clock.clone(),
             shared: Arc::clone(&shared),
         };
         Ok(Self {
@@ -97,7 +97,6 @@ impl<E: Encode + 'static> AsyncSink<E> {
             shared,
             task: context.runtime.spawn(run(connect, start).in_current_span()),
             registration: Registration::default(),
-            max_buffered,
             max_bytes,
             epoch: 0,
             entries: 0,
@@ -112,9 +111,9 @@ impl<E: Encode + 'static> AsyncSink<E> {
     }
 
     fn has_room(&self) -> bool {
-        let taken = self.shared.taken_entries.load(Ordering::Acquire);
+        let admitted = self.shared.admitted_entries.load(Ordering::Acquire);
         let done = self.shared.done_bytes.load(Ordering::Acquire);
-        self.entries - taken < self.max_buffered && self.bytes - done < self.max_bytes
+        self.entries < admitted && self.bytes - done < self.max_bytes
     }
 
     fn submit(&self, command: Command<E::Content>) -> Result<()> {

@@ -55,6 +55,13 @@ impl ShardLag {
         self.state.lock().queued.push_back(arrival_ms);
     }
 
+    /// The slot has taken the oldest part up to a record that arrived at this time.
+    pub(super) fn continues_at(&self, arrival_ms: i64) {
+        if let Some(Some(oldest_ms)) = self.state.lock().queued.front_mut() {
+            *oldest_ms = arrival_ms.max(*oldest_ms);
+        }
+    }
+
     pub(super) fn dequeued(&self) {
         self.state.lock().queued.pop_front();
     }

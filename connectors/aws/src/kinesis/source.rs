@@ -12,13 +12,15 @@ use weir_common::key_group::hash_key;
 use weir_common::metric_names;
 use weir_connectors_api::{Established, OptionReader, SourceContext};
 use weir_connectors_formats::{Decoder, Format, Layout};
+use weir_connectors_support::portions::Portions;
 use weir_connectors_support::start_positions::{self, StartPositions};
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Deferred, Error, Result, SourceEvent, SourceReader};
 use weir_proto::v1;
 
+use super::expiry::Progress;
 use super::fetcher::{Fetcher, Unread};
-use super::frontier::{Frontier, Shard, Slice, restored};
+use super::frontier::{Frontier, Position, Shard, Slice, restored};
 use super::lag::ShardLag;
 use super::options::{SourceOptions, Stream};
 use super::records::UserRecord;
@@ -33,6 +35,17 @@ struct Split {
     is_read: bool,
     /// Set while the shard is being read.
     behind: Option<ShardLag>,
+}
+
+/// A [`Fetched::Records`] whose rows have not all been emitted.
+struct Remainder {
+    number: u32,
+    records: Vec<UserRecord>,
+    /// `None` without records.
+    rows: Option<Portions>,
+    read: Position,
+    progress: Option<Progress>,
+    is_behind: bool,
 }
 
 /// Reads the keys of one subtask.
@@ -51,6 +64,8 @@ pub(super) struct KinesisSource {
     at_limit: Vec<Vec<Slice>>,
     splits: Vec<Split>,
     events: VecDeque<SourceEvent>,
+    remainder: Option<Remainder>,
+    row_limit: usize,
     /// Numbers of the shards that are behind or have not responded yet.
     backlogged: Vec<u32>,
     is_discovered: bool,
@@ -110,6 +125,8 @@ impl KinesisSource {
             frontiers,
             splits: Vec::new(),
             events: VecDeque::new(),
+            remainder: None,
+            row_limit: usize::MAX,
             backlogged: Vec::new(),
             is_discovered: false,
             start_positions,
@@ -139,17 +156,16 @@ impl KinesisSource {
                 is_behind,
             } => {
                 self.established.confirm();
-                let split = self.splits.get(number as usize);
-                if let Some(lag) = split.and_then(|split| split.behind.as_ref()) {
-                    lag.dequeued();
-                }
-                self.backlogged.retain(|other| *other != number);
-                self.backlogged.extend(is_behind.then_some(number));
-                let (stream, id) = self.split(number)?;
-                self.decode(number, &id, &records)?;
-                if let Some(frontier) = self.frontiers.get_mut(stream) {
-                    frontier.advance(&id, &read, progress);
-                }
+                let (_, id) = self.split(number)?;
+                let rows = self.decode(&id, &records)?;
+                self.remainder = Some(Remainder {
+                    number,
+                    records,
+                    rows,
+                    read,
+                    progress,
+                    is_behind,
+                });
             }
             Fetched::Ended { number, next } => {
                 self.backlogged.retain(|other| *other != number);
@@ -260,9 +276,9 @@ impl KinesisSource {
         }
     }
 
-    fn decode(&mut self, number: u32, shard: &str, records: &[UserRecord]) -> Result<()> {
+    fn decode(&mut self, shard: &str, records: &[UserRecord]) -> Result<Option<Portions>> {
         if records.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         let payloads: Vec<&[u8]> = records.iter().map(|record| &*record.data).collect();
         let decoded = self.decoder.decode(&payloads).map_err(|error| {
@@ -284,10 +300,43 @@ impl KinesisSource {
         let metadata =
             |key: &str, field: &Field| metadata_column(key, field, shard, of_rows.clone());
         let batch = self.layout.assemble(decoded, metadata)?;
-        if batch.num_rows() > 0 {
-            let split = number;
-            self.events.push_back(SourceEvent::Batch { split, batch });
+        Ok(Some(Portions::new(batch, origins)))
+    }
+
+    fn emit_portion(&mut self, mut remainder: Remainder) -> Result<()> {
+        let (number, records) = (remainder.number, &remainder.records);
+        let mut cut_after = None;
+        if let Some(rows) = &mut remainder.rows {
+            // The parts of an aggregated record share a sequence number.
+            let position = |index: usize| records.get(index).map(|record| &record.sequence_number);
+            let portion = rows.take(self.row_limit, position)?;
+            cut_after = portion.cut_after;
+            if portion.batch.num_rows() > 0 {
+                self.events.push_back(SourceEvent::Batch {
+                    split: number,
+                    batch: portion.batch,
+                });
+            }
         }
+        let read = match cut_after.and_then(|index| records.get(index)) {
+            Some(last) => Position::After(last.sequence_number.to_string()),
+            None => remainder.read.clone(),
+        };
+        let (stream, id) = self.split(number)?;
+        if let Some(frontier) = self.frontiers.get_mut(stream) {
+            frontier.advance(&id, &read, remainder.progress);
+        }
+        let split = self.splits.get(number as usize);
+        if let Some(lag) = split.and_then(|split| split.behind.as_ref()) {
+            match cut_after.and_then(|index| records.get(index + 1)) {
+                Some(next) => lag.continues_at(next.arrival_ms),
+                None => lag.dequeued(),
+            }
+        }
+        let is_behind = remainder.is_behind || cut_after.is_some();
+        self.backlogged.retain(|other| *other != number);
+        self.backlogged.extend(is_behind.then_some(number));
+        self.remainder = cut_after.map(|_| remainder);
         Ok(())
     }
 }
@@ -358,12 +407,24 @@ impl SourceReader for KinesisSource {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
             }
+            if let Some(remainder) = self.remainder.take() {
+                self.emit_portion(remainder)?;
+                continue;
+            }
             let next = self.fetcher.try_next();
             match next.map_err(|error| self.established.classify("kinesis", error))? {
                 Some(fetched) => self.take(fetched)?,
                 None => return Ok(SourceEvent::Pending),
             }
         }
+    }
+
+    fn limit_rows(&mut self, rows: usize) {
+        self.row_limit = rows;
+    }
+
+    fn has_remainder(&self) -> bool {
+        self.remainder.is_some()
     }
 
     fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {

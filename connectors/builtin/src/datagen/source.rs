@@ -56,6 +56,8 @@ pub(super) struct DatagenSource {
     generator: Generator,
     /// Rows of a batch at most.
     batch_rows: u64,
+    row_limit: u64,
+    has_remainder: bool,
     end: u64,
     splits: Vec<SplitState>,
     announced: usize,
@@ -106,6 +108,8 @@ impl DatagenSource {
         let batch_rows = BATCH_BYTES / row_bytes(&options.columns).max(1);
         Ok(Self {
             batch_rows: batch_rows.max(1) as u64,
+            row_limit: u64::MAX,
+            has_remainder: false,
             generator: Generator {
                 schema: context.schema.clone(),
                 rules: options.columns,
@@ -205,7 +209,8 @@ impl SourceReader for DatagenSource {
             pacer.wake_later();
             return Ok(SourceEvent::Pending);
         }
-        let (split, rows) = (state.split, until - state.next);
+        let (split, rows) = (state.split, (until - state.next).min(self.row_limit));
+        self.has_remainder = state.next + rows < until;
         let data = self
             .generator
             .batch(state.next, rows as usize, self.clock.now_ms())?;
@@ -217,6 +222,14 @@ impl SourceReader for DatagenSource {
             split,
             batch: Batch::inserts(data),
         })
+    }
+
+    fn limit_rows(&mut self, rows: usize) {
+        self.row_limit = rows.max(1) as u64;
+    }
+
+    fn has_remainder(&self) -> bool {
+        self.has_remainder
     }
 
     fn has_reached_limit(&self) -> bool {

@@ -1,4 +1,4 @@
-//! A Lambda function with a fixed response time, which records what it receives.
+//! A Lambda function with a given response time, which records what it receives.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use tokio::runtime::Runtime;
 pub struct Function {
     pub endpoint: String,
     bodies: Arc<Mutex<Vec<String>>>,
+    latency: Arc<Mutex<Duration>>,
     _runtime: Runtime,
 }
 
@@ -20,8 +21,10 @@ impl Function {
     pub fn start(latency: Duration) -> anyhow::Result<Self> {
         let bodies = Arc::<Mutex<Vec<String>>>::default();
         let received = Arc::clone(&bodies);
+        let latency = Arc::new(Mutex::new(latency));
+        let delay = Arc::clone(&latency);
         let invoke = move |payload: Bytes| async move {
-            let due = tokio::time::Instant::now() + latency;
+            let due = tokio::time::Instant::now() + *delay.lock();
             let event: Value = serde_json::from_slice(&payload).unwrap_or_default();
             let records = event["Records"].as_array().into_iter().flatten();
             received
@@ -41,8 +44,13 @@ impl Function {
         Ok(Self {
             endpoint,
             bodies,
+            latency,
             _runtime: runtime,
         })
+    }
+
+    pub fn set_latency(&self, latency: Duration) {
+        *self.latency.lock() = latency;
     }
 
     pub fn count(&self) -> usize {

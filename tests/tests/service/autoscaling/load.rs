@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::json;
 use weir_tests::aws::access;
-use weir_tests::aws::kinesis::{Kinesis, Settings};
+use weir_tests::aws::kinesis::{Kinesis, Limits, Settings};
 use weir_tests::kafka::{create_topic, produce};
 use weir_tests::services::SharedKafka;
 
@@ -32,7 +32,20 @@ impl Input {
     }
 
     pub fn kinesis() -> Self {
-        let kinesis = Kinesis::start(Settings::default(), None).unwrap();
+        // A backlog is written at once.
+        let limits = Limits {
+            records_in: 0.0,
+            bytes_in: 0.0,
+            ..Limits::AWS
+        };
+        let kinesis = Kinesis::start(
+            Settings {
+                limits,
+                ..Settings::default()
+            },
+            None,
+        )
+        .unwrap();
         let request = json!({"StreamName": "events", "ShardCount": SHARDS});
         kinesis.call("CreateStream", &request).unwrap();
         Self::Kinesis(kinesis)
@@ -53,17 +66,21 @@ impl Input {
         }
     }
 
-    fn write(&self, mut records: impl Iterator<Item = String>) -> anyhow::Result<()> {
+    /// Writes a record for each ID. Kinesis gets `per_request` of them at a time.
+    pub fn write(&self, ids: impl Iterator<Item = u64>, per_request: usize) -> anyhow::Result<()> {
+        let mut records = ids.map(|id| format!(r#"{{"id":{id}}}"#));
         match self {
             Self::Kafka { kafka, topic } => produce(&kafka.address(), topic, PARTITIONS, records),
-            Self::Kinesis(kinesis) => records.try_for_each(|record| {
-                let entry =
-                    json!({"Data": BASE64_STANDARD.encode(&record), "PartitionKey": record});
-                let request = json!({"StreamName": "events", "Records": [entry]});
+            Self::Kinesis(kinesis) => loop {
+                let entry = |record: String| json!({"Data": BASE64_STANDARD.encode(&record), "PartitionKey": record});
+                let entries: Vec<_> = records.by_ref().take(per_request).map(entry).collect();
+                if entries.is_empty() {
+                    return Ok(());
+                }
+                let request = json!({"StreamName": "events", "Records": entries});
                 let response = kinesis.call("PutRecords", &request)?;
                 anyhow::ensure!(response["FailedRecordCount"] == 0, "{response}");
-                Ok(())
-            }),
+            },
         }
     }
 }
@@ -85,8 +102,7 @@ impl Load {
                 at: Instant::now(),
                 sent: 0,
             };
-            let records = pace.by_ref().map(|id| format!(r#"{{"id":{id}}}"#));
-            input.write(records)?;
+            input.write(pace.by_ref(), 1)?;
             Ok(pace.sent)
         });
         Self { rates, thread }

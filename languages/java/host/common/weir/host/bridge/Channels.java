@@ -50,6 +50,11 @@ public record Channels(long handle) {
     return Native.send(handle, output, channel, bytes, length);
   }
 
+  /** How many bytes to collect for one {@link #send}, given the throughput of the channel. */
+  public int chunkBytes(int output, int channel) {
+    return Native.chunkBytes(handle, output, channel);
+  }
+
   /** Passes on what was waiting for room. Returns true if nothing waits any more. */
   public boolean flush() {
     return Native.flush(handle);

@@ -13,6 +13,8 @@ final class Native {
 
   static native boolean send(long channels, int output, int channel, byte[] bytes, int length);
 
+  static native int chunkBytes(long channels, int output, int channel);
+
   static native boolean flush(long channels);
 
   static native void barrier(long channels, long checkpoint);

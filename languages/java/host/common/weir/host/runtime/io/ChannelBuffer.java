@@ -9,10 +9,9 @@ import java.util.concurrent.atomic.AtomicInteger;
  * the buffer timeout holds even while a function blocks the task's thread.
  */
 final class ChannelBuffer {
-  private static final int INITIAL_BYTES = 1024;
-  private static final int SLOW_BYTES = 32 * 1024;
-  private static final int FAST_BYTES = 128 * 1024;
-  private static final long FAST_FILL_NANOS = 20_000_000;
+  private static final int INITIAL_BYTES = 64;
+  private static final int MAX_FRAME_BYTES = 32 * 1024;
+  private static final int MAX_BYTES = 128 * 1024;
 
   private final Outputs outputs;
   private final Outputs.Edge edge;
@@ -23,7 +22,6 @@ final class ChannelBuffer {
 
   private byte[] bytes = new byte[INITIAL_BYTES];
   private volatile int sent;
-  private long restartedAt = System.nanoTime();
 
   ChannelBuffer(Outputs outputs, Outputs.Edge edge, int channel) {
     this.outputs = outputs;
@@ -38,7 +36,7 @@ final class ChannelBuffer {
       end.setRelease(at + length);
     } else {
       restartWith(frame, offset, length);
-      outputs.limitOverdraft();
+      outputs.limitOverdraft(Math.max(length, bytes.length));
     }
   }
 
@@ -52,7 +50,7 @@ final class ChannelBuffer {
     sendPending();
     sent = 0;
     end.set(0);
-    if (length > SLOW_BYTES) {
+    if (length > MAX_FRAME_BYTES) {
       outputs.send(edge, channel, Arrays.copyOfRange(frame, offset, offset + length), length);
       return;
     }
@@ -63,13 +61,11 @@ final class ChannelBuffer {
 
   /**
    * Large buffers save wake-ups, but barriers queue behind them under backpressure. So only a
-   * channel that fills its buffer quickly gets one.
+   * channel with a fast consumer gets one. Powers of two keep reallocations rare.
    */
   private void resize(int frameLength) {
-    long now = System.nanoTime();
-    int limit = now - restartedAt < FAST_FILL_NANOS ? FAST_BYTES : SLOW_BYTES;
-    restartedAt = now;
-    int size = Math.min(limit, Math.max(frameLength, 2 * bytes.length));
+    int limit = Math.min(MAX_BYTES, outputs.chunkBytes(edge, channel));
+    int size = Math.max(frameLength, Integer.highestOneBit(limit));
     if (size != bytes.length) {
       bytes = new byte[size];
     }

@@ -19,7 +19,7 @@ import weir.host.bridge.Channels;
  * thread of a legacy source, are blocked after a bounded overdraft.
  */
 public final class Outputs implements AvailabilityProvider {
-  private static final long MAX_OVERDRAFT_BYTES = 256 * 1024;
+  private static final long OVERDRAFT_BUFFERS = 2;
 
   private final Channels channels;
   private final TimerGauge blockedTime;
@@ -87,9 +87,14 @@ public final class Outputs implements AvailabilityProvider {
     }
   }
 
+  /** The slowest consumer of an edge holds up the others, so the first stands for all. */
+  int chunkBytes(Edge edge, int channel) {
+    return cancelled ? 0 : channels.chunkBytes(edge.firstOutput(), channel);
+  }
+
   /** Called by the writing thread, which must hold no buffer's lock. */
-  void limitOverdraft() throws IOException {
-    if (overdraft > MAX_OVERDRAFT_BYTES) {
+  void limitOverdraft(int bufferBytes) throws IOException {
+    if (overdraft > OVERDRAFT_BUFFERS * bufferBytes) {
       awaitRoom();
     }
     if (cancelled) {
