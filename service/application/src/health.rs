@@ -162,7 +162,7 @@ pub fn without_job(application: &str, state: &v1::ApplicationState) -> Applicati
 }
 
 fn shortage(seen: &Observation<'_>) -> Option<ApplicationHealth> {
-    let is_waiting = !seen.is_running() && !seen.job.waiting.is_empty();
+    let is_waiting = !seen.is_running() && wording::names_shortage(seen.job);
     let next_step = seen
         .capacity_obstacle
         .unwrap_or("start more task managers, or deploy with a lower `parallelism`");
@@ -177,7 +177,7 @@ fn not_running(seen: &Observation<'_>) -> Option<ApplicationHealth> {
             "the job has restarted and has yet to complete a checkpoint; last failure{}",
             wording::failure(failure)
         ),
-        _ if seen.is_running() => return None,
+        _ if seen.is_running() || seen.job.waiting == wording::HANDOVER => return None,
         (JobState::Cancelling, _) => "the job is being cancelled".to_owned(),
         (_, Some(failure)) => format!(
             "the job is restarting; last failure{}",

@@ -82,7 +82,7 @@ fn failed_subtask(job: &v1::GetJobResponse, failure: &v1::JobFailure) -> Option<
 }
 
 fn shortage(job: &v1::GetJobResponse, summary: &v1::JobSummary) -> Option<v1::Finding> {
-    let is_waiting = summary.state() != JobState::Running && !job.waiting.is_empty();
+    let is_waiting = summary.state() != JobState::Running && wording::names_shortage(job);
     let next_step = "start more task managers, or lower the parallelism";
     is_waiting.then(|| {
         finding(

@@ -211,6 +211,31 @@ fn waiting_for_slots_is_one_condition_across_its_timeouts() {
 }
 
 #[test]
+fn a_long_handover_is_no_shortage() {
+    let mut scene = Scene::running();
+    scene.run(1);
+    scene.enter(JobState::Scheduling);
+    scene.job.waiting = wording::HANDOVER.to_owned();
+    assert_eq!(scene.run(40).condition(), Condition::Healthy);
+}
+
+#[test]
+fn only_sql_is_advised_to_use_unaligned_checkpoints() {
+    for (flink_id, is_advised) in [("", true), ("0a", false)] {
+        let job = v1::GetJobResponse {
+            bottleneck: Some(v1::Bottleneck::default()),
+            vertices: vec![v1::VertexInfo {
+                flink_id: flink_id.to_owned(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let remedy = wording::checkpoint_remedy(&job, Deployment::Application("orders"));
+        assert_eq!(remedy.contains("unaligned"), is_advised, "{remedy}");
+    }
+}
+
+#[test]
 fn failing_checkpoints_are_reported_through_the_restarts_that_they_cause() {
     let mut scene = Scene::running();
     scene.completes_checkpoints = false;

@@ -6,6 +6,14 @@ use weir_proto::v1::{bottleneck, watermark_hold};
 /// Rates are averages, so they stay above zero for about this long after the last row.
 pub const RATE_WINDOW_MS: u64 = 15_000;
 
+/// What a job waits for while it is rescaled or moved. It has its slots and processes rows.
+pub const HANDOVER: &str = "the job keeps running during the handover to its next attempt";
+
+/// Whether a job that is not running gives a shortage as the reason.
+pub fn names_shortage(job: &v1::GetJobResponse) -> bool {
+    !job.waiting.is_empty() && job.waiting != HANDOVER
+}
+
 /// How a job was started, which decides how a user changes it.
 #[derive(Debug, Clone, Copy)]
 pub enum Deployment<'a> {
@@ -96,7 +104,17 @@ pub fn checkpoint_remedy(job: &v1::GetJobResponse, deployment: Deployment<'_>) -
         Deployment::Application(_) => "the application's storage",
         Deployment::Job(_) => "the checkpoint directory",
     };
+    let is_program = job
+        .vertices
+        .iter()
+        .any(|vertex| !vertex.flink_id.is_empty());
     match &job.bottleneck {
+        // Flink programs have no unaligned checkpoints.
+        Some(slow) if is_program => format!(
+            "checkpoints may be queued behind the rows for '{}'; remove that bottleneck, or raise \
+             the checkpoint timeout",
+            slow.operator
+        ),
         Some(slow) => format!(
             "checkpoints may be queued behind the rows for '{}'; remove that bottleneck, or {}",
             slow.operator,

@@ -233,6 +233,18 @@ impl Pass<'_> {
                 self.supersede(progress, successor);
             }
             (Outcome::Failed(error), _) if !is_logged => self.replace_job(progress, &error.message),
+            (Outcome::Failed(error), _)
+                if self.job_state() != v1::JobState::Running
+                    && self.is_overdue(progress.step_started_ms) =>
+            {
+                let error = error.wrapped(|text| {
+                    format!(
+                        "{text}; the job keeps the new parallelism, but does not run with it yet"
+                    )
+                });
+                self.draft.add_error(progress.operation_id, &error);
+                self.keep_job(progress);
+            }
             _ => self.keep_job(progress),
         }
     }

@@ -167,6 +167,23 @@ fn a_start_that_waits_for_slots_gives_way_to_a_correction() {
 }
 
 #[test]
+fn a_rescale_that_times_out_before_the_takeover_has_failed() {
+    use weir_proto::v1::{JobState, operation_progress::Step};
+
+    let mut world = World::running(9);
+    world.request(Command::Rescale(2)).unwrap();
+    world.run_until(|world| world.state().queue[0].step() == Step::Rescale);
+    let job = &mut world.active_job().unwrap().record;
+    job.graph.as_mut().unwrap().vertices[0].parallelism = 2;
+    job.set_state(JobState::Scheduling);
+    world.now_ms += 3_600_000;
+    world.run_until(|world| world.state().queue.is_empty());
+    let operation = world.record().operations.last().unwrap();
+    assert_eq!(operation.status(), Status::Failed);
+    assert_eq!(world.state().parallelism, 2);
+}
+
+#[test]
 fn a_user_does_not_fail_because_of_the_autoscaler() {
     // The second rescale never gets its slots.
     for parallelism in [2, 9] {
