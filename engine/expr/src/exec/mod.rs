@@ -23,7 +23,7 @@ use datafusion_physical_expr::PhysicalExpr;
 use datafusion_physical_expr::expressions::{BinaryExpr, Column};
 
 use crate::error::ExprError;
-use crate::functions::Function;
+use crate::functions::{Function, Sequence};
 use crate::size;
 
 type Expr = Arc<dyn PhysicalExpr>;
@@ -55,6 +55,7 @@ struct Node {
     fallible: bool,
     /// SQL with the original column names, which rewriting the operands would lose.
     text: Arc<str>,
+    sequence: Sequence,
 }
 
 impl Node {
@@ -66,6 +67,7 @@ impl Node {
         Arc::new(Self {
             fallible: own || operands.iter().any(can_fail),
             text: sql_text::of_node(kind, &operands).into(),
+            sequence: Sequence::default(),
             kind,
             operands,
             data_type,
@@ -75,7 +77,12 @@ impl Node {
     fn call(&self, function: &Function, batch: &RecordBatch) -> Result<ColumnarValue> {
         let arguments = self.operands.iter().map(|operand| operand.evaluate(batch));
         let arguments = arguments.collect::<Result<_>>()?;
-        let result = function.invoke(arguments, batch.num_rows(), &self.data_type);
+        let result = function.invoke(
+            arguments,
+            batch.num_rows(),
+            &self.data_type,
+            self.sequence.clone(),
+        );
         result.map_err(|error| ExprError::from(error).in_expression(&self.text).into())
     }
 

@@ -244,3 +244,25 @@ fn a_when_does_not_see_the_rows_that_an_earlier_one_took() {
         &[1, 3, 3, 3, 3, 3, 3, 3, 3, 3]
     );
 }
+
+#[test]
+fn a_seeded_sequence_continues_across_batches() {
+    let random = physical_call(
+        "RAND_INTEGER",
+        vec![constant(42), constant(10)],
+        DataType::Int32,
+    );
+    let batch =
+        RecordBatch::try_from_iter([("a", Arc::new(Int32Array::from(vec![0; 2])) as ArrayRef)])
+            .unwrap();
+    // The numbers of `new java.util.Random(42).nextInt(10)`.
+    for expected in [[0, 3], [8, 4]] {
+        assert_eq!(
+            column(&random, &batch)
+                .unwrap()
+                .as_primitive::<Int32Type>()
+                .values()[..],
+            expected
+        );
+    }
+}

@@ -31,6 +31,7 @@ pub(crate) struct Call {
     pub rows: usize,
     /// The result's type.
     pub returns: DataType,
+    pub sequence: super::Sequence,
 }
 
 impl Call {
@@ -39,6 +40,7 @@ impl Call {
         arguments: Vec<ColumnarValue>,
         rows: usize,
         returns: &DataType,
+        sequence: super::Sequence,
     ) -> Result<Self> {
         let mut columns = Vec::with_capacity(arguments.len());
         for argument in arguments {
@@ -62,6 +64,7 @@ impl Call {
             columns,
             rows,
             returns: returns.clone(),
+            sequence,
         })
     }
 

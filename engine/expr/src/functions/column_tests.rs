@@ -47,9 +47,10 @@ fn of(column: &ArrayRef) -> ColumnarValue {
 }
 
 fn try_call(name: &str, arguments: Vec<ColumnarValue>, rows: usize) -> crate::Result<Texts> {
-    let result = super::find(name)
-        .unwrap()
-        .invoke(arguments, rows, &DataType::Utf8)?;
+    let result =
+        super::find(name)
+            .unwrap()
+            .invoke(arguments, rows, &DataType::Utf8, Default::default())?;
     let texts = cast(&result.into_array(rows)?, &DataType::Utf8)?;
     Ok(texts
         .as_string::<i32>()

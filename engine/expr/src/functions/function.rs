@@ -13,6 +13,7 @@ use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::call::Call;
 use super::params::{Argument, Param, Returns, resolve};
+use super::random::Sequence;
 use crate::size;
 
 /// Computes a column from the arguments' columns.
@@ -218,7 +219,12 @@ impl ScalarUDFImpl for Function {
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        self.invoke(args.args, args.number_rows, args.return_field.data_type())
+        self.invoke(
+            args.args,
+            args.number_rows,
+            args.return_field.data_type(),
+            Sequence::default(),
+        )
     }
 }
 
@@ -237,6 +243,7 @@ impl Function {
         arguments: Vec<ColumnarValue>,
         rows: usize,
         returns: &DataType,
+        sequence: Sequence,
     ) -> Result<ColumnarValue> {
         let is_scalar = |value| matches!(value, &ColumnarValue::Scalar(_));
         // A scalar of a list forgets the exact type of its elements.
@@ -245,7 +252,7 @@ impl Function {
             && !arguments.is_empty()
             && arguments.iter().all(is_scalar);
         let rows = if constant { 1 } else { rows };
-        let call = Call::new(self.name, arguments, rows, returns)?;
+        let call = Call::new(self.name, arguments, rows, returns, sequence)?;
         if self.result_size == ResultSize::AllArguments {
             size::check(call.argument_bytes())?;
         }

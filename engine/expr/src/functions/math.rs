@@ -15,6 +15,7 @@ use weir_dataflow::types::LogicalType;
 use super::call::{Call, numbers, try_numbers};
 use super::function::{Function, Kernel};
 use super::params::{Argument, Param, Returns};
+use super::random::JavaRandom;
 use crate::coerce::types::{is_interval, is_numeric, is_temporal, round_result};
 use crate::value::{decimal, floating};
 
@@ -418,48 +419,12 @@ fn whole(call: &Call, rounding: Rounding) -> Result<ArrayRef> {
     }
 }
 
-/// `java.util.Random`, so that a seed gives Flink's numbers. The sequence starts anew with each batch.
-struct JavaRandom(u64);
-
-impl JavaRandom {
-    const MULTIPLIER: u64 = 0x5_DEEC_E66D;
-    const MASK: u64 = (1 << 48) - 1;
-
-    fn new(seed: i64) -> Self {
-        Self((seed as u64 ^ Self::MULTIPLIER) & Self::MASK)
-    }
-
-    fn next(&mut self, bits: u32) -> i32 {
-        self.0 = (self.0.wrapping_mul(Self::MULTIPLIER).wrapping_add(0xB)) & Self::MASK;
-        (self.0 >> (48 - bits)) as i32
-    }
-
-    fn double(&mut self) -> f64 {
-        let high = i64::from(self.next(26)) << 27;
-        let low = i64::from(self.next(27));
-        (high + low) as f64 / (1u64 << 53) as f64
-    }
-
-    fn below(&mut self, bound: i32) -> i32 {
-        if bound & bound.wrapping_neg() == bound {
-            return ((i64::from(bound) * i64::from(self.next(31))) >> 31) as i32;
-        }
-        loop {
-            let bits = self.next(31);
-            let value = bits % bound;
-            if bits.wrapping_sub(value).wrapping_add(bound - 1) >= 0 {
-                return value;
-            }
-        }
-    }
-}
-
 fn rand_double(call: &Call) -> Result<ArrayRef> {
     let Some(seeds) = call.optional::<Int32Type>(0)? else {
         let mut random = rand::rng();
         return numbers::<Float64Type>(call.rows, |_| Some(random.random()));
     };
-    let mut random = None;
+    let mut random = call.sequence.lock();
     numbers::<Float64Type>(call.rows, |row| {
         let seed = i64::from(seeds.get(row)?);
         if seeds.constant {
@@ -487,7 +452,7 @@ fn rand_integer(call: &Call) -> Result<ArrayRef> {
         call.primitive::<Int32Type>(0)?,
         call.primitive::<Int32Type>(1)?,
     );
-    let mut random = None;
+    let mut random = call.sequence.lock();
     try_numbers::<Int32Type>(call.rows, |row| {
         let seed = i64::from(seeds.get(row)?);
         let bound = bounds.get(row)?;

@@ -22,6 +22,7 @@ mod like;
 mod math;
 mod params;
 mod printf;
+mod random;
 mod regex;
 mod search;
 mod string;
@@ -42,6 +43,7 @@ pub(crate) use arithmetic::is_native;
 pub use clock::set_watermark;
 pub use function::Function;
 pub(crate) use params::Argument;
+pub(crate) use random::Sequence;
 
 static ALL: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
     let groups = [
