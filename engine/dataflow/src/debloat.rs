@@ -15,6 +15,8 @@ pub const MIN_ROWS: usize = 16;
 const ROWS_PER_GROWTH: usize = 8;
 /// So many of the smallest batches in a row reveal the cost that does not depend on the size.
 const PROBES: u32 = 4;
+/// One quick batch, such as a cached one, erases that estimate. It is taken again after so many slow ones.
+const PROBE_EVERY: u32 = 32;
 
 /// The recent rate of a consumer, in rows or bytes.
 #[derive(Debug, Default)]
@@ -111,6 +113,7 @@ pub struct BatchLimit {
     fixed_ms: i64,
     probes: u32,
     fastest_probe_ms: Option<i64>,
+    slow_batches: u32,
 }
 
 impl BatchLimit {
@@ -118,9 +121,16 @@ impl BatchLimit {
     pub fn next_rows(&mut self, now_ms: i64) -> usize {
         let taken = std::mem::take(&mut self.emitted);
         let took_ms = now_ms.saturating_sub(std::mem::replace(&mut self.polled_ms, now_ms));
-        self.throughput.record(taken, now_ms);
+        if self.is_probing_again() {
+            self.throughput.recorded_ms = Some(now_ms);
+        } else {
+            self.throughput.record(taken, now_ms);
+        }
         if taken > 0 {
             self.estimate_fixed_cost(took_ms);
+        }
+        if self.is_probing_again() {
+            return MIN_ROWS;
         }
         // Below twice the fixed cost, smaller batches lose more throughput than a barrier gains.
         let target_ms = TARGET_MS.max(2.0 * self.fixed_ms as f64);
@@ -134,16 +144,28 @@ impl BatchLimit {
         self.emitted += rows;
     }
 
+    fn is_probing_again(&self) -> bool {
+        self.slow_batches == PROBE_EVERY
+    }
+
     fn estimate_fixed_cost(&mut self, took_ms: i64) {
         // One quick batch disproves the estimate, so an outage leaves no large batches behind.
         self.fixed_ms = self.fixed_ms.min(took_ms);
         let probes = std::mem::take(&mut self.probes) + 1;
         let fastest_ms = self.fastest_probe_ms.take().unwrap_or(took_ms).min(took_ms);
-        if self.rows > MIN_ROWS {
+        if self.rows > MIN_ROWS && !self.is_probing_again() {
+            // A much higher cost leads to the smallest batches by itself.
+            let is_near_target = (0.5..2.0).contains(&(took_ms as f64 / TARGET_MS));
+            let has_estimate = 2.0 * self.fixed_ms as f64 > TARGET_MS;
+            self.slow_batches += u32::from(is_near_target && !has_estimate);
             return;
         }
         if probes == PROBES {
-            self.fixed_ms = fastest_ms;
+            // Probes that are slower than the larger batches before them have met an outage.
+            if self.rows == MIN_ROWS || (fastest_ms as f64) < TARGET_MS {
+                self.fixed_ms = fastest_ms;
+            }
+            self.slow_batches = 0;
         } else {
             (self.probes, self.fastest_probe_ms) = (probes, Some(fastest_ms));
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_application::health::wording::HANDOVER;
 use weir_application::reconcile::{self, Decision, Limits, Observation, RecordExt as _};
 use weir_common::backoff::Backoff;
 use weir_common::ids::JobId;
@@ -74,7 +75,9 @@ impl Driver {
             leading_ms: self.leader.monotonic_ms(),
             limits: limits(&self.leader),
             job: job.as_deref(),
-            job_waits: status.is_some_and(|it| !it.attaching && !it.waiting.is_empty()),
+            job_waits: status.is_some_and(|status| {
+                !status.attaching && !status.waiting.is_empty() && status.waiting != HANDOVER
+            }),
             replay: replay.as_deref(),
             completed_round: replay_status.map_or(0, |status| status.completed_round),
             follows_interruption: super::backfill::follows_interruption(

@@ -163,6 +163,7 @@ fn a_handover_that_is_broken_off_half_way_loses_nothing() {
     let settings = "SET 'execution.checkpointing.unaligned.enabled' = 'true';
         SET 'execution.checkpointing.externalized-checkpoint-retention' = 'RETAIN_ON_CANCELLATION';";
     let script = |sink| stream.script_with(&checkpoints, "500 ms", settings, sink);
+    // Even the smallest batch of 16 rows then outlasts the handover's limit of 10 s.
     let slow = script(", 'sink.rows-per-second' = '1'");
     let job = cluster.submit(&slow, &["--parallelism", "2"]).unwrap();
     eventually("rows are in flight", PATIENCE, || {

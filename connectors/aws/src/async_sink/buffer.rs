@@ -154,6 +154,12 @@ impl<T> Buffer<T> {
             || (under_way < SMALL_REQUESTS && *since + self.limits.linger <= now)
     }
 
+    /// Whether entries that wait for their keys leave the writer no room to fill a request.
+    pub(super) fn is_crowded(&self, limit: u64) -> bool {
+        let held: usize = self.held.values().map(VecDeque::len).sum();
+        held > 0 && (held + self.queue.len()) as u64 >= limit
+    }
+
     /// The next time when [`Self::is_due`] can become true by itself.
     pub(super) fn next_due(&self, now: Instant) -> Option<Instant> {
         let repeats = self.repeats.iter().map(|repeat| repeat.not_before);

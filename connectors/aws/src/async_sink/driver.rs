@@ -237,9 +237,10 @@ impl<D: Destination> Driver<D> {
 
     fn send(&mut self) {
         let now = Instant::now();
+        let limit = self.start.options.buffer_limit(&self.throughput);
         while self.requests.len() < self.start.options.requests_in_flight
             && self.congestion.has_room()
-            && self.buffer.is_due(self.requests.len(), now)
+            && (self.buffer.is_due(self.requests.len(), now) || self.buffer.is_crowded(limit))
         {
             let batch = self.buffer.take(now);
             if batch.is_empty() {

@@ -150,3 +150,14 @@ fn an_empty_queue_admits_one_item_of_any_size() {
     limit.observe(1, 0);
     assert!(!limit.is_exceeded());
 }
+
+#[test]
+fn a_cached_batch_does_not_keep_the_batches_of_a_slow_lookup_small() {
+    let (mut limit, mut now_ms) = (BatchLimit::default(), 0);
+    for batch in 0..200 {
+        let rows = limit.next_rows(now_ms);
+        limit.emitted(rows);
+        now_ms += if batch == 50 { 0 } else { 450 + rows as i64 };
+    }
+    assert!((400..600).contains(&limit.rows), "{limit:?}");
+}

@@ -120,8 +120,7 @@ impl HandingOver {
         if let Some(failure) = self.failure.take() {
             return self.failed(context, failure);
         }
-        context.waiting =
-            "the job keeps running during the handover to its next attempt".to_owned();
+        context.waiting = weir_application::health::wording::HANDOVER.to_owned();
         context.ask(Action::Deploy(from));
         self.execution = Execution::new(&context.graph);
         self.phase = Phase::Deploying;

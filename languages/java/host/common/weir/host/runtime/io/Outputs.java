@@ -26,6 +26,7 @@ public final class Outputs implements AvailabilityProvider {
   private final EdgeWriter[] writers;
   private volatile CompletableFuture<?> available = AVAILABLE;
   private volatile long overdraft;
+  private volatile long largestOverdrawn;
   private volatile boolean cancelled;
 
   /**
@@ -64,6 +65,7 @@ public final class Outputs implements AvailabilityProvider {
       CompletableFuture<?> waiting = available;
       available = AVAILABLE;
       overdraft = 0;
+      largestOverdrawn = 0;
       waiting.complete(null);
     }
   }
@@ -94,7 +96,7 @@ public final class Outputs implements AvailabilityProvider {
 
   /** Called by the writing thread, which must hold no buffer's lock. */
   void limitOverdraft(int bufferBytes) throws IOException {
-    if (overdraft > OVERDRAFT_BUFFERS * bufferBytes) {
+    if (overdraft > OVERDRAFT_BUFFERS * Math.max(bufferBytes, largestOverdrawn)) {
       awaitRoom();
     }
     if (cancelled) {
@@ -104,6 +106,7 @@ public final class Outputs implements AvailabilityProvider {
 
   private synchronized void overdraw(int bytes) {
     overdraft += bytes;
+    largestOverdrawn = Math.max(largestOverdrawn, bytes);
     if (available == AVAILABLE) {
       available = new CompletableFuture<>();
       // Weir's notification may have come before the outputs were marked as unavailable.
