@@ -140,6 +140,10 @@ async fn check_rollback(
             rewind => return Err(refusal(version.number, &graph, misfit.reasons(), rewind)),
         }
     }
+    if record.state().resume.is_none() && record.state().pending_restore.is_some() {
+        let origin = state.as_ref().map_or("empty state", |state| &state.origin);
+        response.warnings.push(format!("the application has no state of its own, so it still starts from {origin}, as an earlier request has chosen"));
+    }
     response.effects = effects(&graph, state.as_ref())?;
     response.verdict = state.and_then(|state| state.check(&graph, &restore).ok()?);
     Ok((restore, response))

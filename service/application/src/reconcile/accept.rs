@@ -333,6 +333,15 @@ impl Intake<'_> {
         let Some(restore) = progress.restore.as_ref().filter(|_| !is_chosen_by_weir) else {
             return;
         };
+        // Without state of its own, the application would start empty if this operation ended early.
+        let state = &mut self.draft.state;
+        if !state.job_active
+            && state.resume.is_none()
+            && state.queue.is_empty()
+            && !restore.source.is_empty()
+        {
+            state.pending_restore = Some(restore.clone());
+        }
         let replaces = progress.kind() == Kind::Start || restore.kind() != RestoreKind::Unspecified;
         match &mut self.draft.state.requested_restore {
             Some(known) if !replaces => {

@@ -108,6 +108,11 @@ pub fn recovered(
         let progress = v1::OperationProgress {
             kind: Kind::Start.into(),
             restarts_job: true,
+            // Until its first checkpoint, the job still needs the permission that it started with.
+            restore: state.started_from.as_ref().map(|point| v1::Restore {
+                allow_non_restored_state: point.allow_non_restored_state,
+                ..Default::default()
+            }),
             ..Default::default()
         };
         draft.enqueue(operation, progress);

@@ -184,3 +184,30 @@ fn the_declared_parallelism_can_be_restored() {
     world.complete(Command::SetParallelism(1));
     assert_eq!(world.active_job().unwrap().parallelism(), 1);
 }
+
+#[test]
+fn a_cancelled_creation_keeps_its_savepoint() {
+    let mut world = World::new(1);
+    world.outside.files.insert("/imported".to_owned(), 7);
+    world.outside.committed = 7;
+    let mut creation = deploy(Code::Good, |_| {});
+    creation.restore = restore(Kind::Savepoint, "/imported");
+    world.request(Command::Deploy(creation.into())).unwrap();
+    world.complete(Command::Stop { force: true });
+    world.complete(Command::Start(Default::default()));
+    commit_more(&mut world);
+    assert_eq!(world.outside.inexact, 0);
+}
+
+#[test]
+fn a_recovery_keeps_the_permission_of_a_job_that_is_starting() {
+    let mut world = World::running(1);
+    world.complete(Command::Stop { force: false });
+    let mut update = deploy(Code::Incompatible, |_| {});
+    update.restore.allow_non_restored_state = true;
+    world.request(Command::Deploy(update.into())).unwrap();
+    world.run_until(|world| world.state().job_active);
+    world.recover(true);
+    commit_more(&mut world);
+    assert_eq!(world.outside.inexact, 0);
+}
