@@ -178,6 +178,13 @@ impl TaskManagerControl for Service {
     async fn deploy(&self, request: Request<v1::DeployRequest>) -> Answer<v1::DeployResponse> {
         let request = request.into_inner();
         let key = self.command(request.fence.as_ref(), "deploy")?;
+        // This process has replaced another at its address. INVALID_ARGUMENT would fail the job for good.
+        if request.task_manager_id != self.node.id {
+            return Err(Status::failed_precondition(format!(
+                "refused: the deployment is for task manager {}, but this is {}",
+                request.task_manager_id, self.node.id
+            )));
+        }
         self.inherit_copies(&key, &request);
         let is_hosted = request.graph.as_ref().is_some_and(|it| it.hosted.is_some());
         match &self.node.options.hosting {

@@ -114,6 +114,12 @@ async fn older_attempts_and_terms_are_refused() {
     let mut foreign = fence(2, 1);
     foreign.cluster_id = "other".to_owned();
     refused(worker.trigger(foreign, 7, None, false).await);
+    let misdirected = weir_proto::v1::DeployRequest {
+        fence: Some(fence(2, 1)),
+        task_manager_id: "the previous process at this address".to_owned(),
+        ..Default::default()
+    };
+    refused(worker.client.clone().deploy(misdirected).await.map(drop));
     // The attempt that counts goes on, and a newer term is obeyed from then on.
     worker.trigger(fence(2, 5), 8, None, false).await.unwrap();
     refused(worker.trigger(fence(2, 4), 9, None, false).await);

@@ -40,12 +40,6 @@ impl Plan {
     /// If the command contradicts itself, or is for another task manager.
     pub fn read(node: &Node, request: v1::DeployRequest) -> Result<Self> {
         let refuse = |what: String| Error::Config(format!("invalid deployment: {what}"));
-        if request.task_manager_id != node.id {
-            return Err(refuse(format!(
-                "it is for task manager {}, this is {}",
-                request.task_manager_id, node.id
-            )));
-        }
         let graph = request.graph.ok_or_else(|| refuse("no graph".to_owned()))?;
         if graph.format_version > JOB_GRAPH_VERSION {
             return Err(refuse(format!(
