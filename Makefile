@@ -55,6 +55,12 @@ test-differential: debug
 	tools/setup.sh bench
 	python3 tests/differential/run.py --weir $(CARGO_TARGET_DIR)/debug/weir --queries $(QUERIES) $(if $(SEED),--seed $(SEED))
 
+# Simulates the control plane with RUNS fresh seeds, or prints the log of one SEED.
+.PHONY: simulate
+simulate: RUNS ?= 10000
+simulate: setup
+	$(CARGO) run --locked --profile simulation --package weir-simulation -- $(if $(SEED),replay $(SEED),search $$(date +%s)00000 $(RUNS))
+
 # Runs each fuzz target, or those in TARGETS, for DURATION seconds.
 fuzz: DURATION ?= 300
 fuzz: setup

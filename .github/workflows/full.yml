@@ -26,3 +26,14 @@ jobs:
           cache: full
       - uses: mamba-org/setup-micromamba@v2
       - run: make test-full SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
+
+  simulate:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/prepare
+        with:
+          cache: simulation
+      - uses: mamba-org/setup-micromamba@v2
+      - run: make simulate

@@ -18,8 +18,10 @@ mod raft;
 mod start;
 #[cfg(test)]
 mod testing;
+mod threads;
 
 pub use error::JobManagerError;
+pub use raft::disk::{Changes, Disk};
 pub use raft::meta;
-pub use raft::rebuild::{RebuildError, rebuild_quorum};
-pub use start::{JobManager, JobManagerHandle};
+pub use raft::rebuild::{RebuildError, rebuild_quorum, rebuild_quorum_on};
+pub use start::{JobManager, JobManagerHandle, SimulatedHost};

@@ -1,11 +1,12 @@
 //! Starts a job manager: log, Raft, leader, server; and ends it in the opposite order.
 
+mod host;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -17,7 +18,6 @@ use weir_common::clock::Clock;
 use weir_common::config::{Config, JobManagerConfig};
 use weir_common::limits;
 use weir_connectors_api::ConnectorRegistry;
-use weir_proto::transport;
 use weir_proto::v1::application_service_server::ApplicationServiceServer;
 use weir_proto::v1::catalog_service_server::CatalogServiceServer;
 use weir_proto::v1::job_manager_control_server::JobManagerControlServer;
@@ -48,9 +48,10 @@ use crate::cluster::reachability::Reach;
 use crate::cluster::task_managers::TaskManagers;
 use crate::error::JobManagerError;
 use crate::job::Limits;
-use crate::raft::log_store::LogStore;
 use crate::raft::network::Links;
 use crate::raft::{RaftHandle, RaftNode, Who, entry};
+pub use host::SimulatedHost;
+use host::{Host, Incoming};
 
 /// Calls under way get this long at shutdown.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
@@ -93,7 +94,14 @@ impl JobManager {
         connectors: ConnectorRegistry,
         backend: Option<Arc<dyn Backend>>,
     ) -> Result<JobManagerHandle, JobManagerError> {
-        Self::launch(config, connectors, backend, false).await
+        Self::launch(
+            Host::open(&config).await?,
+            config,
+            connectors,
+            backend,
+            false,
+        )
+        .await
     }
 
     /// Like [`Self::start`], for a cluster inside its only client's process. It keeps the
@@ -102,26 +110,46 @@ impl JobManager {
         config: Config,
         connectors: ConnectorRegistry,
     ) -> Result<JobManagerHandle, JobManagerError> {
-        Self::launch(config, connectors, None, true).await
+        Self::launch(Host::open(&config).await?, config, connectors, None, true).await
+    }
+
+    /// Like [`Self::start`], without any socket, file or thread of its own. The simulation also replaces outgoing connections
+    /// ([`weir_proto::transport::simulate`]) and S3 ([`weir_snapshot::Store::simulate`]).
+    pub async fn start_simulated(
+        config: Config,
+        connectors: ConnectorRegistry,
+        host: SimulatedHost,
+    ) -> Result<JobManagerHandle, JobManagerError> {
+        Self::launch(
+            Host::simulated(&config, host)?,
+            config,
+            connectors,
+            None,
+            false,
+        )
+        .await
     }
 
     async fn launch(
+        host: Host,
         config: Config,
         connectors: ConnectorRegistry,
         backend: Option<Arc<dyn Backend>>,
         is_embedded: bool,
     ) -> Result<JobManagerHandle, JobManagerError> {
         let settings = &config.jobmanager;
-        let listener = listen(settings.bind).await?;
-        let address = listener
-            .local_addr()
-            .map_err(|error| JobManagerError::Server(error.to_string()))?;
+        let Host {
+            address,
+            access,
+            incoming,
+            log,
+            threads,
+        } = host;
         let peers = members(settings, address)?;
         let advertised = match peers.get(&settings.id) {
             Some(own) => own.clone(),
             None => advertised(settings, address),
         };
-        let access = ServerAccess::job_manager(&config.auth, config.tls.as_ref(), address)?;
         let who = Who {
             cluster_id: config.cluster_id.clone(),
             id: settings.id,
@@ -129,12 +157,6 @@ impl JobManager {
             configured: peers,
         };
         let alone = who.configured.len() == 1 && settings.id == 1;
-        let (data_dir, cluster_id, id) =
-            (settings.data_dir.clone(), who.cluster_id.clone(), who.id);
-        let log = tokio::task::spawn_blocking(move || LogStore::open(&data_dir, &cluster_id, id))
-            .await
-            .map_err(|error| JobManagerError::Stopped(error.to_string()))?
-            .map_err(crate::raft::node::StartError::from)?;
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let links = Links {
             cluster_id: config.cluster_id.clone(),
@@ -142,6 +164,7 @@ impl JobManager {
             tasks: tasks.clone(),
             stop: stop.clone(),
             runtime: tokio::runtime::Handle::current(),
+            threads,
         };
         let has_state = log.has_state();
         let (node, raft) = RaftNode::start(log, who, links.clone())?;
@@ -190,7 +213,7 @@ impl JobManager {
             ),
             results,
         };
-        let server = serve(services.routes(&links)?, listener, &access, &api, &stop);
+        let server = serve(services.routes(&links)?, incoming, &access, &api, &stop);
         tracing::info!(%address, cluster = %config.cluster_id, id = settings.id, "job manager started");
         if alone {
             tokio::select! {
@@ -214,12 +237,6 @@ impl JobManager {
             server,
         })
     }
-}
-
-async fn listen(address: SocketAddr) -> Result<TcpListener, JobManagerError> {
-    transport::listen(address)
-        .await
-        .map_err(|source| JobManagerError::Bind { address, source })
 }
 
 fn advertised(settings: &JobManagerConfig, address: SocketAddr) -> String {
@@ -372,7 +389,7 @@ impl Services {
 /// Serves the same services, behind the same access layer, to the network and to this process.
 fn serve(
     routes: Routes,
-    listener: TcpListener,
+    incoming: Incoming,
     access: &ServerAccess,
     api: &LocalApi,
     stop: &CancellationToken,
@@ -384,7 +401,7 @@ fn serve(
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .add_routes(routes);
     let stopped = stop.clone().cancelled_owned();
-    tokio::spawn(router.serve_with_incoming_shutdown(access.incoming(listener), stopped))
+    tokio::spawn(router.serve_with_incoming_shutdown(incoming, stopped))
 }
 
 impl JobManagerHandle {

@@ -6,15 +6,17 @@ mod certificates;
 mod client;
 mod credentials;
 mod server;
+mod simulated;
 mod token;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 pub use certificates::TlsMaterial;
-pub use client::{connect, connect_with};
+pub use client::{connect, connect_with, probe};
 pub use credentials::{Channel, Credentials};
 pub use server::{ClientCertificates, Connection, Peer, incoming, listen};
+pub use simulated::{Dial, simulate};
 pub use token::{Token, TokenFile, results_token};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -32,7 +32,7 @@ pub use manifest::ManifestError;
 pub use publish::{Publication, publish, read_manifest};
 pub use s3::{S3Access, S3Credentials};
 pub use shared::SharedFiles;
-pub use store::{Created, FileInfo, Level, Listed, Staged, Store, Unfinished};
+pub use store::{Created, FileInfo, Level, Listed, SimulatedS3, Staged, Store, Unfinished};
 
 /// Result of everything on the object store.
 pub type Result<T> = std::result::Result<T, SnapshotError>;

@@ -22,6 +22,7 @@ mod files;
 mod folder;
 mod open;
 mod reading;
+mod simulated;
 mod staged;
 mod stream;
 
@@ -29,6 +30,7 @@ pub use crate::limit::CALL_TIMEOUT;
 use folder::Folder;
 pub(crate) use reading::Answer;
 use reading::resumed;
+pub use simulated::SimulatedS3;
 pub use staged::{Staged, Unfinished};
 
 /// Above this a file is uploaded in parts of this size.
@@ -47,6 +49,7 @@ pub struct Store {
 enum Place {
     Local(Folder),
     S3(s3::Prefix),
+    Simulated(&'static dyn SimulatedS3),
 }
 
 impl std::fmt::Debug for Store {
@@ -132,7 +135,7 @@ impl Store {
     pub fn local_folder(&self) -> Option<&Path> {
         match &self.place {
             Place::Local(folder) => Some(folder.path()),
-            Place::S3(_) => None,
+            Place::S3(_) | Place::Simulated(_) => None,
         }
     }
 
@@ -152,6 +155,7 @@ impl Store {
         let place = match &self.place {
             Place::Local(folder) => Place::Local(folder.child(path)?),
             Place::S3(prefix) => Place::S3(prefix.child(checked(path, || self.url_of(path))?)),
+            Place::Simulated(s3) => Place::Simulated(*s3),
         };
         Ok(Self {
             url: self.url_of(path).into(),
@@ -173,6 +177,10 @@ impl Store {
                 self.new_object(path)?.put(content).await?;
                 Ok(info)
             }
+            Place::Simulated(s3) => s3
+                .put(self.url_of(path), content.clone())
+                .await
+                .map(|()| FileInfo::of(&content)),
         }
     }
 
@@ -191,6 +199,7 @@ impl Store {
         match &self.place {
             Place::Local(folder) => folder.create_new(path, content).await,
             Place::S3(_) => self.new_object(path)?.create_new(content).await,
+            Place::Simulated(s3) => s3.create_new(self.url_of(path), content).await,
         }
     }
 
@@ -199,6 +208,10 @@ impl Store {
         match &self.place {
             Place::Local(folder) => folder.copy(from, to).await,
             Place::S3(_) => self.object(from)?.copy_to(&self.new_object(to)?).await,
+            Place::Simulated(s3) => {
+                s3.put(self.url_of(to), s3.get(self.url_of(from)).await?)
+                    .await
+            }
         }
     }
 
@@ -234,6 +247,7 @@ impl Store {
         match &self.place {
             Place::Local(folder) => folder.read(path, offset, version).await,
             Place::S3(_) => self.object(path)?.read(offset, version).await,
+            Place::Simulated(s3) => s3.answer(self.url_of(path), offset).await,
         }
     }
 
@@ -260,6 +274,7 @@ impl Store {
         match &self.place {
             Place::Local(folder) => folder.head(path).await,
             Place::S3(_) => self.object(path)?.head(path).await,
+            Place::Simulated(s3) => s3.head(self, path).await,
         }
     }
 
@@ -273,6 +288,7 @@ impl Store {
         match &self.place {
             Place::Local(folder) => folder.exists().await,
             Place::S3(prefix) => prefix.exists().await,
+            Place::Simulated(s3) => Ok(!s3.level(self, "", true).await?.files.is_empty()),
         }
     }
 
@@ -282,6 +298,7 @@ impl Store {
         let mut files = match &self.place {
             Place::Local(local) => local.list(folder).await?,
             Place::S3(prefix) => prefix.list(folder, true).await?.files,
+            Place::Simulated(s3) => s3.level(self, folder, true).await?.files,
         };
         files.sort_by(|a, b| a.path.cmp(&b.path));
         Ok(files)
@@ -292,6 +309,7 @@ impl Store {
         let mut level = match &self.place {
             Place::Local(local) => local.list_level(folder).await?,
             Place::S3(prefix) => prefix.list(folder, false).await?,
+            Place::Simulated(s3) => s3.level(self, folder, false).await?,
         };
         level.files.sort_by(|a, b| a.path.cmp(&b.path));
         level.folders.sort();
@@ -314,6 +332,7 @@ impl Store {
         match &self.place {
             Place::Local(folder) => folder.delete(path).await,
             Place::S3(_) => self.object(path)?.delete().await,
+            Place::Simulated(s3) => s3.delete(self.url_of(path)).await,
         }
     }
 
@@ -322,7 +341,7 @@ impl Store {
     pub async fn sweep_unfinished(&self, age: Duration) -> Result<usize> {
         match &self.place {
             Place::Local(folder) => folder.sweep_unfinished(age).await,
-            Place::S3(_) => Ok(0),
+            Place::S3(_) | Place::Simulated(_) => Ok(0),
         }
     }
 
@@ -330,7 +349,7 @@ impl Store {
     fn object(&self, path: &str) -> Result<s3::Object> {
         let refused = |reason: &str| Err(bad_url(&self.url_of(path), reason));
         match &self.place {
-            Place::Local(_) => refused("multipart uploads require S3"),
+            Place::Local(_) | Place::Simulated(_) => refused("multipart uploads require S3"),
             Place::S3(_) if path.is_empty() => refused("a file name is missing"),
             // A proxy or gateway could resolve it to a key outside of this folder.
             Place::S3(_) if path.split('/').any(|part| part == "..") => {

@@ -101,6 +101,9 @@ impl ApplicationApi {
         supported.map_err(|error| {
             Status::failed_precondition(format!("applications are not available yet: {error}"))
         })?;
+        application::follow_ended_job(&leader, name)
+            .await
+            .map_err(|error| propose_status(&error))?;
         Ok(Call {
             leader,
             name: name.to_owned(),

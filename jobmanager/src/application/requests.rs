@@ -55,7 +55,6 @@ pub async fn submit(
         .require_version(CLUSTER_VERSION_2)?;
     // A request that changes nothing is answered from the local state, which must be current.
     leader.raft.read_barrier().await?;
-    super::follow_ended_job(leader, name).await?;
     let mut stored = None;
     for _ in 0..CONFLICTS_MAX {
         let record = leader.raft.view().read().application(name);

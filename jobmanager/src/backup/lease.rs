@@ -57,13 +57,15 @@ pub(super) async fn begin_tenure(leader: &Leadership) {
 }
 
 async fn own_site(leader: &Leadership) -> v1::LeaderSite {
-    let configured = &leader.config.jobmanager.data_dir;
-    let path = tokio::fs::canonicalize(configured)
-        .await
-        .unwrap_or_else(|_| configured.clone());
-    let host = tokio::fs::read_to_string("/etc/hostname")
-        .await
-        .unwrap_or_default();
+    let configured = leader.config.jobmanager.data_dir.clone();
+    let located = leader.links.threads.run(move || {
+        let host = std::fs::read_to_string("/etc/hostname").unwrap_or_default();
+        (
+            host,
+            std::fs::canonicalize(&configured).unwrap_or(configured),
+        )
+    });
+    let (host, path) = located.await.unwrap_or_default();
     let own = leader.raft.own();
     v1::LeaderSite {
         member_id: own.id,

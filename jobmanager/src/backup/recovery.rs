@@ -266,9 +266,8 @@ async fn take_over(
         leader.clean(&job.job_id);
     }
     for summary in &summaries {
-        follow_ended_job(leader, &summary.name)
-            .await
-            .map_err(|error| propose_status(&error))?;
+        // A delay is no failure: the application is in the log, and requests wait for it too.
+        let _ = follow_ended_job(leader, &summary.name).await;
         tracing::info!(application = %summary.name, "recovered from cluster {}", summary.cluster);
     }
     Ok(summaries)

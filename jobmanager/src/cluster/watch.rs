@@ -5,7 +5,6 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
 use tonic::{Code, Status};
 use weir_common::backoff::Backoff;
 use weir_proto::v1;
@@ -84,7 +83,8 @@ async fn fate(refusal: Option<&Status>, address: &str) -> Fate {
 
 /// Whether no process listens at a task manager's address any more.
 pub async fn refuses_connections(address: &str) -> bool {
-    let connected = tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await;
+    let connected =
+        tokio::time::timeout(PROBE_TIMEOUT, weir_proto::transport::probe(address)).await;
     matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
 }
 

@@ -43,7 +43,7 @@ async fn blocking(
     check: impl FnOnce(&LocalPaths) -> Result<(), Status> + Send + 'static,
 ) -> Result<(), Status> {
     let paths = LocalPaths::new(&leader.config);
-    let checked = tokio::task::spawn_blocking(move || check(&paths)).await;
+    let checked = leader.links.threads.run(move || check(&paths)).await;
     checked
         .map_err(|error| Status::internal(format!("the check of local paths failed: {error}")))?
 }

@@ -24,7 +24,10 @@ pub async fn plan_in_background<T: Send + 'static>(
         }
         planned
     };
-    tokio::task::spawn_blocking(plan)
+    leader
+        .links
+        .threads
+        .run(plan)
         .await
         .map_err(|error| Status::internal(format!("the planner failed: {error}")))?
         .map_err(|error| Problem::from(error).into())

@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
@@ -16,6 +15,7 @@ use raft::prelude::{
     ConfChange, ConfState, Entry, EntryType, Message, MessageType, Ready, Snapshot,
 };
 use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
+use tokio::sync::mpsc::Receiver;
 use tokio::sync::watch;
 use weir_proto::v1;
 
@@ -70,7 +70,7 @@ pub(super) struct Driver {
 }
 
 impl Driver {
-    pub(super) fn drive(&mut self) -> Result<(), String> {
+    pub(super) async fn drive(&mut self) -> Result<(), String> {
         if self.alone {
             // Nobody else can win: no reason to wait for the election time-out.
             self.raft.campaign().map_err(|error| error.to_string())?;
@@ -79,10 +79,10 @@ impl Driver {
         let mut next_tick = Instant::now() + TICK;
         loop {
             let wait = next_tick.saturating_duration_since(Instant::now());
-            match self.inputs.recv_timeout(wait) {
-                Ok(Input::Stop) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
-                Ok(input) => self.take(input)?,
-                Err(RecvTimeoutError::Timeout) => {}
+            match tokio::time::timeout(wait, self.inputs.recv()).await {
+                Ok(Some(Input::Stop) | None) => return Ok(()),
+                Ok(Some(input)) => self.take(input)?,
+                Err(_) => {}
             }
             // What has come meanwhile shares the next synced write.
             for _ in 0..256 {

@@ -1,14 +1,14 @@
 //! What everything else says to the node, and what it sees of it.
 
 use std::collections::BTreeSet;
-use std::sync::mpsc::{SyncSender, TrySendError};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::RwLock;
 use prost::Message as _;
 use raft::prelude::Message;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, oneshot, watch};
 use weir_proto::v1;
 
 use super::addresses::Addresses;
@@ -76,7 +76,7 @@ pub(super) type Reply<T> = oneshot::Sender<Result<T, ProposeError>>;
 #[derive(Clone)]
 pub struct RaftHandle {
     pub(super) own: Arc<v1::JobManagerMember>,
-    pub(super) input: SyncSender<Input>,
+    pub(super) input: mpsc::Sender<Input>,
     pub(super) status: watch::Receiver<RaftStatus>,
     pub(super) view: Arc<RwLock<MetaState>>,
     pub(super) addresses: Arc<Addresses>,
@@ -148,7 +148,7 @@ impl RaftHandle {
                     "the Raft proposal queue is full".to_owned(),
                 ));
             }
-            Err(TrySendError::Disconnected(_)) => return Err(ProposeError::NotLeader),
+            Err(TrySendError::Closed(_)) => return Err(ProposeError::NotLeader),
         }
         match tokio::time::timeout(limit, result).await {
             Ok(Ok(result)) => result,

@@ -9,9 +9,8 @@ use std::path::{Path, PathBuf};
 
 use raft::prelude::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
-use rocksdb::{DB, IteratorMode, Options, WriteBatch, WriteOptions};
-use weir_common::local_paths::create_data_directory;
 
+use super::disk::{self, Changes, Disk};
 use crate::raft::meta::version::Unreadable;
 
 const IDENTITY: &[u8] = b"m/identity";
@@ -111,7 +110,7 @@ impl Identity {
 
 /// The log, see the file's head.
 pub struct LogStore {
-    db: DB,
+    disk: Box<dyn Disk>,
     path: PathBuf,
     identity: Option<Identity>,
     hard_state: HardState,
@@ -124,22 +123,22 @@ pub struct LogStore {
 impl LogStore {
     /// Opens the folder, or makes an empty one.
     pub fn open(path: &Path, cluster_id: &str, id: u64) -> Result<Self, LogStoreError> {
-        let fail = |message: String| LogStoreError::Io {
+        let disk = disk::open(path).map_err(|error| LogStoreError::Io {
             path: path.to_owned(),
-            message,
-        };
-        create_data_directory(path).map_err(|error| fail(error.to_string()))?;
-        let db = DB::open(&options(), path).map_err(|error| match error.into_string() {
-            taken if taken.contains("lock file") || taken.contains("lock hold by") => {
-                fail(format!(
-                    "another job manager uses it; give each job manager its own directory \
-                     ({taken})"
-                ))
-            }
-            message => fail(message),
+            message: error.to_string(),
         })?;
+        Self::open_on(Box::new(disk), path, cluster_id, id)
+    }
+
+    /// `path` names the disk in errors.
+    pub fn open_on(
+        disk: Box<dyn Disk>,
+        path: &Path,
+        cluster_id: &str,
+        id: u64,
+    ) -> Result<Self, LogStoreError> {
         let mut store = Self {
-            db,
+            disk,
             path: path.to_owned(),
             identity: None,
             hard_state: HardState::default(),
@@ -200,7 +199,7 @@ impl LogStore {
 
     /// The folder belongs to this member from now on, which waits to be let in.
     pub fn claim(&mut self, identity: Identity) -> Result<(), LogStoreError> {
-        let mut batch = WriteBatch::default();
+        let mut batch = Changes::default();
         batch.put(IDENTITY, identity.encode());
         self.write(batch)?;
         self.identity = Some(identity);
@@ -235,14 +234,8 @@ impl LogStore {
         let first = self.snapshot.get_metadata().index + 1;
         let start = entry_key(first);
         let mut entries = VecDeque::new();
-        for item in self
-            .db
-            .iterator(IteratorMode::From(&start, rocksdb::Direction::Forward))
-        {
-            let (key, value) = item.map_err(|error| self.fail(&error.into_string()))?;
-            if key.first() != Some(&ENTRY_PREFIX) {
-                break;
-            }
+        let values = self.disk.read_range(&start, &entry_key(u64::MAX));
+        for value in values.map_err(|error| self.fail(&error.to_string()))? {
             let entry: Entry = self.decode(&value)?;
             let expected = first + entries.len() as u64;
             if entry.index != expected {
@@ -282,7 +275,7 @@ impl LogStore {
         if entries.is_empty() && hard_state.is_none() {
             return Ok(());
         }
-        let mut batch = WriteBatch::default();
+        let mut batch = Changes::default();
         if let Some(hard_state) = hard_state {
             batch.put(HARD_STATE, self.encode(hard_state)?);
         }
@@ -320,10 +313,11 @@ impl LogStore {
     /// Records how far the log is committed. Not synced: a lost value only means that entries are committed anew.
     pub fn set_commit(&mut self, commit: u64) -> Result<(), LogStoreError> {
         self.hard_state.commit = commit;
-        let bytes = self.encode(&self.hard_state)?;
-        self.db
-            .put(HARD_STATE, bytes)
-            .map_err(|error| self.fail(&error.into_string()))
+        let mut batch = Changes::default();
+        batch.put(HARD_STATE, self.encode(&self.hard_state)?);
+        self.disk
+            .apply(batch, false)
+            .map_err(|error| self.fail(&error.to_string()))
     }
 
     /// Replaces everything up to the snapshot's index by the snapshot: after one came from the leader, or to keep the log short.
@@ -339,7 +333,7 @@ impl LogStore {
         } else {
             self.last().max(index)
         };
-        let mut batch = WriteBatch::default();
+        let mut batch = Changes::default();
         batch.put(SNAPSHOT, self.encode(&snapshot)?);
         batch.put(HARD_STATE, self.encode(&hard_state)?);
         for dropped in self.first()..=dropped_to {
@@ -379,17 +373,15 @@ impl LogStore {
     }
 
     fn read(&self, key: &[u8]) -> Result<Option<Vec<u8>>, LogStoreError> {
-        self.db
-            .get(key)
-            .map_err(|error| self.fail(&error.into_string()))
+        self.disk
+            .read(key)
+            .map_err(|error| self.fail(&error.to_string()))
     }
 
-    fn write(&self, batch: WriteBatch) -> Result<(), LogStoreError> {
-        let mut options = WriteOptions::default();
-        options.set_sync(true);
-        self.db
-            .write_opt(batch, &options)
-            .map_err(|error| self.fail(&error.into_string()))
+    fn write(&self, batch: Changes) -> Result<(), LogStoreError> {
+        self.disk
+            .apply(batch, true)
+            .map_err(|error| self.fail(&error.to_string()))
     }
 
     fn encode<M: protobuf::Message>(&self, message: &M) -> Result<Vec<u8>, LogStoreError> {
@@ -418,17 +410,6 @@ fn entry_key(index: u64) -> [u8; 9] {
     let mut key = [ENTRY_PREFIX; 9];
     key[1..].copy_from_slice(&index.to_be_bytes());
     key
-}
-
-/// The log is small: RocksDB gets little memory and few files.
-fn options() -> Options {
-    let mut options = Options::default();
-    options.create_if_missing(true);
-    options.set_write_buffer_size(4 << 20);
-    options.set_max_write_buffer_number(2);
-    options.set_keep_log_file_num(2);
-    options.set_max_open_files(64);
-    options
 }
 
 impl Storage for LogStore {

@@ -4,6 +4,7 @@
 
 mod addresses;
 mod contact;
+pub mod disk;
 mod driver;
 pub mod entry;
 mod handle;

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::mpsc::SyncSender;
 use std::time::Duration;
 
 use parking_lot::RwLock;
@@ -22,6 +21,7 @@ use weir_proto::v1::raft_transport_client::RaftTransportClient;
 use super::node::Input;
 use crate::raft::meta::MetaState;
 use crate::raft::meta::version::MAX_CLUSTER_VERSION;
+use crate::threads::Threads;
 
 /// Messages that wait for one peer.
 const QUEUE: usize = 512;
@@ -41,8 +41,10 @@ pub struct Links {
     pub tasks: TaskTracker,
     /// Ends them.
     pub stop: CancellationToken,
-    /// Where they run: the node's thread belongs to no runtime.
+    /// Where they run: the node's thread blocks on the disk.
     pub runtime: tokio::runtime::Handle,
+    /// Whether the node and other blocking work have threads of their own.
+    pub threads: Threads,
 }
 
 impl Links {
@@ -80,7 +82,7 @@ pub struct Outbox {
     links: Links,
     own_incarnation: u64,
     own_address: String,
-    node: SyncSender<Input>,
+    node: mpsc::Sender<Input>,
     view: Arc<RwLock<MetaState>>,
     peers: BTreeMap<u64, Link>,
 }
@@ -91,7 +93,7 @@ impl Outbox {
         links: Links,
         own_incarnation: u64,
         own_address: String,
-        node: SyncSender<Input>,
+        node: mpsc::Sender<Input>,
         view: Arc<RwLock<MetaState>>,
     ) -> Self {
         Self {
@@ -197,7 +199,7 @@ struct Peer {
     cluster_id: String,
     /// Addresses with their clients; the first is in use.
     routes: VecDeque<(String, RaftTransportClient<Channel>)>,
-    node: SyncSender<Input>,
+    node: mpsc::Sender<Input>,
     view: Arc<RwLock<MetaState>>,
     reachable: bool,
 }

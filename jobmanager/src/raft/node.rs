@@ -1,7 +1,6 @@
 //! Starts and ends the thread that takes part in Raft (see `driver.rs`).
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use raft::RawNode;
 use raft::prelude::Message;
+use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio::sync::watch;
 use weir_proto::transport::TransportError;
 use weir_proto::v1;
@@ -25,6 +25,7 @@ use super::reads::Reads;
 use super::snapshot;
 use super::upgrade::{Build, Builds};
 use crate::raft::meta::{MetaState, Outcome};
+use crate::threads::Threads;
 
 pub(super) const TICK: Duration = Duration::from_millis(100);
 const ELECTION_TICKS: usize = 10;
@@ -97,8 +98,9 @@ pub enum StartError {
 
 /// The running node; owns its thread.
 pub struct RaftNode {
-    input: SyncSender<Input>,
-    thread: JoinHandle<Result<(), String>>,
+    input: Sender<Input>,
+    /// Absent in a simulation.
+    thread: Option<JoinHandle<Result<(), String>>>,
 }
 
 /// Who this member is.
@@ -132,7 +134,7 @@ impl RaftNode {
         if state.members.get(&who.id).is_some_and(removed) {
             return Err(StartError::Removed(who.id));
         }
-        let (input, inputs) = sync_channel(INPUTS);
+        let (input, inputs) = mpsc::channel(INPUTS);
         let (status, status_receiver) = watch::channel(RaftStatus::default());
         let handle = RaftHandle {
             own: Arc::new(v1::JobManagerMember {
@@ -159,21 +161,40 @@ impl RaftNode {
         };
         seat.publish();
         let failure = Arc::clone(&handle.failure);
-        let thread = std::thread::Builder::new()
-            .name("raft".to_owned())
-            .spawn(move || seat.run(&failure))
-            .map_err(StartError::Thread)?;
+        let thread = match seat.links.threads {
+            Threads::Dedicated => {
+                Some(spawn_thread(seat.run(failure)).map_err(StartError::Thread)?)
+            }
+            Threads::Simulated => {
+                tokio::spawn(seat.run(failure));
+                None
+            }
+        };
         Ok((Self { input, thread }, handle))
     }
 
     /// Ends the thread and waits for it. The error is why it ended by itself before.
     pub fn stop(self) -> Result<(), String> {
         // Blocking: the thread takes inputs all the time, so there is room soon; an ended one has hung up.
-        let _ = self.input.send(Input::Stop);
-        self.thread
+        let _ = futures::executor::block_on(self.input.send(Input::Stop));
+        let Some(thread) = self.thread else {
+            return Ok(());
+        };
+        thread
             .join()
             .unwrap_or_else(|_| Err("the raft thread panicked".to_owned()))
     }
+}
+
+fn spawn_thread<T: Send + 'static>(
+    work: impl Future<Output = T> + Send + 'static,
+) -> std::io::Result<JoinHandle<T>> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()?;
+    std::thread::Builder::new()
+        .name("raft".to_owned())
+        .spawn(move || runtime.block_on(work))
 }
 
 fn raft_config(id: u64, applied: u64) -> raft::Config {
@@ -196,7 +217,7 @@ struct Seat {
     who: Who,
     links: Links,
     inputs: Receiver<Input>,
-    input: SyncSender<Input>,
+    input: Sender<Input>,
     status: watch::Sender<RaftStatus>,
     view: Arc<RwLock<MetaState>>,
     addresses: Arc<Addresses>,
@@ -204,11 +225,11 @@ struct Seat {
 }
 
 impl Seat {
-    fn run(mut self, failure: &OnceLock<String>) -> Result<(), String> {
+    async fn run(mut self, failure: Arc<OnceLock<String>>) -> Result<(), String> {
         // The status channel signals the end, so it stays open until the failure is stored.
         let _status = self.status.clone();
-        let result = match self.take() {
-            Ok(true) => self.drive(),
+        let result = match self.take().await {
+            Ok(true) => self.drive().await,
             Ok(false) => Ok(()),
             Err(error) => Err(error.to_string()),
         };
@@ -220,7 +241,7 @@ impl Seat {
     }
 
     /// Until this member has founded the cluster or waits to be let in; false: the process ends before that.
-    fn take(&mut self) -> Result<bool, LogStoreError> {
+    async fn take(&mut self) -> Result<bool, LogStoreError> {
         let identity = |incarnation| Identity {
             cluster_id: self.who.cluster_id.clone(),
             id: self.who.id,
@@ -228,8 +249,8 @@ impl Seat {
         };
         let waits = |own: &Identity| own.incarnation > 0;
         while !self.log.has_state() && !self.log.identity().is_some_and(waits) {
-            match self.inputs.recv() {
-                Ok(Input::Found {
+            match self.inputs.recv().await {
+                Some(Input::Found {
                     max_cluster_version,
                 }) => {
                     self.founded_with = Some(max_cluster_version);
@@ -238,10 +259,10 @@ impl Seat {
                     self.log.found(identity(0), voters, first.encode())?;
                     *self.view.write() = first;
                 }
-                Ok(Input::Claim { incarnation }) => self.log.claim(identity(incarnation))?,
-                Ok(Input::Stop) | Err(_) => return Ok(false),
+                Some(Input::Claim { incarnation }) => self.log.claim(identity(incarnation))?,
+                Some(Input::Stop) | None => return Ok(false),
                 // Whoever waits for an answer finds its channel closed.
-                Ok(_) => {}
+                Some(_) => {}
             }
         }
         self.publish();
@@ -262,11 +283,16 @@ impl Seat {
         });
     }
 
-    fn drive(self) -> Result<(), String> {
+    async fn drive(self) -> Result<(), String> {
         let metadata = self.log.last_snapshot().get_metadata();
         let (applied, conf_state) = (metadata.index, metadata.get_conf_state().clone());
         let incarnation = self.log.identity().map_or(0, |own| own.incarnation);
-        let config = raft_config(self.who.id, applied);
+        let mut config = raft_config(self.who.id, applied);
+        if self.links.threads == Threads::Simulated {
+            // raft-rs would draw the timeout from a generator that cannot be seeded.
+            config.min_election_tick = rand::random_range(ELECTION_TICKS..2 * ELECTION_TICKS);
+            config.max_election_tick = config.min_election_tick + 1;
+        }
         let alone = conf_state.voters == [self.who.id];
         let raft = RawNode::new(&config, self.log, &logger::logger())
             .map_err(|error| error.to_string())?;
@@ -301,7 +327,7 @@ impl Seat {
             alone,
         };
         driver.link_peers();
-        let result = driver.drive();
+        let result = driver.drive().await;
         driver.forget_proposals("the job manager is shutting down");
         result
     }

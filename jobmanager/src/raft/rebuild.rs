@@ -6,6 +6,7 @@ use raft::prelude::{ConfState, EntryType};
 use weir_common::config::Config;
 use weir_proto::v1::JobManagerRole;
 
+use super::disk::Disk;
 use super::log_store::{LogStore, LogStoreError};
 use super::meta::MetaState;
 use super::snapshot;
@@ -35,7 +36,23 @@ pub fn rebuild_quorum(config: &Config) -> Result<MetaState, RebuildError> {
     if !directory.exists() {
         return Err(RebuildError::NoData(directory.clone()));
     }
-    let mut log = LogStore::open(directory, &config.cluster_id, id)?;
+    rebuild(LogStore::open(directory, &config.cluster_id, id)?, config)
+}
+
+/// Like [`rebuild_quorum`], on the disk of a simulation.
+///
+/// # Errors
+/// See [`RebuildError`].
+pub fn rebuild_quorum_on(disk: Box<dyn Disk>, config: &Config) -> Result<MetaState, RebuildError> {
+    let settings = &config.jobmanager;
+    rebuild(
+        LogStore::open_on(disk, &settings.data_dir, &config.cluster_id, settings.id)?,
+        config,
+    )
+}
+
+fn rebuild(mut log: LogStore, config: &Config) -> Result<MetaState, RebuildError> {
+    let (directory, id) = (&config.jobmanager.data_dir, config.jobmanager.id);
     let mut state = snapshot::decode(log.last_snapshot())?;
     if !state
         .members

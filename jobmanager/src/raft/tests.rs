@@ -40,6 +40,7 @@ async fn start_in(folder: &Path, id: u64, address: &str, peers: &BTreeMap<u64, S
         tasks: tasks.clone(),
         stop: stop.clone(),
         runtime: tokio::runtime::Handle::current(),
+        threads: crate::threads::Threads::Dedicated,
     };
     let who = Who {
         cluster_id: "test".to_owned(),

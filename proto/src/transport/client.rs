@@ -11,7 +11,7 @@ use tokio_rustls::client::TlsStream;
 use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::transport::{Channel, Endpoint, Uri};
 
-use super::{HANDSHAKE_TIMEOUT, TlsMaterial, TransportError};
+use super::{HANDSHAKE_TIMEOUT, TlsMaterial, TransportError, simulated};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -36,6 +36,12 @@ pub fn connect_with(
         .keep_alive_timeout(Duration::from_secs(5))
         .keep_alive_while_idle(true);
     let endpoint = configure(endpoint);
+    if let Some(&dial) = simulated::DIAL.get() {
+        let address = address.to_owned();
+        return Ok(endpoint
+            .connect_timeout(CONNECT_TIMEOUT)
+            .connect_with_connector_lazy(simulated::Connector { dial, address }));
+    }
     let mut tcp = HttpConnector::new();
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
@@ -53,6 +59,14 @@ pub fn connect_with(
     Ok(endpoint
         .origin(origin)
         .connect_with_connector_lazy(TlsConnector { tcp, tls, name }))
+}
+
+/// Opens a TCP connection to HOST:PORT and closes it. The caller sets the time limit.
+pub async fn probe(address: &str) -> std::io::Result<()> {
+    match simulated::DIAL.get() {
+        Some(dial) => dial(address.to_owned()).await.map(drop),
+        None => TcpStream::connect(address).await.map(drop),
+    }
 }
 
 /// Makes each connection with the certificates that are current at that time.

@@ -127,6 +127,7 @@ fn the_bucket_alone_restores_the_service() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_previous_owner_that_is_alive_is_fenced() {
     let storage = tempfile::tempdir().unwrap();
     let (old, new) = (on_storage(storage.path()), on_storage(storage.path()));
@@ -200,6 +201,7 @@ fn a_copy_of_the_storage_stays_stopped_and_needs_nothing_of_the_original() {
 
     let service = on_storage(&second);
     assert_eq!(recover(&service, &[]), ["app stay-stopped"]);
+    assert_eq!(service.status("app")["status"], "READY");
     service.app(&["start", "app"]).fine();
     service.app(&["delete-snapshot", "app", "early"]).fine();
     pipeline.wait_for_output("a");

@@ -98,6 +98,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn every_operation_survives_the_death_of_the_leader() {
     let storage = tempfile::tempdir().unwrap();
     let mut pipeline = Pipeline::start();

@@ -52,12 +52,12 @@ fn state_that_another_application_starts_from_is_not_deleted() {
         "{}/../../checkpoints/{job}",
         path.trim_start_matches("file://")
     );
-    let entries = std::fs::read_dir(base)
+    let entries = std::fs::read_dir(std::fs::canonicalize(base).unwrap())
         .unwrap()
-        .map(|entry| entry.unwrap().path().canonicalize().unwrap());
+        .map(|entry| entry.unwrap().path());
     let checkpoint = entries
         .filter(|entry| entry.join("_metadata").exists())
-        .max_by_key(|entry| entry.metadata().unwrap().modified().unwrap())
+        .max_by_key(|entry| (entry.as_os_str().len(), entry.clone()))
         .unwrap();
     for (borrower, state) in [("b", path), ("c", checkpoint.to_str().unwrap())] {
         service.write(

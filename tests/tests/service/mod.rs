@@ -3,7 +3,7 @@
 mod access;
 mod autoscaling;
 mod backfill;
-mod backups;
+pub mod backups;
 mod catalog;
 mod disaster;
 mod failover;

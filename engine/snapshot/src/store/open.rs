@@ -34,7 +34,7 @@ impl Store {
     pub fn open_other(&self, url: &str) -> Result<Self> {
         let bucket = match &self.place {
             Place::S3(prefix) => Some(prefix.bucket()),
-            Place::Local(_) => None,
+            Place::Local(_) | Place::Simulated(_) => None,
         };
         open(url, Arc::clone(&self.options), bucket)
     }
@@ -86,6 +86,9 @@ fn in_bucket(
         return Err(bad_url(&format!("s3://******@{bucket}/{folder}"), reason));
     }
     let folder = super::normalized(folder, || url.to_owned())?;
+    if let Some(s3) = super::simulated::S3.get() {
+        return Ok((format!("s3://{rest}"), Place::Simulated(*s3)));
+    }
     let bucket = match known.filter(|bucket| bucket.name() == name) {
         Some(bucket) => Arc::clone(bucket),
         None => Bucket::open(name, &options.config, &options.access)

@@ -85,7 +85,7 @@ impl Store {
     /// All uploads below this folder that nobody has completed, those that are under way included; none of a local folder.
     pub async fn unfinished(&self) -> Result<Vec<Unfinished>> {
         match &self.place {
-            Place::Local(_) => Ok(Vec::new()),
+            Place::Local(_) | Place::Simulated(_) => Ok(Vec::new()),
             Place::S3(prefix) => prefix.unfinished().await,
         }
     }

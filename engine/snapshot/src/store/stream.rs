@@ -22,6 +22,10 @@ impl Store {
         match &self.place {
             Place::Local(folder) => write_file(folder, path, pieces).await,
             Place::S3(_) => upload(self.new_object(path)?, pieces).await,
+            Place::Simulated(s3) => {
+                let pieces: Vec<Bytes> = pieces.try_collect().await?;
+                Ok(s3.put(self.url_of(path), pieces.concat().into()).await?)
+            }
         }
     }
 
@@ -36,7 +40,7 @@ impl Store {
             (Place::S3(_), Place::S3(_)) => {
                 self.object(path)?.copy_to(&target.new_object(path)?).await
             }
-            (Place::S3(_), Place::Local(_)) => {
+            _ => {
                 target
                     .put_stream(path, self.read_from(path, 0).await?)
                     .await
