@@ -52,6 +52,8 @@ pub struct Ledger {
     pub deleted: BTreeSet<String>,
     /// Replaced state whose snapshot the user has then deleted.
     pub given_up: BTreeSet<TransactionId>,
+    /// By application, the last commit before a start from other state, while the user could still return to it.
+    pub replaced: BTreeMap<String, TransactionId>,
     transactions: Vec<Transaction>,
     chains: BTreeMap<Table, Chain>,
     writers: u64,

@@ -50,7 +50,7 @@ pub fn intact(bucket: &Bucket) -> BTreeMap<String, Vec<TransactionId>> {
 /// Every application has state from which it can continue without repeating output.
 pub fn check_latest_state(bucket: &Bucket, ledger: &Ledger) -> Result<()> {
     let snapshots = intact(bucket);
-    for (application, head) in ledger.heads() {
+    for (application, head) in ledger.heads().into_iter().chain(ledger.replaced.clone()) {
         ensure!(
             snapshots
                 .values()

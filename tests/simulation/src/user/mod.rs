@@ -111,7 +111,7 @@ impl User {
     /// Requests after which the application need not be running.
     async fn disturb(&self) -> Result<()> {
         let application = &self.application;
-        let operation = match random_range(0..14) {
+        let operation = match random_range(0..15) {
             0..3 => {
                 application
                     .deploy(Deployment {
@@ -125,18 +125,28 @@ impl User {
             7..10 => application.roll_back().await?,
             10..12 => return self.deploy_from_other_state().await,
             12 => return self.withdraw_staged_restore().await,
-            _ => {
-                application.succeeds(application.stop(true).await?).await?;
-                let own = format!("/{}-", application.name);
-                application
-                    .start(self.choose_path(|path| path.contains(&own) && path.contains("/chk-")))
-                    .await?
-            }
+            _ => return self.start_from_path().await,
         };
         if random_bool(0.5) {
             application.succeeds(operation).await?;
         }
         Ok(())
+    }
+
+    async fn start_from_path(&self) -> Result<()> {
+        let (application, name) = (&self.application, &self.application.name);
+        application.succeeds(application.stop(true).await?).await?;
+        let (own, head) = (
+            format!("/{name}-"),
+            world().ledger.heads().remove_entry(name),
+        );
+        let start = application
+            .start(self.choose_path(|path| path.contains(&own)))
+            .await?;
+        world().ledger.replaced.extend(head);
+        pause(0..3000).await;
+        world().ledger.replaced.remove(name);
+        application.succeeds(start).await
     }
 
     async fn deploy_from_other_state(&self) -> Result<()> {

@@ -35,8 +35,8 @@ impl Backlog {
             input.options(),
             access(&function.endpoint)
         );
-        service.deploy("copy", &script, fields).fine();
         input.write(0..records, 500).unwrap();
+        service.deploy("copy", &script, fields).fine();
         Self {
             service,
             function,
