@@ -17,6 +17,8 @@ git archive "$commit" | tar -x -C "$directory/source"
 cd "$directory/source"
 . "$tools/rocksdb.sh"
 use_prebuilt_rocksdb
+# Upgrade tests need no speed, and optimizing is most of the build.
+sed -i '/^\[profile.dev\]/,/^\[profile.release\]/{s/opt-level = 1/opt-level = 0/;s/opt-level = 3/opt-level = 1/}' Cargo.toml
 # A target directory of its own: a shared one would replace the current binary.
 PATH=$tools/cxx:/usr/lib/ccache:$PATH CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_LTO=off CARGO_PROFILE_DEV_DEBUG=false \
   cargo build --locked --package weir --target-dir target
