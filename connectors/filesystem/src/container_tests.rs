@@ -149,3 +149,24 @@ fn columns_that_the_format_cannot_hold_are_refused_when_it_is_planned() {
         }
     }
 }
+
+#[test]
+fn a_reader_continues_after_a_limited_batch() {
+    for format in FORMATS.into_iter().chain(["csv", "json", "debezium-json"]) {
+        let dir = tempfile::tempdir().unwrap();
+        let mut writer = writer(dir.path(), format, 0, &[]);
+        write(&mut *writer, 0..30);
+        commit(&mut *writer, 1);
+        let mut states = Vec::new();
+        for start in [0, 14] {
+            let mut reader = reader(dir.path(), format, &states);
+            reader.limit_rows(7);
+            let expected = (start..start + 14).map(|number| format!("+I {number} x"));
+            assert_eq!(read(&mut *reader, 8), Vec::from_iter(expected), "{format}");
+            assert!(reader.has_remainder());
+            states = reader.snapshot(1).unwrap();
+        }
+        let rest = read(&mut *reader(dir.path(), format, &states), usize::MAX);
+        assert_eq!(rest, ["+I 28 x", "+I 29 x"], "{format}");
+    }
+}

@@ -13,8 +13,9 @@ use weir_connectors_api::columns::partition_place;
 use weir_connectors_formats::container::Container;
 use weir_connectors_formats::{Decoded, Decoder, Layout};
 use weir_connectors_support::io_thread::{Closed, Outlet};
+use weir_connectors_support::portions::Portions;
 use weir_dataflow::schema::decode_schema;
-use weir_dataflow::{Batch, Error, OperatorInfo, Result};
+use weir_dataflow::{Error, OperatorInfo, Result};
 use weir_proto::v1;
 use weir_snapshot::Listed;
 use xxhash_rust::xxh3::xxh3_64;
@@ -37,12 +38,7 @@ pub(super) enum Event {
         /// The earliest modification time of this file and those that follow.
         oldest_ms: i64,
     },
-    Batch {
-        split: u32,
-        batch: Batch,
-        /// The byte behind the last record; in a container, the rows that were read.
-        offset: u64,
-    },
+    Rows(Rows),
     Finished {
         split: u32,
         end: u64,
@@ -53,6 +49,14 @@ pub(super) enum Event {
     CaughtUp,
     /// A replay has read all records before its limit, and the table has not ended.
     AtLimit,
+}
+
+/// Consecutive records of a file.
+pub(super) struct Rows {
+    pub split: u32,
+    pub portions: Portions,
+    /// The offset after each record.
+    pub ends: Vec<u64>,
 }
 
 /// A file that is about to be read. See [`Event::Started`].
@@ -442,8 +446,9 @@ impl Pass<'_> {
             let columns = columns.map_err(refused)?;
             let left = usize::try_from(offsets.end - offset).unwrap_or(usize::MAX);
             let columns = columns.slice(0, columns.num_rows().min(left));
+            let first_end = offset + 1;
             offset += columns.num_rows() as u64;
-            self.emit(Decoded::inserts(columns), offset)?;
+            self.emit(Decoded::inserts(columns), (first_end..=offset).collect())?;
             if offset == offsets.end {
                 break;
             }
@@ -477,21 +482,22 @@ impl Pass<'_> {
                 })?;
             }
             errors.increment(decoded.skipped);
-            self.emit(decoded, text.position())?;
+            self.emit(decoded, text.ends())?;
         }
         Ok(text.position())
     }
 
-    fn emit(&self, decoded: Decoded, offset: u64) -> Outcome {
+    fn emit(&self, decoded: Decoded, ends: Vec<u64>) -> Outcome {
+        let record_of_row = decoded.record_of_row.clone();
         let rows = decoded.columns.num_rows();
         let column = |key: &str, field: &Field| self.source.column(key, field, rows);
         let batch = self.table.layout.assemble(decoded, column)?;
         if rows > 0 {
-            self.outlet.send(Event::Batch {
+            self.outlet.send(Event::Rows(Rows {
                 split: self.split,
-                batch,
-                offset,
-            })?;
+                portions: Portions::new(batch, record_of_row),
+                ends,
+            }))?;
         }
         match self.outlet.is_closed() {
             true => Err(Stop::Closed),

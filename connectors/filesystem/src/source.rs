@@ -6,6 +6,7 @@ use bytes::Bytes;
 use weir_common::clock::Clock;
 use weir_connectors_api::SourceContext;
 use weir_connectors_support::io_thread::{Outlet, Produced, Producer};
+use weir_connectors_support::portions::Portion;
 use weir_dataflow::{Result, SourceEvent, SourceReader};
 use weir_proto::v1;
 
@@ -14,7 +15,7 @@ use super::own_output::OwnOutput;
 use super::positions::{Position, Positions};
 use super::reader::Files;
 use super::replay::Replay;
-use super::scan::{Event, Owner, Scan};
+use super::scan::{Event, Owner, Rows, Scan};
 
 /// Decoded batches that wait for the slot.
 const QUEUE: usize = 4;
@@ -22,6 +23,9 @@ const QUEUE: usize = 4;
 /// The reader of one subtask.
 pub(super) struct FileReader {
     producer: Producer<Event>,
+    /// Rows that have not all been emitted.
+    remainder: Option<Rows>,
+    row_limit: usize,
     /// The file of each split that is open.
     open: BTreeMap<u32, String>,
     positions: Positions,
@@ -70,6 +74,8 @@ impl FileReader {
         let work = move |outlet: &Outlet<Event>| scan.run(&Files::open(store, runtime)?, outlet);
         Ok(Self {
             producer: Producer::spawn("weir-files", QUEUE, waker, work)?,
+            remainder: None,
+            row_limit: usize::MAX,
             open: BTreeMap::new(),
             positions,
             has_reached_limit: false,
@@ -84,10 +90,28 @@ impl FileReader {
             clock: context.clock,
         })
     }
+
+    fn next_portion(&mut self, mut rows: Rows) -> Result<SourceEvent> {
+        let Portion { batch, cut_after } = rows
+            .portions
+            .take(self.row_limit, |record| rows.ends.get(record))?;
+        let split = rows.split;
+        if let Some(offset) = cut_after.map_or(rows.ends.last(), |record| rows.ends.get(record))
+            && let Some(path) = self.open.get(&split)
+            && let Some(position) = self.positions.files.get_mut(path)
+        {
+            *position = Position::At(*offset);
+        }
+        self.remainder = cut_after.map(|_| rows);
+        Ok(SourceEvent::Batch { split, batch })
+    }
 }
 
 impl SourceReader for FileReader {
     fn poll(&mut self) -> Result<SourceEvent> {
+        if let Some(rows) = self.remainder.take() {
+            return self.next_portion(rows);
+        }
         let produced = self.producer.poll()?;
         self.has_responded |= !matches!(produced, Produced::Nothing);
         Ok(match produced {
@@ -121,20 +145,7 @@ impl SourceReader for FileReader {
                 self.open.insert(split, path);
                 SourceEvent::SplitStarted(split)
             }
-            Produced::Item(Event::Batch {
-                split,
-                batch,
-                offset,
-            }) => {
-                if let Some(position) = self
-                    .open
-                    .get(&split)
-                    .and_then(|path| self.positions.files.get_mut(path))
-                {
-                    *position = Position::At(offset);
-                }
-                SourceEvent::Batch { split, batch }
-            }
+            Produced::Item(Event::Rows(rows)) => self.next_portion(rows)?,
             Produced::Item(Event::Skipped(positions)) => {
                 self.positions.files.extend(positions);
                 return self.poll();
@@ -153,6 +164,14 @@ impl SourceReader for FileReader {
                 SourceEvent::Pending
             }
         })
+    }
+
+    fn limit_rows(&mut self, rows: usize) {
+        self.row_limit = rows;
+    }
+
+    fn has_remainder(&self) -> bool {
+        self.remainder.is_some()
     }
 
     fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {

@@ -1,7 +1,7 @@
 //! Writes rows on a thread, in statements of many rows. Each barrier waits until the database has them: at least once, and as good as once in a table with
 //! a key, whose rows are written over.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use weir_common::clock::Clock;
 use weir_connectors_api::retry::Retry;
 use weir_connectors_api::{Established, SinkContext};
 use weir_connectors_support::io_thread::{Work, Worker, answer};
-use weir_dataflow::debloat::{MIN_ROWS, QueueLimit};
+use weir_dataflow::debloat::{BatchLimit, MIN_ROWS, QueueLimit};
 use weir_dataflow::{Batch, Deferred, Error, Result, SinkWriter};
 
 use super::changes::Changes;
@@ -52,6 +52,9 @@ impl JdbcSink {
             keys,
             open: None,
             waiting_since: Instant::now(),
+            limit: BatchLimit::default(),
+            writing: Duration::ZERO,
+            statement_rows: MIN_ROWS,
         };
         let worker = Worker::spawn("weir-jdbc", QUEUE, context.waker, rows)?;
         worker.submit(Command::Connect)?;
@@ -98,22 +101,17 @@ struct Rows {
     changes: Changes,
     /// When the first of `changes` came.
     waiting_since: Instant,
+    /// Keeps a statement short on a slow database. Its clock is `writing`.
+    limit: BatchLimit,
+    writing: Duration,
+    statement_rows: usize,
 }
 
 impl Work<Command> for Rows {
     fn run(&mut self, command: Command) -> Result<()> {
         match command {
             Command::Connect => self.retrying(|_| Ok(())),
-            Command::Write(batch) => {
-                if self.changes.len() == 0 {
-                    self.waiting_since = Instant::now();
-                }
-                self.changes.append(&batch)?;
-                match self.changes.len() >= self.options.flush_rows {
-                    true => self.flush(),
-                    false => self.idle(),
-                }
-            }
+            Command::Write(batch) => self.write(&batch),
             Command::Barrier(reply) => {
                 let flushed = self.flush();
                 let answer = match &flushed {
@@ -140,6 +138,42 @@ impl Work<Command> for Rows {
 }
 
 impl Rows {
+    fn write(&mut self, batch: &Batch) -> Result<()> {
+        let (mut start, rows) = (0, batch.num_rows());
+        while start < rows {
+            if self.changes.len() == 0 {
+                self.waiting_since = Instant::now();
+            }
+            let room = self
+                .statement_rows
+                .saturating_sub(self.changes.len())
+                .max(1);
+            let mut end = start.saturating_add(room).min(rows);
+            // A row that is replaced must not disappear in between.
+            end += usize::from(
+                end < rows
+                    && batch.kind(end - 1).is_retraction()
+                    && !batch.kind(end).is_retraction(),
+            );
+            self.changes.append(&batch.slice(start, end - start))?;
+            if self.changes.len() >= self.options.flush_rows.min(self.statement_rows) {
+                self.flush_and_measure()?;
+            }
+            start = end;
+        }
+        self.idle()
+    }
+
+    /// Only a full statement shows how much the database can take.
+    fn flush_and_measure(&mut self) -> Result<()> {
+        let started = Instant::now();
+        self.limit.emitted(self.changes.len());
+        self.flush()?;
+        self.writing += started.elapsed();
+        self.statement_rows = self.limit.next_rows(self.writing.as_millis() as i64);
+        Ok(())
+    }
+
     fn flush(&mut self) -> Result<()> {
         if self.changes.len() == 0 {
             return Ok(());

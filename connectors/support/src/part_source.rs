@@ -10,6 +10,7 @@ use weir_connectors_api::SourceContext;
 use weir_dataflow::{Batch, Result, SourceEvent, SourceReader};
 
 use crate::io_thread::{Outlet, Produced, Producer};
+use crate::portions::{Portion, Portions};
 use crate::split_state;
 
 /// Batches that wait for the slot.
@@ -56,16 +57,26 @@ impl RowsRead {
     }
 }
 
+/// Consecutive rows of a part.
+struct Rows {
+    part: u32,
+    order: RowOrder,
+    portions: Portions,
+}
+
 enum Event {
     /// The part, and whether this subtask has more to read after it.
     Started(u32, bool),
-    Batch(u32, RowOrder, RecordBatch),
+    Rows(Rows),
     Finished(u32),
 }
 
 /// The reader of one subtask. It owns the parts p with p % parallelism = its number.
 pub struct PartSource {
     producer: Producer<Event>,
+    /// Rows that have not all been emitted.
+    remainder: Option<Rows>,
+    row_limit: usize,
     parts: BTreeMap<u32, PartState>,
     /// Nothing came from the thread yet.
     discovering: bool,
@@ -100,11 +111,22 @@ impl PartSource {
         let name = format!("weir-{connector}");
         Ok(Self {
             producer: Producer::spawn(&name, QUEUE, context.waker.clone(), run)?,
+            remainder: None,
+            row_limit: usize::MAX,
             parts,
             discovering: true,
             has_queued: false,
             has_responded: false,
         })
+    }
+
+    fn next_portion(&mut self, mut rows: Rows) -> Result<SourceEvent> {
+        let Portion { batch, cut_after } = rows.portions.take(self.row_limit, |row| row)?;
+        let split = rows.part;
+        let read = &mut self.part(split).read;
+        *read = RowsRead::new(rows.order, read.get().1 + batch.num_rows() as u64);
+        self.remainder = cut_after.map(|_| rows);
+        Ok(SourceEvent::Batch { split, batch })
     }
 
     fn part(&mut self, part: u32) -> &mut PartState {
@@ -118,6 +140,9 @@ impl PartSource {
 
 impl SourceReader for PartSource {
     fn poll(&mut self) -> Result<SourceEvent> {
+        if let Some(rows) = self.remainder.take() {
+            return self.next_portion(rows);
+        }
         let produced = self.producer.poll()?;
         self.has_responded |= !matches!(produced, Produced::Nothing);
         Ok(match produced {
@@ -131,12 +156,7 @@ impl SourceReader for PartSource {
                 self.part(split);
                 SourceEvent::SplitStarted(split)
             }
-            Produced::Item(Event::Batch(split, order, data)) => {
-                let read = &mut self.part(split).read;
-                *read = RowsRead::new(order, read.get().1 + data.num_rows() as u64);
-                let batch = Batch::inserts(data);
-                SourceEvent::Batch { split, batch }
-            }
+            Produced::Item(Event::Rows(rows)) => self.next_portion(rows)?,
             Produced::Item(Event::Finished(split)) => {
                 let part = self.part(split);
                 part.finished = true;
@@ -145,6 +165,14 @@ impl SourceReader for PartSource {
                 SourceEvent::SplitFinished(split)
             }
         })
+    }
+
+    fn limit_rows(&mut self, rows: usize) {
+        self.row_limit = rows;
+    }
+
+    fn has_remainder(&self) -> bool {
+        self.remainder.is_some()
     }
 
     fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {
@@ -244,7 +272,11 @@ impl PartRows<'_> {
         let left = rows.num_rows() - skipped as usize;
         if left > 0 && self.open {
             let rows = rows.slice(skipped as usize, left);
-            let batch = Event::Batch(self.part, self.order, rows);
+            let batch = Event::Rows(Rows {
+                part: self.part,
+                order: self.order,
+                portions: Portions::new(Batch::inserts(rows), None),
+            });
             self.open = self.outlet.send(batch).is_ok();
         }
         self.open

@@ -369,3 +369,23 @@ fn unread_partitions_hold_the_watermark_back() {
     let output = weir_says(&["sql", "--quiet", "--format", "json", "-e", &script]);
     assert_eq!(output.fine().matches("\"n\":2").count(), 2, "{output:?}");
 }
+
+#[test]
+fn a_slow_table_gets_a_large_batch_in_short_statements() {
+    let database = postgres();
+    database.run(
+        "CREATE TABLE slow (id BIGINT, statement BIGINT DEFAULT txid_current(), delay TEXT DEFAULT pg_sleep(0.005)::text)",
+    );
+    sql(&format!(
+        "CREATE TABLE numbers (id BIGINT) WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1',
+           'fields.id.end' = '600');
+         CREATE TABLE slow (id BIGINT) {};
+         INSERT INTO slow SELECT id FROM numbers;",
+        database.with("slow", "")
+    ))
+    .fine();
+    let found = database.run(
+        "SELECT COUNT(*), COUNT(DISTINCT id), MAX(size) <= 150 FROM (SELECT id, COUNT(*) OVER (PARTITION BY statement) AS size FROM slow) AS s",
+    );
+    assert_eq!(found.trim(), "600|600|t");
+}

@@ -52,6 +52,8 @@ pub(super) struct Framer {
 #[derive(Default)]
 pub(super) struct Frames {
     pub ranges: Vec<(usize, usize)>,
+    /// The byte of the file at which reading continues after each record.
+    pub ends: Vec<u64>,
 }
 
 /// Why the end of a record cannot be found.
@@ -124,6 +126,7 @@ impl Framer {
     /// Takes up to `limit` complete records into `frames` (emptied before).
     pub(super) fn take(&mut self, limit: usize, frames: &mut Frames) -> Result<(), Unframed> {
         frames.ranges.clear();
+        frames.ends.clear();
         while frames.ranges.len() < limit {
             let Some((end, next)) = self.find_end() else {
                 return self.take_rest(frames);
@@ -132,6 +135,7 @@ impl Framer {
             // Between values there is only white space.
             if self.rules.values.is_none() || !self.bytes(range).trim_ascii().is_empty() {
                 frames.ranges.push(range);
+                frames.ends.push(self.position_of(next));
             }
             (self.start, self.scan) = (next, next);
             self.plain_lines = self.plain_lines.saturating_sub(1);
@@ -163,6 +167,7 @@ impl Framer {
         }
         if start < end {
             frames.ranges.push((start, end));
+            frames.ends.push(self.position_of(self.buffer.len()));
         }
         (self.start, self.scan) = (self.buffer.len(), self.buffer.len());
         Ok(())

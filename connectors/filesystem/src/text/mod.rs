@@ -168,6 +168,7 @@ impl<'a> TextFile<'a> {
             let taken = self.frames.ranges.len();
             let skipped = self.to_skip.min(taken);
             let last_skipped = self.frames.ranges.drain(..skipped).next_back();
+            self.frames.ends.drain(..skipped);
             self.to_skip -= skipped;
             if let (Some(csv), Some(range), 0) = (&self.header, last_skipped, self.to_skip) {
                 let header = String::from_utf8_lossy(self.framer.bytes(range));
@@ -204,6 +205,15 @@ impl<'a> TextFile<'a> {
     pub(super) fn records(&self) -> Vec<&[u8]> {
         let ranges = self.frames.ranges.iter();
         ranges.map(|range| self.framer.bytes(*range)).collect()
+    }
+
+    /// The position after each of [`Self::records`].
+    pub(super) fn ends(&self) -> Vec<u64> {
+        self.frames
+            .ends
+            .iter()
+            .map(|end| self.original(*end))
+            .collect()
     }
 
     /// The position after [`Self::records`].

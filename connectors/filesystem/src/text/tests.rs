@@ -25,22 +25,22 @@ fn table(options: Options<'_>) -> SchemaRef {
     }
 }
 
-/// Reads up to `batches` batches, and returns their rows and the state after them.
+/// Reads one batch of up to `limit` rows, and returns them and the state after them.
 fn read_some(
     path: &Path,
     options: Options<'_>,
     state: &[Bytes],
-    mut batches: usize,
+    limit: usize,
 ) -> Result<(Vec<String>, Vec<Bytes>)> {
     let context = source_context(table(options), 0, 1, state);
     let options = [&[("path", path.to_str().unwrap())], options].concat();
     let mut reader = CONNECTORS.open_source(&source("filesystem", &options), context)?;
     let mut rows = Vec::new();
-    while batches > 0 {
+    reader.limit_rows(limit);
+    while rows.is_empty() {
         match reader.poll()? {
             SourceEvent::Batch { batch, .. } => {
                 rows.extend(format_rows(&batch).unwrap());
-                batches -= 1;
             }
             SourceEvent::EndOfData => break,
             _ => std::thread::yield_now(),
@@ -49,13 +49,14 @@ fn read_some(
     Ok((rows, reader.snapshot(1)?))
 }
 
-/// Reads a file with a restore after every batch.
+/// Reads a file with a restore after every batch. The first batches have one record.
 fn read(name: &str, content: &[u8], options: Options<'_>) -> Result<Vec<String>> {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join(name), content).unwrap();
     let (mut all, mut state) = (Vec::new(), Vec::new());
     loop {
-        let (rows, next) = read_some(directory.path(), options, &state, 1)?;
+        let limit = if all.len() < 5 { 1 } else { usize::MAX };
+        let (rows, next) = read_some(directory.path(), options, &state, limit)?;
         if rows.is_empty() {
             return Ok(all);
         }
