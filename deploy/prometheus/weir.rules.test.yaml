@@ -211,6 +211,24 @@ tests:
           - labels: ALERTS{alertstate="firing", alertname="WeirApplicationLagging", severity="warning", application="a"}
             value: 1
 
+  - name: an application that is lagging without a known lag cannot reach a source
+    interval: 1m
+    input_series:
+      - series: weir_application_health{application="a", condition="LAGGING"}
+        values: 1x10
+      - series: weir_application_health{application="b", condition="LAGGING"}
+        values: 1x10
+      - series: weir_application_lag_seconds{application="b"}
+        values: 28x10
+      - series: weir_application_lag_objective_seconds{application="b"}
+        values: 30x10
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 6m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="WeirApplicationSourceUnreachable", severity="critical", application="a"}
+            value: 1
+
   - name: an update fails, and another operation takes long
     interval: 1m
     input_series:

@@ -95,6 +95,15 @@ groups:
         annotations:
           summary: "Application {{ $labels.application }} is {{ $value | humanizeDuration }} behind its input"
           description: "`weir app status {{ $labels.application }}` names the bottleneck and says why the application is not scaled up."
+      - alert: WeirApplicationSourceUnreachable
+        expr: |
+          max by (application) (weir_application_health{condition="LAGGING"}) == 1
+          unless on (application) weir_application_lag_seconds >= 0.8 * weir_application_lag_objective_seconds
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Application {{ $labels.application }} cannot reach a source"
+          description: "`weir app status {{ $labels.application }}` names the source and the error."
       - alert: WeirApplicationWatermarkStalled
         expr: max by (application) (weir_application_health{condition="WATERMARK_STALLED"}) == 1
         for: 5m
