@@ -4,7 +4,7 @@ mod host;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
@@ -314,6 +314,16 @@ fn surroundings(
     }
 }
 
+/// Decoding the descriptors takes most of a start, and a simulation starts many job managers.
+static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
+    LazyLock::new(|| {
+        tonic_reflection::server::Builder::configure()
+            .register_encoded_file_descriptor_set(weir_proto::DESCRIPTORS)
+            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+            .build_v1()
+            .map(Routes::new)
+    });
+
 struct Services {
     raft: RaftService,
     control: ControlService,
@@ -325,12 +335,9 @@ struct Services {
 
 impl Services {
     fn routes(self, links: &Links) -> Result<Routes, JobManagerError> {
-        let failed = |error: &dyn std::fmt::Display| JobManagerError::Server(error.to_string());
-        let reflection = tonic_reflection::server::Builder::configure()
-            .register_encoded_file_descriptor_set(weir_proto::DESCRIPTORS)
-            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-            .build_v1()
-            .map_err(|error| failed(&error))?;
+        let reflection = REFLECTION
+            .as_ref()
+            .map_err(|error| JobManagerError::Server(error.to_string()))?;
         let (_, health) = tonic_health::server::health_reporter();
         let bytes = limits::CONTROL_MESSAGE_BYTES;
         let catalogs = CatalogServiceServer::new(Catalogs::new(self.jobs.leader.clone()))
@@ -359,7 +366,8 @@ impl Services {
             // Rows of a query are among its answers.
             .max_encoding_message_size(limits::EXCHANGE_MESSAGE_BYTES);
         let jobs = Forwarding::new(jobs, self.raft.raft.clone(), links.clone());
-        let routes = Routes::new(reflection)
+        let routes = reflection
+            .clone()
             .add_service(health)
             .add_service(PresenceServer::new(self.presence))
             .add_service(
