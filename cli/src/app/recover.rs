@@ -23,6 +23,9 @@ pub struct RecoverArgs {
     /// The cluster to recover, if the storage has several or this cluster has applications.
     #[arg(long, value_name = "ID")]
     from_cluster: Option<String>,
+    /// Leave the recovered applications stopped.
+    #[arg(long)]
+    no_start: bool,
     #[command(flatten)]
     wait: WaitArgs,
     #[command(flatten)]
@@ -32,6 +35,7 @@ pub struct RecoverArgs {
 pub async fn recover(config: &Config, args: RecoverArgs) -> anyhow::Result<()> {
     let request = v1::RecoverApplicationsRequest {
         dry_run: args.dry_run,
+        no_start: args.no_start,
         from_cluster: args.from_cluster.unwrap_or_default(),
     };
     let response = Api::new(config, &args.cluster)?

@@ -3,6 +3,7 @@
 use comfy_table::Table;
 use serde_json::Value;
 use weir_application::health::without_stack_frames;
+use weir_application::reconcile::VersionExt as _;
 use weir_application::spec::SpecExt;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status};
@@ -247,6 +248,7 @@ fn changes(old: &v1::ApplicationVersion, new: &v1::ApplicationVersion) -> String
             _ => serde_json::Map::new(),
         };
         fields.insert("code".to_owned(), version.code_sha256.clone().into());
+        fields.insert("Python code".to_owned(), version.python_sha256().into());
         fields.insert(
             "annotations".to_owned(),
             serde_json::json!(version.annotations),

@@ -80,6 +80,10 @@ pub async fn submit(
                 stored = Some(url);
             }
         }
+        // The state may have been released since the request has read it.
+        if let Some(location) = request.command.savepoint() {
+            leader.raft.view().read().check_retained(location)?;
+        }
         let command = MetaCommand::ChangeApplication(v1::ChangeApplicationCommand {
             change: Some(change),
             ..Default::default()

@@ -26,6 +26,14 @@ use crate::raft::meta::version::CLUSTER_VERSION_3;
 const HANDOVER: Duration = lease::RENEWAL.saturating_add(Duration::from_secs(2));
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
+const DAMAGE_REMEDY: &str = "an earlier backup can repeat output, so follow \"A damaged backup\" in docs/operations/disaster-recovery.md";
+
+/// Who recovers, and how.
+#[derive(Clone, Copy)]
+struct Intent<'a> {
+    caller: &'a str,
+    may_start: bool,
+}
 
 pub async fn on_request(
     leader: &Arc<Leadership>,
@@ -43,10 +51,14 @@ pub async fn on_request(
         id => Wanted::Cluster { id },
     };
     let (selection, mut response) = survey(leader, wanted).await?;
+    let intent = Intent {
+        caller,
+        may_start: !request.no_start,
+    };
     if request.dry_run {
         for found in &selection.applications {
             let backup = v1::Backup {
-                content: convert(leader, found, found.backup.clone(), caller),
+                content: convert(leader, found, found.backup.clone(), intent),
                 ..Default::default()
             };
             response.applications.push(v1::RecoveredApplication {
@@ -61,7 +73,7 @@ pub async fn on_request(
         .await?;
         response
             .applications
-            .extend(take_over(leader, &selection, caller).await?);
+            .extend(take_over(leader, &selection, intent).await?);
     }
     response
         .applications
@@ -89,7 +101,11 @@ async fn recover_lost(leader: &Arc<Leadership>) -> Result<(), Status> {
     )
     .await?;
     check_lost(leader, &selection, &response.storage, |_| true).await?;
-    take_over(leader, &selection, "recovery").await?;
+    let intent = Intent {
+        caller: "recovery",
+        may_start: true,
+    };
+    take_over(leader, &selection, intent).await?;
     response
         .errors
         .first()
@@ -150,9 +166,11 @@ async fn survey(
             .await
             .map_err(BackupError::from)?;
         found.extend(scan.found);
-        response
-            .errors
-            .extend(scan.damaged.iter().map(ToString::to_string));
+        response.errors.extend(
+            scan.damaged
+                .iter()
+                .map(|error| format!("{error}; {DAMAGE_REMEDY}")),
+        );
     }
     let selection = select(&leader.raft.view().read(), found, wanted);
     let selection = selection
@@ -206,7 +224,7 @@ async fn settle(leader: &Leadership) -> Result<(), BackupError> {
 async fn take_over(
     leader: &Arc<Leadership>,
     selection: &Selection,
-    caller: &str,
+    intent: Intent<'_>,
 ) -> Result<Vec<v1::RecoveredApplication>, Status> {
     for found in &selection.catalogs {
         merge_catalog(leader, found).await?;
@@ -228,7 +246,7 @@ async fn take_over(
     let (mut backups, mut summaries) = (Vec::new(), Vec::new());
     for found in &selection.applications {
         let backup = guard::seize(leader, &found.directory, |newest| {
-            convert(leader, found, newest, caller)
+            convert(leader, found, newest, intent)
         })
         .await?;
         summaries.push(summary(found, &backup));
@@ -236,7 +254,7 @@ async fn take_over(
     }
     if summaries
         .iter()
-        .any(|summary| summary.action() == Action::Resume)
+        .any(|summary| summary.action() == Action::Resume || !intent.may_start)
     {
         tokio::time::sleep(HANDOVER).await;
     }
@@ -319,18 +337,18 @@ fn convert(
     leader: &Leadership,
     found: &Found,
     newest: v1::Backup,
-    caller: &str,
+    intent: Intent<'_>,
 ) -> Option<Content> {
     let mut application = newest.application()?.clone();
     if is_copy(found) {
         reconcile::relocate(&mut application, &found.directory);
-    } else if newest.is_recovering {
+    } else if newest.is_recovering && intent.may_start {
         return newest.content;
     }
     application.record = Some(reconcile::recovered(
         application.record.as_ref()?,
-        !is_copy(found),
-        caller,
+        intent.may_start && !is_copy(found),
+        intent.caller,
         leader.clock.now_ms(),
     ));
     Some(Content::Application(application))

@@ -20,6 +20,7 @@ use restarts::Restarts;
 use watermarks::Watermarks;
 use weir_proto::v1::application_health::Condition;
 use weir_proto::v1::application_state::Ending;
+use weir_proto::v1::restore::Kind as RestoreKind;
 use weir_proto::v1::{self, ApplicationHealth, JobState};
 use wording::{Deployment, duration};
 
@@ -155,10 +156,25 @@ pub fn without_job(application: &str, state: &v1::ApplicationState) -> Applicati
         ),
         Ending::Stopped | Ending::Unspecified => health(
             Condition::NotRunning,
-            "the application is stopped",
+            stopped(state),
             format!("run {start}"),
         ),
     }
+}
+
+fn stopped(state: &v1::ApplicationState) -> String {
+    let pending = state.pending_restore.clone().unwrap_or_default();
+    let origin = match pending.kind() {
+        RestoreKind::Unspecified | RestoreKind::Latest => {
+            return "the application is stopped".to_owned();
+        }
+        RestoreKind::None => "empty state".to_owned(),
+        RestoreKind::Snapshot | RestoreKind::StandaloneSnapshot => {
+            format!("snapshot '{}'", pending.source)
+        }
+        RestoreKind::Savepoint => pending.source,
+    };
+    format!("the application is stopped, and will start from {origin}")
 }
 
 fn shortage(seen: &Observation<'_>) -> Option<ApplicationHealth> {
@@ -190,7 +206,12 @@ fn not_running(seen: &Observation<'_>) -> Option<ApplicationHealth> {
 
 fn unreachable_source(seen: &Observation<'_>) -> Option<ApplicationHealth> {
     seen.job.activity.iter().find_map(|activity| {
-        let outage = activity.contact.as_ref()?.outage.as_ref()?;
+        let outage = activity
+            .contact
+            .as_ref()?
+            .outage
+            .as_ref()
+            .filter(|text| !text.is_empty())?;
         let id = activity.subtask?.vertex;
         let vertex = seen.job.vertices.iter().find(|vertex| vertex.id == id)?;
         let name = vertex

@@ -45,7 +45,7 @@ pub use metadata::{MetadataChange, check_tags, check_version_annotations};
 pub use ownership::{check_owned, recovered, relocate};
 pub use record::{RecordExt, VersionExt};
 pub use request::{Command, Deploy, Refusal, Request};
-pub use rollback::rollback_default;
+pub use rollback::{rollback_default, undo_choice_of_state};
 use world::Pass;
 pub use world::{Decision, Effect, Limits, Observation, Outcome, PlannedVersion, Round};
 
@@ -98,6 +98,9 @@ impl Pass<'_> {
         let job = self.job();
         let state = &mut self.draft.state;
         let latest = job.and_then(|job| record::latest_of_job(job, state.version));
+        if latest.is_some() {
+            state.replaced = None;
+        }
         let (ending, error) = match job.map(|job| (job.state(), &job.error)) {
             Some((v1::JobState::Finished, _)) => (Ending::Finished, String::new()),
             Some((v1::JobState::Canceled, _)) => (Ending::Stopped, String::new()),
@@ -133,6 +136,11 @@ impl Pass<'_> {
             (Kind::Snapshot, Step::Unspecified) => self.begin_snapshot(it),
             (Kind::Delete, Step::Snapshot) => self.await_final_snapshot(it),
             (Kind::DeleteSnapshot, _) => self.delete_snapshot(it),
+            (Kind::Rollback, Step::Unspecified) => {
+                // An operation before it may have replaced the state since the request.
+                undo_choice_of_state(&mut self.draft.state);
+                self.begin_switch(it);
+            }
             (_, Step::Unspecified) => self.begin_switch(it),
             (_, Step::Plan) => self.plan(it),
             (_, Step::Check) => self.check(it),

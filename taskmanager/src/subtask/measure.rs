@@ -24,6 +24,8 @@ pub(super) struct Measured {
     watermark: Option<(Option<i64>, i64)>,
     /// When the source was last idle, in reading time.
     idle_ms: Option<i64>,
+    /// Whether the source has ever reached its system.
+    had_contact: bool,
 }
 
 impl Subtask {
@@ -95,10 +97,14 @@ impl Subtask {
             true => idle_hold(source, reading_ms - since_ms),
             false => hold(source, reading_ms, active_ms),
         });
-        // A reader that is not polled may not have seen its system's response.
-        let is_polled = !self.was_blocked && !self.ended;
-        let outage = source.reader().outage().filter(|_| is_polled);
-        let outage = outage.map(|text| secrets::redact(&text).into_owned());
+        let outage = source.reader().outage().filter(|_| !self.ended);
+        self.measured.had_contact |= outage.is_none();
+        let outage = if self.was_blocked {
+            // A reader that is not polled may not have seen its system's response.
+            (!self.measured.had_contact).then(String::new)
+        } else {
+            outage.map(|text| secrets::redact(&text).into_owned())
+        };
         self.meter.set_source(SourceReport {
             pending_records: source.reader().pending_records(),
             behind_ms: source.reader().behind_ms(),

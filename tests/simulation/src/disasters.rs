@@ -147,7 +147,7 @@ async fn recover() -> Result<()> {
         let result = client
             .recover_applications(v1::RecoverApplicationsRequest {
                 from_cluster,
-                dry_run: false,
+                ..Default::default()
             })
             .await
             .map(tonic::Response::into_inner);

@@ -1,7 +1,9 @@
 //! Lost, stale and copied data of job managers, and `weir recover`.
 
+mod damage;
 mod quorum;
 mod stored;
+mod upgrade;
 
 use std::path::Path;
 use std::process::Command;
@@ -215,15 +217,6 @@ fn an_empty_cluster_refuses_to_start_over_and_can_recover_by_itself() {
     let storage = tempfile::tempdir().unwrap();
     let mut service = on_storage(storage.path());
     let mut pipeline = load(&service);
-    let neighbor = on_storage(storage.path());
-    assert!(
-        neighbor
-            .deploy("app", IDLE, "")
-            .err
-            .contains("a separate one")
-    );
-    neighbor.app(&["delete", "app"]).fine();
-
     erase(&mut service);
     service.restart().unwrap();
     service
@@ -241,4 +234,12 @@ fn an_empty_cluster_refuses_to_start_over_and_can_recover_by_itself() {
     .unwrap();
     pipeline.wait_for_output("a");
     pipeline.assert_exact();
+
+    let neighbor = on_storage(storage.path());
+    assert!(
+        neighbor
+            .deploy("app", IDLE, "")
+            .err
+            .contains("a separate one")
+    );
 }

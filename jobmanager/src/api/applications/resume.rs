@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use tonic::Status;
 use weir_application::reconcile::{
     Command, RecordExt, VersionExt as _, check_no_backfill, check_owned, rollback_default,
+    undo_choice_of_state,
 };
 use weir_application::spec::SpecExt;
 use weir_common::problem::{Action, ErrorCode, Problem};
@@ -93,6 +94,9 @@ async fn check_rollback(
     request: &v1::RollbackApplicationRequest,
 ) -> Result<(v1::Restore, v1::RollbackApplicationResponse), Status> {
     let leader = &call.leader;
+    let mut record = record.clone();
+    undo_choice_of_state(record.state.get_or_insert_default());
+    let record = &record;
     let mut restore = v1::Restore::default();
     if record.state().resume.is_some() {
         restore.set_kind(v1::restore::Kind::Latest);

@@ -212,6 +212,13 @@ pub async fn resolve(call: &Call, restore: Option<v1::Restore>) -> Result<v1::Re
     match restore.kind() {
         v1::restore::Kind::Savepoint => {
             job_paths::check_snapshot(&call.leader, &restore.source).await?;
+            let retained = call
+                .leader
+                .raft
+                .view()
+                .read()
+                .check_retained(&restore.source);
+            retained.map_err(refused)?;
         }
         v1::restore::Kind::StandaloneSnapshot => {
             let holder = holder(call, &restore.source, |it| call.caller.may_access(it))?;

@@ -250,7 +250,7 @@ async fn load_python(
     record: &v1::ApplicationRecord,
     version: &v1::ApplicationVersion,
 ) -> Result<v1::PythonBundle, Status> {
-    let hash = version.code.as_ref().map_or("", |it| &it.python_sha256);
+    let hash = version.python_sha256();
     if hash.is_empty() {
         return Ok(v1::PythonBundle::default());
     }

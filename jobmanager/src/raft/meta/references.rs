@@ -1,6 +1,7 @@
 //! Which stored state an application or a job could still start from. Every deletion of state asks here first.
 
-use weir_application::reconcile::{RecordExt as _, layout};
+use weir_application::reconcile::{RecordExt as _, Refusal, layout};
+use weir_proto::v1::application_snapshot::Status;
 
 use super::MetaState;
 use super::view::has_ended;
@@ -17,6 +18,32 @@ pub struct Reference {
 }
 
 impl MetaState {
+    /// Refuses a new reference to state whose deletion may begin before the reference is in the log.
+    pub fn check_retained(&self, location: &str) -> Result<(), Refusal> {
+        let is_checkpoint = self.jobs().any(|job| {
+            job.cleaning
+                && !job.application.is_empty()
+                && layout::contains(
+                    &format!("{}/{}", job.checkpoint_directory, job.job_id),
+                    location,
+                )
+        });
+        let mut snapshots = self
+            .application_records()
+            .flat_map(|record| &record.snapshots);
+        let is_snapshot = snapshots.any(|snapshot| {
+            snapshot.status() == Status::Deleting
+                && !snapshot.path.is_empty()
+                && layout::contains(&snapshot.path, location)
+        });
+        if (is_checkpoint || is_snapshot) && self.references(location, None).is_empty() {
+            return Err(Refusal::Invalid(format!(
+                "cannot start from {location}, because it is being deleted; choose a snapshot or the latest state"
+            )));
+        }
+        Ok(())
+    }
+
     /// The references into a directory, except those of the application `ignored`.
     pub fn references(&self, directory: &str, ignored: Option<&str>) -> Vec<Reference> {
         let mut references = Vec::new();
@@ -43,5 +70,51 @@ impl MetaState {
             is_running: true,
         }));
         references
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weir_proto::v1;
+
+    use super::*;
+
+    #[test]
+    fn state_that_is_about_to_be_deleted_takes_no_new_reference() {
+        let mut state = MetaState::default();
+        for (id, cleaning) in [("old", true), ("new", false)] {
+            let job = v1::JobRecord {
+                job_id: id.to_owned(),
+                application: "a".to_owned(),
+                checkpoint_directory: "/a".to_owned(),
+                cleaning,
+                ..Default::default()
+            };
+            state.jobs.insert(id.to_owned(), job.into());
+        }
+        let snapshot = |(name, status): (&str, Status)| v1::ApplicationSnapshot {
+            name: name.to_owned(),
+            path: format!("/a/{name}"),
+            status: status.into(),
+            ..Default::default()
+        };
+        let record = v1::ApplicationRecord {
+            name: "a".to_owned(),
+            snapshots: [("deleting", Status::Deleting), ("kept", Status::Ready)]
+                .map(snapshot)
+                .into(),
+            ..Default::default()
+        };
+        state.applications.insert("a".to_owned(), record.into());
+        for location in [
+            "/a/old/chk-1",
+            "/a/deleting",
+            "file:///a/deleting/_metadata",
+        ] {
+            assert!(state.check_retained(location).is_err(), "{location}");
+        }
+        for location in ["/a/new/chk-1", "/a/kept", "/b"] {
+            assert!(state.check_retained(location).is_ok(), "{location}");
+        }
     }
 }

@@ -182,6 +182,7 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
     let has_new_fields = |state: &v1::ApplicationState| {
         state.replay.is_some()
             || !state.bad_versions.is_empty()
+            || state.replaced.is_some()
             || !state.taken_by.is_empty()
             || state.sink_contents() != v1::SinkContents::Unknown
             || state
@@ -250,7 +251,7 @@ impl MetaState {
 
     /// Checks that the command may enter the log, and marks it with the cluster version.
     pub fn stamp(&self, entry: &mut v1::MetaCommand) -> Result<(), VersionTooLow> {
-        // This field only improves a default, so it must not block an operation during an upgrade.
+        // These fields only guide a later rollback, so they must not block an operation during an upgrade.
         if let Some(Command::ChangeApplication(command)) = &mut entry.command
             && let Some(state) = command
                 .change
@@ -259,6 +260,7 @@ impl MetaState {
             && self.cluster_version() < CLUSTER_VERSION_3
         {
             state.bad_versions.clear();
+            state.replaced = None;
         }
         if let Some(command) = &entry.command {
             self.require_version(required_version(command))?;

@@ -91,6 +91,7 @@ impl<'a> Pass<'a> {
         let state = &mut self.draft.state;
         state.job_id.clone_from(&job.job_id);
         state.resume = record::latest_of_job(job, replay.version);
+        state.replaced = None;
         state.pending_restore = None;
         state.set_ending(Ending::Stopped);
         state.error.clear();

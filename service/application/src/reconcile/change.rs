@@ -68,7 +68,11 @@ pub fn apply(
 /// Whether the record refers to the job or to its checkpoints.
 pub fn needs_job(record: &v1::ApplicationRecord, job_id: &str) -> bool {
     let state = record.state();
-    let mut points = state.resume.iter().chain(&state.started_from);
+    let mut points = state
+        .resume
+        .iter()
+        .chain(&state.started_from)
+        .chain(&state.replaced);
     state.job_id == job_id
         || state
             .replay

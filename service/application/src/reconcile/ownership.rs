@@ -77,7 +77,7 @@ pub fn recovered(
     }
     if !may_run {
         draft.cancel_all_but_deletion(
-            "cancelled by the recovery from a copy of the storage",
+            "cancelled by a recovery that leaves the application stopped",
             now_ms,
         );
         draft.state.set_desired_state(v1::DesiredState::Stopped);
@@ -139,6 +139,7 @@ pub fn relocate(backup: &mut v1::ApplicationBackup, directory: &str) {
             .resume
             .iter_mut()
             .chain(&mut state.started_from)
+            .chain(&mut state.replaced)
             .map(|point| &mut point.path),
     );
     locations.extend(

@@ -14,6 +14,8 @@ use crate::spec::SpecExt as _;
 pub trait VersionExt {
     fn is_planned(&self) -> bool;
     fn has_code(&self) -> bool;
+    /// Of the Python functions of a script. Empty if it has none.
+    fn python_sha256(&self) -> &str;
     /// The version that was deployed, of which this one may be a copy. Its directory has the files.
     fn origin(&self) -> u64;
 }
@@ -21,6 +23,10 @@ pub trait VersionExt {
 impl VersionExt for v1::ApplicationVersion {
     fn is_planned(&self) -> bool {
         !self.plan_sha256.is_empty()
+    }
+
+    fn python_sha256(&self) -> &str {
+        self.code.as_ref().map_or("", |code| &code.python_sha256)
     }
 
     fn has_code(&self) -> bool {
@@ -201,7 +207,11 @@ pub(super) fn start_locations<'a>(
     state: &'a v1::ApplicationState,
     snapshots: &'a [v1::ApplicationSnapshot],
 ) -> impl Iterator<Item = &'a str> {
-    let points = state.resume.iter().chain(&state.started_from);
+    let points = state
+        .resume
+        .iter()
+        .chain(&state.started_from)
+        .chain(&state.replaced);
     let queued = state
         .queue
         .iter()

@@ -68,6 +68,22 @@ pub enum Command {
     Isolate,
 }
 
+impl Command {
+    /// The path of the state that it chooses, if it names one.
+    pub fn savepoint(&self) -> Option<&str> {
+        let restore = match self {
+            Self::Deploy(deploy) => &deploy.restore,
+            Self::Start(restore) => restore,
+            _ => return None,
+        };
+        match restore.kind() {
+            v1::restore::Kind::Savepoint => Some(&restore.source),
+            v1::restore::Kind::StandaloneSnapshot => Some(&restore.resolved_path),
+            _ => None,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Deploy {
     /// `None` if the definition is unchanged. Its number, time and author are assigned.

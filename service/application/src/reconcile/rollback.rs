@@ -37,6 +37,20 @@ pub fn rollback_default(record: &v1::ApplicationRecord, always_new_version: bool
     best.map(|version| version.number)
 }
 
+/// Returns to the state that matches the committed output, because other state was chosen for the version that a rollback leaves.
+pub fn undo_choice_of_state(state: &mut v1::ApplicationState) {
+    if let Some(point) = state.replaced.take() {
+        // A permission to drop parts of it was given for another version.
+        state.resume = Some(v1::RestorePoint {
+            allow_non_restored_state: false,
+            ..point
+        });
+    }
+    if state.resume.is_some() {
+        state.pending_restore = None;
+    }
+}
+
 /// Properties, settings and arguments count as code, because they change what it does.
 fn has_same_code(left: &v1::ApplicationVersion, right: &v1::ApplicationVersion) -> bool {
     let inputs = |version: &v1::ApplicationVersion| {
@@ -50,7 +64,9 @@ fn has_same_code(left: &v1::ApplicationVersion, right: &v1::ApplicationVersion) 
             spec.flink_version,
         )
     };
-    left.code_sha256 == right.code_sha256 && inputs(left) == inputs(right)
+    left.code_sha256 == right.code_sha256
+        && left.python_sha256() == right.python_sha256()
+        && inputs(left) == inputs(right)
 }
 
 impl Draft {

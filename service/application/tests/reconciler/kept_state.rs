@@ -211,3 +211,60 @@ fn a_recovery_keeps_the_permission_of_a_job_that_is_starting() {
     commit_more(&mut world);
     assert_eq!(world.outside.inexact, 0);
 }
+
+#[test]
+fn a_rollback_undoes_a_restore_that_has_committed_nothing() {
+    for code in [Code::Fatal, Code::CrashLoop, Code::Hanging] {
+        for chosen in [restore(Kind::None, ""), restore(Kind::Snapshot, "old")] {
+            for waits in [true, false] {
+                let mut world = World::running(1);
+                world.complete(take("old"));
+                commit_more(&mut world);
+                world.complete(Command::Stop { force: true });
+                let mut deployment = deploy(code, |_| ());
+                deployment.restore = chosen.clone();
+                world.request(Command::Deploy(deployment.into())).unwrap();
+                if waits {
+                    outlast_timeouts(&mut world);
+                }
+                world.complete(rollback());
+                commit_more(&mut world);
+                assert_eq!(world.outside.inexact, 0, "{code:?} {chosen:?} {waits}");
+                world.assert_consistent();
+                assert_eq!(world.state().replaced, None);
+            }
+        }
+    }
+}
+
+#[test]
+fn python_functions_count_as_code_for_a_rollback() {
+    let mut world = World::running(1);
+    for (hash, parallelism) in [("good", 1), ("bad", 1), ("bad", 2)] {
+        let mut deployment = deploy(Code::Good, |spec| spec.parallelism = parallelism);
+        let version = deployment.version.as_mut().unwrap();
+        version.code_sha256 = "script".to_owned();
+        version.code.get_or_insert_default().python_sha256 = hash.to_owned();
+        world.complete(Command::Deploy(deployment.into()));
+    }
+    assert_eq!(rollback_default(world.record(), false), Some(2));
+}
+
+#[test]
+fn a_rollback_keeps_the_state_that_a_start_has_named() {
+    let mut world = World::running(1);
+    world.complete(Command::Stop { force: true });
+    // The record is behind the output, as after the recovery of an earlier backup.
+    world.outside.committed += 5;
+    world
+        .outside
+        .files
+        .insert("/newer".to_owned(), world.outside.committed);
+    let mut deployment = deploy(Code::Hanging, |_| ());
+    deployment.no_start = true;
+    world.complete(Command::Deploy(deployment.into()));
+    world.complete(Command::Start(restore(Kind::Savepoint, "/newer")));
+    world.complete(rollback());
+    commit_more(&mut world);
+    assert_eq!(world.outside.inexact, 0);
+}

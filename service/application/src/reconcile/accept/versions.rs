@@ -6,7 +6,9 @@ use weir_proto::v1::application_operation::Kind;
 use super::{Answer, Intake, check_no_backfill};
 use crate::reconcile::draft::shortened;
 use crate::reconcile::record::is_latest;
-use crate::reconcile::{Deploy, RecordExt as _, Refusal, check_tags, rollback_default};
+use crate::reconcile::{
+    Deploy, RecordExt as _, Refusal, check_tags, rollback_default, undo_choice_of_state,
+};
 
 impl Intake<'_> {
     pub(super) fn deploy(&mut self, deploy: &Deploy) -> Result<Answer, Refusal> {
@@ -105,10 +107,7 @@ impl Intake<'_> {
         if version < state.version {
             self.draft.rate_current_version(false);
         }
-        // That state was chosen for the version that the rollback leaves.
-        if state.resume.is_some() {
-            self.draft.state.pending_restore = None;
-        }
+        undo_choice_of_state(&mut self.draft.state);
         progress.version = version;
         self.draft.state.increasing_versions |= always_new_version;
         if self.draft.state.increasing_versions {
