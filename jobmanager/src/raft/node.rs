@@ -289,8 +289,10 @@ impl Seat {
         let incarnation = self.log.identity().map_or(0, |own| own.incarnation);
         let mut config = raft_config(self.who.id, applied);
         if self.links.threads == Threads::Simulated {
-            // raft-rs would draw the timeout from a generator that cannot be seeded.
-            config.min_election_tick = rand::random_range(ELECTION_TICKS..2 * ELECTION_TICKS);
+            // raft-rs would draw the timeout from a generator that cannot be seeded. It is fixed instead, so the three
+            // members need different ones, or two could split the vote forever.
+            config.min_election_tick =
+                ELECTION_TICKS + 3 * rand::random_range(0..3_usize) + (self.who.id % 3) as usize;
             config.max_election_tick = config.min_election_tick + 1;
         }
         let alone = conf_state.voters == [self.who.id];

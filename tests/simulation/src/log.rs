@@ -11,12 +11,16 @@ use tracing_subscriber::prelude::*;
 use crate::site::Host;
 
 pub fn init() {
+    let chosen = std::env::var("RUST_LOG")
+        .ok()
+        .and_then(|text| text.parse().ok());
+    let targets = chosen.unwrap_or_else(|| Targets::new().with_target("weir", LevelFilter::INFO));
     let lines = tracing_subscriber::fmt::layer()
         .with_ansi(false)
         .with_target(false)
         .with_timer(TimeAndHost);
     tracing_subscriber::registry()
-        .with(Targets::new().with_target("weir", LevelFilter::INFO))
+        .with(targets)
         .with(lines)
         .init();
 }
