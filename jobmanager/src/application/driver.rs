@@ -35,6 +35,7 @@ pub(super) async fn run(leader: Arc<Leadership>, name: String, link: Arc<Link>) 
         revision: 0,
         pinned: BTreeSet::new(),
         failures: 0,
+        owned_since_ms: None,
     };
     tokio::select! {
         () = async { while driver.step().await {} } => {}
@@ -53,6 +54,8 @@ struct Driver {
     pinned: BTreeSet<String>,
     /// Consecutive proposals that failed.
     failures: u32,
+    /// Since when this leader has owned the application. The time before a recovery uses up no timeout.
+    owned_since_ms: Option<i64>,
 }
 
 impl Driver {
@@ -68,11 +71,14 @@ impl Driver {
         let replay = super::backfill::replay_job(&self.leader, &record);
         let replay_status = self.status_of(replay.as_deref());
         let taken_by = self.leader.backups.taken_by(&record.state().directory);
+        let monotonic_ms = self.leader.monotonic_ms();
+        let owned_since_ms = self.owned_since_ms.unwrap_or(monotonic_ms);
+        self.owned_since_ms = record.state().taken_by.is_empty().then_some(owned_since_ms);
         let new_job_id = JobId::random();
         let observation = Observation {
             now_ms: self.leader.clock.now_ms(),
             term: self.leader.term,
-            leading_ms: self.leader.monotonic_ms(),
+            leading_ms: monotonic_ms - owned_since_ms,
             limits: limits(&self.leader),
             job: job.as_deref(),
             job_waits: status.is_some_and(|status| {

@@ -138,7 +138,7 @@ async fn lose_majority(site: Site) -> Result<()> {
 }
 
 /// Names a cluster if the response asks for that.
-async fn recover() -> Result<()> {
+pub async fn recover() -> Result<()> {
     let mut client = world().site.client()?.applications();
     let mut clusters = vec![String::new()];
     let mut next = 0;

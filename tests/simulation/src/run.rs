@@ -11,7 +11,7 @@ use weir_common::clock::Clock;
 
 use crate::site::Site;
 use crate::user::User;
-use crate::world::{Power, world};
+use crate::world::{Power, eventually, pause, world};
 use crate::{bucket, disasters, faults, network, snapshots};
 
 const TICK: Duration = Duration::from_millis(10);
@@ -102,6 +102,11 @@ async fn scenario() -> Result<()> {
         disasters::inject()
     )?;
     tracing::info!("faults have ended");
+    if world().site.number > 1 {
+        // The old cluster may have backed up a new application after the takeover.
+        pause(5000..10_000).await;
+        eventually("the rest is recovered", disasters::recover).await?;
+    }
     if random_bool(0.02) {
         // The last sweeps wait for late writes.
         tokio::time::sleep(Duration::from_secs(130)).await;

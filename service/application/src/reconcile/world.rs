@@ -155,7 +155,7 @@ pub struct Observation<'a> {
     pub now_ms: i64,
     /// The leader's term, from 1.
     pub term: u64,
-    /// How long this leader has led.
+    /// How long this leader has owned the application.
     pub leading_ms: i64,
     pub limits: Limits,
     /// The application's current or last job. It must be read after the outcomes.
