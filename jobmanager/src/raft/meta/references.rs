@@ -1,7 +1,9 @@
 //! Which stored state an application or a job could still start from. Every deletion of state asks here first.
 
 use weir_application::reconcile::{RecordExt as _, Refusal, layout};
+use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Status;
+use weir_snapshot::paths;
 
 use super::MetaState;
 use super::view::has_ended;
@@ -21,7 +23,7 @@ impl MetaState {
     /// Refuses a new reference to state whose deletion may begin before the reference is in the log.
     pub fn check_retained(&self, location: &str) -> Result<(), Refusal> {
         let is_checkpoint = self.jobs().any(|job| {
-            job.cleaning
+            (job.cleaning || has_dropped(job, location))
                 && !job.application.is_empty()
                 && layout::contains(
                     &format!("{}/{}", job.checkpoint_directory, job.job_id),
@@ -38,7 +40,7 @@ impl MetaState {
         });
         if (is_checkpoint || is_snapshot) && self.references(location, None).is_empty() {
             return Err(Refusal::Invalid(format!(
-                "cannot start from {location}, because it is being deleted; choose a snapshot or the latest state"
+                "cannot start from {location}, because it is no longer retained; choose a snapshot or the latest state"
             )));
         }
         Ok(())
@@ -73,10 +75,24 @@ impl MetaState {
     }
 }
 
+/// Whether the location names a checkpoint before those that the job retains. A later one may be missing from a recovered record.
+fn has_dropped(job: &v1::JobRecord, location: &str) -> bool {
+    let retained = job
+        .checkpoints
+        .iter()
+        .filter(|checkpoint| !checkpoint.savepoint);
+    let oldest = retained.map(|checkpoint| checkpoint.checkpoint_id).min();
+    let named = location.rsplit('/').find_map(|directory| {
+        match paths::kind_of(&format!("{directory}/{}", paths::METADATA)) {
+            paths::Kind::Manifest(checkpoint) => Some(checkpoint.0),
+            _ => None,
+        }
+    });
+    named.is_some() && named < oldest
+}
+
 #[cfg(test)]
 mod tests {
-    use weir_proto::v1;
-
     use super::*;
 
     #[test]
@@ -88,6 +104,10 @@ mod tests {
                 application: "a".to_owned(),
                 checkpoint_directory: "/a".to_owned(),
                 cleaning,
+                checkpoints: vec![v1::CheckpointInfo {
+                    checkpoint_id: 2,
+                    ..Default::default()
+                }],
                 ..Default::default()
             };
             state.jobs.insert(id.to_owned(), job.into());
@@ -107,13 +127,14 @@ mod tests {
         };
         state.applications.insert("a".to_owned(), record.into());
         for location in [
-            "/a/old/chk-1",
+            "/a/old/chk-2",
+            "/a/new/chk-1/",
             "/a/deleting",
             "file:///a/deleting/_metadata",
         ] {
             assert!(state.check_retained(location).is_err(), "{location}");
         }
-        for location in ["/a/new/chk-1", "/a/kept", "/b"] {
+        for location in ["/a/new/chk-2", "/a/new/chk-3", "/a/kept", "/b"] {
             assert!(state.check_retained(location).is_ok(), "{location}");
         }
     }
