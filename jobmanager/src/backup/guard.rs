@@ -10,9 +10,9 @@ use weir_application::reconcile::{RecordExt as _, layout};
 use weir_common::backoff::Backoff;
 use weir_proto::v1;
 
-use super::BackupError;
 use super::content::{self, BackupExt as _};
 use super::journal::{Entry, Journal};
+use super::{BackupError, takeover};
 use crate::cluster::leadership::Leadership;
 use crate::raft::meta::MetaState;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
@@ -130,7 +130,8 @@ pub(super) async fn has_tenure(leader: &Leadership) -> Result<bool, BackupError>
         .ok_or(BackupError::Contended)
 }
 
-/// On success, the backup has at least the state that the log had before the call. A directory without a backup is adopted.
+/// On success, the backup has at least the state that the log had before the call. A directory without a backup is adopted,
+/// unless another cluster has taken it over and deleted it.
 pub async fn secure(leader: &Leadership, directory: &str, check: Check) -> Result<(), BackupError> {
     if !has_tenure(leader).await? {
         // This log predates backups, so any backup is another log's, unless the version has risen meanwhile.
@@ -194,12 +195,23 @@ async fn write(
     };
     for _ in 0..TRIES {
         let newest = journal.newest(written.as_ref()).await?;
-        if let Some(other) = newest
+        let successor = if newest.is_none()
+            && entry.backup.application().is_some()
+            && !entry.backup.is_removing()
+        {
+            takeover::successor(directory, &entry.backup, &leader.s3).await?
+        } else {
+            None
+        };
+        let last_writer = newest
             .as_ref()
-            .filter(|newest| !leader.raft.view().read().continues(&newest.backup))
+            .map(|newest| &newest.backup)
+            .or(successor.as_ref());
+        if let Some(other) =
+            last_writer.filter(|backup| !leader.raft.view().read().continues(backup))
         {
             return Err(BackupError::Taken(
-                other.backup.describe_owner(&entry.backup.owner().owner_id),
+                other.describe_owner(&entry.backup.owner().owner_id),
             ));
         }
         // A deposed leader's view may include what its successor has written.
@@ -236,6 +248,15 @@ pub(super) async fn seize(
         Journal::open(directory, &leader.s3)?,
     );
     let mut written = known.written.lock().await;
+    // Not between reading and replacing the backup, which races with a running owner.
+    if let Some(previous) = journal
+        .newest(None)
+        .await?
+        .filter(|entry| entry.backup.application().is_some())
+    {
+        let signature = signed(leader, &leader.raft.view().read())?;
+        takeover::record(directory, &previous.backup, &signature, &leader.s3).await?;
+    }
     for _ in 0..TRIES {
         let newest = journal.newest(None).await?.ok_or(BackupError::Contended)?;
         let signature = signed(leader, &leader.raft.view().read())?;

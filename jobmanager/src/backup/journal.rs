@@ -114,6 +114,17 @@ pub async fn read(store: &Store, path: &str) -> Result<v1::Backup, SnapshotError
     Ok(backup)
 }
 
+/// `None` if the file is missing or damaged.
+pub async fn read_if_intact(
+    store: &Store,
+    path: &str,
+) -> Result<Option<v1::Backup>, SnapshotError> {
+    match read(store, path).await {
+        Err(error) if error.is_damage() => Ok(None),
+        result => result.map(Some),
+    }
+}
+
 /// The newest backup of a directory.
 #[derive(Debug, Clone)]
 pub struct Found {

@@ -99,7 +99,7 @@ pub(super) async fn is_renewed(
     let store = Store::open(&content::cluster_directory(root, owner_id), &leader.s3)?;
     let (deadline, mut renewals) = (Instant::now() + OBSERVATION, BTreeSet::new());
     while renewals.len() < 3 {
-        match read(&store).await? {
+        match journal::read_if_intact(&store, FILE).await? {
             Some(lease)
                 if Instant::now() < deadline
                     && leader.clock.now_ms().saturating_sub(lease.written_ms) < EXPIRY_MS =>
@@ -111,13 +111,6 @@ pub(super) async fn is_renewed(
         sleep(TICK).await;
     }
     Ok(true)
-}
-
-async fn read(directory: &Store) -> Result<Option<v1::Backup>, SnapshotError> {
-    match journal::read(directory, FILE).await {
-        Err(error) if error.is_damage() => Ok(None),
-        result => result.map(Some),
-    }
 }
 
 /// `None` while there is nothing to back up.
@@ -212,7 +205,7 @@ pub async fn until_unknown(config: Config) {
 async fn is_known(root: &str, config: &Config) -> Result<bool, SnapshotError> {
     let clusters = Store::open(&content::clusters(root), &config.s3)?;
     for name in clusters.list_level("").await?.folders {
-        if read(&clusters.child(&name)?)
+        if journal::read_if_intact(&clusters.child(&name)?, FILE)
             .await?
             .is_some_and(|lease| lease.owner().name == config.cluster_id)
         {

@@ -11,6 +11,7 @@ pub mod lease;
 pub mod namesakes;
 pub mod recovery;
 mod selection;
+mod takeover;
 
 use std::sync::Arc;
 

@@ -154,6 +154,22 @@ fn a_previous_owner_that_is_alive_is_fenced() {
 }
 
 #[test]
+fn a_previous_owner_does_not_revive_a_deleted_application() {
+    let storage = tempfile::tempdir().unwrap();
+    let (mut old, new) = (on_storage(storage.path()), on_storage(storage.path()));
+    old.deploy("app", IDLE, "").fine();
+    old.app(&["stop", "app"]).fine();
+    old.kill_all();
+    assert_eq!(recover(&new, &[]), ["app stay-stopped"]);
+    new.app(&["delete", "app"]).fine();
+
+    old.restart().unwrap();
+    wait_until_disowned(&old, &new.grpc);
+    old.app(&["delete", "app"]).fine();
+    assert_eq!(recover(&new, &[]), [""; 0]);
+}
+
+#[test]
 #[ignore = "long: make test-full"]
 fn a_stale_log_repeats_nothing() {
     let storage = tempfile::tempdir().unwrap();
