@@ -155,7 +155,13 @@ impl Ledger {
             return Some("output is skipped");
         }
         let chain = self.chains.entry(table.clone()).or_default();
-        if id < chain.branch_start {
+        // A restore commits the transaction of the chosen state, even if its job never continues from it.
+        let is_restored = chain.head > Some(id)
+            && self
+                .choices
+                .iter()
+                .any(|choice| choice.state.get(&table.pipeline) == Some(&id));
+        if id < chain.branch_start || is_restored {
             return None;
         }
         if chain

@@ -109,8 +109,13 @@ async fn check_rollback(
         .as_ref()
         .and_then(|state| state.check(&graph, &restore).err());
     let fits = misfit.is_none();
-    let is_return = version.number < record.target_version().map_or(0, |target| target.number)
-        && record.was_deployed(version.number);
+    let target = record.target_version();
+    let is_return = target.is_some_and(|target| target.number != version.number)
+        && record
+            .versions
+            .iter()
+            .any(|later| later.number > version.number)
+        && record.may_have_run(version.number);
     let mut missing = Vec::new();
     if let Some(state) = state.as_ref().filter(|_| is_return) {
         missing = state.missing(&graph);
@@ -122,6 +127,20 @@ async fn check_rollback(
             let stateless = state.missing(&storage::load_plan(&leader.s3, record, current).await?);
             missing.retain(|line| !stateless.contains(line));
         }
+    }
+    // A queued operation will run the target version first, whose checkpoints lack what that version has dropped.
+    let will_run = record.state().desired_state() == v1::DesiredState::Running
+        && !record.state().queue.is_empty();
+    if is_return
+        && will_run
+        && missing.is_empty()
+        && let Some(target) = target.filter(|target| target.is_planned())
+    {
+        let plan = storage::load_plan(&leader.s3, record, target).await?;
+        let coming = State::of_job(&plan, target.number, leader.connectors)?;
+        let stateless = coming.missing(&plan);
+        missing = coming.missing(&graph);
+        missing.retain(|line| !stateless.contains(line));
     }
     let gaps = (!missing.is_empty()).then(|| {
         Incompatible(Problem::new(

@@ -159,7 +159,7 @@ impl State {
 
     /// The manifest that a savepoint of the job would have. Every operator that can have state
     /// counts as having some, because it may get some before the job stops.
-    fn of_job(
+    pub fn of_job(
         graph: &v1::JobGraph,
         version: u64,
         connectors: ConnectorRegistry,

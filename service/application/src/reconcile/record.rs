@@ -61,6 +61,8 @@ pub trait RecordExt {
     fn target_version(&self) -> Option<&v1::ApplicationVersion>;
     /// False if every operation in the history that has tried to run the version has failed or was cancelled.
     fn was_deployed(&self, version: u64) -> bool;
+    /// Whether the version may have committed output, or may still do so.
+    fn may_have_run(&self, version: u64) -> bool;
     fn operation(&self, id: u64) -> Option<&v1::ApplicationOperation>;
     /// An empty request ID matches none.
     fn operation_of_request(&self, request_id: &str) -> Option<&v1::ApplicationOperation>;
@@ -159,6 +161,12 @@ impl RecordExt for v1::ApplicationRecord {
             || tries.any(|operation| {
                 operation.status() == v1::application_operation::Status::Successful
             })
+    }
+
+    fn may_have_run(&self, version: u64) -> bool {
+        let mut operations = self.operations.iter();
+        self.was_deployed(version)
+            || operations.any(|operation| operation.to_version == version && !operation.rolled_back)
     }
 
     fn operation(&self, id: u64) -> Option<&v1::ApplicationOperation> {

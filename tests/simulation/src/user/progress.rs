@@ -31,9 +31,15 @@ impl User {
             return Ok(());
         };
         let summary = found.application.unwrap_or_default();
+        // A start that a storage outage has outlasted is reported as failed, and must be repeated.
+        let was_refused = summary.health.as_ref().is_some_and(|health| {
+            health.cause.contains("failed to start: timed out")
+                && health.cause.ends_with("simulated fault")
+        });
         if self.start.is_some_and(is_durable)
             || (summary.desired_state() == v1::DesiredState::Running
-                && summary.description != FAULTY)
+                && summary.description != FAULTY
+                && !was_refused)
         {
             self.until_output().await.with_context(|| {
                 format!("'{name}' should be running, and was {:?}", summary.health)
