@@ -141,7 +141,8 @@ pub(super) fn unicode_text<'a>(
 /// The text of a record in UTF-8, without its byte order mark.
 #[inline]
 pub(super) fn utf8_text(record: &[u8]) -> Result<&str, String> {
-    let text = std::str::from_utf8(record)
+    let text = simdutf8::basic::from_utf8(record)
+        .or_else(|_| std::str::from_utf8(record))
         .map_err(|error| format!("byte {}: invalid UTF-8", error.valid_up_to()))?;
     Ok(text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text))
 }

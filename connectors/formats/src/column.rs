@@ -69,8 +69,11 @@ impl Texts {
     }
 
     fn take(&mut self) -> (Vec<i32>, Vec<u8>) {
-        let empty = Vec::with_capacity(self.bytes.len());
-        let offsets = std::mem::replace(&mut self.offsets, vec![0]);
+        // Without a margin, every other batch would double its buffer.
+        let empty = Vec::with_capacity(self.bytes.len() + self.bytes.len() / 16);
+        let room = Vec::with_capacity(self.offsets.len() + self.offsets.len() / 16);
+        let offsets = std::mem::replace(&mut self.offsets, room);
+        self.offsets.push(0);
         (offsets, std::mem::replace(&mut self.bytes, empty))
     }
 }
@@ -340,7 +343,7 @@ fn label(name: &str) -> Vec<u8> {
 fn taken<T: arrow::datatypes::ArrowNativeType>(
     values: &mut Vec<T>,
 ) -> arrow::buffer::ScalarBuffer<T> {
-    let empty = Vec::with_capacity(values.len());
+    let empty = Vec::with_capacity(values.len() + values.len() / 16);
     std::mem::replace(values, empty).into()
 }
 

@@ -36,6 +36,7 @@ impl<'a> Scalar<'a> {
                 let value: f64 = text.parse().ok()?;
                 (value >= i64::MIN as f64 && value < -(i64::MIN as f64)).then_some(value as i64)
             }
+            Self::Integer(text) => text.parse().ok(),
             other => java_trim(other.text()).parse().ok(),
         }
     }

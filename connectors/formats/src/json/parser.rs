@@ -1,6 +1,6 @@
 //! Walks through the JSON text of one record. Accepts what Jackson accepts as Flink configures it: RFC 8259, and control characters in texts.
 
-use memchr::memchr2;
+use wide::u8x16;
 
 use crate::print;
 
@@ -44,6 +44,31 @@ pub(super) enum Token<'a> {
     Unescaped,
 }
 
+/// Where a value is copied to. Skipping is compiled without the code for copying.
+trait Target {
+    fn buffer(&mut self) -> Option<&mut Vec<u8>>;
+
+    fn emit(&mut self, byte: u8) {
+        if let Some(buffer) = self.buffer() {
+            buffer.push(byte);
+        }
+    }
+}
+
+struct Discard;
+
+impl Target for Discard {
+    fn buffer(&mut self) -> Option<&mut Vec<u8>> {
+        None
+    }
+}
+
+impl Target for Vec<u8> {
+    fn buffer(&mut self) -> Option<&mut Vec<u8>> {
+        Some(self)
+    }
+}
+
 impl<'a> Parser<'a> {
     pub(super) fn new(text: &'a str, has_decimals: bool) -> Self {
         Self {
@@ -57,6 +82,8 @@ impl<'a> Parser<'a> {
         self.at
     }
 
+    #[cold]
+    #[inline(never)]
     pub(super) fn broken<T>(&self, reason: &str) -> Parsed<T> {
         let reason = if self.at >= self.text.len() {
             format!("unexpected end of JSON input: {reason}")
@@ -80,7 +107,7 @@ impl<'a> Parser<'a> {
     pub(super) fn peek(&mut self) -> u8 {
         let bytes = self.bytes();
         while let Some(byte) = bytes.get(self.at) {
-            if !matches!(byte, b' ' | b'\n' | b'\r' | b'\t') {
+            if *byte > b' ' || !matches!(byte, b' ' | b'\n' | b'\r' | b'\t') {
                 return *byte;
             }
             self.at += 1;
@@ -101,8 +128,7 @@ impl<'a> Parser<'a> {
 
     #[inline]
     pub(super) fn expect(&mut self, byte: u8, reason: &str) -> Parsed<()> {
-        if self.peek() == byte {
-            self.at += 1;
+        if self.take(byte) {
             Ok(())
         } else {
             self.broken(reason)
@@ -112,19 +138,23 @@ impl<'a> Parser<'a> {
     /// Takes the byte if it is next.
     #[inline]
     pub(super) fn take(&mut self, byte: u8) -> bool {
-        let found = self.peek() == byte;
-        self.at += usize::from(found);
+        let found = self.bytes().get(self.at) == Some(&byte) || self.peek() == byte;
+        if found {
+            self.at += 1;
+        }
         found
     }
 
     /// Takes these bytes, the first of which is not blank, if they are next. They end between two characters.
     #[inline]
     pub(super) fn take_all(&mut self, expected: &[u8]) -> bool {
-        let found = self.bytes()[self.at..].starts_with(expected);
+        let next = self.bytes().get(self.at..self.at + expected.len());
+        let found = next.is_some_and(|next| next.last() == expected.last() && next == expected);
         self.at += if found { expected.len() } else { 0 };
         found
     }
 
+    #[inline]
     pub(super) fn literal(&mut self, word: &str) -> Parsed<()> {
         if self.bytes()[self.at..].starts_with(word.as_bytes()) {
             self.at += word.len();
@@ -135,6 +165,7 @@ impl<'a> Parser<'a> {
     }
 
     /// A number and whether it has a fraction or exponent.
+    #[inline]
     pub(super) fn number(&mut self) -> Parsed<(&'a str, bool)> {
         let start = self.at;
         let bytes = self.bytes();
@@ -159,44 +190,48 @@ impl<'a> Parser<'a> {
         Ok((&self.text[start..self.at], is_float))
     }
 
+    #[inline]
     fn digits(&mut self) -> Parsed<()> {
-        let start = self.at;
-        let bytes = self.bytes();
-        while bytes.get(self.at).is_some_and(u8::is_ascii_digit) {
-            self.at += 1;
-        }
-        if self.at == start {
+        let rest = self.bytes()[self.at..].iter();
+        let count = rest.take_while(|byte| byte.is_ascii_digit()).count();
+        self.at += count;
+        if count == 0 {
             return self.broken("expected a JSON value");
         }
         Ok(())
     }
 
     /// A text, the parser standing at its opening quote.
-    #[inline]
+    #[inline(always)]
     pub(super) fn string(&mut self, scratch: &mut String) -> Parsed<Token<'a>> {
         let start = self.at + 1;
-        match memchr2(b'"', b'\\', &self.bytes()[start..]) {
-            Some(length) if self.bytes()[start + length] == b'"' => {
-                self.at = start + length + 1;
-                Ok(Token::Borrowed(&self.text[start..start + length]))
+        Ok(if self.pass_string(scratch)? {
+            Token::Borrowed(&self.text[start..self.at - 1])
+        } else {
+            Token::Unescaped
+        })
+    }
+
+    /// Returns whether the string had no escapes. Otherwise `scratch` has its text.
+    #[inline(always)]
+    fn pass_string(&mut self, scratch: &mut String) -> Parsed<bool> {
+        self.at += 1;
+        let rest = &self.bytes()[self.at..];
+        match quote_or_backslash(rest) {
+            Some(length) if rest[length] == b'"' => {
+                self.at += length + 1;
+                Ok(true)
             }
-            Some(_) => {
-                self.at = start;
-                scratch.clear();
-                self.unescape(scratch)?;
-                Ok(Token::Unescaped)
-            }
-            None => {
-                self.at = self.text.len();
-                self.broken("unterminated string")
-            }
+            _ => self.unescape(scratch).map(|()| false),
         }
     }
 
+    #[inline(never)]
     fn unescape(&mut self, out: &mut String) -> Parsed<()> {
+        out.clear();
         loop {
             let rest = &self.bytes()[self.at..];
-            let Some(length) = memchr2(b'"', b'\\', rest) else {
+            let Some(length) = quote_or_backslash(rest) else {
                 self.at = self.text.len();
                 return self.broken("unterminated string");
             };
@@ -254,21 +289,18 @@ impl<'a> Parser<'a> {
     }
 
     /// Steps over a value of any kind.
+    #[inline]
     pub(super) fn skip(&mut self, scratch: &mut String) -> Parsed<()> {
-        self.copy(None, scratch, 0)
+        self.copy(&mut Discard, scratch, 0)
     }
 
     /// Takes a value of any kind and writes it to `out` without blanks.
     pub(super) fn compact(&mut self, out: &mut Vec<u8>, scratch: &mut String) -> Parsed<()> {
-        self.copy(Some(out), scratch, 0)
+        self.copy(out, scratch, 0)
     }
 
-    fn copy(
-        &mut self,
-        mut out: Option<&mut Vec<u8>>,
-        scratch: &mut String,
-        depth: usize,
-    ) -> Parsed<()> {
+    #[inline(always)]
+    fn copy(&mut self, out: &mut impl Target, scratch: &mut String, depth: usize) -> Parsed<()> {
         if depth > MAX_DEPTH {
             return self.broken("more than 1000 levels of nesting");
         }
@@ -282,63 +314,61 @@ impl<'a> Parser<'a> {
             b'n' => self.literal("null")?,
             _ => {
                 let (number, is_float) = self.number()?;
-                if let Some(out) = out.as_mut().filter(|_| is_float) {
+                if let Some(out) = out.buffer().filter(|_| is_float) {
                     write_float(out, number, self.has_decimals);
                     return Ok(());
                 }
             }
         }
-        if let Some(out) = out.as_mut() {
+        if let Some(out) = out.buffer() {
             out.extend_from_slice(self.text[start..self.at].trim_ascii_start().as_bytes());
         }
         Ok(())
     }
 
-    fn copy_string(&mut self, out: Option<&mut Vec<u8>>, scratch: &mut String) -> Parsed<()> {
-        let token = self.string(scratch)?;
-        if let Some(out) = out {
-            match token {
-                Token::Borrowed(text) => super::encode::write_text(out, text),
-                Token::Unescaped => super::encode::write_text(out, scratch),
-            }
+    #[inline(always)]
+    fn copy_string(&mut self, out: &mut impl Target, scratch: &mut String) -> Parsed<()> {
+        let Some(out) = out.buffer() else {
+            return self.pass_string(scratch).map(drop);
+        };
+        match self.string(scratch)? {
+            Token::Borrowed(text) => super::encode::write_text(out, text),
+            Token::Unescaped => super::encode::write_text(out, scratch),
         }
         Ok(())
     }
 
+    #[inline(never)]
     fn copy_members(
         &mut self,
-        mut out: Option<&mut Vec<u8>>,
+        out: &mut impl Target,
         scratch: &mut String,
         depth: usize,
         close: u8,
     ) -> Parsed<()> {
-        let emit = |out: &mut Option<&mut Vec<u8>>, byte: u8| {
-            if let Some(out) = out {
-                out.push(byte);
-            }
-        };
-        emit(&mut out, self.bytes()[self.at]);
+        out.emit(self.bytes()[self.at]);
         self.at += 1;
         let mut first = true;
         while !self.take(close) {
             if !first {
                 self.expect(b',', "expected ',' or the end of an object or array")?;
-                emit(&mut out, b',');
+                out.emit(b',');
             }
             first = false;
             if close == b'}' {
                 self.open_key()?;
-                self.copy_string(out.as_deref_mut(), scratch)?;
+                self.copy_string(out, scratch)?;
                 self.expect(b':', "expected ':'")?;
-                emit(&mut out, b':');
+                out.emit(b':');
             }
-            self.copy(out.as_deref_mut(), scratch, depth + 1)?;
+            self.copy(out, scratch, depth + 1)?;
         }
-        emit(&mut out, close);
+        out.emit(close);
         Ok(())
     }
 
     /// Moves to the quote that opens a key.
+    #[inline]
     pub(super) fn open_key(&mut self) -> Parsed<()> {
         if self.peek() == b'"' {
             Ok(())
@@ -346,6 +376,22 @@ impl<'a> Parser<'a> {
             self.broken("expected a field name")
         }
     }
+}
+
+/// Most strings are short, and a call of `memchr2` would cost more than the search.
+#[inline(always)]
+fn quote_or_backslash(bytes: &[u8]) -> Option<usize> {
+    let (blocks, rest) = bytes.as_chunks::<16>();
+    for (index, block) in blocks.iter().enumerate() {
+        let block = u8x16::from_array(*block);
+        let found =
+            (block.simd_eq(u8x16::splat(b'"')) | block.simd_eq(u8x16::splat(b'\\'))).to_bitmask();
+        if found != 0 {
+            return Some(16 * index + found.trailing_zeros() as usize);
+        }
+    }
+    let position = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
+    Some(16 * blocks.len() + position)
 }
 
 /// A number with a fraction or exponent as Jackson writes it again: it has read a BigDecimal if the table has a DECIMAL anywhere, else a double.
@@ -367,4 +413,33 @@ fn big_decimal(number: &str) -> Option<(i128, i8)> {
     let scale = digits.checked_sub(exponent.parse().ok()?)?;
     let unscaled = format!("{whole}{fraction}").parse().ok()?;
     Some((unscaled, i8::try_from(scale).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strings_end_and_are_unescaped_at_any_position_of_a_block() {
+        for (length, special, trailing) in (0..40).flat_map(|length| {
+            ["", "\"", "\\", "é"]
+                .into_iter()
+                .flat_map(move |special| [0, 20].map(|trailing| (length, special, trailing)))
+        }) {
+            let value = "x".repeat(length) + special;
+            let quoted = serde_json::to_string(&value).unwrap();
+            let text = quoted.clone() + &"\"".repeat(trailing);
+            let (mut parser, mut scratch) = (Parser::new(&text, false), String::new());
+            let read = match parser.string(&mut scratch).unwrap() {
+                Token::Borrowed(text) => text,
+                Token::Unescaped => &scratch,
+            };
+            assert_eq!((read, parser.position()), (value.as_str(), quoted.len()));
+            assert!(
+                Parser::new(&quoted[..quoted.len() - 1], false)
+                    .skip(&mut scratch)
+                    .is_err()
+            );
+        }
+    }
 }
