@@ -17,7 +17,7 @@ endif
 CARGO_WEIR = $(CARGO) build --locked --package weir $(if $(FEATURES),--features $(FEATURES))
 
 .PHONY: run test test-python test-dashboard test-full test-differential fuzz build package lint audit setup debug dashboard chart-install-test
-.PHONY: bench-weir bench-nexmark bench-latency bench-recovery bench-rescale bench-large-state bench-barrier bench-scaling bench-ttl
+.PHONY: bench-weir bench-nexmark bench-pipelines bench-recovery bench-rescale bench-large-state bench-barrier bench-scaling bench-ttl
 
 run: debug
 	@tools/demo.sh $(CARGO_TARGET_DIR)/debug/weir
@@ -94,7 +94,7 @@ audit:
 release_example = $(CARGO_WEIR) --release --package $(1) --example $(2) && $(CARGO_TARGET_DIR)/release/examples/$(2)
 ifdef WEIR
 # WEIR=path measures that binary, and the drivers reuse the development build. Their own code is optimized, because
-# bench-latency handles every record.
+# bench-pipelines handles every record.
 driver = $(CARGO) build --locked --workspace --example $(1) --config profile.dev.package.weir-bench.opt-level=2 \
 	&& $(CARGO_TARGET_DIR)/debug/examples/$(1) --weir $(WEIR)
 bench-weir: setup
@@ -112,10 +112,10 @@ bench-nexmark: bench-weir
 		$(call option,warm-up,$(WARM_UP)) $(call option,parallelism,$(PARALLELISM)) $(call option,mode,$(MODE)) \
 		$(call option,timeout-seconds,$(TIMEOUT)) $(call option,output,$(OUTPUT)) $(call option,check,$(CHECK))
 
-bench-latency: bench-weir
+bench-pipelines: bench-weir
 	tools/setup.sh bench
-	$(call driver,bench-latency) $(call option,engines,$(ENGINES)) $(call option,rate,$(RATE)) $(call option,events,$(EVENTS)) \
-		$(call option,warm-up,$(WARM_UP)) $(call option,keys,$(KEYS)) $(call option,output,$(OUTPUT))
+	$(call driver,bench-pipelines) $(call option,pipelines,$(PIPELINES)) $(call option,engines,$(ENGINES)) $(call option,rates,$(RATES)) \
+		$(call option,events,$(EVENTS)) $(call option,warm-up,$(WARM_UP)) $(call option,seconds,$(DURATION)) $(call option,output,$(OUTPUT))
 
 # STATE_MB is the state of each of three task managers. RESTORE=s3 restores it from S3 onto an empty disk.
 bench-recovery: bench-weir

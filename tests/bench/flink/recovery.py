@@ -95,6 +95,7 @@ class Recovering(Cluster):
         newest = checkpoints["latest"]["completed"] or {"end_to_end_duration": 0, "state_size": 0}
         return {
             "rows": described["vertices"][-1]["metrics"]["read-records"],
+            "pid": pid,
             "cpu_s": cpu_seconds(pid),
             "peak_rss_mb": peak_rss_mb(pid),
             "checkpoints": {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Apache Flink, its SQL gateway, the Kafka connector and the sources in the folders beside this file, into $WEIR_CACHE/flink-VERSION. About a minute;
+# Apache Flink, its SQL gateway, the Kafka connector, Avro, Parquet and the sources in the folders beside this file, into $WEIR_CACHE/flink-VERSION. About a minute;
 # afterwards only a changed source is compiled again. Flink comes from its PyPI wheels, the rest from Maven Central. Prints the folder.
 # With the argument "s3", also installs the S3 file system into s3-plugins/, for use as FLINK_PLUGINS_DIR.
 set -euo pipefail
@@ -45,6 +45,15 @@ compile_sources() {
   touch "$DIR/source-$stamp"
 }
 
+# Flink's Parquet format needs Hadoop's classes.
+install_formats() {
+  need mvn
+  for artifact in org.apache.flink:flink-sql-{avro,parquet}:"$VERSION" org.apache.hadoop:hadoop-client-{api,runtime}:3.4.2; do
+    mvn -q -B dependency:copy -Dartifact="$artifact" -DoutputDirectory="$DIR/home/lib"
+  done
+  touch "$DIR/formats"
+}
+
 # Presto's implementation is the one that Flink recommends for checkpoints.
 install_s3() {
   local plugin="$DIR/s3-plugins/s3-fs-presto"
@@ -55,6 +64,7 @@ install_s3() {
 }
 
 [ -e "$DIR/whole" ] || install_flink >&2
+[ -e "$DIR/formats" ] || install_formats >&2
 compile_sources >&2
 [ "${1:-}" != s3 ] || install_s3 >&2
 echo "$DIR"

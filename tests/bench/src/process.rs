@@ -33,9 +33,30 @@ impl Process {
         Ok(())
     }
 
+    /// Reads what it has used.
+    pub fn usage(&self) -> Usage {
+        Usage { pid: self.0.id() }
+    }
+}
+
+/// The resources of any running process.
+#[derive(Debug, Clone, Copy)]
+pub struct Usage {
+    pub pid: u32,
+}
+
+impl Usage {
+    /// Starts a new period for [`Self::peak_rss_mb`].
+    pub fn reset_peak(&self) -> anyhow::Result<()> {
+        Ok(std::fs::write(
+            format!("/proc/{}/clear_refs", self.pid),
+            "5",
+        )?)
+    }
+
     /// User and system time of all its threads so far.
     pub fn cpu_seconds(&self) -> anyhow::Result<f64> {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.0.id()))?;
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid))?;
         let ticks = ticks(&stat).context("/proc/PID/stat has no times")?;
         Ok(ticks as f64 / TICKS_PER_SECOND)
     }
@@ -51,7 +72,7 @@ impl Process {
     }
 
     fn status_mb(&self, name: &str) -> anyhow::Result<f64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.0.id()))?;
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid))?;
         let kb = kilobytes(&status, name);
         Ok(kb.with_context(|| format!("/proc/PID/status has no {name}"))? as f64 / 1024.0)
     }
@@ -144,10 +165,10 @@ mod tests {
         command.args(["-c", "while :; do :; done"]);
         let process = Process::start(&mut command, &folder.path().join("log")).unwrap();
         let deadline = Instant::now() + Duration::from_secs(30);
-        while process.cpu_seconds().unwrap() == 0.0 {
+        while process.usage().cpu_seconds().unwrap() == 0.0 {
             assert!(Instant::now() < deadline, "no CPU time is counted");
         }
-        assert!(process.peak_rss_mb().unwrap() > 0.0);
+        assert!(process.usage().peak_rss_mb().unwrap() > 0.0);
     }
 
     #[test]

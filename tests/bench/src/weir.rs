@@ -40,13 +40,13 @@ pub(crate) fn measure(binary: &Path, run: &Run) -> anyhow::Result<Measurement> {
         cluster.run(statements, run.timeout)?;
     }
     let before = (
-        cluster.task_manager.cpu_seconds()?,
-        cluster.job_manager.cpu_seconds()?,
+        cluster.task_manager.usage().cpu_seconds()?,
+        cluster.job_manager.usage().cpu_seconds()?,
     );
     let job = cluster.run(&run.timed, run.timeout)?;
     let after = (
-        cluster.task_manager.cpu_seconds()?,
-        cluster.job_manager.cpu_seconds()?,
+        cluster.task_manager.usage().cpu_seconds()?,
+        cluster.job_manager.usage().cpu_seconds()?,
     );
     let status = cluster.call("status", &[&job, "--format", "json"])?;
     let status: Value = serde_json::from_str(&status)?;
@@ -60,7 +60,7 @@ pub(crate) fn measure(binary: &Path, run: &Run) -> anyhow::Result<Measurement> {
         seconds: (time("ended_ms")? - time("submitted_ms")?) as f64 / 1000.0,
         cpu_s: after.0 - before.0,
         job_manager_cpu_s: after.1 - before.1,
-        peak_rss_mb: cluster.task_manager.peak_rss_mb()?,
+        peak_rss_mb: cluster.task_manager.usage().peak_rss_mb()?,
         state_mb: states.iter().max().copied().unwrap_or(0) as f64 / f64::from(1 << 20),
         checkpoints: states.len(),
     })

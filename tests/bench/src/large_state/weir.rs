@@ -88,8 +88,8 @@ impl Cluster for WeirCluster {
         Ok(Progress {
             // There are none before its subtasks run.
             rows: rows(&status).unwrap_or(0),
-            cpu_s: self.task_manager.cpu_seconds()?,
-            peak_rss_mb: self.task_manager.peak_rss_mb()?,
+            cpu_s: self.task_manager.usage().cpu_seconds()?,
+            peak_rss_mb: self.task_manager.usage().peak_rss_mb()?,
             checkpoints: Checkpoints {
                 completed: completed_checkpoints(&log).count() as u64,
                 failed: status["failed_checkpoints"].as_u64().unwrap_or(0),

@@ -67,7 +67,7 @@ fn main() -> anyhow::Result<()> {
     println!("seconds  memory MB  state MB  checkpoints MB");
     while started.elapsed() < Duration::from_secs(arguments.seconds) {
         std::thread::sleep(PAUSE);
-        let memory_mb = process.rss_mb().with_context(|| {
+        let memory_mb = process.usage().rss_mb().with_context(|| {
             let said = std::fs::read_to_string(&log).unwrap_or_default();
             format!("the job has ended: {said}")
         })?;

@@ -1,0 +1,128 @@
+//! Starts a pipeline on an engine.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Context;
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use weir_bench::flink_cluster::FlinkCluster;
+use weir_bench::process::{Process, Usage};
+use weir_bench::{free_port, roles};
+
+use crate::pipeline::{Pipeline, Topics};
+use crate::{Options, PARALLELISM};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Engine {
+    Weir,
+    /// With RocksDB.
+    Flink,
+    /// With the fetch settings that Weir chooses.
+    FlinkHeld,
+    /// With one task manager per subtask.
+    WeirDistributed,
+    /// Only reads the records.
+    Consumer,
+    /// Only copies the records.
+    Copier,
+}
+
+/// Dropping it stops all processes.
+#[derive(Default)]
+pub struct Running {
+    /// The processes that handle records.
+    pub workers: Vec<Usage>,
+    processes: Vec<Process>,
+    flink: Option<FlinkCluster>,
+}
+
+impl Running {
+    fn add_worker(&mut self, command: &mut Command, directory: &Path) -> anyhow::Result<()> {
+        let process = Process::start(command, &directory.join("worker.log"))?;
+        self.workers.push(process.usage());
+        self.processes.push(process);
+        Ok(())
+    }
+
+    /// What the engine says about a run that has failed.
+    pub fn diagnosis(&mut self, directory: &Path) -> String {
+        match &mut self.flink {
+            Some(flink) => format!("{:?}", flink.call("progress")),
+            None => std::fs::read_to_string(directory.join("worker.log")).unwrap_or_default(),
+        }
+    }
+}
+
+impl Engine {
+    pub fn runs(self, pipeline: Pipeline) -> bool {
+        match self {
+            Self::Weir | Self::Flink => true,
+            Self::FlinkHeld => pipeline.hold_ms() > 0,
+            Self::WeirDistributed => pipeline == Pipeline::Group,
+            Self::Consumer | Self::Copier => pipeline == Pipeline::Filter,
+        }
+    }
+
+    pub fn start(
+        self,
+        options: &Options,
+        topics: &Topics,
+        statements: &[String],
+        directory: &Path,
+    ) -> anyhow::Result<Running> {
+        let mut running = Running::default();
+        match self {
+            Self::Weir | Self::WeirDistributed => {
+                let (binary, address) = (&options.weir, format!("127.0.0.1:{}", free_port()?));
+                running
+                    .processes
+                    .push(roles::job_manager(binary, directory, &address, None)?);
+                let slots = if self == Self::Weir { PARALLELISM } else { 1 };
+                for index in 0..PARALLELISM / slots {
+                    let data = directory.join(format!("taskmanager-{index}"));
+                    let mut command = roles::task_manager(binary, &data, &address, slots);
+                    running.add_worker(&mut command, directory)?;
+                }
+                roles::submit(binary, &address, directory, statements, PARALLELISM, None)?;
+            }
+            Self::Flink | Self::FlinkHeld => {
+                let request = json!({
+                    "task_managers": 1,
+                    "parallelism": PARALLELISM,
+                    "settings": {
+                        "taskmanager.memory.process.size": "6g",
+                        "taskmanager.numberOfTaskSlots": PARALLELISM,
+                        "table.optimizer.distinct-agg.split.enabled": "false",
+                        "table.exec.sink.require-on-conflict": "false",
+                    },
+                    "statements": statements,
+                });
+                let flink =
+                    FlinkCluster::start(&options.root.join("tests/bench/flink"), &request, None)?;
+                let progress = running.flink.insert(flink).call("progress")?;
+                let pid = progress["pid"]
+                    .as_u64()
+                    .context("Flink reports no process ID")?;
+                running.workers.push(Usage {
+                    pid: pid.try_into()?,
+                });
+            }
+            Self::Consumer | Self::Copier => {
+                let name = if self == Self::Copier {
+                    "copier"
+                } else {
+                    "consumer"
+                };
+                let mut command = Command::new(std::env::current_exe()?);
+                command
+                    .args(["--floor", &topics.name, "--engines", name, "--weir"])
+                    .arg(&options.weir);
+                running.add_worker(&mut command, directory)?;
+            }
+        }
+        Ok(running)
+    }
+}

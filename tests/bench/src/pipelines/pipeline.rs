@@ -1,0 +1,146 @@
+//! The SQL of the pipelines. The first column of every result is the ID of the newest event in it.
+
+use std::path::Path;
+
+use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
+use weir_bench::broker::BROKER;
+
+use crate::events::COLUMNS;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Pipeline {
+    Filter,
+    Avro,
+    Window,
+    Group,
+    Deduplicate,
+    Parquet,
+    CdcJoin,
+}
+
+pub struct Topics {
+    pub name: String,
+    pub events: String,
+    pub customers: String,
+    pub results: String,
+}
+
+impl Topics {
+    pub fn of(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            events: format!("{name}-events"),
+            customers: format!("{name}-customers"),
+            results: format!("{name}-results"),
+        }
+    }
+
+    pub fn all(&self) -> [&str; 3] {
+        [&self.events, &self.customers, &self.results]
+    }
+}
+
+impl Pipeline {
+    /// How long brokers hold Weir's fetches by default.
+    pub fn hold_ms(self) -> u64 {
+        match self {
+            Self::Filter | Self::Avro => 0,
+            Self::Group | Self::Deduplicate | Self::CdcJoin => 90,
+            Self::Window => 180,
+            Self::Parquet => 450,
+        }
+    }
+
+    /// With `is_held`, the sources have Weir's fetch settings as explicit properties.
+    pub fn statements(self, topics: &Topics, files: &Path, is_held: bool) -> Vec<String> {
+        let topic =
+            |name: &str| format!("'properties.bootstrap.servers' = '{BROKER}', 'topic' = '{name}'");
+        let source = |table: &str, columns: &str, name: &str, format: &str| {
+            let mut options = topic(name);
+            if is_held {
+                options += &format!(
+                    ", 'properties.fetch.min.bytes' = '524288', 'properties.fetch.max.wait.ms' = '{}'",
+                    self.hold_ms()
+                );
+            }
+            format!(
+                "CREATE TABLE {table} ({columns}) WITH ('connector' = 'kafka', {options}, 'format' = '{format}', \
+                 'scan.startup.mode' = 'earliest-offset', 'properties.isolation.level' = 'read_committed')"
+            )
+        };
+        let events = |more: &str, format: &str| {
+            source(
+                "events",
+                &format!("{COLUMNS}{more}"),
+                &topics.events,
+                format,
+            )
+        };
+        let mut statements = match self {
+            Self::Filter | Self::Group | Self::Parquet => vec![events("", "json")],
+            Self::Avro => vec![events("", "avro")],
+            Self::Deduplicate => vec![events(", arrived AS PROCTIME()", "json")],
+            Self::Window => vec![events(
+                ", ts AS TO_TIMESTAMP_LTZ(time_ms, 3), WATERMARK FOR ts AS ts - INTERVAL '0.001' SECOND",
+                "json",
+            )],
+            Self::CdcJoin => {
+                let orders = "order_id BIGINT PRIMARY KEY NOT ENFORCED, id BIGINT, user_id BIGINT, amount BIGINT, url STRING";
+                let customers =
+                    "user_id BIGINT PRIMARY KEY NOT ENFORCED, name STRING, country STRING";
+                vec![
+                    source("orders", orders, &topics.events, "debezium-json"),
+                    source("customers", customers, &topics.customers, "debezium-json"),
+                ]
+            }
+        };
+        let results =
+            topic(&topics.results) + ", 'properties.linger.ms' = '5', 'value.format' = 'json'";
+        let sink = match self {
+            Self::Parquet => format!(
+                "'filesystem', 'path' = 'file://{}', 'format' = 'parquet'",
+                files.display()
+            ),
+            Self::Group | Self::CdcJoin => {
+                format!("'upsert-kafka', {results}, 'key.format' = 'json'")
+            }
+            _ => format!("'kafka', {results}"),
+        };
+        let (columns, query) = self.query();
+        statements.push(format!(
+            "CREATE TABLE results ({columns}) WITH ('connector' = {sink})"
+        ));
+        statements.push(format!("INSERT INTO results {query}"));
+        statements
+    }
+
+    fn query(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Filter | Self::Avro => (
+                "id BIGINT, user_id BIGINT, amount BIGINT, country STRING, url STRING",
+                "SELECT id, user_id, amount, geo.country, page.url FROM events WHERE kind <> 'view'",
+            ),
+            Self::Window => (
+                "id BIGINT, country STRING, users BIGINT, amount BIGINT",
+                "SELECT MAX(id), geo.country, COUNT(DISTINCT user_id), SUM(amount) \
+                 FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' SECOND)) GROUP BY window_start, window_end, geo.country",
+            ),
+            Self::Group => (
+                "id BIGINT, user_id BIGINT PRIMARY KEY NOT ENFORCED, n BIGINT, amount BIGINT",
+                "SELECT MAX(id), user_id, COUNT(*), SUM(amount) FROM events GROUP BY user_id",
+            ),
+            Self::Deduplicate => (
+                "id BIGINT, uuid STRING, user_id BIGINT, amount BIGINT",
+                "SELECT id, uuid, user_id, amount \
+                 FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY uuid ORDER BY arrived) AS n FROM events) WHERE n = 1",
+            ),
+            Self::Parquet => (COLUMNS, "SELECT * FROM events"),
+            Self::CdcJoin => (
+                "id BIGINT, order_id BIGINT PRIMARY KEY NOT ENFORCED, amount BIGINT, name STRING, country STRING",
+                "SELECT id, order_id, amount, name, country FROM orders LEFT JOIN customers ON orders.user_id = customers.user_id",
+            ),
+        }
+    }
+}

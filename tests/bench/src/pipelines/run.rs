@@ -1,0 +1,177 @@
+//! Takes one job through a warm-up, a backlog and the live phases.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use weir_bench::broker;
+use weir_bench::process::Usage;
+
+use crate::engine::Engine;
+use crate::events::Phase;
+use crate::input::Input;
+use crate::oracle::{Checksum, Oracle, Table};
+use crate::output::Output;
+use crate::pipeline::{Pipeline, Topics};
+use crate::report::{Outcome, percentile_ms};
+use crate::{Options, PARTITIONS};
+
+/// A run fails if its output is wrong and has not changed for this long.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Also ends a run whose wrong output keeps changing.
+const PHASE_TIMEOUT: Duration = Duration::from_secs(7200);
+/// Each live phase follows so many unmeasured seconds at its rate. They include the checkpoint of the previous phase's changes.
+const SETTLE_SECONDS: u64 = 10;
+
+/// Adds the outcome of each phase.
+pub fn measure(
+    options: &Options,
+    pipeline: Pipeline,
+    engine: Engine,
+    outcomes: &mut Vec<Outcome>,
+) -> anyhow::Result<()> {
+    let topics = Topics::of(&format!("{pipeline:?}-{engine:?}-{}", std::process::id()));
+    topics
+        .all()
+        .into_iter()
+        .try_for_each(|topic| broker::recreate(topic, PARTITIONS))?;
+    let measured = run_job(options, pipeline, engine, &topics, outcomes);
+    topics.all().into_iter().try_for_each(broker::delete)?;
+    measured
+}
+
+fn run_job(
+    options: &Options,
+    pipeline: Pipeline,
+    engine: Engine,
+    topics: &Topics,
+    outcomes: &mut Vec<Outcome>,
+) -> anyhow::Result<()> {
+    let directory = tempfile::Builder::new().prefix("weir-").tempdir()?;
+    let files = directory.path().join("results");
+    std::fs::create_dir(&files)?;
+    let input = Input::open(pipeline, topics)?;
+    let statements = pipeline.statements(topics, &files, engine == Engine::FlinkHeld);
+    let mut running = engine.start(options, topics, &statements, directory.path())?;
+    let output = if pipeline == Pipeline::Parquet {
+        Output::Parquet {
+            directory: files,
+            read: Default::default(),
+        }
+    } else {
+        Output::Topic(broker::consumer(&topics.results, PARTITIONS)?)
+    };
+    let mut job = Job {
+        pipeline,
+        engine,
+        workers: running.workers.clone(),
+        input,
+        results: Results {
+            output,
+            table: Table::default(),
+        },
+        oracle: Oracle::default(),
+        phase: Phase::default(),
+    };
+    job.run_phases(options, outcomes)
+        .with_context(|| running.diagnosis(directory.path()))
+}
+
+struct Job<'a> {
+    pipeline: Pipeline,
+    engine: Engine,
+    workers: Vec<Usage>,
+    input: Input<'a>,
+    results: Results,
+    oracle: Oracle,
+    phase: Phase,
+}
+
+impl Job<'_> {
+    fn run_phases(&mut self, options: &Options, outcomes: &mut Vec<Outcome>) -> anyhow::Result<()> {
+        self.run_phase(options.warm_up, None, 0)?;
+        if options.events > 0 {
+            outcomes.push(self.run_phase(options.events, None, 0)?);
+        }
+        for &rate in &options.rates {
+            let settle_seconds = SETTLE_SECONDS.min(options.seconds);
+            self.run_phase(rate * settle_seconds, Some(rate), settle_seconds)?;
+            outcomes.push(self.run_phase(rate * options.seconds, Some(rate), options.seconds)?);
+        }
+        Ok(())
+    }
+
+    fn total(&self, figure: fn(&Usage) -> anyhow::Result<f64>) -> anyhow::Result<f64> {
+        self.workers.iter().map(figure).sum()
+    }
+
+    fn run_phase(
+        &mut self,
+        events: u64,
+        rate: Option<u64>,
+        seconds: u64,
+    ) -> anyhow::Result<Outcome> {
+        self.phase = self.phase.next(events, rate);
+        let expected = self.oracle.after(&self.phase, self.pipeline, self.engine);
+        self.input.prepare(&self.phase)?;
+        self.workers.iter().try_for_each(Usage::reset_peak)?;
+        eprintln!("{:?} on {:?}: {events} events", self.pipeline, self.engine);
+        let (cpu_before, start) = (self.total(Usage::cpu_seconds)?, Instant::now());
+        let mut latencies = std::thread::scope(|scope| {
+            let sender = scope.spawn(|| self.input.deliver(&self.phase, start));
+            let latencies =
+                self.results
+                    .wait_for(expected, &self.phase, start, Duration::from_secs(seconds));
+            sender
+                .join()
+                .map_err(|_| anyhow::anyhow!("the sender panicked"))??;
+            latencies
+        })?;
+        let outcome = Outcome {
+            pipeline: self.pipeline,
+            engine: self.engine,
+            rate,
+            events,
+            seconds: start.elapsed().as_secs_f64(),
+            cpu_seconds: self.total(Usage::cpu_seconds)? - cpu_before,
+            peak_rss_mb: self.total(Usage::peak_rss_mb)?,
+            p50_ms: percentile_ms(&mut latencies, 50),
+            p99_ms: percentile_ms(&mut latencies, 99),
+        };
+        Ok(outcome)
+    }
+}
+
+struct Results {
+    output: Output,
+    table: Table,
+}
+
+impl Results {
+    /// Returns the latencies of a live phase. They count from when an event was due, so a stalled sender hides no delay.
+    fn wait_for(
+        &mut self,
+        expected: Checksum,
+        phase: &Phase,
+        start: Instant,
+        at_least: Duration,
+    ) -> anyhow::Result<Vec<Duration>> {
+        let (mut latencies, mut changed_at) = (Vec::new(), start + at_least);
+        while self.table.checksum != expected || start.elapsed() < at_least {
+            self.output.poll(&mut |record| {
+                self.table.apply(record.key, record.value);
+                changed_at = changed_at.max(record.seen_at);
+                let event = phase
+                    .rate
+                    .and_then(|_| record.event())
+                    .filter(|id| phase.ids.contains(id));
+                latencies.extend(event.map(|id| record.seen_at - (start + phase.due(id))));
+            })?;
+            anyhow::ensure!(
+                Instant::now() < (changed_at + PATIENCE).min(start + PHASE_TIMEOUT),
+                "the output has {:?} instead of {expected:?}",
+                self.table.checksum
+            );
+        }
+        Ok(latencies)
+    }
+}
