@@ -16,10 +16,6 @@ use crate::ending::Ending;
 use crate::governor::release_thread_memory;
 use crate::subtask::{Progress, RegionKey, Subtask};
 
-/// Longest sleep of a slot that is blocked or was recently busy.
-const PARK: Duration = Duration::from_millis(20);
-/// Longest sleep of an idle slot: processing-time timers are checked this often.
-const PARK_IDLE: Duration = Duration::from_millis(100);
 /// Longest sleep without subtasks; commands wake the thread.
 const PARK_EMPTY: Duration = Duration::from_secs(1);
 /// How often a busy slot, and an idle one, releases the free memory of its thread.
@@ -181,8 +177,8 @@ struct SlotThread {
     /// Ended with an error. They keep their channels until the attempt is torn down, so that the subtasks around them do not
     /// report broken channels over the real cause.
     failed: Vec<Subtask>,
-    /// When a subtask was last busy or blocked.
-    active_at: Instant,
+    /// Whether a subtask has been busy or blocked since `released_at`.
+    was_active: bool,
     released_at: Instant,
 }
 
@@ -193,7 +189,7 @@ impl SlotThread {
             parker,
             running: Vec::new(),
             failed: Vec::new(),
-            active_at: Instant::now(),
+            was_active: false,
             released_at: Instant::now(),
         }
     }
@@ -216,21 +212,23 @@ impl SlotThread {
             let busy = self.step_all();
             self.release_memory_if_due();
             if !busy {
-                // Hundreds of slots may be idle, and each wake-up steps all of their subtasks.
-                self.parker.park_timeout(match self.running.is_empty() {
-                    true => PARK_EMPTY,
-                    false => (self.active_at.elapsed() / 4).clamp(PARK, PARK_IDLE),
-                });
+                let pauses = self.running.iter().map(Subtask::longest_pause);
+                self.parker.park_timeout(pauses.min().unwrap_or(PARK_EMPTY));
             }
         }
     }
 
     /// Other threads free the batches of an idle slot, too.
     fn release_memory_if_due(&mut self) {
-        let was_active = self.active_at > self.released_at;
-        if self.released_at.elapsed() >= if was_active { RELEASE } else { RELEASE_IDLE } {
+        if self.released_at.elapsed()
+            >= if self.was_active {
+                RELEASE
+            } else {
+                RELEASE_IDLE
+            }
+        {
             release_thread_memory();
-            self.released_at = Instant::now();
+            (self.released_at, self.was_active) = (Instant::now(), false);
         }
     }
 
@@ -242,9 +240,7 @@ impl SlotThread {
             match guarded(|| self.running[index].step()) {
                 Ok(progress) => {
                     busy |= progress == Progress::Busy;
-                    if progress != Progress::Idle {
-                        self.active_at = Instant::now();
-                    }
+                    self.was_active |= progress != Progress::Idle;
                     index += 1;
                 }
                 Err(error) => self.fail(index, error),

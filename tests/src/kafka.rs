@@ -64,13 +64,28 @@ pub fn produce(
     partitions: i32,
     records: impl Iterator<Item = String>,
 ) -> anyhow::Result<()> {
-    let producer: ThreadedProducer<DefaultProducerContext> = ClientConfig::new()
+    produce_with(&[], brokers, topic, partitions, records)
+}
+
+/// [`produce`] with further settings of librdkafka.
+pub fn produce_with(
+    settings: &[(&str, &str)],
+    brokers: &str,
+    topic: &str,
+    partitions: i32,
+    records: impl Iterator<Item = String>,
+) -> anyhow::Result<()> {
+    let mut config = ClientConfig::new();
+    config
         .set("bootstrap.servers", brokers)
         .set("enable.idempotence", "true")
         .set("linger.ms", "20")
         .set("compression.type", "lz4")
-        .set("queue.buffering.max.messages", "500000")
-        .create()?;
+        .set("queue.buffering.max.messages", "500000");
+    for (key, value) in settings {
+        config.set(*key, *value);
+    }
+    let producer: ThreadedProducer<DefaultProducerContext> = config.create()?;
     for (number, record) in records.enumerate() {
         let mut message = BaseRecord::<(), str>::to(topic)
             .partition(number as i32 % partitions)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
@@ -27,6 +28,10 @@ pub struct SourceContext {
     pub replay: Option<v1::SourceReplay>,
     /// The sinks of the job, with their operator UIDs.
     pub sinks: Vec<(String, v1::Sink)>,
+    /// How long the reader may hold records to form larger batches.
+    pub wait: Duration,
+    /// The memory for records that are fetched but not yet polled.
+    pub buffer_bytes: usize,
     /// Wakes the slot when a reader that said `Pending` has something.
     pub waker: SlotWaker,
     /// Wall clock.
@@ -57,6 +62,8 @@ pub struct SinkContext {
     pub info: OperatorInfo,
     /// What is written: the decoded schema of the sink.
     pub schema: SchemaRef,
+    /// The memory for records that are written but not yet acknowledged.
+    pub buffer_bytes: usize,
     /// Wakes the slot when a writer that was not ready has room again.
     pub waker: SlotWaker,
     /// Wall clock.
@@ -89,6 +96,7 @@ impl SourceContext {
         schema: SchemaRef,
         restored: Vec<Bytes>,
         graph: &v1::JobGraph,
+        wait: Duration,
         access: JobAccess,
         runtime: Handle,
     ) -> Self {
@@ -101,6 +109,8 @@ impl SourceContext {
                 .as_ref()
                 .and_then(|replay| replay.sources.get(&*open.info.uid).cloned()),
             sinks: sinks_of(graph),
+            wait,
+            buffer_bytes: open.memory_bytes,
             waker: open.waker.clone(),
             clock: open.clock.clone(),
             s3: open.s3.clone(),
@@ -130,6 +140,7 @@ impl SinkContext {
         Self {
             info: open.info.clone(),
             schema,
+            buffer_bytes: open.memory_bytes,
             waker: open.waker.clone(),
             clock: open.clock.clone(),
             s3: open.s3.clone(),

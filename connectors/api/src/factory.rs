@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::datatypes::Schema;
 use weir_common::local_paths::LocalPaths;
@@ -95,6 +96,11 @@ pub trait SourceFactory {
     /// Whether readers follow [`SourceContext::replay`]. Secret references are not resolved in `spec`.
     fn replayable(&self, _spec: &v1::Source) -> Replayable {
         Replayable::No
+    }
+
+    /// How long a reader holds records at most, if the job allows it `budget`. Becomes [`SourceContext::wait`].
+    fn wait(&self, _options: &OptionReader<'_>, _budget: Duration) -> Result<Duration> {
+        Ok(Duration::ZERO)
     }
 
     /// The connector's own spelling of 'scan.watermark.idle-timeout'.

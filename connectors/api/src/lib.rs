@@ -1,7 +1,7 @@
 //! The interface between connectors and the engine.
 //!
 //! Owns: the [`ConnectorFactory`] trait, the [`ConnectorRegistry`], and what applies to every table: option parsing, secrets, local
-//! paths, rate limits, and retries and caches of lookups. Must never know: a particular connector or format, operators, the planner.
+//! paths, rate limits, the latency budget, and retries and caches of lookups. Must never know: a particular connector or format, operators, the planner.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 pub mod columns;
@@ -10,6 +10,7 @@ mod description;
 mod established;
 mod factory;
 mod job_access;
+pub mod latency;
 mod lookup;
 pub mod options;
 mod overwrite;

@@ -2,9 +2,11 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::datatypes::Schema;
 use weir_common::local_paths::LocalPaths;
+use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, LookupTable, OperatorInfo, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
@@ -149,6 +151,23 @@ impl ConnectorRegistry {
     pub fn replayable(self, source: &v1::Source) -> Replayable {
         let factory = self.source(&source.connector);
         factory.map_or(Replayable::No, |factory| factory.replayable(source))
+    }
+
+    /// See [`SourceFactory::wait`]. Invalid options are reported when the table is described or opened.
+    pub(crate) fn source_wait(self, source: &v1::Source, budget: Duration) -> Duration {
+        let reader = self.reader(&source.connector, &source.options);
+        let factory = self.source(&source.connector);
+        factory
+            .and_then(|factory| factory.wait(&reader, budget))
+            .unwrap_or_default()
+    }
+
+    /// See [`SinkDescription::transactional`].
+    pub fn is_transactional(self, sink: &v1::Sink) -> bool {
+        let described = decode_schema(&sink.schema).and_then(|schema| {
+            self.describe_sink(&sink.connector, &sink.options, &schema, &sink.primary_key)
+        });
+        described.is_ok_and(|sink| sink.transactional)
     }
 
     /// A writer for one subtask.

@@ -46,6 +46,8 @@ pub fn source_context(
         schema,
         restored: restored.to_vec(),
         sinks: Vec::new(),
+        wait: std::time::Duration::ZERO,
+        buffer_bytes: 64 << 20,
         waker: SlotWaker::none(),
         clock: Clock::System,
         s3: S3Config::default(),
@@ -59,6 +61,7 @@ pub fn sink_context(schema: SchemaRef, subtask: u32, parallelism: u32) -> SinkCo
     SinkContext {
         info: info(subtask, parallelism),
         schema,
+        buffer_bytes: 64 << 20,
         waker: SlotWaker::none(),
         clock: Clock::System,
         s3: S3Config::default(),

@@ -14,8 +14,10 @@ use rdkafka::{ClientContext, Offset, TopicPartitionList};
 use weir_dataflow::{Error, Result};
 
 use super::client::{ClientEvents, consumer_config};
+use super::fetch_policy::Statistics;
 use super::ffi::consume::{BatchConsumer, leader_epoch};
 use super::options::SourceOptions;
+use super::properties::Native;
 use super::split::Split;
 use super::topics::Topics;
 
@@ -35,6 +37,7 @@ pub type Position = (i64, Option<i32>);
 pub struct Context {
     events: ClientEvents,
     topic_ids: Mutex<Vec<(String, String)>>,
+    statistics: Mutex<Option<Statistics>>,
 }
 
 impl ClientContext for Context {
@@ -44,6 +47,13 @@ impl ClientContext for Context {
         match level {
             RDKafkaLogLevel::Debug => self.topic_ids.lock().extend(new_topic_id(message)),
             _ => self.events.log(level, facility, message),
+        }
+    }
+
+    fn stats_raw(&self, statistics: &[u8]) {
+        match serde_json::from_slice(statistics) {
+            Ok(statistics) => *self.statistics.lock() = Some(statistics),
+            Err(error) => tracing::debug!(%error, "kafka: unreadable client statistics"),
         }
     }
 
@@ -78,15 +88,13 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    pub fn open(options: &SourceOptions) -> Result<Self> {
+    pub fn open(options: &SourceOptions, fetch_settings: Native) -> Result<Self> {
         let mut config = consumer_config(options)?;
+        for (key, value) in fetch_settings {
+            config.set(key, value);
+        }
         config
             .set("enable.partition.eof", "true")
-            // Limits for all partitions together. One response per broker can exceed them.
-            .set("queued.min.messages", "50000")
-            .set("queued.max.messages.kbytes", "16384")
-            // How soon a full queue is checked again. The default of a second would starve a fast reader.
-            .set("fetch.queue.backoff.ms", "10")
             .set("debug", "metadata")
             .set_log_level(RDKafkaLogLevel::Debug);
         if let Some(group) = &options.group {
@@ -96,6 +104,7 @@ impl Consumer {
         let context = Context {
             events: events.clone(),
             topic_ids: Mutex::default(),
+            statistics: Mutex::default(),
         };
         let base: BaseConsumer<Context> = events.create(&config, context)?;
         Ok(Self {
@@ -130,6 +139,11 @@ impl Consumer {
             flag.store(true, Ordering::Relaxed);
         }
         Ok(std::mem::take(&mut base.context().topic_ids.lock()))
+    }
+
+    /// The newest statistics, if there have been any since the last call.
+    pub fn take_statistics(&self) -> Option<Statistics> {
+        self.records.base.context().statistics.lock().take()
     }
 
     pub fn read_error(&self, error: &KafkaError) -> Error {

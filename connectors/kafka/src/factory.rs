@@ -1,5 +1,7 @@
 //! The factories of 'kafka' and 'upsert-kafka'.
 
+use std::time::Duration;
+
 use arrow::datatypes::Schema;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
@@ -11,7 +13,9 @@ use weir_dataflow::{Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
 use crate::source::KafkaSource;
-use crate::{SECRETS, describe_sink, describe_source, properties, record, security, sink};
+use crate::{
+    SECRETS, describe_sink, describe_source, fetch_policy, properties, record, security, sink,
+};
 
 /// The connectors of this crate.
 pub const FACTORIES: Factories = &[
@@ -82,6 +86,10 @@ impl SourceFactory for Kafka {
             options.insert(key.to_owned(), "false".to_owned());
         }
         options.remove("properties.allow.auto.create.topics");
+    }
+
+    fn wait(&self, options: &OptionReader<'_>, budget: Duration) -> Result<Duration> {
+        fetch_policy::wait(options, budget)
     }
 
     fn replayable(&self, _: &v1::Source) -> Replayable {

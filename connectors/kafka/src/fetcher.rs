@@ -2,14 +2,14 @@
 //!
 //! It never waits for a broker. Requests run on threads of their own, so an unresponsive broker does not delay the records of the others.
 
+mod receive;
+
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{
-    Receiver, RecvTimeoutError, SendTimeoutError, Sender, TryRecvError, bounded,
-};
+use crossbeam_channel::{Receiver, SendTimeoutError, Sender, TryRecvError, bounded};
 use parking_lot::Mutex;
 use rdkafka::Offset;
 use weir_connectors_api::{Established, SourceContext};
@@ -18,24 +18,25 @@ use weir_dataflow::{Error, Result, SlotWaker};
 
 use super::consumer::{Consumer, Partition, Position};
 use super::discovery::{Discovery, Found, TOPIC_TIMEOUT};
+use super::fetch_policy::FetchPolicy;
 use super::lag::Lag;
+use super::offsets;
 use super::options::Stop;
-use super::partitions::{Fetched, Partitions};
+use super::outbox::Fetched;
+use super::partitions::Partitions;
 use super::split::Split;
-use super::{external, offsets};
+use super::task::{Task, thread_failed};
 
-/// Parts that wait for the reader.
-const QUEUE: usize = 8;
-/// Messages per call to librdkafka. This many stay in the CPU cache until they are freed.
-const MESSAGES: usize = 512;
+/// The reader's queue holds one bundle of parts for so many bytes of librdkafka's.
+const BYTES_PER_BUNDLE: usize = 2 << 20;
 /// The interval of the periodic work. Records never wait for it.
 const TICK: Duration = Duration::from_millis(50);
+/// The same while all partitions are served and no request is running.
+const QUIET_TICK: Duration = Duration::from_millis(500);
 /// How often the end offsets are looked up under backpressure. The autoscaler derives the input rate from them.
 const ENDS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the brokers are asked about partitions that are not being fetched because of errors.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// How long closing waits for the last commit and the connections.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 struct Shared {
@@ -43,11 +44,24 @@ struct Shared {
     /// The offsets to commit to the group. Newer ones replace them.
     commit: Mutex<Option<Vec<Split>>>,
     outage: Mutex<Option<String>>,
+    consumer: Mutex<Weak<Consumer>>,
+}
+
+impl Shared {
+    /// Ends the thread's wait for records.
+    fn interrupt(&self) {
+        // The lock keeps this thread from becoming the last owner, which would have to close the connections.
+        let current = self.consumer.lock();
+        if let Some(consumer) = current.upgrade() {
+            consumer.records.interrupt();
+        }
+    }
 }
 
 /// The reader's handle of the thread.
 pub struct Fetcher {
-    parts: Receiver<Result<Fetched>>,
+    parts: Receiver<Result<Vec<Fetched>>>,
+    bundle: std::vec::IntoIter<Fetched>,
     shared: Arc<Shared>,
     thread: Option<Task<()>>,
 }
@@ -60,13 +74,16 @@ impl Fetcher {
         resolver: Resolver<Vec<Split>>,
         context: &SourceContext,
     ) -> Result<Self> {
-        let (sender, parts) = bounded(QUEUE);
+        let policy = FetchPolicy::new(discovery.options.fetch, context.wait, context.buffer_bytes);
+        let (sender, parts) = bounded(policy.queue_bytes().div_ceil(BYTES_PER_BUNDLE));
         let shared = Arc::<Shared>::default();
         let now = Instant::now();
         let worker = Worker {
             discovery: Arc::new(discovery),
             partitions,
             lag,
+            policy,
+            awaited_messages: 0,
             parts: sender,
             shared: Arc::clone(&shared),
             waker: context.waker.clone(),
@@ -77,6 +94,7 @@ impl Fetcher {
             probed_at: now,
             unanswered_since: None,
             committing: None,
+            retiring: None,
             discovered_at: Some(now),
             listed_at: now,
             served_at: now,
@@ -89,6 +107,7 @@ impl Fetcher {
         let thread = Some(Task::spawn(&name, move || worker.run(resolver))?);
         Ok(Self {
             parts,
+            bundle: Default::default(),
             shared,
             thread,
         })
@@ -96,8 +115,14 @@ impl Fetcher {
 
     /// The next part, if there is one.
     pub fn try_next(&mut self) -> Result<Option<Fetched>> {
+        if let Some(part) = self.bundle.next() {
+            return Ok(Some(part));
+        }
         match self.parts.try_recv() {
-            Ok(part) => part.map(Some),
+            Ok(bundle) => {
+                self.bundle = bundle?.into_iter();
+                Ok(self.bundle.next())
+            }
             Err(TryRecvError::Empty) => Ok(None),
             Err(TryRecvError::Disconnected) => Err(thread_failed()),
         }
@@ -111,11 +136,13 @@ impl Fetcher {
     /// Commits these offsets to the group in the background.
     pub fn commit(&self, splits: Vec<Split>) {
         *self.shared.commit.lock() = Some(splits);
+        self.shared.interrupt();
     }
 
     /// Ends the thread and waits for it, because the process may exit next.
     pub fn stop(&mut self) {
         self.shared.is_stopped.store(true, Ordering::Release);
+        self.shared.interrupt();
         Task::finish(&mut self.thread);
     }
 
@@ -132,46 +159,16 @@ impl Drop for Fetcher {
     }
 }
 
-/// Work on a thread of its own.
-struct Task<T>(Receiver<T>);
-
-impl<T: Send + 'static> Task<T> {
-    fn spawn(name: &str, work: impl FnOnce() -> T + Send + 'static) -> Result<Self> {
-        let (sender, result) = bounded(1);
-        let thread = std::thread::Builder::new().name(name.to_owned());
-        let span = tracing::Span::current();
-        let spawned = thread.spawn(move || drop(sender.send(span.in_scope(work))));
-        spawned.map_err(|error| Error::io("cannot start a Kafka thread", error))?;
-        Ok(Self(result))
-    }
-
-    /// Removes the task and returns its result if it ends within `wait`.
-    fn poll(task: &mut Option<Self>, wait: Duration) -> Result<Option<T>> {
-        match task.as_ref().map(|task| task.0.recv_timeout(wait)) {
-            None | Some(Err(RecvTimeoutError::Timeout)) => Ok(None),
-            Some(result) => {
-                *task = None;
-                result.map(Some).map_err(|_| thread_failed())
-            }
-        }
-    }
-
-    fn finish(task: &mut Option<Self>) {
-        drop(Self::poll(&mut task.take(), CLOSE_TIMEOUT));
-    }
-}
-
-fn thread_failed() -> Error {
-    external("a thread of the source stopped unexpectedly")
-}
-
 type Ends = Vec<(Partition, Position)>;
 
 struct Worker {
     discovery: Arc<Discovery>,
     partitions: Partitions,
     lag: Lag,
-    parts: Sender<Result<Fetched>>,
+    policy: FetchPolicy,
+    /// Messages that must be taken before a partition is paused, which discards its prefetched ones.
+    awaited_messages: usize,
+    parts: Sender<Result<Vec<Fetched>>>,
     shared: Arc<Shared>,
     waker: SlotWaker,
     established: Established,
@@ -182,6 +179,8 @@ struct Worker {
     probed_at: Instant,
     unanswered_since: Option<Instant>,
     committing: Option<Task<()>>,
+    /// Closes the previous consumer.
+    retiring: Option<Task<()>>,
     /// When new partitions were last looked for. `None` makes that due.
     discovered_at: Option<Instant>,
     /// When the topics were last listed for any reason.
@@ -198,23 +197,38 @@ struct Worker {
 impl Worker {
     fn run(mut self, resolver: Resolver<Vec<Split>>) {
         let mut resolver = Some(resolver);
-        // librdkafka cannot read a recreated topic whose leader epochs are lower than the old ones, so that takes a new consumer.
-        while !self.is_stopped() {
-            let consumer = match Consumer::open(&self.discovery.options) {
+        // librdkafka cannot read a recreated topic whose leader epochs are lower than the old ones, nor change its fetch size.
+        // Both take a new consumer.
+        loop {
+            let consumer = match Consumer::open(&self.discovery.options, self.policy.configure()) {
                 Ok(consumer) => Arc::new(consumer),
                 Err(error) => return self.fail(error),
             };
+            *self.shared.consumer.lock() = Arc::downgrade(&consumer);
             let result = match resolver.take() {
                 Some(resolver) => self.begin(&consumer, resolver),
                 None => Ok(()),
             };
             let result = result.and_then(|()| self.fetch(&consumer));
             let has_failed = result.map_err(|error| self.fail(error)).is_err();
-            self.close(&consumer);
-            if has_failed {
-                return;
+            consumer.cancel();
+            *self.shared.consumer.lock() = Weak::new();
+            if has_failed || self.is_stopped() {
+                return self.close(&consumer);
             }
+            self.retire(consumer);
         }
+    }
+
+    /// Prepares for the next consumer without waiting for any broker.
+    fn retire(&mut self, consumer: Arc<Consumer>) {
+        self.partitions.restart();
+        if self.discovering.take().is_some() {
+            self.discovered_at = None;
+        }
+        (self.measuring, self.probing) = (None, None);
+        // If no thread can be started, the consumer is closed here.
+        self.retiring = Task::spawn("kafka-close", move || drop(consumer)).ok();
     }
 
     fn is_stopped(&self) -> bool {
@@ -235,7 +249,6 @@ impl Worker {
     }
 
     fn close(&mut self, consumer: &Consumer) {
-        consumer.cancel();
         Task::finish(&mut self.committing);
         // A job ends right after its last checkpoint.
         if let Some(splits) = self.next_commit(true) {
@@ -244,6 +257,7 @@ impl Worker {
         Task::finish(&mut self.discovering);
         Task::finish(&mut self.measuring);
         Task::finish(&mut self.probing);
+        Task::finish(&mut self.retiring);
     }
 
     fn is_discovery_periodic(&self) -> bool {
@@ -275,7 +289,7 @@ impl Worker {
                 self.identify(topic_ids)?;
                 // It precedes the splits, or a source that has ended would briefly seem to wait at its limit.
                 if !self.is_discovery_periodic() && !has_more {
-                    self.partitions.outbox.push_back(Fetched::NoMoreSplits);
+                    self.partitions.outbox.push(Fetched::NoMoreSplits);
                 }
                 self.partitions.add(splits, &self.discovery.restored)?;
                 break;
@@ -297,48 +311,62 @@ impl Worker {
     fn fetch(&mut self, consumer: &Arc<Consumer>) -> Result<()> {
         let mut next_tick = Instant::now();
         self.served_at = next_tick;
-        let mut is_drained = true;
+        let mut ticked_at = next_tick;
         while !self.is_stopped() {
-            if Instant::now() >= next_tick {
-                self.tick(consumer)?;
-                next_tick = Instant::now() + TICK;
+            let now = Instant::now();
+            if !self.is_quiet() {
+                next_tick = next_tick.min(ticked_at + TICK);
             }
-            // The last part stays open only while more messages are at hand.
-            let mut messages = Vec::new();
-            if self.partitions.outbox.len() > usize::from(!is_drained) {
-                self.send();
-            } else {
-                messages = consumer
-                    .records
-                    .take(MESSAGES, if is_drained { TICK } else { Duration::ZERO });
-                is_drained = messages.len() < MESSAGES;
-                match is_drained {
-                    true => self.ends_at = Instant::now(),
-                    false => self.served_at = Instant::now(),
+            if now >= next_tick {
+                if self.needs_other_settings(consumer) {
+                    break;
                 }
+                self.tick(consumer)?;
+                let is_quiet = self.served_at >= now && self.is_quiet();
+                (ticked_at, next_tick) = (now, now + if is_quiet { QUIET_TICK } else { TICK });
             }
-            // A new topic ID is reported before the first record of that topic, so the events are served after the messages are taken.
-            if self.identify(consumer.serve_events()?)? {
+            let is_recreated = if self.partitions.outbox.is_empty() {
+                self.receive(consumer, next_tick - now)?
+            } else {
+                self.send();
+                self.identify(consumer.serve_events()?)?
+            };
+            if is_recreated {
                 // The new topic may have more partitions.
                 self.discovered_at = None;
                 break;
-            }
-            self.partitions.take(&messages, consumer)?;
-            // A split may have caught up.
-            if !messages.is_empty() && self.partitions.outbox.is_empty() {
-                self.waker.wake();
             }
         }
         Ok(())
     }
 
+    fn is_quiet(&self) -> bool {
+        let auto_commit = self.discovery.options.auto_commit;
+        self.discovering.is_none()
+            && self.measuring.is_none()
+            && self.probing.is_none()
+            && self.shared.commit.lock().is_none()
+            && auto_commit.is_none_or(|interval| interval >= QUIET_TICK)
+            && self.partitions.are_settled()
+    }
+
+    fn needs_other_settings(&mut self, consumer: &Consumer) -> bool {
+        let has_changed = self.partitions.has_failed_to_decompress
+            && self.policy.accept_huge_batches()
+            || consumer
+                .take_statistics()
+                .is_some_and(|statistics| self.policy.observe(statistics));
+        if has_changed {
+            tracing::debug!(policy = ?self.policy, "kafka: reconnecting with another fetch size");
+        }
+        has_changed
+    }
+
     fn send(&mut self) {
-        let Some(part) = self.partitions.outbox.pop_front() else {
-            return;
-        };
-        match self.parts.send_timeout(Ok(part), TICK) {
+        let bundle = self.partitions.outbox.pop_bundle();
+        match self.parts.send_timeout(Ok(bundle), TICK) {
             Err(SendTimeoutError::Timeout(Ok(unsent))) => {
-                self.partitions.outbox.push_front(unsent);
+                self.partitions.outbox.put_back(unsent);
                 self.served_at = Instant::now();
             }
             _ => self.waker.wake(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use weir_connectors_api::OptionReader;
 use weir_dataflow::{Error, Result};
 
+use super::fetch_policy::FetchOptions;
 use super::partitioner::Partitioning;
 use super::properties::{ClientSettings, Native, Properties, SendSettings};
 use super::record::UPSERT;
@@ -63,6 +64,7 @@ pub struct SourceOptions {
     /// Records of open and aborted transactions are not read.
     pub only_committed: bool,
     pub consumer: Native,
+    pub fetch: FetchOptions,
 }
 
 /// What the sink promises.
@@ -255,6 +257,7 @@ impl SourceOptions {
             client: properties.client,
             only_committed: properties.only_committed,
             consumer: properties.consumer,
+            fetch: properties.fetch,
         })
     }
 

@@ -1,8 +1,9 @@
 //! Tracks how far each partition is fetched, and turns librdkafka's messages into parts for the reader.
 
 mod limits;
+mod turns;
 
-use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Instant;
 
 use rdkafka::Offset;
@@ -12,48 +13,44 @@ use weir_dataflow::{Error, Result};
 
 use super::consumer::{Consumer, Partition, Position};
 use super::external;
+use super::fetch_policy::RECORD_OVERHEAD;
 use super::ffi::consume::Message;
 use super::lag::Lag;
 use super::options::{SourceOptions, Start};
-use super::raw_records::{RawRecords, Wanted};
+use super::outbox::{Fetched, Outbox};
+use super::raw_records::Wanted;
 use super::record::Schemas;
 use super::replay::{self, RECREATED, Replay, TRUNCATED};
 use super::reset::{ResetPolicy, divergence};
 use super::restored::Restored;
 use super::split::Split;
 
-/// The limits of one part: records, and roughly the bytes of their values.
-const PART_RECORDS: usize = 4096;
-const PART_BYTES: usize = 1 << 20;
 /// How often undecodable data is fetched again, in case it was damaged in transit.
 const CORRUPT_RETRIES: u32 = 3;
+/// So many offsets at the end of a partition may be transaction markers, which never arrive as records.
+const TRAILING_MARKERS: i64 = 16;
 /// The number of consecutive errors that gets a warning.
 const LASTING_ERRORS: u32 = 8;
-
-/// What the reader receives.
-pub enum Fetched {
-    /// The splits of one discovery. All splits are numbered from 0 in the order of their arrival.
-    Splits(Vec<Split>),
-    /// No split will be added after the first discovery.
-    NoMoreSplits,
-    Records(Box<RawRecords>),
-    /// The new state of a split that has changed without a record, or has reached its end.
-    Moved(u32, Split),
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
     /// The consumer has to start at the split's position, or to stop if the split is finished.
     Pending,
-    /// The position is out of range, so the consumer has to start at the beginning or the end.
-    Resetting(Offset),
     Fetching,
+    /// Stopped, so that other partitions get their turn.
+    Paused,
     Finished,
 }
 
 struct Progress {
     split: Split,
     state: State,
+    /// The position is out of range, so the consumer has to start at the beginning or the end.
+    reset_to: Option<Offset>,
+    /// How much more was fetched than from its broker's backlogged partition with the least.
+    lead_bytes: usize,
+    /// The broker that sent its last record.
+    broker: Option<i32>,
     /// The offset after the last record, as far as it is known.
     end: Option<i64>,
     /// The end according to the last fetch. Under backpressure, `end` is newer.
@@ -73,8 +70,9 @@ struct Progress {
 
 /// The partitions of a subtask, by split number.
 pub struct Partitions {
-    /// The parts for the reader. Records are appended to the last one.
-    pub outbox: VecDeque<Fetched>,
+    pub outbox: Outbox,
+    /// Whether librdkafka has ever failed to decompress a batch.
+    pub has_failed_to_decompress: bool,
     /// Whether a fetch has shown that the brokers, and the schema registry if there is one, accept the client.
     pub is_established: bool,
     all: Vec<Progress>,
@@ -88,11 +86,8 @@ pub struct Partitions {
     starts_as_configured: bool,
     starts_at_group: bool,
     only_committed: bool,
-    wanted: Wanted,
     schemas: Schemas,
     lag: Lag,
-    /// The size of the previous part, as an estimate for the next one.
-    part_bytes: usize,
 }
 
 impl Partitions {
@@ -104,7 +99,8 @@ impl Partitions {
         lag: Lag,
     ) -> Self {
         Self {
-            outbox: VecDeque::new(),
+            outbox: Outbox::new(wanted),
+            has_failed_to_decompress: false,
             is_established: false,
             all: Vec::new(),
             numbers: HashMap::new(),
@@ -115,15 +111,13 @@ impl Partitions {
             starts_as_configured: replay.is_none_or(Replay::is_configured),
             starts_at_group: options.start == Start::Group,
             only_committed: options.only_committed,
-            wanted,
             schemas,
             lag,
-            part_bytes: 0,
         }
     }
 
     pub fn add(&mut self, splits: Vec<Split>, restored: &Restored) -> Result<()> {
-        self.outbox.push_back(Fetched::Splits(splits.clone()));
+        self.outbox.push(Fetched::Splits(splits.clone()));
         for split in splits {
             let number = self.all.len();
             let of_topic = self.numbers.entry(split.topic.clone()).or_default();
@@ -137,6 +131,9 @@ impl Partitions {
                 is_missing: false,
                 split,
                 state: State::Pending,
+                reset_to: None,
+                lead_bytes: 0,
+                broker: None,
                 end: None,
                 high_watermark: None,
                 is_caught_up: false,
@@ -165,19 +162,51 @@ impl Partitions {
         self.numbers.get(topic)?.get(&partition).copied()
     }
 
+    /// A new consumer has to start at the current positions.
+    pub fn restart(&mut self) {
+        for (number, progress) in self.all.iter_mut().enumerate() {
+            progress.interrupt(State::Pending);
+            self.lag.set_end(number, progress.end);
+        }
+    }
+
+    /// Whether [`Self::apply`] has nothing to do, and no partition waits for its turn.
+    pub fn are_settled(&self) -> bool {
+        self.all
+            .iter()
+            .all(|progress| matches!(progress.state, State::Fetching | State::Finished))
+    }
+
+    /// Whether the last responses have left records behind.
+    pub fn expects_more(&self) -> bool {
+        self.all.iter().any(|progress| {
+            progress.state == State::Fetching
+                && progress.errors == 0
+                && progress.unfetched() > TRAILING_MARKERS
+        })
+    }
+
     /// Starts and stops the consumer where that is pending.
     pub fn apply(&mut self, consumer: &Consumer) -> Result<()> {
         let mut starting = Vec::new();
-        for Progress { split, state, .. } in &mut self.all {
+        for Progress {
+            split,
+            state,
+            reset_to,
+            ..
+        } in &mut self.all
+        {
             match *state {
-                State::Fetching | State::Finished => continue,
+                State::Fetching | State::Paused | State::Finished => continue,
                 _ if split.is_at_end() => {
                     consumer.records.stop(split);
                     *state = State::Finished;
                     continue;
                 }
-                State::Pending => starting.push((&*split, Offset::Offset(split.next_offset))),
-                State::Resetting(offset) => starting.push((&*split, offset)),
+                State::Pending => starting.push((
+                    &*split,
+                    reset_to.unwrap_or(Offset::Offset(split.next_offset)),
+                )),
             }
             *state = State::Fetching;
         }
@@ -244,9 +273,6 @@ impl Partitions {
         self.old_topic_ids.extend(old_id);
         for number in 0..self.all.len() {
             self.check_topic_id(number)?;
-            if is_recreated {
-                self.all[number].state = State::Pending;
-            }
         }
         Ok(is_recreated)
     }
@@ -284,6 +310,7 @@ impl Partitions {
         progress.split.leader_epoch = leader_epoch;
         progress.state = State::Pending;
         progress.end = None;
+        progress.reset_to = None;
         progress.is_caught_up = false;
         self.report(number);
     }
@@ -294,11 +321,12 @@ impl Partitions {
             progress.state = State::Pending;
         }
         self.outbox
-            .push_back(Fetched::Moved(number as u32, progress.split.clone()));
+            .push(Fetched::Moved(number as u32, progress.split.clone()));
     }
 
-    /// Takes messages in the order of the consumer's queue.
-    pub fn take(&mut self, messages: &[Message<'_>], consumer: &Consumer) -> Result<()> {
+    /// Takes messages in the order of the consumer's queue. Returns the memory that they occupied there.
+    pub fn take(&mut self, messages: &[Message<'_>], consumer: &Consumer) -> Result<usize> {
+        let mut total_bytes = 0;
         for run in messages.chunk_by(Message::continues) {
             let number = run[0].topic_partition().and_then(|it| self.number(it));
             let Some(number) = number.filter(|it| self.all[*it].state == State::Fetching) else {
@@ -310,14 +338,20 @@ impl Partitions {
             }
             self.all[number].update_end(consumer);
             self.lag.set_end(number, self.all[number].end);
+            let bytes: usize = run
+                .iter()
+                .map(|message| message.size() + RECORD_OVERHEAD)
+                .sum();
+            self.all[number].lead_bytes += bytes;
+            total_bytes += bytes;
         }
-        Ok(())
+        Ok(total_bytes)
     }
 
     fn take_records(&mut self, number: usize, run: &[Message<'_>]) -> Result<()> {
         let progress = &mut self.all[number];
         (progress.is_caught_up, progress.is_new, progress.errors) = (false, false, 0);
-        progress.is_configured = false;
+        (progress.is_configured, progress.reset_to) = (false, None);
         let split = &mut progress.split;
         let records = &run[..run.partition_point(|it| it.offset() < split.end_offset())];
         if let (Some(missing_input), Some(last)) = (self.missing_input, records.last()) {
@@ -329,22 +363,14 @@ impl Partitions {
                 found.map_err(|error| at(split, record.offset(), &error))?;
             }
         }
-        let has_room =
-            |part: &RawRecords| part.len() < PART_RECORDS && part.payload_bytes() < PART_BYTES;
-        for record in records {
-            match self.outbox.back_mut() {
-                Some(Fetched::Records(part)) if part.split == number as u32 && has_room(part) => {
-                    part.push(record);
-                    self.part_bytes = part.payload_bytes();
-                }
-                _ => {
-                    let mut part = RawRecords::new(number as u32, self.wanted, self.part_bytes);
-                    part.push(record);
-                    self.outbox.push_back(Fetched::Records(Box::new(part)));
-                }
-            }
-        }
         if let Some(last) = records.last() {
+            progress.broker = Some(last.broker());
+            let following = progress.end.map_or(0, |end| end - last.offset() - 1);
+            self.outbox.append(
+                number as u32,
+                records,
+                usize::try_from(following).unwrap_or(0),
+            );
             (split.next_offset, split.leader_epoch) = (last.offset() + 1, last.leader_epoch());
             self.is_established = true;
         }
@@ -371,7 +397,7 @@ impl Partitions {
         match code {
             Code::PartitionEOF => {
                 self.is_established |= !self.schemas.has_registry();
-                (progress.is_new, progress.errors) = (false, 0);
+                (progress.is_new, progress.errors, progress.reset_to) = (false, 0, None);
                 (progress.end, progress.is_caught_up) = (Some(offset), self.only_committed);
                 if offset != split.next_offset {
                     split.next_offset = offset.min(split.end_offset());
@@ -396,6 +422,7 @@ impl Partitions {
                 if progress.errors >= CORRUPT_RETRIES {
                     return Err(at(split, offset, &Error::Data(text.to_owned())));
                 }
+                self.has_failed_to_decompress |= code == Code::BadCompression;
                 progress.errors += 1;
                 progress.state = State::Pending;
             }
@@ -420,6 +447,7 @@ impl Partitions {
         let Progress {
             split,
             state,
+            reset_to,
             is_new,
             is_configured,
             ..
@@ -441,8 +469,9 @@ impl Partitions {
             "kafka: offset out of range, records were deleted before they were read; resetting the offset"
         );
         self.lag.expired_positions.increment(u64::from(!*is_new));
-        // The position stays until the next message. A new consumer would meet the same gap, which must not count twice.
-        (*state, *is_new, split.leader_epoch) = (State::Resetting(to), true, None);
+        // The position stays until the next message.
+        (*state, *is_new, split.leader_epoch) = (State::Pending, true, None);
+        *reset_to = Some(to);
         Ok(())
     }
 
@@ -472,6 +501,20 @@ impl Partitions {
 }
 
 impl Progress {
+    /// Records can now arrive unnoticed, so the partition must not become idle until it is fetched to its end again.
+    fn interrupt(&mut self, state: State) {
+        self.state = state;
+        if !self.is_missing {
+            self.end = self.end.max(Some(self.split.next_offset.saturating_add(1)));
+        }
+    }
+
+    fn unfetched(&self) -> i64 {
+        self.end.map_or(0, |end| {
+            end.min(self.split.end_offset()) - self.split.next_offset
+        })
+    }
+
     /// Returns whether the last fetch of the partition succeeded.
     fn update_end(&mut self, consumer: &Consumer) -> bool {
         let high_watermark = consumer.records.high_watermark(&self.split);

@@ -9,6 +9,7 @@ use weir_connectors_api::OptionReader;
 use weir_connectors_api::options::nearest;
 use weir_dataflow::Result;
 
+use super::fetch_policy::FetchOptions;
 use super::security::{self, Security};
 
 /// librdkafka's settings, by its own names.
@@ -44,6 +45,7 @@ pub struct SendSettings {
 pub struct Properties {
     pub client: ClientSettings,
     pub consumer: Native,
+    pub fetch: FetchOptions,
     pub only_committed: bool,
     pub send: SendSettings,
 }
@@ -69,14 +71,6 @@ const CONNECTION: &[Number] = &[
     Number("socket.connection.setup.timeout.ms", "socket.connection.setup.timeout.ms", 10_000, [1000, INT_MAX]),
 ];
 
-#[rustfmt::skip]
-const FETCH: &[Number] = &[
-    Number("fetch.max.bytes", "fetch.max.bytes", 50 << 20, [1000, 1 << 30]),
-    Number("fetch.max.wait.ms", "fetch.wait.max.ms", 500, [1, 300_000]),
-    Number("fetch.min.bytes", "fetch.min.bytes", 1, [1, 100_000_000]),
-    Number("max.partition.fetch.bytes", "max.partition.fetch.bytes", 1 << 20, [1, 1_000_000_000]),
-];
-
 /// The other properties that have an effect, apart from those of security.
 const USED: &[&str] = &[
     "acks",
@@ -97,9 +91,13 @@ const USED: &[&str] = &[
     "delivery.timeout.ms",
     "enable.auto.commit",
     "enable.idempotence",
+    "fetch.max.bytes",
+    "fetch.max.wait.ms",
+    "fetch.min.bytes",
     "group.id",
     "isolation.level",
     "linger.ms",
+    "max.partition.fetch.bytes",
     "max.request.size",
     "partitioner.ignore.keys",
     "transaction.timeout.ms",
@@ -119,8 +117,6 @@ const ISOLATION: &[&str] = &["read_uncommitted", "read_committed"];
 
 /// Fits the brokers' default limit. With one batch in flight, Java's default of 16 KiB would limit the throughput.
 const BATCH_BYTES: i64 = 1_000_000;
-/// Smaller than the length that a TLS alert has when it is read as a Kafka response.
-const RESPONSE_BYTES: i64 = 320 << 20;
 
 impl Properties {
     /// Does no I/O.
@@ -141,6 +137,7 @@ impl Properties {
         let client = client_settings(reader)?;
         Ok(Self {
             consumer: consumer_settings(reader, isolation)?,
+            fetch: FetchOptions::read(reader)?,
             only_committed: isolation == "read_committed",
             send: send_settings(reader, &client)?,
             client,
@@ -151,7 +148,7 @@ impl Properties {
 /// One warning for each property in `keys` that has no effect.
 pub fn warnings<'a>(keys: impl Iterator<Item = &'a str>) -> Vec<String> {
     let known = || {
-        let numbers = CONNECTION.iter().chain(FETCH).map(|number| number.0);
+        let numbers = CONNECTION.iter().map(|number| number.0);
         numbers.chain(USED.iter().chain(security::OPTIONS).copied())
     };
     keys.filter_map(|key| key.strip_prefix("properties."))
@@ -167,7 +164,7 @@ pub fn warnings<'a>(keys: impl Iterator<Item = &'a str>) -> Vec<String> {
         .collect()
 }
 
-fn integer(reader: &OptionReader<'_>, name: &str, least: i64) -> Result<Option<i64>> {
+pub fn integer(reader: &OptionReader<'_>, name: &str, least: i64) -> Result<Option<i64>> {
     reader.integer(&format!("properties.{name}"), least..=i64::MAX)
 }
 
@@ -238,30 +235,24 @@ fn client_settings(reader: &OptionReader<'_>) -> Result<ClientSettings> {
     if lookup.is_some_and(|lookup| lookup.eq_ignore_ascii_case(canonical)) {
         native.insert("client.dns.lookup", canonical.to_owned());
     }
-    let answer_timeout = integer(reader, "request.timeout.ms", 0)?.unwrap_or(10_000);
     Ok(ClientSettings {
         brokers,
         security,
         id,
-        answer_timeout: millis(answer_timeout.clamp(1000, 60_000)),
+        answer_timeout: answer_timeout(reader)?,
         native,
     })
 }
 
+/// See [`ClientSettings::answer_timeout`].
+pub fn answer_timeout(reader: &OptionReader<'_>) -> Result<Duration> {
+    let timeout_ms = integer(reader, "request.timeout.ms", 0)?.unwrap_or(10_000);
+    Ok(millis(timeout_ms.clamp(1000, 60_000)))
+}
+
 fn consumer_settings(reader: &OptionReader<'_>, isolation: &str) -> Result<Native> {
-    let mut numbers = numbers(reader, FETCH)?;
-    // librdkafka requires these two limits to be below and above the fetch size.
-    let fetch_bytes = numbers["fetch.max.bytes"];
-    numbers.extend([
-        ("message.max.bytes", fetch_bytes.min(BATCH_BYTES)),
-        (
-            "receive.message.max.bytes",
-            RESPONSE_BYTES.max(fetch_bytes + 512),
-        ),
-    ]);
-    let mut native = texts(numbers);
     let rack = reader.text("properties.client.rack").unwrap_or_default();
-    native.extend([
+    Ok(Native::from([
         ("allow.auto.create.topics", "false".to_owned()),
         ("auto.offset.reset", "error".to_owned()),
         ("check.crcs", flag(reader, "check.crcs")?.to_string()),
@@ -269,8 +260,7 @@ fn consumer_settings(reader: &OptionReader<'_>, isolation: &str) -> Result<Nativ
         ("enable.auto.commit", "false".to_owned()),
         ("enable.auto.offset.store", "false".to_owned()),
         ("isolation.level", isolation.to_owned()),
-    ]);
-    Ok(native)
+    ]))
 }
 
 fn send_settings(reader: &OptionReader<'_>, client: &ClientSettings) -> Result<SendSettings> {
@@ -329,6 +319,7 @@ pub mod tests {
     use rdkafka::producer::BaseProducer;
 
     use super::*;
+    use crate::fetch_policy::FetchPolicy;
 
     /// The keys are given without 'properties.'.
     pub fn read(pairs: &[(&str, &str)]) -> Result<Properties> {
@@ -346,7 +337,6 @@ pub mod tests {
             ("batch.size", "16384"),
             ("compression.type", "ZSTD"),
             ("client.id.prefix", "billing"),
-            ("fetch.max.wait.ms", "200"),
             ("request.timeout.ms", "20000"),
         ])
         .unwrap();
@@ -359,7 +349,6 @@ pub mod tests {
         for (settings, key, expected) in [
             (&client.native, "client.id", "billing"),
             (&client.native, "socket.timeout.ms", "20000"),
-            (consumer, "fetch.wait.max.ms", "200"),
             (consumer, "isolation.level", "read_uncommitted"),
             (consumer, "check.crcs", "true"),
             (&send.producer, "acks", "1"),
@@ -375,12 +364,16 @@ pub mod tests {
     #[test]
     fn librdkafka_accepts_the_extremes_of_every_number() {
         let sizes = [
+            "fetch.max.bytes",
+            "fetch.max.wait.ms",
+            "fetch.min.bytes",
+            "max.partition.fetch.bytes",
             "batch.size",
             "delivery.timeout.ms",
             "linger.ms",
             "compression.zstd.level",
         ];
-        let names = CONNECTION.iter().chain(FETCH).map(|number| number.0);
+        let names = CONNECTION.iter().map(|number| number.0);
         for name in names.chain(sizes) {
             for value in ["0", "2147483647"] {
                 let properties = read(&[(name, value), ("compression.type", "zstd")]).unwrap();
@@ -389,7 +382,9 @@ pub mod tests {
                     let all = all.filter(|(key, _)| **key != "bootstrap.servers");
                     ClientConfig::from_iter(all.map(|(key, value)| ((*key).into(), value.clone())))
                 };
-                let consumer = config(&properties.consumer).create::<BaseConsumer>();
+                let mut settings = FetchPolicy::new(properties.fetch, millis(100), 0).configure();
+                settings.extend(properties.consumer.clone());
+                let consumer = config(&settings).create::<BaseConsumer>();
                 assert_eq!(consumer.err(), None, "{name} = {value}");
                 let producer = config(&properties.send.producer).create::<BaseProducer>();
                 assert_eq!(producer.err(), None, "{name} = {value}");

@@ -48,6 +48,13 @@ impl RawRecords {
         }
     }
 
+    pub fn reserve(&mut self, records: usize) {
+        self.ends.reserve(records);
+        self.leader_epochs.reserve(records);
+        self.offsets.reserve(records);
+        self.timestamps_ms.reserve(records);
+    }
+
     pub fn len(&self) -> usize {
         self.offsets.len()
     }

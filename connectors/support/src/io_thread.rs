@@ -149,6 +149,8 @@ pub struct Worker<C> {
     commands: Option<Sender<C>>,
     capacity: usize,
     failure: Arc<Mutex<Option<Error>>>,
+    /// Whether the slot is to be woken after the next command.
+    is_awaited: Arc<AtomicBool>,
     handle: Option<JoinHandle<()>>,
 }
 
@@ -182,6 +184,8 @@ impl<C: Send + 'static> Worker<C> {
         let (sender, commands) = unbounded::<C>();
         let failure = Arc::new(Mutex::new(None));
         let failed = Arc::clone(&failure);
+        let is_awaited = Arc::new(AtomicBool::new(true));
+        let must_wake = Arc::clone(&is_awaited);
         let handle = start(name, move || {
             loop {
                 let done = match commands.recv_timeout(work.patience()) {
@@ -193,7 +197,9 @@ impl<C: Send + 'static> Worker<C> {
                     *failed.lock() = Some(error);
                     break;
                 }
-                waker.wake();
+                if must_wake.swap(false, Ordering::SeqCst) {
+                    waker.wake();
+                }
             }
             // Whoever waits for an answer to a command finds its channel closed.
             drop(commands);
@@ -203,6 +209,7 @@ impl<C: Send + 'static> Worker<C> {
             commands: Some(sender),
             capacity,
             failure,
+            is_awaited,
             handle: Some(handle),
         })
     }
@@ -212,14 +219,14 @@ impl<C: Send + 'static> Worker<C> {
         if let Some(error) = self.failure.lock().take() {
             return Err(error);
         }
-        Ok(self
-            .commands
-            .as_ref()
-            .is_some_and(|commands| commands.len() < self.capacity))
+        Ok(self.commands.as_ref().is_some_and(|commands| {
+            commands.len() < self.capacity || self.queued() < self.capacity
+        }))
     }
 
-    /// Commands that the thread has not begun.
+    /// Commands that the thread has not begun. The slot is woken when it has finished another one.
     pub fn queued(&self) -> usize {
+        self.is_awaited.store(true, Ordering::SeqCst);
         self.commands.as_ref().map_or(0, Sender::len)
     }
 

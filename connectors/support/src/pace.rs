@@ -1,6 +1,6 @@
 //! Lets a generator emit so many events a second, and wakes the slot when the next ones are due.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
@@ -18,6 +18,7 @@ pub struct Pacer {
     waker: SlotWaker,
     runtime: Handle,
     alarm: Option<JoinHandle<()>>,
+    alarm_at: Instant,
 }
 
 impl Pacer {
@@ -29,6 +30,7 @@ impl Pacer {
             waker,
             runtime,
             alarm: None,
+            alarm_at: Instant::now(),
         }
     }
 
@@ -45,15 +47,13 @@ impl Pacer {
 
     /// The slot is woken when about the next portion is due, or the first event if that is later.
     pub fn wake_later(&mut self) {
-        if self
-            .alarm
-            .as_ref()
-            .is_some_and(|alarm| !alarm.is_finished())
-        {
+        // The task of an alarm that has woken the slot may not have finished yet.
+        if Instant::now() < self.alarm_at {
             return;
         }
         let one_event = Duration::from_nanos(1_000_000_000 / self.per_second.max(1));
         let delay = PORTION.max(one_event.min(Duration::from_secs(1)));
+        self.alarm_at = Instant::now() + delay;
         let waker = self.waker.clone();
         self.alarm = Some(self.runtime.spawn(async move {
             tokio::time::sleep(delay).await;

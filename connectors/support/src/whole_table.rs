@@ -141,6 +141,9 @@ impl Reading {
             schema: Arc::clone(&schema),
             restored: Vec::new(),
             sinks: Vec::new(),
+            wait: std::time::Duration::ZERO,
+            // The whole table is kept in memory anyway.
+            buffer_bytes: usize::MAX,
             waker: SlotWaker::new(parker.unparker().clone()),
             clock,
             s3,

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use weir_connectors_api::ConnectorRegistry;
-use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::{self, operator::Kind};
 
 /// Sinks that promise nothing about their output.
@@ -13,7 +12,7 @@ const INTERVAL: &str = "execution.checkpointing.interval";
 
 /// The tables whose sinks commit their output with checkpoints.
 pub fn exactly_once_sinks(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Vec<&str> {
-    tables(graph, |sink| is_transactional(sink, connectors))
+    tables(graph, |sink| connectors.is_transactional(sink))
 }
 
 /// At most one warning, which names the sinks and the missing settings.
@@ -52,13 +51,6 @@ pub fn warning(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Option<St
     Some(format!(
         "checkpoints are off, so {consequence}; set {missing}"
     ))
-}
-
-fn is_transactional(sink: &v1::Sink, connectors: ConnectorRegistry) -> bool {
-    let described = decode_schema(&sink.schema).and_then(|schema| {
-        connectors.describe_sink(&sink.connector, &sink.options, &schema, &sink.primary_key)
-    });
-    described.is_ok_and(|sink| sink.transactional)
 }
 
 /// Sorted, and each one once.

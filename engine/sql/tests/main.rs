@@ -3,6 +3,7 @@
 mod advice;
 mod functions;
 mod keywords;
+mod latency;
 mod match_watermark;
 mod plans;
 mod random_queries;

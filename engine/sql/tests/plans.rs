@@ -14,7 +14,7 @@ use weir_sql::{Session, SessionDefaults, StatementResult, parse_script};
 
 const NEXMARK: &str = include_str!("nexmark.sql");
 
-fn session(ddl: &str) -> Session {
+pub fn session(ddl: &str) -> Session {
     let mut session = Session::new(SessionDefaults {
         default_parallelism: 2,
         ..SessionDefaults::new(CONNECTORS)
@@ -36,7 +36,7 @@ fn run(session: &mut Session, sql: &str) -> Result<StatementResult, String> {
     Ok(last)
 }
 
-fn explain(session: &mut Session, sql: &str) -> String {
+pub fn explain(session: &mut Session, sql: &str) -> String {
     match run(session, &format!("EXPLAIN CHANGELOG_MODE {sql}")) {
         Ok(StatementResult::Rows { rows, .. }) => {
             let lines: Vec<_> = rows.into_iter().flatten().flatten().collect();

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use tokio::runtime::Handle;
@@ -12,7 +13,7 @@ use weir_common::config::S3Config;
 use weir_common::ids::{AttemptId, JobId, SubtaskId};
 use weir_common::key_group::{KeyGroupRange, hash_key};
 use weir_connectors_api::{
-    ConnectorRegistry, JobManagers, LookupContext, SinkContext, SourceContext,
+    ConnectorRegistry, JobManagers, LookupContext, SinkContext, SourceContext, latency,
 };
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::state::SPLITS_LIST;
@@ -36,9 +37,15 @@ use crate::backend::{KeyedBackend, NoState, RocksBackend, SnapshotTargets};
 use crate::chain::ChainedOperator;
 use crate::handover::successor::Predecessors;
 use crate::subtask::Position;
+use crate::subtask::millis;
 
 /// Opens what is outside of Weir. Tests have their own.
 pub trait Connectors: Send + Sync {
+    /// See [`latency::source_wait`].
+    fn source_wait(&self, _graph: &v1::JobGraph, _uid: &str) -> Duration {
+        Duration::ZERO
+    }
+
     /// A reader for one subtask.
     fn open_source(
         &self,
@@ -60,6 +67,10 @@ pub trait Connectors: Send + Sync {
 }
 
 impl Connectors for ConnectorRegistry {
+    fn source_wait(&self, graph: &v1::JobGraph, uid: &str) -> Duration {
+        latency::source_wait(graph, uid, *self)
+    }
+
     fn open_source(
         &self,
         spec: &v1::Source,
@@ -114,6 +125,8 @@ pub struct Site {
     pub copies: Option<Arc<LocalCopies>>,
     /// One stateful operator's share of the memory for cached state.
     pub operator_bytes: usize,
+    /// The memory for the buffers of each source and sink.
+    pub connector_bytes: usize,
     /// The pool that native operators borrow from.
     pub working_sets: Arc<weir_dataflow::MemoryPool>,
     /// Wall clock.
@@ -375,14 +388,27 @@ impl Site {
         let schema = decode_schema(&spec.read_schema)?;
         let splits = context.restored.get(SPLITS_LIST).to_vec();
         let (access, runtime) = (self.job_access.clone(), self.runtime.clone());
-        let source = SourceContext::new(context, schema, splits, &self.graph, access, runtime);
+        let wait = self.connectors.source_wait(&self.graph, &context.info.uid);
+        let source = SourceContext {
+            buffer_bytes: self.connector_bytes,
+            ..SourceContext::new(context, schema, splits, &self.graph, wait, access, runtime)
+        };
         let reader = self.connectors.open_source(spec, source)?;
         let replay = self
             .graph
             .replay
             .as_ref()
             .and_then(|replay| replay.sources.get(&*context.info.uid));
-        let mut operator = Box::new(SourceOperator::new(spec.clone(), reader).with_replay(replay));
+        let mut spec = spec.clone();
+        // A split whose records are being held is not idle.
+        if let Some(watermark) = spec
+            .watermark
+            .as_mut()
+            .filter(|watermark| watermark.idle_timeout_ms > 0)
+        {
+            watermark.idle_timeout_ms = watermark.idle_timeout_ms.saturating_add(millis(wait));
+        }
+        let mut operator = Box::new(SourceOperator::new(spec, reader).with_replay(replay));
         match operator.open(context) {
             Ok(()) => Ok(operator),
             Err(error) => {
@@ -424,8 +450,10 @@ impl Site {
             Some(Kind::Sink(sink)) => {
                 let schema = decode_schema(&sink.schema)?;
                 let (managers, runtime) = (self.job_managers.clone(), self.runtime.clone());
-                let own =
-                    SinkContext::new(context, schema, managers, self.job_access.clone(), runtime);
+                let own = SinkContext {
+                    buffer_bytes: self.connector_bytes,
+                    ..SinkContext::new(context, schema, managers, self.job_access.clone(), runtime)
+                };
                 let writer = self.connectors.open_sink(sink, own)?;
                 let restore = self.restore.as_ref();
                 let status = restore.map(|from| from.manifest.commit_status());

@@ -131,23 +131,41 @@ impl Plan {
 
     /// An equal share of the working-set pool per slot, divided among the slot's stateful operators. It is the budget of a hosted
     /// operator. A native one borrows from the pool instead, and its share only limits what a restore preloads.
-    /// Of many slots on a small machine (an embedded cluster), only as many count as can be busy.
     pub fn operator_bytes(&self, node: &Node) -> usize {
-        let mut stateful: HashMap<usize, u64> = HashMap::new();
-        for (id, slot) in &self.slots {
-            if let Ok(vertex) = vertex(&self.graph, id.vertex.0) {
-                let count = vertex.chain.iter().filter(|op| is_stateful(op)).count() as u64;
-                *stateful.entry(*slot).or_default() += count;
-            }
-        }
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let busy = stateful.len().max(2 * cores).min(node.slots.len()).max(1);
-        let most = stateful.into_values().max().unwrap_or(0).max(1);
         let budget = MemoryBudget::of(node.options.config.memory_bytes);
         let on_heap = node.options.hosted.working_set_bytes;
         let on_heap = on_heap.filter(|_| self.graph.hosted.is_some());
-        let slot = on_heap.unwrap_or(budget.working_set_bytes) / busy as u64;
-        usize::try_from(slot / most).unwrap_or(usize::MAX)
+        self.share(
+            node,
+            on_heap.unwrap_or(budget.working_set_bytes),
+            is_stateful,
+        )
+    }
+
+    /// The buffers of all sources and sinks get a quarter of the budget. The governor takes what they use from the state pools.
+    pub fn connector_bytes(&self, node: &Node) -> usize {
+        self.share(node, node.options.config.memory_bytes / 4, |operator| {
+            matches!(operator.kind, Some(Kind::Source(_) | Kind::Sink(_)))
+        })
+    }
+
+    /// Of many slots on a small machine (an embedded cluster), only as many count as can be busy.
+    fn share(&self, node: &Node, bytes: u64, is_user: fn(&v1::Operator) -> bool) -> usize {
+        let mut users: HashMap<usize, u64> = HashMap::new();
+        for (id, slot) in &self.slots {
+            if let Ok(vertex) = vertex(&self.graph, id.vertex.0) {
+                let count = vertex
+                    .chain
+                    .iter()
+                    .filter(|operator| is_user(operator))
+                    .count();
+                *users.entry(*slot).or_default() += count as u64;
+            }
+        }
+        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+        let busy = users.len().max(2 * cores).min(node.slots.len()).max(1);
+        let most = users.into_values().max().unwrap_or(0).max(1);
+        usize::try_from(bytes / busy as u64 / most).unwrap_or(usize::MAX)
     }
 }
 

@@ -119,6 +119,7 @@ impl Node {
             memory: Arc::clone(&self.memory),
             copies: self.copies(&key.job),
             operator_bytes: plan.operator_bytes(self),
+            connector_bytes: plan.connector_bytes(self),
             working_sets: Arc::clone(&self.working_sets),
             clock: self.options.clock.clone(),
             s3,

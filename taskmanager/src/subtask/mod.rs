@@ -44,8 +44,10 @@ const STEP_MS: i64 = 50;
 /// Behind a barrier, writing what it froze takes as long as the stream's own work in a step, within these bounds: neither of
 /// the two starves, and nobody waits long for either.
 const WRITING: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_millis(8);
-/// How often operators learn of processing time.
+/// How often operators learn of processing time. All subtasks tick at its multiples, so that a slot wakes once for them.
 const TICK_MS: i64 = 100;
+/// How often a subtask checks on what it is waiting for, other than input.
+const POLL: Duration = Duration::from_millis(20);
 
 /// What a step did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -229,6 +231,18 @@ impl Subtask {
         progress
     }
 
+    /// How long the slot may sleep after a step that found nothing to do.
+    pub fn longest_pause(&self) -> Duration {
+        if self.was_blocked
+            || self.is_ahead
+            || self.chain.is_writing()
+            || self.succession.is_under_way()
+        {
+            return POLL;
+        }
+        Duration::from_millis(TICK_MS.abs_diff(self.turned_ms.rem_euclid(TICK_MS)))
+    }
+
     /// What the last barrier froze goes to the state, also while the outputs are full.
     fn write_frozen(&mut self, progress: Progress, started: Instant) -> Result<Progress> {
         if !self.chain.is_writing() {
@@ -257,7 +271,7 @@ impl Subtask {
             return Ok(Progress::Idle);
         }
         self.chain.advance(now_ms)?;
-        if steady_ms.saturating_sub(self.ticked_ms) >= TICK_MS {
+        if steady_ms / TICK_MS > self.ticked_ms / TICK_MS {
             self.tick(now_ms)?;
         }
         let mut progress = Progress::Idle;

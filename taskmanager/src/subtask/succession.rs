@@ -44,6 +44,10 @@ pub struct Position {
 }
 
 impl Succession {
+    pub fn is_under_way(&self) -> bool {
+        self.journal.is_some()
+    }
+
     /// Gives the journal of what follows a snapshot's barrier. One that began before is of no use any more.
     pub(super) fn cut(&mut self, barrier: &Barrier) -> Weak<Journal> {
         let begin = || Arc::new(Journal::begin(barrier.checkpoint, self.folder.clone()));

@@ -16,6 +16,7 @@ mod interop;
 mod jdbc;
 mod kafka_brokers;
 mod kafka_faults;
+mod kafka_fetches;
 mod kafka_keys;
 mod kafka_logins;
 mod kafka_positions;

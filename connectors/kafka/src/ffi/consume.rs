@@ -60,6 +60,18 @@ impl<C: ConsumerContext> BatchConsumer<C> {
         unsafe { sys::rd_kafka_queue_length(self.events) }
     }
 
+    /// The number of prefetched messages.
+    pub fn queued_messages(&self) -> usize {
+        // SAFETY: the queue is alive.
+        unsafe { sys::rd_kafka_queue_length(self.records) }
+    }
+
+    /// Ends the current or next wait of [`Self::take`].
+    pub fn interrupt(&self) {
+        // SAFETY: the queue is alive.
+        unsafe { sys::rd_kafka_queue_yield(self.records) }
+    }
+
     /// Fetches these splits from the given offsets, and discards what was prefetched for them.
     pub fn start(&self, splits: &[(&Split, Offset)]) -> KafkaResult<()> {
         let mut positions = TopicPartitionList::new();
@@ -242,6 +254,11 @@ impl Message<'_> {
         (code != NO_ERROR).then(|| (code.into(), text()))
     }
 
+    /// Of the key and the value.
+    pub fn size(&self) -> usize {
+        self.fields().key_len + self.fields().len
+    }
+
     pub fn offset(&self) -> i64 {
         self.fields().offset
     }
@@ -254,6 +271,11 @@ impl Message<'_> {
     pub fn value(&self) -> Option<&[u8]> {
         // SAFETY: the payload belongs to this message.
         unsafe { self.bytes(self.fields().payload, self.fields().len) }
+    }
+
+    pub fn broker(&self) -> i32 {
+        // SAFETY: the message is valid.
+        unsafe { sys::rd_kafka_message_broker_id(self.0) }
     }
 
     pub fn leader_epoch(&self) -> Option<i32> {

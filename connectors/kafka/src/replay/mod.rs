@@ -56,9 +56,7 @@ impl Replay {
     /// Removes the waits that would prolong the last round.
     pub fn tune(&self, options: &mut SourceOptions) {
         // Only an empty fetch shows that nothing but transaction markers precedes the limit.
-        options
-            .consumer
-            .insert("fetch.wait.max.ms", "10".to_owned());
+        options.fetch.max_wait = Some(std::time::Duration::from_millis(10));
         // A consumer with a group takes longer to close.
         if !self.is_configured() && options.stop != Stop::Group {
             options.group = None;

@@ -29,7 +29,7 @@ use self::ids::Ids;
 use self::jobs::Jobs;
 use self::leftovers::Cleaner;
 use self::producer::Shared;
-use self::sender::{Command, Sender};
+use self::sender::{Command, ROUND_BYTES, Sender};
 use self::transactions::Transactions;
 use super::coordinator::Coordinators;
 use super::encode::{RecordEncoder, Records};
@@ -38,6 +38,8 @@ use super::record::{RecordFormat, Schemas};
 
 /// Batches of rows that wait to be sent.
 const QUEUE: usize = 8;
+/// The size of an encoded batch that the memory limit assumes.
+const BATCH_BYTES: usize = 1 << 20;
 
 /// Writes the rows of one subtask.
 pub struct KafkaSink {
@@ -71,7 +73,9 @@ pub fn open(
         Guarantee::ExactlyOnce => Some(Arc::new(committer(&shared, &context, &established)?)),
         Guarantee::AtLeastOnce | Guarantee::None => None,
     };
-    let (spare, spares) = bounded(QUEUE);
+    let half_bytes = context.buffer_bytes / 2;
+    let queue = (half_bytes / BATCH_BYTES).clamp(2, QUEUE);
+    let (spare, spares) = bounded(queue);
     let sender = Sender {
         shared,
         transactions: committer.as_ref().map(|it| Arc::clone(&it.transactions)),
@@ -82,8 +86,9 @@ pub fn open(
         producer: None,
         targets: Vec::new(),
         round: None,
+        round_bytes: half_bytes.clamp(BATCH_BYTES, ROUND_BYTES),
     };
-    let worker = Worker::spawn("kafka-send", QUEUE, context.waker, sender)?;
+    let worker = Worker::spawn("kafka-send", queue, context.waker, sender)?;
     worker.submit(Command::Begin)?;
     Ok(Box::new(KafkaSink {
         encoder,

@@ -24,7 +24,7 @@ use crate::partitioner::Partitioner;
 use crate::record::Schemas;
 
 /// The most that a round holds, like the Java client's 'buffer.memory'.
-const ROUND_BYTES: usize = 32 << 20;
+pub const ROUND_BYTES: usize = 32 << 20;
 /// How often new partitions are looked for, like the Java client's 'metadata.max.age.ms'.
 const METADATA_AGE: Duration = Duration::from_secs(300);
 /// How often idle producers are polled.
@@ -53,6 +53,8 @@ pub struct Sender {
     pub targets: Vec<Target>,
     /// When the current round got its first record, and its size.
     pub round: Option<(Instant, usize)>,
+    /// The largest size of a round.
+    pub round_bytes: usize,
 }
 
 /// A topic that is written to.
@@ -163,7 +165,7 @@ impl Sender {
             if is_full
                 || self
                     .round
-                    .is_some_and(|(_, total)| total + bytes > ROUND_BYTES)
+                    .is_some_and(|(_, total)| total + bytes > self.round_bytes)
             {
                 self.queue(records)?;
                 self.flush()?;

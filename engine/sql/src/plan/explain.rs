@@ -1,20 +1,31 @@
 //! EXPLAIN: the operators as a tree from the sink to the sources.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use weir_proto::v1::{JobGraph, Partitioning, operator::Kind};
 
 use super::graph::{consumers, layout};
 use super::lower::{Input, Lowering, NodeId};
 
-/// One tree a sink. A part that was shown already is named only.
-pub(super) fn explain(lowering: &Lowering, parallelism: u32, changelog_mode: bool) -> String {
+/// One tree a sink. A part that was shown already is named only. `waits` has the source wait of each vertex.
+pub(super) fn explain(
+    lowering: &Lowering,
+    parallelism: u32,
+    waits: &[Duration],
+    changelog_mode: bool,
+) -> String {
     let layout = layout(&lowering.nodes, parallelism);
     let mut printer = Printer {
         lowering,
         changelog_mode,
         parallelism: (0..lowering.nodes.len())
             .map(|node| layout.parallelism[layout.vertex_of[node]])
+            .collect(),
+        waits: layout
+            .vertex_of
+            .iter()
+            .map(|vertex| waits[*vertex])
             .collect(),
         shown: vec![None; lowering.nodes.len()],
         shared: consumers(&lowering.nodes)
@@ -71,6 +82,7 @@ struct Printer<'a> {
     lowering: &'a Lowering,
     changelog_mode: bool,
     parallelism: Vec<u32>,
+    waits: Vec<Duration>,
     /// Number under which a shared node was shown.
     shown: Vec<Option<usize>>,
     shared: Vec<bool>,
@@ -109,6 +121,9 @@ impl Printer<'_> {
         let _ = write!(self.out, ") parallelism={}", self.parallelism[id]);
         if let Some(state) = state(&node.kind) {
             let _ = write!(self.out, " state=[{state}]");
+        }
+        if matches!(node.kind, Kind::Source(_)) {
+            let _ = write!(self.out, " wait=[{} ms]", self.waits[id].as_millis());
         }
         if self.shared[id] {
             let number = self.shown.iter().flatten().count() + 1;

@@ -88,6 +88,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use sqlparser::ast;
+use weir_connectors_api::latency::source_wait;
 use weir_dataflow::types::LogicalField;
 use weir_proto::v1::sink::NestedEnforcer;
 use weir_proto::v1::{self, JobGraph};
@@ -213,12 +214,24 @@ fn plan_text(catalog: &Catalog, options: &SessionOptions, explained: &Explain) -
         }
     };
     let lowering = lower(options, &mut sinks)?;
-    let mut text = explain::explain(&lowering, options.parallelism(), explained.changelog_mode);
+    let graph = job(options, &lowering, &sinks, "explain")?;
+    let heads = graph
+        .vertices
+        .iter()
+        .filter_map(|vertex| vertex.chain.first());
+    let waits: Vec<_> = heads
+        .map(|head| source_wait(&graph, &head.uid, catalog.connectors()))
+        .collect();
+    let mut text = explain::explain(
+        &lowering,
+        options.parallelism(),
+        &waits,
+        explained.changelog_mode,
+    );
     if explained.plan_advice {
         text.push_str(&explain::advice(&advice::advice(&lowering, &sinks)));
     }
     if explained.json_plan {
-        let graph = job(options, &lowering, &sinks, "explain")?;
         text.push_str("\n== Physical Execution Plan ==\n");
         text.push_str(&explain::json(&graph));
         text.push('\n');

@@ -1,0 +1,215 @@
+//! The latency budget: how long each source of a job may hold records to form larger batches.
+//!
+//! Only sources wait, so a path spends its budget once, however many shuffles it has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use weir_common::units::parse_duration_ms;
+use weir_proto::v1::{self, Partitioning, operator::Kind};
+
+use crate::registry::ConnectorRegistry;
+
+/// Flink's default buffer timeout.
+const SHUFFLE_WAIT: Duration = Duration::from_millis(100);
+/// Flink's default interval between watermarks.
+const WINDOW_WAIT: Duration = Duration::from_millis(200);
+/// A longer wait saves little more.
+const LONG_WAIT: Duration = Duration::from_millis(500);
+/// Records that are held at a barrier are committed one checkpoint later, so the wait is a small part of the interval.
+const WAITS_PER_CHECKPOINT: u64 = 20;
+/// The same for the watermark delay of a table whose splits can be idle.
+const WAITS_PER_DELAY: u32 = 10;
+/// Parts of the names of the functions that tell when a row is processed. A false match only shortens a wait.
+const CLOCK_FUNCTIONS: [&str; 8] = [
+    "CURRENT_DATE",
+    "CURRENT_ROW_TIMESTAMP",
+    "CURRENT_TIME",
+    "CURRENT_WATERMARK",
+    "LOCALTIME",
+    "NOW(",
+    "PROCTIME(",
+    "UNIX_TIMESTAMP()",
+];
+
+/// How long the source with this operator UID waits at most.
+pub fn source_wait(graph: &v1::JobGraph, uid: &str, connectors: ConnectorRegistry) -> Duration {
+    let found = graph.vertices.iter().find_map(|vertex| {
+        let head = vertex.chain.first().filter(|head| head.uid == uid)?;
+        match &head.kind {
+            Some(Kind::Source(source)) => Some((vertex.id, source)),
+            _ => None,
+        }
+    });
+    let Some((vertex, source)) = found.filter(|_| graph.replay.is_none()) else {
+        return Duration::ZERO;
+    };
+    let budget = configured_budget(graph).unwrap_or_else(|| {
+        let paths = paths(graph, vertex).into_iter();
+        let budgets =
+            paths.map(|(path, sink)| path.budget(graph, source, connectors.is_transactional(sink)));
+        budgets.min().unwrap_or_default()
+    });
+    connectors.source_wait(source, budget)
+}
+
+fn setting(graph: &v1::JobGraph, key: &str) -> Option<Duration> {
+    let millis = parse_duration_ms(graph.options.get(key)?).ok()?;
+    Some(Duration::from_millis(millis))
+}
+
+fn configured_budget(graph: &v1::JobGraph) -> Option<Duration> {
+    let enabled = graph.options.get("execution.buffer-timeout.enabled");
+    if enabled.is_some_and(|value| value == "false") {
+        return Some(LONG_WAIT);
+    }
+    setting(graph, "execution.buffer-timeout.interval")
+}
+
+/// What rows have passed since their source.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Path {
+    has_shuffle: bool,
+    has_state: bool,
+    /// Results appear only when a watermark closes a window.
+    has_window: bool,
+    /// Flink evaluates a processing-time attribute where it is used, so after the shuffle.
+    has_processing_time: bool,
+    /// Flink's delay up to the first operator whose result depends on when a row arrives.
+    clock_limit: Option<Duration>,
+}
+
+impl Path {
+    fn shuffle_wait(self) -> Duration {
+        if self.has_shuffle {
+            SHUFFLE_WAIT
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    fn through(mut self, kind: &Kind) -> Self {
+        let has_window = self.has_window;
+        for text in expressions(kind).iter().filter(|_| !has_window) {
+            if text == "PROCTIME()" {
+                self.has_processing_time = true;
+            } else if CLOCK_FUNCTIONS.iter().any(|name| text.contains(name)) {
+                self.clock_limit = self.clock_limit.or(Some(self.shuffle_wait()));
+            }
+        }
+        match kind {
+            Kind::Source(_)
+            | Kind::Calc(_)
+            | Kind::Unnest(_)
+            | Kind::WindowAssign(_)
+            | Kind::Sink(_) => {}
+            Kind::WindowAggregate(v1::WindowAggregate { firing: None, .. })
+            | Kind::WindowJoin(_)
+            | Kind::WindowRank(_) => {
+                // An earlier stateful operator may depend on the order of its inputs.
+                self.has_window |= !self.has_state;
+                self.has_state = true;
+            }
+            _ => self.has_state = true,
+        }
+        self
+    }
+
+    fn budget(self, graph: &v1::JobGraph, source: &v1::Source, is_committed: bool) -> Duration {
+        let mut budget = if self.has_window {
+            WINDOW_WAIT
+        } else {
+            self.shuffle_wait()
+        };
+        if let Some(checkpoint) = graph
+            .checkpoint
+            .as_ref()
+            .filter(|_| is_committed && !self.has_state)
+        {
+            let part = Duration::from_millis(checkpoint.interval_ms / WAITS_PER_CHECKPOINT);
+            budget = budget.max(part.min(LONG_WAIT));
+        }
+        // Rows that Flink would separate by a watermark must not share a batch.
+        let watermark_limit = setting(graph, "pipeline.auto-watermark-interval")
+            .filter(|_| self.has_state && source.watermark.is_some());
+        // While the first record of an idle split is held, other splits move the watermark.
+        let watermark = source
+            .watermark
+            .as_ref()
+            .filter(|watermark| self.has_state && watermark.idle_timeout_ms > 0);
+        let idle_limit =
+            watermark.map(|watermark| delay(watermark).unwrap_or_default() / WAITS_PER_DELAY);
+        let limits = [
+            self.clock_limit,
+            self.has_processing_time.then(|| self.shuffle_wait()),
+            watermark_limit,
+            idle_limit,
+        ]
+        .into_iter()
+        .flatten();
+        limits.fold(budget, Duration::min)
+    }
+}
+
+/// The delay of a watermark with the form `column - INTERVAL ...`.
+fn delay(watermark: &v1::WatermarkSpec) -> Option<Duration> {
+    let (_, interval) = watermark.expr.as_ref()?.text.rsplit_once(" - INTERVAL '")?;
+    let seconds = interval.strip_suffix("' SECOND")?.parse().ok()?;
+    Duration::try_from_secs_f64(seconds).ok()
+}
+
+/// The distinct paths from a vertex to each sink.
+fn paths(graph: &v1::JobGraph, start: u32) -> Vec<(Path, &v1::Sink)> {
+    let mut leaving: BTreeMap<u32, (&v1::Vertex, BTreeSet<Path>)> = BTreeMap::new();
+    let mut complete = Vec::new();
+    for vertex in &graph.vertices {
+        let mut paths = BTreeSet::from_iter((vertex.id == start).then(Path::default));
+        for edge in graph
+            .edges
+            .iter()
+            .filter(|edge| edge.target_vertex == vertex.id)
+        {
+            if let Some((upstream, arriving)) = leaving.get(&edge.source_vertex) {
+                paths.extend(arriving.iter().map(|path| Path {
+                    has_shuffle: path.has_shuffle || is_shuffle(upstream, edge, vertex),
+                    ..*path
+                }));
+            }
+        }
+        for kind in vertex
+            .chain
+            .iter()
+            .filter_map(|operator| operator.kind.as_ref())
+        {
+            paths = paths.into_iter().map(|path| path.through(kind)).collect();
+            if let Kind::Sink(sink) = kind {
+                complete.extend(paths.iter().map(|path| (*path, sink)));
+            }
+        }
+        leaving.insert(vertex.id, (vertex, paths));
+    }
+    complete
+}
+
+/// Whether Flink would buffer rows on this edge. It chains a sink to its input if each has one subtask.
+fn is_shuffle(from: &v1::Vertex, edge: &v1::Edge, to: &v1::Vertex) -> bool {
+    let head = to.chain.first().and_then(|head| head.kind.as_ref());
+    let is_chained =
+        matches!(head, Some(Kind::Sink(_))) && from.parallelism == 1 && to.parallelism == 1;
+    edge.partitioning() != Partitioning::Forward && !is_chained
+}
+
+/// The filter and the projection of an operator, in capitals.
+fn expressions(kind: &Kind) -> Vec<String> {
+    let (filter, projection) = match kind {
+        Kind::Source(source) => (&source.filter, &source.projection),
+        Kind::Calc(calc) => (&calc.filter, &calc.projection),
+        _ => return Vec::new(),
+    };
+    let projected = projection.iter().filter_map(|column| column.expr.as_ref());
+    filter
+        .iter()
+        .chain(projected)
+        .map(|expr| expr.text.to_uppercase())
+        .collect()
+}

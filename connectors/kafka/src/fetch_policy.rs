@@ -1,0 +1,249 @@
+//! Decides how large fetch responses may be, and how long brokers hold them. Does no I/O.
+//!
+//! librdkafka decompresses a whole response at once, and limits only its compressed size. A consumer therefore starts with small
+//! responses, and is replaced when the measured compression ratio calls for another size.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use weir_connectors_api::OptionReader;
+use weir_dataflow::Result;
+
+use crate::properties::{Native, answer_timeout, integer};
+
+/// What librdkafka allocates for a record besides its key and value.
+pub const RECORD_OVERHEAD: usize = 400;
+/// A subtask's memory holds librdkafka's queue, the responses beyond it, a copy of both, and the reader's queue.
+const QUEUES_PER_BUFFER: usize = 5;
+const MIN_QUEUE_BYTES: usize = 256 << 10;
+const MAX_QUEUE_BYTES: usize = 8 << 20;
+/// The compression ratio that is assumed before the first measurement.
+const ASSUMED_RATIO: usize = 128;
+const MIN_FETCH_BYTES: usize = 16 << 10;
+/// Bounds the excess if the ratio rises suddenly.
+const MAX_FETCH_BYTES: usize = 1 << 20;
+/// For so many measurements after the size was reduced, it does not grow.
+const CAUTIOUS_MEASUREMENTS: u32 = 300;
+/// Smaller than the length that a TLS alert has when it is read as a Kafka response.
+const RESPONSE_BYTES: usize = 320 << 20;
+/// Java's default of 'fetch.max.wait.ms'.
+const LONG_POLL: Duration = Duration::from_millis(500);
+
+/// The fetch properties that a table sets, within librdkafka's ranges.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct FetchOptions {
+    min_bytes: Option<usize>,
+    max_bytes: Option<usize>,
+    partition_bytes: Option<usize>,
+    pub max_wait: Option<Duration>,
+}
+
+impl FetchOptions {
+    pub fn read(reader: &OptionReader<'_>) -> Result<Self> {
+        let number = |name: &str, least: i64, most: i64| -> Result<Option<usize>> {
+            Ok(integer(reader, name, -1)?.map(|value| value.clamp(least, most) as usize))
+        };
+        Ok(Self {
+            min_bytes: number("fetch.min.bytes", 1, 100_000_000)?,
+            max_bytes: number("fetch.max.bytes", 1000, 1 << 30)?,
+            partition_bytes: number("max.partition.fetch.bytes", 1, 1_000_000_000)?,
+            max_wait: number("fetch.max.wait.ms", 1, 300_000)?
+                .map(|millis| Duration::from_millis(millis as u64)),
+        })
+    }
+
+    /// How long brokers hold records, if the table decides that.
+    fn own_wait(self) -> Option<Duration> {
+        match (self.min_bytes, self.max_wait) {
+            (None, None) => None,
+            (None | Some(1), _) => Some(Duration::ZERO),
+            (Some(_), max_wait) => Some(max_wait.unwrap_or(LONG_POLL)),
+        }
+    }
+}
+
+/// See [`weir_connectors_api::SourceFactory::wait`].
+pub fn wait(reader: &OptionReader<'_>, budget: Duration) -> Result<Duration> {
+    if let Some(wait) = FetchOptions::read(reader)?.own_wait() {
+        return Ok(wait);
+    }
+    let mode = reader.text("scan.bounded.mode");
+    if mode.is_some_and(|mode| !mode.eq_ignore_ascii_case("unbounded")) {
+        return Ok(Duration::ZERO);
+    }
+    // Other requests to a broker queue behind a held fetch.
+    Ok(budget.min(answer_timeout(reader)? / 4))
+}
+
+/// A consumer's totals, from librdkafka's statistics.
+#[derive(Debug, Default, Deserialize)]
+pub struct Statistics {
+    #[serde(rename = "rx")]
+    responses: usize,
+    #[serde(rename = "rx_bytes")]
+    received_bytes: usize,
+    #[serde(rename = "rxmsgs")]
+    records: usize,
+    #[serde(rename = "rxmsg_bytes")]
+    record_bytes: usize,
+    brokers: HashMap<String, BrokerStatistics>,
+}
+
+#[derive(Debug, Deserialize)]
+struct BrokerStatistics {
+    #[serde(rename = "rxbytes")]
+    received_bytes: usize,
+    #[serde(rename = "toppars")]
+    partitions: HashMap<String, IgnoredAny>,
+}
+
+impl Statistics {
+    fn memory_bytes(&self) -> usize {
+        self.record_bytes + self.records * RECORD_OVERHEAD
+    }
+
+    /// The brokers that may have a response under way.
+    fn leaders(&self) -> usize {
+        let brokers = self.brokers.values();
+        brokers
+            .filter(|broker| broker.received_bytes > 0 && !broker.partitions.is_empty())
+            .count()
+            .max(1)
+    }
+}
+
+/// The fetch settings of one subtask.
+#[derive(Debug)]
+pub struct FetchPolicy {
+    options: FetchOptions,
+    wait: Duration,
+    queue_bytes: usize,
+    fetch_bytes: usize,
+    accepts_huge_batches: bool,
+    measured: Statistics,
+    cautious_measurements: u32,
+}
+
+impl FetchPolicy {
+    pub fn new(options: FetchOptions, wait: Duration, buffer_bytes: usize) -> Self {
+        let queue_bytes =
+            (buffer_bytes / QUEUES_PER_BUFFER).clamp(MIN_QUEUE_BYTES, MAX_QUEUE_BYTES);
+        Self {
+            options,
+            wait,
+            queue_bytes,
+            fetch_bytes: permitted(options, queue_bytes / ASSUMED_RATIO),
+            accepts_huge_batches: false,
+            measured: Statistics::default(),
+            cautious_measurements: 0,
+        }
+    }
+
+    /// librdkafka stops fetching while its queue holds this much.
+    pub fn queue_bytes(&self) -> usize {
+        self.queue_bytes
+    }
+
+    /// The settings of a new consumer, whose statistics are observed from now on.
+    pub fn configure(&mut self) -> Native {
+        self.measured = Statistics::default();
+        let FetchOptions {
+            min_bytes,
+            max_wait,
+            partition_bytes,
+            ..
+        } = self.options;
+        let partition_bytes = partition_bytes.unwrap_or(MAX_FETCH_BYTES);
+        // A tenth of the wait is left for the round trip and for processing the larger batch.
+        let hold = self.wait * 9 / 10;
+        let (min_bytes, max_wait) = if self.options.own_wait().is_none() && hold.as_millis() > 0 {
+            let full_bytes = self.fetch_bytes.min(partition_bytes).min(MAX_FETCH_BYTES);
+            (full_bytes.div_ceil(2), hold)
+        } else {
+            (min_bytes.unwrap_or(1), max_wait.unwrap_or(LONG_POLL))
+        };
+        // librdkafka triples its buffer until a zstd batch fits, and gives up when that passes the limit of a response.
+        let response_bytes = RESPONSE_BYTES * if self.accepts_huge_batches { 3 } else { 1 };
+        let numbers = [
+            ("fetch.min.bytes", min_bytes),
+            ("fetch.wait.max.ms", max_wait.as_millis() as usize),
+            ("fetch.max.bytes", self.fetch_bytes),
+            ("max.partition.fetch.bytes", partition_bytes),
+            // These two must be below and above the fetch size.
+            ("message.max.bytes", self.fetch_bytes.min(MAX_FETCH_BYTES)),
+            (
+                "receive.message.max.bytes",
+                response_bytes.max(self.fetch_bytes + 512),
+            ),
+            (
+                "queued.min.messages",
+                self.queue_bytes / RECORD_OVERHEAD / 2,
+            ),
+            ("queued.max.messages.kbytes", self.queue_bytes / 1024),
+            // How soon a full queue is checked again. The default of a second would starve a fast reader.
+            ("fetch.queue.backoff.ms", 5),
+            (
+                "statistics.interval.ms",
+                if self.options.max_bytes.is_some() {
+                    0
+                } else {
+                    1000
+                },
+            ),
+        ];
+        numbers
+            .into_iter()
+            .map(|(key, value)| (key, value.to_string()))
+            .collect()
+    }
+
+    /// After a batch could not be decompressed. Returns whether the settings have changed.
+    pub fn accept_huge_batches(&mut self) -> bool {
+        !std::mem::replace(&mut self.accepts_huge_batches, true)
+    }
+
+    /// Returns whether the settings have changed.
+    pub fn observe(&mut self, statistics: Statistics) -> bool {
+        let before = std::mem::replace(&mut self.measured, statistics);
+        let responses = self.measured.responses.saturating_sub(before.responses);
+        let received = self
+            .measured
+            .received_bytes
+            .saturating_sub(before.received_bytes);
+        let memory = self
+            .measured
+            .memory_bytes()
+            .saturating_sub(before.memory_bytes());
+        self.cautious_measurements = self.cautious_measurements.saturating_sub(1);
+        // Responses are counted before their records. In little traffic, that and metadata distort the ratio.
+        if received < self.fetch_bytes || memory < received / 8 {
+            return false;
+        }
+        let fitting = self.queue_bytes / self.measured.leaders() / memory.div_ceil(received);
+        let fitting = permitted(self.options, fitting);
+        let is_bottleneck = received >= 4 * self.fetch_bytes
+            && (received >= responses * self.fetch_bytes / 4 || received >= 16 * self.fetch_bytes);
+        if fitting <= self.fetch_bytes / 2 {
+            self.cautious_measurements = CAUTIOUS_MEASUREMENTS;
+        } else if fitting < 2 * self.fetch_bytes || !is_bottleneck || self.cautious_measurements > 0
+        {
+            return false;
+        }
+        self.fetch_bytes = fitting;
+        true
+    }
+}
+
+/// The fetch size nearest to `bytes` that agrees with the table's options.
+fn permitted(options: FetchOptions, bytes: usize) -> usize {
+    let most = options.partition_bytes.unwrap_or(0).max(MAX_FETCH_BYTES);
+    let least = 2 * options.min_bytes.unwrap_or(0);
+    options
+        .max_bytes
+        .unwrap_or(bytes.clamp(MIN_FETCH_BYTES, most).max(least))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,95 @@
+use serde_json::json;
+
+use super::*;
+use crate::properties::tests::read;
+
+fn policy(properties: &[(&str, &str)], wait_ms: u64) -> FetchPolicy {
+    FetchPolicy::new(
+        read(properties).unwrap().fetch,
+        Duration::from_millis(wait_ms),
+        40 << 20,
+    )
+}
+
+/// A new consumer receives 100 responses.
+fn observe(policy: &mut FetchPolicy, response_bytes: usize, ratio: usize, leaders: usize) -> bool {
+    policy.configure();
+    let broker = |id| {
+        (
+            format!("{id}"),
+            json!({"rxbytes": 1, "toppars": {"t-0": {}}}),
+        )
+    };
+    let statistics = json!({
+        "rx": 100,
+        "rx_bytes": 100 * response_bytes,
+        "rxmsgs": 0,
+        "rxmsg_bytes": 100 * response_bytes * ratio,
+        "brokers": (0..leaders).map(broker).collect::<HashMap<_, _>>(),
+    });
+    policy.observe(serde_json::from_value(statistics).unwrap())
+}
+
+#[test]
+fn decompressed_responses_of_all_leaders_fit_the_queue() {
+    for (ratio, leaders, kibibytes) in [
+        (1, 1, 1024),
+        (32, 1, 256),
+        (8, 4, 256),
+        (100, 1, 64),
+        (1000, 1, 16),
+    ] {
+        let mut policy = policy(&[], 0);
+        assert_eq!(
+            observe(&mut policy, 64 << 10, ratio, leaders),
+            kibibytes != 64
+        );
+        assert_eq!(policy.fetch_bytes, kibibytes << 10, "{ratio}");
+        assert!(!observe(&mut policy, kibibytes << 10, ratio, leaders));
+    }
+}
+
+#[test]
+fn slow_stream_keeps_its_consumer() {
+    assert!(!observe(&mut policy(&[], 0), 5000, 1, 1));
+}
+
+#[test]
+fn changing_ratio_does_not_replace_consumers_repeatedly() {
+    let mut policy = policy(&[], 0);
+    let changes = (0..200).filter(|second| observe(&mut policy, 1 << 20, [1, 64][second % 2], 1));
+    assert_eq!(changes.count(), 2);
+    assert_eq!(policy.fetch_bytes, 128 << 10);
+}
+
+#[test]
+fn explicit_properties_win() {
+    for (properties, wait_ms, expected) in [
+        (&[][..], 0, ["1", "500"]),
+        (&[], 100, ["32768", "90"]),
+        (&[("fetch.max.wait.ms", "200")], 100, ["1", "200"]),
+        (&[("fetch.min.bytes", "1")], 100, ["1", "500"]),
+        (&[("fetch.min.bytes", "9000")], 500, ["9000", "500"]),
+    ] {
+        let settings = policy(properties, wait_ms).configure();
+        assert_eq!(
+            [&settings["fetch.min.bytes"], &settings["fetch.wait.max.ms"]],
+            expected
+        );
+    }
+    let mut fixed = policy(&[("fetch.max.bytes", "5000000")], 0);
+    assert!(!observe(&mut fixed, 5_000_000, 100, 1));
+    assert_eq!(fixed.configure()["fetch.max.bytes"], "5000000");
+}
+
+#[test]
+fn truncated_batches_and_headers_do_not_prevent_growth() {
+    let statistics = Statistics {
+        responses: 100,
+        received_bytes: 6_553_600,
+        records: 600,
+        record_bytes: 4_000_000,
+        ..Statistics::default()
+    };
+    assert!(policy(&[], 0).observe(statistics));
+}

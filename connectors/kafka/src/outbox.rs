@@ -1,0 +1,102 @@
+//! What the fetcher has yet to pass to the reader.
+
+use std::collections::VecDeque;
+
+use super::ffi::consume::Message;
+use super::raw_records::{RawRecords, Wanted};
+use super::split::Split;
+
+/// The limits of one part: records, and roughly the bytes of their values.
+const PART_RECORDS: usize = 4096;
+const PART_BYTES: usize = 1 << 20;
+/// A new part has room for at most so many more runs of records like its first.
+const RESERVED_RUNS: usize = 7;
+
+/// What the reader receives.
+pub enum Fetched {
+    /// The splits of one discovery. All splits are numbered from 0 in the order of their arrival.
+    Splits(Vec<Split>),
+    /// No split will be added after the first discovery.
+    NoMoreSplits,
+    Records(Box<RawRecords>),
+    /// The new state of a split that has changed without a record, or has reached its end.
+    Moved(u32, Split),
+}
+
+/// Keeps the order within each split.
+pub struct Outbox {
+    parts: VecDeque<Fetched>,
+    wanted: Wanted,
+}
+
+impl Outbox {
+    pub fn new(wanted: Wanted) -> Self {
+        Self {
+            parts: VecDeque::new(),
+            wanted,
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.parts.is_empty()
+    }
+
+    pub fn push(&mut self, part: Fetched) {
+        self.parts.push_back(part);
+    }
+
+    /// Copies records into the last part of their split, and then into new ones. About `following` more will come.
+    pub fn append(&mut self, split: u32, mut records: &[Message<'_>], following: usize) {
+        let last = self.parts.iter_mut().rev().find(|part| match part {
+            Fetched::Records(part) => part.split == split,
+            Fetched::Moved(moved, _) => *moved == split,
+            Fetched::Splits(_) | Fetched::NoMoreSplits => true,
+        });
+        if let Some(Fetched::Records(part)) = last {
+            fill(part, &mut records);
+        }
+        while !records.is_empty() {
+            let values = records.iter().filter_map(Message::value);
+            let mean_bytes = values.map(<[u8]>::len).sum::<usize>() / records.len() + 1;
+            let expected = (records.len() + following.min(RESERVED_RUNS * records.len()))
+                .min(PART_RECORDS)
+                .min(PART_BYTES / mean_bytes + 2);
+            let mut part = RawRecords::new(split, self.wanted, expected * mean_bytes);
+            part.reserve(expected);
+            fill(&mut part, &mut records);
+            self.push(Fetched::Records(Box::new(part)));
+        }
+    }
+
+    /// The first parts, about as large together as a full one. They reach the reader with one wake-up.
+    pub fn pop_bundle(&mut self) -> Vec<Fetched> {
+        let (mut bundle, mut records, mut bytes) = (Vec::new(), 0, 0);
+        while records < PART_RECORDS
+            && bytes < PART_BYTES
+            && let Some(part) = self.parts.pop_front()
+        {
+            if let Fetched::Records(part) = &part {
+                records += part.len();
+                bytes += part.payload_bytes();
+            }
+            bundle.push(part);
+        }
+        bundle
+    }
+
+    /// Undoes [`Self::pop_bundle`].
+    pub fn put_back(&mut self, bundle: Vec<Fetched>) {
+        for part in bundle.into_iter().rev() {
+            self.parts.push_front(part);
+        }
+    }
+}
+
+fn fill(part: &mut RawRecords, records: &mut &[Message<'_>]) {
+    while part.len() < PART_RECORDS
+        && part.payload_bytes() < PART_BYTES
+        && let Some(record) = records.split_off_first()
+    {
+        part.push(record);
+    }
+}
