@@ -1,5 +1,6 @@
 //! Walks through the JSON text of one record. Accepts what Jackson accepts as Flink configures it: RFC 8259, and control characters in texts.
 
+use memchr::memchr2;
 use wide::u8x16;
 
 use crate::print;
@@ -378,10 +379,10 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Most strings are short, and a call of `memchr2` would cost more than the search.
+/// Most strings are short, and a call of `memchr2` would cost more than searching them.
 #[inline(always)]
 fn quote_or_backslash(bytes: &[u8]) -> Option<usize> {
-    let (blocks, rest) = bytes.as_chunks::<16>();
+    let (blocks, _) = bytes[..bytes.len().min(128)].as_chunks::<16>();
     for (index, block) in blocks.iter().enumerate() {
         let block = u8x16::from_array(*block);
         let found =
@@ -390,8 +391,8 @@ fn quote_or_backslash(bytes: &[u8]) -> Option<usize> {
             return Some(16 * index + found.trailing_zeros() as usize);
         }
     }
-    let position = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
-    Some(16 * blocks.len() + position)
+    let searched = 16 * blocks.len();
+    Some(searched + memchr2(b'"', b'\\', &bytes[searched..])?)
 }
 
 /// A number with a fraction or exponent as Jackson writes it again: it has read a BigDecimal if the table has a DECIMAL anywhere, else a double.
@@ -421,7 +422,7 @@ mod tests {
 
     #[test]
     fn strings_end_and_are_unescaped_at_any_position_of_a_block() {
-        for (length, special, trailing) in (0..40).flat_map(|length| {
+        for (length, special, trailing) in (0..160).flat_map(|length| {
             ["", "\"", "\\", "é"]
                 .into_iter()
                 .flat_map(move |special| [0, 20].map(|trailing| (length, special, trailing)))
