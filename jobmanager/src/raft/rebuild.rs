@@ -13,6 +13,8 @@ use super::snapshot;
 
 /// Task managers may have seen terms that the survivor has missed, and refuse older ones.
 const SKIPPED_TERMS: u64 = 1000;
+/// Subtasks ignore a barrier whose ID they have seen. Flink's Kafka sink opens a transaction for each skipped ID, so this is small.
+const SKIPPED_CHECKPOINTS: u64 = 100;
 
 /// Why the quorum was not rebuilt.
 #[derive(Debug, thiserror::Error)]
@@ -83,6 +85,7 @@ fn rebuild(mut log: LogStore, config: &Config) -> Result<MetaState, RebuildError
             JobManagerRole::Absent
         });
     }
+    state.skip_checkpoint_ids(SKIPPED_CHECKPOINTS);
     let mut voters = ConfState::default();
     voters.set_voters(vec![id]);
     log.skip_terms(SKIPPED_TERMS)?;

@@ -63,6 +63,13 @@ impl MetaState {
         reported(self.cluster_version)
     }
 
+    /// Leaves the next checkpoint IDs of all active jobs unused.
+    pub(in crate::raft) fn skip_checkpoint_ids(&mut self, count: u64) {
+        for job in self.jobs.values_mut().filter(|job| !has_ended(job.state())) {
+            Arc::make_mut(job).next_checkpoint_id += count;
+        }
+    }
+
     /// A job by its id.
     pub fn job(&self, job_id: &str) -> Option<Arc<v1::JobRecord>> {
         self.jobs.get(job_id).cloned()

@@ -74,7 +74,12 @@ impl Pass<'_> {
         let Some(point) = self.draft.state.resume.clone().filter(|_| is_wanted) else {
             return;
         };
-        if point.job_id.is_empty() || self.draft.snapshot_of_latest().is_some() {
+        // A snapshot that was deleted while the job ran stays its latest state until the next checkpoint.
+        let is_temporary = !point.job_id.is_empty()
+            || self.draft.snapshots.iter().any(|snapshot| {
+                snapshot.path == point.path && snapshot.status() == Status::Deleting
+            });
+        if !is_temporary || self.draft.snapshot_of_latest().is_some() {
             return;
         }
         let prefix = match trigger {

@@ -6,7 +6,7 @@ use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::restore::Kind;
 use weir_proto::v1::{self, ApplicationStatus};
 
-use crate::commands::{deploy, take, update};
+use crate::commands::{deploy, discard, take, update};
 use crate::failover::at_each_step;
 use crate::jobs::Code;
 use crate::world::World;
@@ -81,6 +81,24 @@ fn replaced_state_is_saved_even_across_an_outage() {
     world.assert_consistent();
     assert_eq!(
         world.outside.files[&world.record().snapshots[1].path],
+        committed
+    );
+}
+
+#[test]
+fn replaced_state_is_saved_if_it_is_a_deleted_snapshot() {
+    let mut world = World::running(1);
+    world.complete(take("last"));
+    let path = world.record().snapshots[0].path.clone();
+    world.request(discard("last")).unwrap();
+    world.complete(Command::Stop { force: true });
+    assert_eq!(world.state().resume.as_ref().unwrap().path, path);
+    let committed = world.outside.committed;
+    world.complete(Command::Start(restore(Kind::None, "")));
+    outlast_timeouts(&mut world);
+    assert!(!world.outside.files.contains_key(&path));
+    assert_eq!(
+        world.outside.files[&world.record().snapshots[0].path],
         committed
     );
 }

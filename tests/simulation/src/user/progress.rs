@@ -1,6 +1,6 @@
 //! What must hold once the faults have ended.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use weir_proto::v1;
 
 use super::User;
@@ -57,8 +57,18 @@ impl User {
             && deletion.is_durable(&old.name)
         {
             eventually("the deletion ends", async || {
-                ensure!(old.get().await?.is_none(), "'{}' still exists", old.name);
-                Ok(())
+                let Some(found) = old.get().await? else {
+                    return Ok(());
+                };
+                // A deletion fails if a storage outage keeps it from saving the final state.
+                let operation = found.operation.unwrap_or_default();
+                if operation
+                    .error
+                    .contains("the final snapshot was not written")
+                {
+                    old.delete(true).await?;
+                }
+                bail!("'{}' is at {operation:?}", old.name)
             })
             .await?;
         }
