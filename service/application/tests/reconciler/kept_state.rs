@@ -88,7 +88,13 @@ fn replaced_state_is_saved_even_across_an_outage() {
 #[test]
 fn replaced_state_is_saved_if_it_is_a_deleted_snapshot() {
     let mut world = World::running(1);
-    world.complete(take("last"));
+    world.request(take("last")).unwrap();
+    world.run_until(|world| {
+        let latest = world.jobs[0].record.checkpoints.last();
+        latest.is_some_and(|checkpoint| checkpoint.savepoint)
+    });
+    world.jobs[0].code = Code::Hanging;
+    world.settle();
     let path = world.record().snapshots[0].path.clone();
     world.request(discard("last")).unwrap();
     world.complete(Command::Stop { force: true });
