@@ -123,7 +123,9 @@ pub struct Site {
     pub memory: Arc<StateMemory>,
     /// Files of the job's checkpoints on this machine.
     pub copies: Option<Arc<LocalCopies>>,
-    /// One stateful operator's share of the memory for cached state.
+    /// The memory for the cached state of all operators in the process.
+    pub state_cache_bytes: u64,
+    /// One stateful operator's share of it.
     pub operator_bytes: usize,
     /// The memory for the buffers of each source and sink.
     pub connector_bytes: usize,

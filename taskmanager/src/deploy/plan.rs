@@ -129,17 +129,17 @@ impl Plan {
         subtasks.map(member).collect()
     }
 
-    /// An equal share of the working-set pool per slot, divided among the slot's stateful operators. It is the budget of a hosted
-    /// operator. A native one borrows from the pool instead, and its share only limits what a restore preloads.
-    pub fn operator_bytes(&self, node: &Node) -> usize {
+    /// The size of the pool from which operators take the memory for cached state.
+    pub fn state_cache_bytes(&self, node: &Node) -> u64 {
         let budget = MemoryBudget::of(node.options.config.memory_bytes);
         let on_heap = node.options.hosted.working_set_bytes;
         let on_heap = on_heap.filter(|_| self.graph.hosted.is_some());
-        self.share(
-            node,
-            on_heap.unwrap_or(budget.working_set_bytes),
-            is_stateful,
-        )
+        on_heap.unwrap_or(budget.working_set_bytes)
+    }
+
+    /// An equal share of that pool per slot, divided among the slot's stateful operators. It limits what a restore preloads.
+    pub fn operator_bytes(&self, node: &Node) -> usize {
+        self.share(node, self.state_cache_bytes(node), is_stateful)
     }
 
     /// The buffers of all sources and sinks get a quarter of the budget. The governor takes what they use from the state pools.

@@ -118,6 +118,7 @@ impl Node {
             folder: self.folder_of(key),
             memory: Arc::clone(&self.memory),
             copies: self.copies(&key.job),
+            state_cache_bytes: plan.state_cache_bytes(self),
             operator_bytes: plan.operator_bytes(self),
             connector_bytes: plan.connector_bytes(self),
             working_sets: Arc::clone(&self.working_sets),

@@ -56,6 +56,7 @@ impl Description<'_> {
             slots: self.places.slots.clone(),
             subtasks: self.subtasks,
             s3: s3(&site.s3),
+            state_cache_bytes: site.state_cache_bytes,
             operator_memory_bytes: site.operator_bytes as u64,
             temp_dir: self.files.temp_dir,
         }

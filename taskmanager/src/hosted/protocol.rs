@@ -61,7 +61,9 @@ pub struct OpenAttempt {
     pub slots: Vec<u32>,
     pub subtasks: Vec<Subtask>,
     pub s3: S3,
-    /// Heap budget for the working set of each keyed operator instance.
+    /// The heap that all keyed operator instances in the JVM share.
+    pub state_cache_bytes: u64,
+    /// One instance's share if all slots are in use.
     pub operator_memory_bytes: u64,
     /// Exists, and is removed after the attempt.
     pub temp_dir: PathBuf,

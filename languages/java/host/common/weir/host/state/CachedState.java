@@ -7,6 +7,9 @@ final class CachedState {
   /** Every entry of the state is in the cache, so a miss needs no read. */
   boolean complete;
 
+  /** The store may have restored entries that the cache has never held. */
+  boolean hasUnseenEntries;
+
   /** The entry used last. A record typically reads and then writes the same one. */
   Entry last;
 
@@ -16,5 +19,6 @@ final class CachedState {
   CachedState(int id, boolean complete) {
     this.id = id;
     this.complete = complete;
+    this.hasUnseenEntries = !complete;
   }
 }

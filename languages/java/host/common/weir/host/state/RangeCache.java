@@ -29,7 +29,8 @@ final class RangeCache {
   /** Returns the range whose prefix is at the start of {@code key}, or null if it is empty. */
   CellRange forRead(byte[] key, int prefixLength) {
     CellRange range = (CellRange) cache.find(state, key, prefixLength);
-    return range != null || state.complete ? range : create(key, prefixLength);
+    boolean known = range != null || !cache.needsRead(state, key, prefixLength);
+    return known ? range : create(key, prefixLength);
   }
 
   CellRange forWrite(byte[] key, int prefixLength) {
@@ -181,7 +182,8 @@ final class RangeCache {
   }
 
   private CellRange create(byte[] key, int prefixLength) {
-    return cache.add(new CellRange(state, Arrays.copyOf(key, prefixLength), state.complete));
+    boolean known = !cache.needsRead(state, key, prefixLength);
+    return cache.add(new CellRange(state, Arrays.copyOf(key, prefixLength), known));
   }
 
   private Cell addUnread(CellRange range, byte[] key) {

@@ -1,5 +1,6 @@
 package weir.host.state;
 
+import java.io.Closeable;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -25,23 +26,46 @@ final class StateCache {
   final KeyValueStore store;
   final WriteBuffer writes;
   private final MemoryBudget budget;
+  private final long minShareBytes;
   private final EntryTable entries = new EntryTable();
   private final List<Spillable> timerQueues = new ArrayList<>();
   private long usedBytes;
   private long timerBytes;
 
-  StateCache(KeyValueStore store, MemoryBudget budget) {
+  /** The keys of evicted entries. Null before the first eviction and once it has been dropped. */
+  private KeyFilter evicted;
+
+  private boolean hasEvicted;
+
+  StateCache(KeyValueStore store, MemoryBudget budget, long minShareBytes) {
     this.store = store;
     this.writes = new WriteBuffer(store);
     this.budget = budget;
+    this.minShareBytes = minShareBytes;
+  }
+
+  /** Takes a share of the budget until the result is closed. */
+  Closeable open() {
     budget.addOperator();
+    return () -> {
+      writes.close();
+      budget.removeOperator();
+    };
+  }
+
+  /** False if the store has nothing under this key that the cache lacks. */
+  boolean needsRead(CachedState state, byte[] key, int length) {
+    return !state.complete
+        && (state.hasUnseenEntries
+            || evicted == null
+            || evicted.mayContain(StoreKeys.hash(key, length)));
   }
 
   /** Returns the cell of a key that is present, or null. */
   Cell read(CachedState state, byte[] key, int length) {
     Cell cell = (Cell) find(state, key, length);
     if (cell == null) {
-      if (state.complete) {
+      if (!needsRead(state, key, length)) {
         return null;
       }
       state.coldReads++;
@@ -64,7 +88,7 @@ final class StateCache {
   void delete(CachedState state, byte[] key, int length) {
     Cell cell = (Cell) find(state, key, length);
     if (cell == null) {
-      if (state.complete) {
+      if (!needsRead(state, key, length)) {
         return;
       }
       cell = addUnread(state, key, length);
@@ -104,7 +128,7 @@ final class StateCache {
 
   /** An entry without content is needed only to avoid a read. */
   void emptied(Entry entry) {
-    if (entry.state.complete) {
+    if (!needsRead(entry.state, entry.key, entry.key.length)) {
       remove(entry);
     } else {
       entry.heat = 0;
@@ -140,6 +164,11 @@ final class StateCache {
     return budget.share();
   }
 
+  /** Does not rely on the current share, which shrinks as the job's other operators open. */
+  long preloadBytes() {
+    return Math.min(minShareBytes, budget.share()) / 2;
+  }
+
   void makeRoom() {
     if (usedBytes > budget.share()) {
       evict(budget.share());
@@ -148,7 +177,7 @@ final class StateCache {
 
   private Cell addUnread(CachedState state, byte[] key, int length) {
     Cell cell = new Cell(state, Arrays.copyOf(key, length), null);
-    cell.stored = !state.complete;
+    cell.stored = needsRead(state, key, length);
     return add(cell);
   }
 
@@ -156,6 +185,7 @@ final class StateCache {
     if (timerBytes > limit / 2) {
       timerQueues.forEach(Spillable::spill);
     }
+    resizeFilter(limit);
     long target = limit - Math.min(limit / 16, MAX_EVICTION_BYTES);
     while (usedBytes > target && !entries.isEmpty()) {
       for (Entry entry = entries.nextBucket(); entry != null; ) {
@@ -169,7 +199,19 @@ final class StateCache {
         entry = next;
       }
     }
+    // Also covers deleted keys whose reads the filter has prevented so far.
     writes.publish();
+  }
+
+  private void resizeFilter(long limit) {
+    if (!hasEvicted) {
+      hasEvicted = true;
+      evicted = new KeyFilter(limit / 8);
+      usedBytes += evicted.bytes();
+    } else if (evicted != null && (evicted.isFull() || evicted.bytes() > limit / 2)) {
+      usedBytes -= evicted.bytes();
+      evicted = null;
+    }
   }
 
   private void evict(Entry entry) {
@@ -177,6 +219,9 @@ final class StateCache {
       range.cells.values().forEach(writes::writeBack);
     } else {
       writes.writeBack((Cell) entry);
+    }
+    if (evicted != null) {
+      evicted.add(entry.hash);
     }
     entry.state.complete = false;
     remove(entry);

@@ -64,7 +64,8 @@ final class StateRegistry<K> {
     states.put(name, state);
     if (!cached.complete) {
       // A small state then needs no reads of the store at all, as before the restore.
-      cached.complete = state.preload(context.scan(cached.id), context.cache.limitBytes() / 2);
+      cached.complete = state.preload(context.scan(cached.id), context.cache.preloadBytes());
+      cached.hasUnseenEntries = !cached.complete;
     }
     if (descriptor.getTtlConfig().isEnabled()
         && TtlStateFactory.TtlSerializer.isTtlStateSerializer(descriptor.getSerializer())) {

@@ -50,7 +50,8 @@ final class ValuePrefetcher<K> implements KeyPrefetcher {
     builder.setKey((K) key, keyGroup);
     for (AbstractState<K, VoidNamespace, ?> state : active) {
       state.select(builder, VoidNamespace.INSTANCE);
-      if (!context.cache.contains(builder.buffer(), builder.length())) {
+      if (context.cache.needsRead(state.cached, builder.buffer(), builder.length())
+          && !context.cache.contains(builder.buffer(), builder.length())) {
         missing.add(new Cell(state.cached, builder.copy(), null));
       }
     }

@@ -35,12 +35,13 @@ class WeirKeyedStateBackend<K> extends KeyedBackendBase<K> {
       KeyedStateBackendParameters<K> parameters,
       ReadableConfig config,
       KeyValueStore store,
-      MemoryBudget budget)
+      MemoryBudget budget,
+      long minShareBytes)
       throws IOException, StateMigrationException {
     this(
         parameters,
         config,
-        new StateCache(store, budget),
+        new StateCache(store, budget, minShareBytes),
         RestoredKeyedState.restore(parameters, store, snapshots(parameters)));
   }
 
@@ -57,7 +58,7 @@ class WeirKeyedStateBackend<K> extends KeyedBackendBase<K> {
     registry =
         new StateRegistry<>(context, restored.schemas(), snapshots(parameters), ttlTimeProvider);
     stateKeys = new StateKeys<>(context, registry);
-    cancelStreamRegistry.registerCloseable(cache.writes::close);
+    cancelStreamRegistry.registerCloseable(cache.open());
   }
 
   private static SerializerSnapshots snapshots(KeyedStateBackendParameters<?> parameters) {

@@ -24,16 +24,20 @@ public final class WeirStateBackend implements StateBackend {
 
   private final transient Function<OperatorID, KeyValueStore> stores;
   private final transient MemoryBudget budget;
+  private final long minShareBytes;
   private final transient Map<OperatorID, WeirKeyedStateBackend<?>> keyed =
       new ConcurrentHashMap<>();
 
   /**
    * @param stores the store of each keyed operator in the chain
-   * @param memoryBytes the heap that their caches may use together
+   * @param totalBytes the heap that all caches in this JVM may use together
+   * @param minShareBytes one operator's part of that if all slots are in use
    */
-  public WeirStateBackend(Function<OperatorID, KeyValueStore> stores, long memoryBytes) {
+  public WeirStateBackend(
+      Function<OperatorID, KeyValueStore> stores, long totalBytes, long minShareBytes) {
     this.stores = stores;
-    this.budget = new MemoryBudget(memoryBytes);
+    this.budget = MemoryBudget.ofProcess(totalBytes);
+    this.minShareBytes = minShareBytes;
   }
 
   /** Returns null if the operator has no keyed backend yet. */
@@ -54,7 +58,11 @@ public final class WeirStateBackend implements StateBackend {
     OperatorID operator = operatorId(parameters.getOperatorIdentifier());
     WeirKeyedStateBackend<K> backend =
         new WeirKeyedStateBackend<>(
-            parameters, parameters.getEnv().getJobConfiguration(), stores.apply(operator), budget);
+            parameters,
+            parameters.getEnv().getJobConfiguration(),
+            stores.apply(operator),
+            budget,
+            minShareBytes);
     keyed.put(operator, backend);
     return backend;
   }

@@ -64,6 +64,54 @@ class CacheTest {
   }
 
   @Test
+  void newKeysRarelyNeedAReadAfterEviction() throws Exception {
+    TestKeyedBackend<Integer> backend = backends.weir(BUDGET, INT);
+    ValueState<Integer> values = Backends.state(backend, value);
+    MapState<Integer, Integer> maps = Backends.state(backend, map);
+    for (int key = 0; key < MANY / 2; key++) {
+      backend.setCurrentKey(key);
+      assertNull(values.value());
+      assertTrue(maps.isEmpty());
+      values.update(key);
+      maps.put(1, key);
+      assertWithinBudget(backend);
+    }
+    assertTrue(backend.store.reads() < MANY / 50, () -> backend.store.reads() + " reads");
+    for (int key = 0; key < MANY / 2; key++) {
+      backend.setCurrentKey(key);
+      assertEquals(key, values.value());
+      assertEquals(key, maps.get(1));
+    }
+  }
+
+  @Test
+  void valuesAndDeletionsSurviveAFullKeyFilter() throws Exception {
+    TestKeyedBackend<Integer> backend = backends.weir(BUDGET / 10, INT);
+    ValueState<Integer> state = Backends.state(backend, value);
+    for (int key = 0; key < MANY; key++) {
+      backend.setCurrentKey(key);
+      state.update(key);
+      backend.setCurrentKey(key / 2);
+      state.clear();
+    }
+    for (int key = 0; key < MANY; key++) {
+      backend.setCurrentKey(key);
+      assertEquals(key < MANY / 2 ? null : key, state.value());
+    }
+  }
+
+  @Test
+  void aClosedCacheReturnsItsShare() throws Exception {
+    MemoryBudget budget = new MemoryBudget(BUDGET);
+    StateCache first = new StateCache(null, budget, BUDGET);
+    first.open();
+    var second = new StateCache(null, budget, BUDGET).open();
+    assertEquals(BUDGET / 2, first.limitBytes());
+    second.close();
+    assertEquals(BUDGET, first.limitBytes());
+  }
+
+  @Test
   void oneMapMayBeLargerThanMemory() throws Exception {
     TestKeyedBackend<Integer> backend = backends.weir(BUDGET, INT);
     MapState<Integer, Integer> state = Backends.state(backend, map);

@@ -63,6 +63,6 @@ final class TestBackend implements ConfigurableStateBackend {
   @Override
   public OperatorStateBackend createOperatorStateBackend(OperatorStateBackendParameters parameters)
       throws Exception {
-    return new WeirStateBackend(operator -> null, 0).createOperatorStateBackend(parameters);
+    return new WeirStateBackend(operator -> null, 0, 0).createOperatorStateBackend(parameters);
   }
 }

@@ -33,7 +33,7 @@ class TestKeyedBackend<K> extends WeirKeyedStateBackend<K> {
       MemoryStore store,
       long memoryBytes)
       throws IOException, StateMigrationException {
-    super(parameters, config, store, new MemoryBudget(memoryBytes));
+    super(parameters, config, store, new MemoryBudget(memoryBytes), memoryBytes);
     this.store = store;
   }
 

@@ -122,6 +122,10 @@ public record AttemptSpec(JsonNode json) {
     return text(json.path("s3").path(key));
   }
 
+  public long stateCacheBytes() {
+    return json.get("state_cache_bytes").asLong();
+  }
+
   public long operatorMemoryBytes() {
     return json.get("operator_memory_bytes").asLong();
   }

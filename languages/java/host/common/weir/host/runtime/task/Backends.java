@@ -37,8 +37,9 @@ final class Backends {
   private final StateBackend backend;
 
   Backends(Job job, Vertex vertex, AttemptSpec.Subtask spec) {
-    long memory = job.spec().operatorMemoryBytes() * Math.max(1, spec.stores().size());
-    weir = new WeirStateBackend(spec.stores()::get, memory);
+    weir =
+        new WeirStateBackend(
+            spec.stores()::get, job.spec().stateCacheBytes(), job.spec().operatorMemoryBytes());
     config = new StreamConfig(vertex.plan().getConfiguration().clone());
     backend =
         job.isBatch()
