@@ -44,13 +44,14 @@ pub fn source_wait(graph: &v1::JobGraph, uid: &str, connectors: ConnectorRegistr
     let Some((vertex, source)) = found.filter(|_| graph.replay.is_none()) else {
         return Duration::ZERO;
     };
-    let budget = configured_budget(graph).unwrap_or_else(|| {
-        let paths = paths(graph, vertex).into_iter();
-        let budgets =
-            paths.map(|(path, sink)| path.budget(graph, source, connectors.is_transactional(sink)));
-        budgets.min().unwrap_or_default()
+    let configured = configured_budget(graph);
+    let budgets = paths(graph, vertex).into_iter().map(|(path, sink)| {
+        let budget = configured
+            .unwrap_or_else(|| path.budget(graph, source, connectors.is_transactional(sink)));
+        path.idle_limit(source)
+            .map_or(budget, |limit| budget.min(limit))
     });
-    connectors.source_wait(source, budget)
+    connectors.source_wait(source, budgets.min().unwrap_or_default())
 }
 
 fn setting(graph: &v1::JobGraph, key: &str) -> Option<Duration> {
@@ -132,22 +133,21 @@ impl Path {
         // Rows that Flink would separate by a watermark must not share a batch.
         let watermark_limit = setting(graph, "pipeline.auto-watermark-interval")
             .filter(|_| self.has_state && source.watermark.is_some());
-        // While the first record of an idle split is held, other splits move the watermark.
-        let watermark = source
-            .watermark
-            .as_ref()
-            .filter(|watermark| self.has_state && watermark.idle_timeout_ms > 0);
-        let idle_limit =
-            watermark.map(|watermark| delay(watermark).unwrap_or_default() / WAITS_PER_DELAY);
         let limits = [
             self.clock_limit,
             self.has_processing_time.then(|| self.shuffle_wait()),
             watermark_limit,
-            idle_limit,
         ]
         .into_iter()
         .flatten();
         limits.fold(budget, Duration::min)
+    }
+
+    /// While the first record of an idle split is held, other splits move the watermark. A longer wait would make it late.
+    fn idle_limit(self, source: &v1::Source) -> Option<Duration> {
+        let watermark = source.watermark.as_ref()?;
+        (self.has_state && watermark.idle_timeout_ms > 0)
+            .then(|| delay(watermark).unwrap_or_default() / WAITS_PER_DELAY)
     }
 }
 

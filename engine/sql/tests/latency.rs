@@ -119,5 +119,10 @@ fn idle_timeout_limits_the_wait_to_a_part_of_the_watermark_delay() {
             "SET 'table.exec.source.idle-timeout' = '1 s'; ALTER TABLE t MODIFY WATERMARK FOR ts AS {watermark};"
         );
         assert_wait(&settings, WINDOW, millis);
+        assert_wait(
+            &format!("{settings} SET 'execution.buffer-timeout' = '200 ms';"),
+            WINDOW,
+            millis,
+        );
     }
 }
