@@ -41,6 +41,9 @@ final class KeyFilter {
   /** A shift uses only the low six bits of its distance. */
   private static long bits(int hash) {
     long mixed = hash * MIX;
-    return 1L << (mixed >>> 58) | 1L << (mixed >>> 52) | 1L << (mixed >>> 46) | 1L << (mixed >>> 40);
+    return 1L << (mixed >>> 58)
+        | 1L << (mixed >>> 52)
+        | 1L << (mixed >>> 46)
+        | 1L << (mixed >>> 40);
   }
 }

@@ -185,7 +185,10 @@ final class StateCache {
     if (timerBytes > limit / 2) {
       timerQueues.forEach(Spillable::spill);
     }
-    resizeFilter(limit);
+    if (evicted != null && (evicted.isFull() || evicted.bytes() > limit / 3)) {
+      usedBytes -= evicted.bytes();
+      evicted = null;
+    }
     long target = limit - Math.min(limit / 16, MAX_EVICTION_BYTES);
     while (usedBytes > target && !entries.isEmpty()) {
       for (Entry entry = entries.nextBucket(); entry != null; ) {
@@ -203,14 +206,14 @@ final class StateCache {
     writes.publish();
   }
 
-  private void resizeFilter(long limit) {
+  private void addToFilter(Entry entry) {
     if (!hasEvicted) {
       hasEvicted = true;
-      evicted = new KeyFilter(limit / 8);
+      evicted = new KeyFilter(budget.share() / 8);
       usedBytes += evicted.bytes();
-    } else if (evicted != null && (evicted.isFull() || evicted.bytes() > limit / 2)) {
-      usedBytes -= evicted.bytes();
-      evicted = null;
+    }
+    if (evicted != null) {
+      evicted.add(entry.hash);
     }
   }
 
@@ -220,8 +223,8 @@ final class StateCache {
     } else {
       writes.writeBack((Cell) entry);
     }
-    if (evicted != null) {
-      evicted.add(entry.hash);
+    if (!entry.state.hasUnseenEntries) {
+      addToFilter(entry);
     }
     entry.state.complete = false;
     remove(entry);

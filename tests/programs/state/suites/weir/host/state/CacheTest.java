@@ -91,12 +91,16 @@ class CacheTest {
     for (int key = 0; key < MANY; key++) {
       backend.setCurrentKey(key);
       state.update(key);
-      backend.setCurrentKey(key / 2);
-      state.clear();
+      if (key % 1000 == 0) {
+        Backends.snapshot(backend);
+      }
+      if (key % 2 == 0) {
+        state.clear();
+      }
     }
     for (int key = 0; key < MANY; key++) {
       backend.setCurrentKey(key);
-      assertEquals(key < MANY / 2 ? null : key, state.value());
+      assertEquals(key % 2 == 0 ? null : key, state.value());
     }
   }
 
