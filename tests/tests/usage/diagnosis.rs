@@ -129,9 +129,11 @@ fn a_job_that_waits_for_slots_says_so_and_keeps_its_last_failure() {
     let script = "CREATE TABLE g (a INT) WITH ('connector' = 'datagen', 'rows-per-second' = '10');
         CREATE TABLE o (a INT) WITH ('connector' = 'blackhole');
         INSERT INTO o SELECT a FROM g;";
+    // With checkpoints, a commit could notice the loss first.
+    let restarts = "SET 'restart-strategy.type' = 'exponential-delay';";
     let job = site
         .cluster
-        .submit(&(site.checkpoints() + script), &[])
+        .submit(&(restarts.to_owned() + script), &[])
         .unwrap();
     site.cluster.wait_for_state(&job, "RUNNING", WAIT).unwrap();
     let address = site.cluster.describe().unwrap().task_managers[0]

@@ -97,7 +97,8 @@ fn replaced_state_is_saved_if_it_is_a_deleted_snapshot() {
     world.settle();
     let path = world.record().snapshots[0].path.clone();
     world.request(discard("last")).unwrap();
-    world.complete(Command::Stop { force: true });
+    world.request(Command::Stop { force: true }).unwrap();
+    world.run_until(|world| world.state().queue.is_empty());
     assert_eq!(world.state().resume.as_ref().unwrap().path, path);
     let committed = world.outside.committed;
     world.complete(Command::Start(restore(Kind::None, "")));
