@@ -12,7 +12,7 @@ use weir_proto::v1;
 
 use super::content::{self, BackupExt as _};
 use super::journal::{Entry, Journal};
-use super::{BackupError, takeover};
+use super::{BackupError, tombstone};
 use crate::cluster::leadership::Leadership;
 use crate::raft::meta::MetaState;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
@@ -131,7 +131,7 @@ pub(super) async fn has_tenure(leader: &Leadership) -> Result<bool, BackupError>
 }
 
 /// On success, the backup has at least the state that the log had before the call. A directory without a backup is adopted,
-/// unless another cluster has taken it over and deleted it.
+/// unless it was deleted.
 pub async fn secure(leader: &Leadership, directory: &str, check: Check) -> Result<(), BackupError> {
     if !has_tenure(leader).await? {
         // This log predates backups, so any backup is another log's, unless the version has risen meanwhile.
@@ -195,18 +195,18 @@ async fn write(
     };
     for _ in 0..TRIES {
         let newest = journal.newest(written.as_ref()).await?;
-        let successor = if newest.is_none()
+        let tombstone = if newest.is_none()
             && entry.backup.application().is_some()
             && !entry.backup.is_removing()
         {
-            takeover::successor(directory, &entry.backup, &leader.s3).await?
+            tombstone::read(directory, &leader.s3).await?
         } else {
             None
         };
         let last_writer = newest
             .as_ref()
             .map(|newest| &newest.backup)
-            .or(successor.as_ref());
+            .or(tombstone.as_ref());
         if let Some(other) =
             last_writer.filter(|backup| !leader.raft.view().read().continues(backup))
         {
@@ -215,7 +215,7 @@ async fn write(
             ));
         }
         // A deposed leader's view may include what its successor has written.
-        signed(leader, &leader.raft.view().read())?;
+        let signature = signed(leader, &leader.raft.view().read())?;
         // An empty backup records a deletion that a storage outage has hidden.
         let looks_alive = newest.as_ref().is_some_and(|newest| {
             newest.backup.content.is_some()
@@ -227,6 +227,9 @@ async fn write(
             || (newest.is_none() && entry.backup.is_removing())
         {
             return Ok(());
+        }
+        if entry.backup.is_removing() {
+            tombstone::write(directory, &signature, &leader.s3).await?;
         }
         entry.sequence = newest.map_or(1, |newest| newest.sequence.saturating_add(1));
         if journal.append(&entry).await? {
@@ -248,15 +251,6 @@ pub(super) async fn seize(
         Journal::open(directory, &leader.s3)?,
     );
     let mut written = known.written.lock().await;
-    // Not between reading and replacing the backup, which races with a running owner.
-    if let Some(previous) = journal
-        .newest(None)
-        .await?
-        .filter(|entry| entry.backup.application().is_some())
-    {
-        let signature = signed(leader, &leader.raft.view().read())?;
-        takeover::record(directory, &previous.backup, &signature, &leader.s3).await?;
-    }
     for _ in 0..TRIES {
         let newest = journal.newest(None).await?.ok_or(BackupError::Contended)?;
         let signature = signed(leader, &leader.raft.view().read())?;

@@ -11,7 +11,7 @@ pub mod lease;
 pub mod namesakes;
 pub mod recovery;
 mod selection;
-mod takeover;
+mod tombstone;
 
 use std::sync::Arc;
 

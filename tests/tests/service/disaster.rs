@@ -154,6 +154,25 @@ fn a_previous_owner_that_is_alive_is_fenced() {
 }
 
 #[test]
+fn a_stale_log_does_not_revive_a_deleted_application() {
+    let storage = tempfile::tempdir().unwrap();
+    let mut service = on_storage(storage.path());
+    service.deploy("app", IDLE, "").fine();
+    service.app(&["stop", "app"]).fine();
+    service.kill_all();
+    copy(&service.data_dir(), &service.path("old"));
+    service.restart().unwrap();
+    service.app(&["delete", "app"]).fine();
+
+    erase(&mut service);
+    copy(&service.path("old"), &service.data_dir());
+    service.restart().unwrap();
+    wait_until_disowned(&service, "older copy");
+    service.app(&["delete", "app"]).fine();
+    service.deploy("app", IDLE, "").fine();
+}
+
+#[test]
 fn a_previous_owner_does_not_revive_a_deleted_application() {
     let storage = tempfile::tempdir().unwrap();
     let (mut old, new) = (on_storage(storage.path()), on_storage(storage.path()));

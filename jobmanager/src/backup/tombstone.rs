@@ -1,0 +1,34 @@
+//! Records who has deleted an application.
+//!
+//! A deletion also deletes the backups. A previous owner, or an older copy of the log, would otherwise adopt the empty directory.
+
+use weir_application::reconcile::layout;
+use weir_common::config::S3Config;
+use weir_proto::v1;
+use weir_snapshot::{SnapshotError, Store};
+
+use super::{content, journal};
+
+fn file(directory: &str, s3: &S3Config) -> Result<(Store, String), SnapshotError> {
+    let store = Store::open(&content::clusters(layout::root(directory)), s3)?;
+    let name = directory.rsplit('/').next().unwrap_or(directory);
+    Ok((store, format!("deleted/{name}")))
+}
+
+pub(super) async fn write(
+    directory: &str,
+    signature: &v1::Backup,
+    s3: &S3Config,
+) -> Result<(), SnapshotError> {
+    let (store, path) = file(directory, s3)?;
+    store.put(&path, journal::encode(signature)).await.map(drop)
+}
+
+/// The signature of the cluster that has deleted the directory.
+pub(super) async fn read(
+    directory: &str,
+    s3: &S3Config,
+) -> Result<Option<v1::Backup>, SnapshotError> {
+    let (store, path) = file(directory, s3)?;
+    journal::read_if_intact(&store, &path).await
+}
