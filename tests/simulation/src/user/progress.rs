@@ -36,10 +36,17 @@ impl User {
             health.cause.contains("failed to start: timed out")
                 && health.cause.ends_with("simulated fault")
         });
+        // A rollback that was queued behind a deployment may find state that it cannot restore.
+        let needs_permission = application.was_rolled_back.get()
+            && summary
+                .health
+                .as_ref()
+                .is_some_and(|health| health.cause.contains("--allow-non-restored-state"));
         if self.start.is_some_and(is_durable)
             || (summary.desired_state() == v1::DesiredState::Running
                 && summary.description != FAULTY
-                && !was_refused)
+                && !was_refused
+                && !needs_permission)
         {
             self.until_output().await.with_context(|| {
                 format!("'{name}' should be running, and was {:?}", summary.health)

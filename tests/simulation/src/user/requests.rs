@@ -1,6 +1,6 @@
 //! Calls of the application API, through the real client.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use anyhow::{Result, ensure};
 use rand::{random_bool, random_range};
@@ -31,6 +31,8 @@ pub struct Deployment {
 
 pub struct Application {
     pub name: String,
+    /// A rollback was requested. Unlike a deployment, it does not permit dropping state.
+    pub was_rolled_back: Cell<bool>,
     client: RefCell<Option<(Site, Client)>>,
 }
 
@@ -51,6 +53,7 @@ impl Application {
     pub fn new(name: &str) -> Self {
         Self {
             name: name.to_owned(),
+            was_rolled_back: Cell::default(),
             client: RefCell::default(),
         }
     }
@@ -130,6 +133,7 @@ impl Application {
     }
 
     pub async fn roll_back(&self) -> Result<Operation> {
+        self.was_rolled_back.set(true);
         change!(self.rollback_application, RollbackApplicationRequest {})
     }
 
