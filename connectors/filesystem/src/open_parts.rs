@@ -27,8 +27,10 @@ use super::staging::{Draft, Staging};
 const DIRECT_PARTS: usize = 64;
 /// The same for compressed text, where each encoder takes several megabytes.
 const DIRECT_COMPRESSED_PARTS: usize = 8;
-/// Memory for the rows of all other parts.
+/// The most memory for the rows of all other parts.
 const BACKLOG_BYTES: usize = if cfg!(test) { 4 << 10 } else { 32 << 20 };
+/// Each spill opens a file per partition, so spills must not be tiny.
+const MIN_BACKLOG_BYTES: usize = BACKLOG_BYTES / 16;
 
 pub(super) enum Command {
     /// Into the part files of these folders.
@@ -67,6 +69,7 @@ pub(super) struct OpenParts {
     /// How many more parts can be direct.
     direct_left: usize,
     backlog_bytes: usize,
+    max_backlog_bytes: usize,
     clock: Clock,
     roll_bytes: u64,
     roll_after: Duration,
@@ -108,13 +111,21 @@ impl OpenParts {
         context: &SinkContext,
     ) -> Self {
         let (first, compression) = (PartName::first(&context.info), options.compression);
+        let half_bytes = context.buffer_bytes / 2;
         Self {
             open: BTreeMap::new(),
-            staging: Staging::new(store, context.runtime.clone(), compression, first),
+            staging: Staging::new(
+                store,
+                context.runtime.clone(),
+                compression,
+                first,
+                half_bytes as u64,
+            ),
             staged: Vec::new(),
             accumulates: options.overwrites,
             direct_left: compression.map_or(DIRECT_PARTS, |_| DIRECT_COMPRESSED_PARTS),
             backlog_bytes: 0,
+            max_backlog_bytes: half_bytes.clamp(MIN_BACKLOG_BYTES, BACKLOG_BYTES),
             clock: context.clock.clone(),
             roll_bytes: options.roll_bytes,
             roll_after: options.roll_after,
@@ -144,7 +155,7 @@ impl OpenParts {
         }
         part.written_ms = now_ms;
         self.open.insert(folder, part);
-        if self.backlog_bytes > BACKLOG_BYTES {
+        if self.backlog_bytes > self.max_backlog_bytes {
             self.spill()?;
         }
         Ok(())

@@ -32,6 +32,7 @@ pub(super) struct Staging {
     runtime: Handle,
     compression: Option<Compression>,
     next: PartName,
+    max_upload_bytes: u64,
     /// With the memory that each takes, oldest first.
     running: VecDeque<(JoinHandle<Result<Committable>>, u64)>,
 }
@@ -42,12 +43,14 @@ impl Staging {
         runtime: Handle,
         compression: Option<Compression>,
         first: PartName,
+        buffer_bytes: u64,
     ) -> Self {
         Self {
             store,
             runtime,
             compression,
             next: first,
+            max_upload_bytes: buffer_bytes.clamp(UPLOAD_BYTES, ALL_UPLOADS_BYTES),
             running: VecDeque::new(),
         }
     }
@@ -108,7 +111,8 @@ impl Staging {
             Ok(metadata) => metadata.len().min(UPLOAD_BYTES),
             Err(_) => UPLOAD_BYTES,
         };
-        while self.running.len() >= PARALLEL_FILES || self.memory() + memory > ALL_UPLOADS_BYTES {
+        while self.running.len() >= PARALLEL_FILES || self.memory() + memory > self.max_upload_bytes
+        {
             staged.extend(self.wait_for_oldest()?);
         }
         let task = if is_local {

@@ -19,6 +19,7 @@ const KEY: &str = "weirbench";
 pub struct S3Server {
     script: PathBuf,
     port: u16,
+    directory: tempfile::TempDir,
 }
 
 impl S3Server {
@@ -30,6 +31,7 @@ impl S3Server {
         let server = Self {
             script: root.join("tests/services/s3.sh"),
             port: free_port()?,
+            directory: tempfile::TempDir::with_prefix("weir-s3-")?,
         };
         server.call("start").context("cannot start the S3 server")?;
         Ok(server)
@@ -39,11 +41,21 @@ impl S3Server {
         let mut command = Command::new(&self.script);
         command
             .arg(action)
-            .env("WEIR_INSTANCE", format!("bench-{}", self.port))
+            .env("WEIR_RUN", self.directory.path())
+            .env("WEIR_INSTANCE", "bench")
             .env("S3_PORT", self.port.to_string())
             .envs([("S3_ACCESS_KEY", KEY), ("S3_SECRET_KEY", KEY)])
             .envs([("S3_BUCKETS", BUCKET), ("S3_QUIET", "1")]);
         run(&mut command, None, SCRIPT_TIMEOUT)
+    }
+
+    /// The URL of a prefix, and the directory in which the server keeps its objects as files.
+    pub fn prefix(&self, name: &str) -> (String, PathBuf) {
+        let files = format!("s3-bench.data/disk/{BUCKET}/{name}");
+        (
+            format!("s3://{BUCKET}/{name}"),
+            self.directory.path().join(files),
+        )
     }
 
     fn endpoint(&self) -> String {

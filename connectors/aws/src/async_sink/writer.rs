@@ -78,7 +78,9 @@ impl<E: Encode + 'static> AsyncSink<E> {
             ("table", table.to_owned()),
             ("subtask", context.info.subtask.to_string()),
         ];
-        let max_bytes = MAX_BYTES.max(options.limits.bytes as u64);
+        let max_bytes = MAX_BYTES
+            .min(context.buffer_bytes as u64)
+            .max(options.limits.bytes as u64);
         let start = Start {
             system,
             options,

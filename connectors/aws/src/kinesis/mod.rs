@@ -7,6 +7,7 @@ mod aggregation;
 mod client;
 mod consumer;
 mod expiry;
+mod fetch_size;
 mod fetcher;
 mod frontier;
 mod hash_range;

@@ -22,6 +22,7 @@ use weir_dataflow::{Error, Result, SlotWaker};
 
 use super::client::{Attempts, Kinesis, OUTAGE};
 use super::expiry::{Expiry, Progress};
+use super::fetch_size::FetchSize;
 use super::frontier::{Position, Shard, Slice};
 use super::lag::ShardLag;
 use super::options::{ConsumerOptions, SourceOptions, Stream};
@@ -75,6 +76,8 @@ pub(super) struct Shared {
     pub(super) waker: SlotWaker,
     /// Answers that may be in memory at a time: one may have 10 MiB.
     pub(super) answers: Semaphore,
+    /// One response's share of the subtask's buffer memory.
+    pub(super) response_bytes: usize,
     /// ARNs of the consumers that were found, by stream.
     pub(super) consumers: Mutex<HashMap<Stream, String>>,
     pub(super) retentions: Retentions,
@@ -350,6 +353,8 @@ impl ShardReader {
     async fn poll(&mut self) -> Result<Pass> {
         let shared = Arc::clone(&self.shared);
         let mut iterator = None;
+        let mut size = FetchSize::new(shared.response_bytes);
+        let mut last_call = Instant::now();
         loop {
             let current = match iterator.take() {
                 Some(current) => current,
@@ -362,10 +367,17 @@ impl ShardReader {
                 return Ok(Pass::Closed);
             };
             let began = Instant::now();
+            // While the slot waits for records, a call makes up for slow responses and throttling.
+            let covered = if shared.fetched.capacity() > shared.fetched.max_capacity() / 2 {
+                began - last_call
+            } else {
+                SHORTEST_GAP
+            };
+            let limit = size.limit(covered);
             let request = shared.kinesis.client.get_records().shard_iterator(&current);
             let request = request
                 .set_stream_arn(self.reading.stream.arn.clone())
-                .limit(shared.options.records_per_call);
+                .limit(limit.min(shared.options.records_per_call));
             let mut answer = match request.send().await {
                 Ok(answer) => answer,
                 Err(error) => {
@@ -388,6 +400,12 @@ impl ShardReader {
             };
             self.attempts = Attempts::new(OUTAGE);
             self.gap = self.gap.mul_f64(0.9).max(SHORTEST_GAP);
+            let sizes = answer
+                .records
+                .iter()
+                .map(|record| record.data.as_ref().len());
+            size.observe(sizes.len(), sizes.sum());
+            last_call = began;
             let is_empty = answer.records.is_empty();
             let behind = answer.millis_behind_latest.unwrap_or_default();
             let is_last = answer.next_shard_iterator.is_none();

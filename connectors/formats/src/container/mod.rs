@@ -5,6 +5,7 @@
 mod avro;
 mod blocks;
 mod int96;
+mod page_spill;
 mod parquet;
 mod sql_timestamp;
 

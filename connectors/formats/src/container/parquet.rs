@@ -7,6 +7,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef, TimeUnit};
 use chrono::{Local, Utc};
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ParquetRecordBatchReaderBuilder};
+use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::arrow::{ArrowWriter, ProjectionMask};
 use parquet::basic::{BrotliLevel, Compression, GzipLevel, ZstdLevel};
 use parquet::file::properties::{WriterProperties, WriterVersion};
@@ -15,10 +16,11 @@ use weir_connectors_api::OptionReader;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_dataflow::{Error, Result};
 
+use super::page_spill::PageSpill;
 use super::{Rows, failed, int96, sql_timestamp};
 use crate::conform::{self, Purpose};
 
-/// A row group is complete when it is that large: less than Hadoop's 128 MB, because it is collected in memory.
+/// A row group is complete when it is that large. Hadoop's default is 128 MB.
 const BLOCK_BYTES: u64 = 32 << 20;
 /// The name that Flink gives to the schema of its files.
 const FLINK_SCHEMA: &str = "flink_schema";
@@ -95,8 +97,10 @@ impl ParquetFiles {
     pub(super) fn create(&self, file: File, schema: &SchemaRef) -> Result<Box<Writer>> {
         check(schema)?;
         let schema: SchemaRef = Arc::new(Schema::new(stored(schema.fields(), self.unit)));
-        let properties = self.properties.as_ref().clone();
-        let rows = ArrowWriter::try_new(file, Arc::clone(&schema), Some(properties))
+        let options = ArrowWriterOptions::new()
+            .with_properties(self.properties.as_ref().clone())
+            .with_page_store_factory(Arc::new(PageSpill::default()));
+        let rows = ArrowWriter::try_new_with_options(file, Arc::clone(&schema), options)
             .map_err(|error| failed("parquet", error))?;
         Ok(Box::new(Writer {
             schema,

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use weir_bench::flink_cluster::FlinkCluster;
 use weir_bench::process::{Process, Usage};
+use weir_bench::s3::S3Server;
 use weir_bench::{free_port, roles};
 
 use crate::pipeline::{Pipeline, Topics};
@@ -59,7 +60,8 @@ impl Running {
 impl Engine {
     pub fn runs(self, pipeline: Pipeline) -> bool {
         match self {
-            Self::Weir | Self::Flink => true,
+            Self::Weir => true,
+            Self::Flink => pipeline != Pipeline::Kinesis,
             Self::FlinkHeld => pipeline.hold_ms() > 0,
             Self::WeirDistributed => pipeline == Pipeline::Group,
             Self::Consumer | Self::Copier => pipeline == Pipeline::Filter,
@@ -72,6 +74,7 @@ impl Engine {
         topics: &Topics,
         statements: &[String],
         directory: &Path,
+        s3: Option<&S3Server>,
     ) -> anyhow::Result<Running> {
         let mut running = Running::default();
         match self {
@@ -79,14 +82,17 @@ impl Engine {
                 let (binary, address) = (&options.weir, format!("127.0.0.1:{}", free_port()?));
                 running
                     .processes
-                    .push(roles::job_manager(binary, directory, &address, None)?);
+                    .push(roles::job_manager(binary, directory, &address, s3)?);
                 let slots = if self == Self::Weir { PARALLELISM } else { 1 };
                 for index in 0..PARALLELISM / slots {
                     let data = directory.join(format!("taskmanager-{index}"));
                     let mut command = roles::task_manager(binary, &data, &address, slots);
+                    if let Some(s3) = s3 {
+                        s3.connect(&mut command);
+                    }
                     running.add_worker(&mut command, directory)?;
                 }
-                roles::submit(binary, &address, directory, statements, PARALLELISM, None)?;
+                roles::submit(binary, &address, directory, statements, PARALLELISM, s3)?;
             }
             Self::Flink | Self::FlinkHeld => {
                 let request = json!({

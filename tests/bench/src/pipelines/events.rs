@@ -59,18 +59,20 @@ impl Phase {
     }
 
     pub fn events(&self) -> impl Iterator<Item = Event> {
-        self.ids.clone().map(|id| {
-            let is_last = id + u64::from(PARTITIONS) >= self.ids.end;
-            Event {
-                id,
-                time_ms: if is_last {
-                    self.end_ms()
-                } else {
-                    self.time_ms(id)
-                },
-                is_last,
-            }
-        })
+        self.ids.clone().map(|id| self.event(id))
+    }
+
+    pub fn event(&self, id: u64) -> Event {
+        let is_last = id + u64::from(PARTITIONS) >= self.ids.end;
+        Event {
+            id,
+            time_ms: if is_last {
+                self.end_ms()
+            } else {
+                self.time_ms(id)
+            },
+            is_last,
+        }
     }
 }
 

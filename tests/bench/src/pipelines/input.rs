@@ -1,4 +1,4 @@
-//! Writes the events to Kafka.
+//! Writes the events to Kafka or Kinesis.
 
 use std::time::{Duration, Instant};
 
@@ -8,6 +8,7 @@ use weir_bench::broker;
 
 use crate::PARTITIONS;
 use crate::events::{Event, Phase, USERS, customer};
+use crate::kinesis::Stream;
 use crate::pipeline::{Pipeline, Topics};
 
 const TICK: Duration = Duration::from_millis(1);
@@ -52,6 +53,8 @@ pub struct Input<'a> {
     live: Sender,
     /// An open transaction hides a backlog from the running job until it is complete.
     backlog: Sender,
+    /// Replaces the topic.
+    pub kinesis: Option<Stream>,
 }
 
 impl<'a> Input<'a> {
@@ -71,12 +74,15 @@ impl<'a> Input<'a> {
             topic: &topics.events,
             live,
             backlog,
+            kinesis: (pipeline == Pipeline::Kinesis)
+                .then(Stream::start)
+                .transpose()?,
         })
     }
 
     /// The work that precedes the measurement.
     pub fn prepare(&self, phase: &Phase) -> anyhow::Result<()> {
-        if phase.rate.is_none() {
+        if phase.rate.is_none() && self.kinesis.is_none() {
             self.backlog.begin_transaction()?;
             phase
                 .events()
@@ -88,6 +94,10 @@ impl<'a> Input<'a> {
 
     /// Releases the backlog, or sends each event when it is due.
     pub fn deliver(&self, phase: &Phase, start: Instant) -> anyhow::Result<()> {
+        if let Some(stream) = &self.kinesis {
+            stream.publish(phase, start);
+            return Ok(());
+        }
         if phase.rate.is_none() {
             return Ok(self.backlog.commit_transaction(TIMEOUT)?);
         }

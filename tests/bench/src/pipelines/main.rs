@@ -1,4 +1,4 @@
-//! `make bench-pipelines`: CPU time, memory and latency of everyday Kafka pipelines, on a backlog and on live streams.
+//! `make bench-pipelines`: CPU time, memory and latency of everyday pipelines, on a backlog and on live streams.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -6,6 +6,7 @@ mod engine;
 mod events;
 mod floor;
 mod input;
+mod kinesis;
 mod oracle;
 mod output;
 mod pipeline;
@@ -32,7 +33,7 @@ struct Options {
         long,
         value_enum,
         value_delimiter = ',',
-        default_value = "filter,avro,window,group,deduplicate,parquet,cdc-join"
+        default_value = "filter,avro,window,group,deduplicate,parquet,cdc-join,kinesis"
     )]
     pipelines: Vec<Pipeline>,
     #[arg(

@@ -96,7 +96,7 @@ impl Oracle {
                 let url = event.url();
                 format!(r#"{{"id":{id},"user_id":{user},"amount":{amount},"country":"{country}","url":"{url}"}}"#)
             }),
-            Pipeline::Window => {
+            Pipeline::Window | Pipeline::Kinesis => {
                 let window = self.windows.entry((event.time_ms / 1000, country));
                 window.or_default().add(event).users.insert(user);
                 None

@@ -1,12 +1,13 @@
 //! The SQL of the pipelines. The first column of every result is the ID of the newest event in it.
 
-use std::path::Path;
-
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use weir_bench::broker::BROKER;
 
 use crate::events::COLUMNS;
+
+const EVENT_TIME: &str =
+    ", ts AS TO_TIMESTAMP_LTZ(time_ms, 3), WATERMARK FOR ts AS ts - INTERVAL '0.001' SECOND";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -18,6 +19,7 @@ pub enum Pipeline {
     Deduplicate,
     Parquet,
     CdcJoin,
+    Kinesis,
 }
 
 pub struct Topics {
@@ -46,7 +48,7 @@ impl Pipeline {
     /// How long brokers hold Weir's fetches by default.
     pub fn hold_ms(self) -> u64 {
         match self {
-            Self::Filter | Self::Avro => 0,
+            Self::Filter | Self::Avro | Self::Kinesis => 0,
             Self::Group | Self::Deduplicate | Self::CdcJoin => 90,
             Self::Window => 180,
             Self::Parquet => 450,
@@ -54,7 +56,13 @@ impl Pipeline {
     }
 
     /// With `is_held`, the sources have Weir's fetch settings as explicit properties.
-    pub fn statements(self, topics: &Topics, files: &Path, is_held: bool) -> Vec<String> {
+    pub fn statements(
+        self,
+        topics: &Topics,
+        files_url: &str,
+        kinesis_url: &str,
+        is_held: bool,
+    ) -> Vec<String> {
         let topic =
             |name: &str| format!("'properties.bootstrap.servers' = '{BROKER}', 'topic' = '{name}'");
         let source = |table: &str, columns: &str, name: &str, format: &str| {
@@ -82,9 +90,10 @@ impl Pipeline {
             Self::Filter | Self::Group | Self::Parquet => vec![events("", "json")],
             Self::Avro => vec![events("", "avro")],
             Self::Deduplicate => vec![events(", arrived AS PROCTIME()", "json")],
-            Self::Window => vec![events(
-                ", ts AS TO_TIMESTAMP_LTZ(time_ms, 3), WATERMARK FOR ts AS ts - INTERVAL '0.001' SECOND",
-                "json",
+            Self::Window => vec![events(EVENT_TIME, "json")],
+            Self::Kinesis => vec![format!(
+                "CREATE TABLE events ({COLUMNS}{EVENT_TIME}) WITH ('connector' = 'kinesis', 'stream' = 'events', 'format' = 'json', \
+                 'aws.region' = 'us-east-1', 'aws.endpoint' = '{kinesis_url}', 'source.init.position' = 'TRIM_HORIZON')"
             )],
             Self::CdcJoin => {
                 let orders = "order_id BIGINT PRIMARY KEY NOT ENFORCED, id BIGINT, user_id BIGINT, amount BIGINT, url STRING";
@@ -99,10 +108,9 @@ impl Pipeline {
         let results =
             topic(&topics.results) + ", 'properties.linger.ms' = '5', 'value.format' = 'json'";
         let sink = match self {
-            Self::Parquet => format!(
-                "'filesystem', 'path' = 'file://{}', 'format' = 'parquet'",
-                files.display()
-            ),
+            Self::Parquet | Self::Kinesis => {
+                format!("'filesystem', 'path' = '{files_url}', 'format' = 'parquet'")
+            }
             Self::Group | Self::CdcJoin => {
                 format!("'upsert-kafka', {results}, 'key.format' = 'json'")
             }
@@ -122,7 +130,7 @@ impl Pipeline {
                 "id BIGINT, user_id BIGINT, amount BIGINT, country STRING, url STRING",
                 "SELECT id, user_id, amount, geo.country, page.url FROM events WHERE kind <> 'view'",
             ),
-            Self::Window => (
+            Self::Window | Self::Kinesis => (
                 "id BIGINT, country STRING, users BIGINT, amount BIGINT",
                 "SELECT MAX(id), geo.country, COUNT(DISTINCT user_id), SUM(amount) \
                  FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' SECOND)) GROUP BY window_start, window_end, geo.country",

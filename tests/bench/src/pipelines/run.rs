@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use weir_bench::broker;
 use weir_bench::process::Usage;
+use weir_bench::s3::S3Server;
 
 use crate::engine::Engine;
 use crate::events::Phase;
@@ -47,12 +48,22 @@ fn run_job(
     outcomes: &mut Vec<Outcome>,
 ) -> anyhow::Result<()> {
     let directory = tempfile::Builder::new().prefix("weir-").tempdir()?;
-    let files = directory.path().join("results");
-    std::fs::create_dir(&files)?;
     let input = Input::open(pipeline, topics)?;
-    let statements = pipeline.statements(topics, &files, engine == Engine::FlinkHeld);
-    let mut running = engine.start(options, topics, &statements, directory.path())?;
-    let output = if pipeline == Pipeline::Parquet {
+    let kinesis = input.kinesis.as_ref();
+    let s3 = kinesis
+        .map(|_| S3Server::start(&options.root))
+        .transpose()?;
+    let local = directory.path().join("results");
+    let (files_url, files) = match &s3 {
+        Some(s3) => s3.prefix("results"),
+        None => (format!("file://{}", local.display()), local),
+    };
+    std::fs::create_dir(&files)?;
+    let kinesis_url = kinesis.map_or("", |stream| &stream.endpoint);
+    let statements =
+        pipeline.statements(topics, &files_url, kinesis_url, engine == Engine::FlinkHeld);
+    let mut running = engine.start(options, topics, &statements, directory.path(), s3.as_ref())?;
+    let output = if matches!(pipeline, Pipeline::Parquet | Pipeline::Kinesis) {
         Output::Parquet {
             directory: files,
             read: Default::default(),
