@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn spilling_does_not_change_the_file() {
-        let column = |factor| {
+        let column = |factor: i64| {
             Arc::new(Int64Array::from_iter_values(
                 (0..170_000).map(|row| row * factor),
             )) as ArrayRef
