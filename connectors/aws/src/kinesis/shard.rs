@@ -373,11 +373,11 @@ impl ShardReader {
             } else {
                 SHORTEST_GAP
             };
-            let limit = size.limit(covered);
+            let limit = size.limit(covered).min(shared.options.records_per_call);
             let request = shared.kinesis.client.get_records().shard_iterator(&current);
             let request = request
                 .set_stream_arn(self.reading.stream.arn.clone())
-                .limit(limit.min(shared.options.records_per_call));
+                .limit(limit);
             let mut answer = match request.send().await {
                 Ok(answer) => answer,
                 Err(error) => {
@@ -407,7 +407,12 @@ impl ShardReader {
             size.observe(sizes.len(), sizes.sum());
             last_call = began;
             let is_empty = answer.records.is_empty();
-            let behind = answer.millis_behind_latest.unwrap_or_default();
+            // The reported lag is rounded, so it can be 0 although the limit has left records behind.
+            let is_full = i32::try_from(answer.records.len()) == Ok(limit);
+            let behind = answer
+                .millis_behind_latest
+                .unwrap_or_default()
+                .max(i64::from(is_full));
             let is_last = answer.next_shard_iterator.is_none();
             let outcome = match &mut self.reading.stop {
                 Some(stop) => stop.cut(&mut answer.records, &self.position, behind, is_last),
