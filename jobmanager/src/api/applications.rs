@@ -216,7 +216,7 @@ impl ApplicationService for ApplicationApi {
         let call = call.requiring(request.precondition.clone());
         snapshots::check_room_for_remainder(&call.leader, &call.name)?;
         let keep_snapshots = request.keep_snapshots;
-        snapshots::check_not_borrowed(&call.leader, &call.name, keep_snapshots)?;
+        snapshots::check_not_borrowed(&call.leader, &call.name, keep_snapshots).await?;
         let operation = call.send(Command::Delete { keep_snapshots }).await?;
         Ok(Response::new(v1::DeleteApplicationResponse { operation }))
     }

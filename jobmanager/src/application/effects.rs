@@ -13,6 +13,7 @@ use weir_common::problem::{ErrorCode, Problem};
 use super::planning::site::plan_stored;
 use super::storage::{self, StorageError};
 use super::{Link, backfill, copy, prepare};
+use crate::backup::borrowers;
 use crate::backup::guard::{self, Check};
 use crate::cluster::leadership::Leadership;
 use crate::cluster::provisioning::{self, Reservation};
@@ -200,31 +201,42 @@ impl Site {
                 copied.map_err(StorageError::from)?;
             }
             Effect::Remove { path } => {
-                let reference = self
-                    .leader
-                    .raft
-                    .view()
-                    .read()
-                    .references(path, Some(&self.name))
-                    .pop();
-                if let Some(reference) = reference {
-                    return Err(Setback::Transient(format!(
-                        "{} can still start from {}",
-                        reference.user, reference.location
-                    )));
-                }
+                self.check_unreferenced(path).await?;
                 storage::remove(s3, path).await?;
             }
         }
         Ok(Outcome::Done)
     }
 
+    fn directory(&self) -> Result<String, Setback> {
+        let record = self.leader.raft.view().read().application(&self.name);
+        let record = record.ok_or_else(|| Setback::failed("the application was deleted"))?;
+        Ok(record.state().directory.clone())
+    }
+
+    async fn check_unreferenced(&self, path: &str) -> Result<(), Setback> {
+        let foreign = borrowers::references(&self.leader, &self.directory()?, path).await;
+        let mut references = foreign.map_err(|error| Setback::Transient(error.to_string()))?;
+        // The log is read last, because a recovery moves applications into it.
+        references.extend(
+            self.leader
+                .raft
+                .view()
+                .read()
+                .references(path, Some(&self.name)),
+        );
+        match references.pop() {
+            Some(reference) => Err(Setback::Transient(format!(
+                "{} can still start from {}",
+                reference.user, reference.location
+            ))),
+            None => Ok(()),
+        }
+    }
+
     /// The reconciler abandons the effect if another cluster is the owner.
     async fn check_owner(&self) -> Result<(), Setback> {
-        let record = prepare::read(&self.leader, &self.name)
-            .0
-            .ok_or_else(|| Setback::failed("the application was deleted"))?;
-        let secured = guard::secure(&self.leader, &record.state().directory, Check::Always).await;
+        let secured = guard::secure(&self.leader, &self.directory()?, Check::Always).await;
         secured.map_err(|error| Setback::Transient(error.to_string()))
     }
 

@@ -138,15 +138,14 @@ pub struct Scan {
     pub damaged: Vec<SnapshotError>,
 }
 
-/// Reads the directories in `parent`, or only those of the applications with one name.
+/// Reads the directories in `parent` whose URLs are wanted.
 pub async fn scan(
     parent: &str,
-    application: Option<&str>,
+    is_wanted: impl Fn(&str) -> bool,
     s3: &S3Config,
 ) -> Result<Scan, SnapshotError> {
     let names = Store::open(parent, s3)?.list_level("").await?.folders;
-    let read = |name: String| async move {
-        let directory = format!("{parent}/{}", name.trim_end_matches('/'));
+    let read = |directory: String| async move {
         let entry = Journal::open(&directory, s3)?.newest(None).await?;
         Ok(entry.map(|entry| Found {
             directory,
@@ -155,9 +154,8 @@ pub async fn scan(
     };
     let reads: Vec<_> = names
         .into_iter()
-        .filter(|name| {
-            application.is_none() || name.rsplit_once('-').map(|(stem, _)| stem) == application
-        })
+        .map(|name| format!("{parent}/{}", name.trim_end_matches('/')))
+        .filter(|directory| is_wanted(directory))
         .map(read)
         .collect();
     let mut results = stream::iter(reads).buffered(PARALLEL_READS);
@@ -197,7 +195,7 @@ mod tests {
         assert_eq!(journal.newest(None).await.unwrap(), Some(entry(20)));
 
         journal.0.put(&file_name(20), "cut".into()).await.unwrap();
-        let scan = scan(root, None, &s3).await.unwrap();
+        let scan = scan(root, |_| true, &s3).await.unwrap();
         assert_eq!((scan.found.len(), scan.damaged.len()), (0, 1));
     }
 }

@@ -3,6 +3,7 @@
 //! Nothing is committed, restored or deleted until the backup has the state of the log that asks for it. The newest backup
 //! therefore matches the committed output, and a cluster that cannot replace it can do no harm.
 
+pub mod borrowers;
 mod content;
 mod error;
 pub mod guard;

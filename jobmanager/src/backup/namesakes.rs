@@ -42,7 +42,8 @@ pub async fn check(
         return Ok(None);
     }
     let root = storage::root(leader)?;
-    let scan = tokio::time::timeout(TIMEOUT, journal::scan(&root, Some(name), &leader.s3)).await;
+    let scan =
+        tokio::time::timeout(TIMEOUT, journal::scan(&root, is_named(name), &leader.s3)).await;
     let timed_out = weir_snapshot::SnapshotError::Timeout {
         action: "list",
         url: root.clone(),
@@ -123,7 +124,7 @@ fn outdated_choice(found: &[Found], controller: &str, restore: &v1::Restore) -> 
 
 /// Once a controller has created the application again, the state that its predecessor has kept is no longer the latest.
 pub async fn retire(leader: &Leadership, name: &str, controller: &str) -> Result<(), Status> {
-    let scan = journal::scan(&storage::root(leader)?, Some(name), &leader.s3).await;
+    let scan = journal::scan(&storage::root(leader)?, is_named(name), &leader.s3).await;
     for Found { directory, backup } in scan.map_err(BackupError::from)?.found {
         if backup
             .record()
@@ -133,6 +134,15 @@ pub async fn retire(leader: &Leadership, name: &str, controller: &str) -> Result
         }
     }
     Ok(())
+}
+
+fn is_named(name: &str) -> impl Fn(&str) -> bool {
+    let suffix = format!("/{name}");
+    move |directory| {
+        directory
+            .rsplit_once('-')
+            .is_some_and(|(stem, _)| stem.ends_with(&suffix))
+    }
 }
 
 fn kept_state(record: &v1::ApplicationRecord) -> Option<String> {

@@ -162,7 +162,7 @@ async fn survey(
         response.storage.clone(),
         content::clusters(&response.storage),
     ] {
-        let scan = journal::scan(&parent, None, &leader.s3)
+        let scan = journal::scan(&parent, |_| true, &leader.s3)
             .await
             .map_err(BackupError::from)?;
         found.extend(scan.found);

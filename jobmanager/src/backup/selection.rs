@@ -118,7 +118,7 @@ fn owned(state: &MetaState) -> impl Iterator<Item = &v1::ApplicationRecord> {
         .filter(|record| record.state().taken_by.is_empty())
 }
 
-fn is_recoverable(state: &MetaState, Found { directory, backup }: &Found) -> bool {
+pub(super) fn is_recoverable(state: &MetaState, Found { directory, backup }: &Found) -> bool {
     let Some(record) = backup.record() else {
         return backup.content.is_some() && !state.continues(backup);
     };

@@ -154,6 +154,38 @@ fn a_previous_owner_that_is_alive_is_fenced() {
 }
 
 #[test]
+fn a_snapshot_that_another_cluster_starts_from_is_not_deleted() {
+    let storage = tempfile::tempdir().unwrap();
+    let (lender, borrower) = (on_storage(storage.path()), on_storage(storage.path()));
+    lender.deploy("app", IDLE, FAST).fine();
+    lender.app(&["snapshot", "app", "lent"]).fine();
+    let snapshots = lender.app_json_lines(&["snapshots", "app"]);
+    let path = snapshots[0]["path"].as_str().unwrap();
+    borrower.write("next.sql", IDLE);
+    borrower.write("next.yaml", format!("name: next\ncode: next.sql\n{FAST}"));
+    borrower
+        .app(&[
+            "deploy",
+            "next.yaml",
+            "--no-start",
+            "--from-savepoint",
+            path,
+        ])
+        .fine();
+    // A recovery first brings the cluster's own backups up to date.
+    recover(&borrower, &["--dry-run"]);
+
+    let reason = ["application 'next' of cluster", &borrower.grpc];
+    lender
+        .app(&["delete-snapshot", "app", "lent"])
+        .refuses(&reason);
+    lender.app(&["delete", "app"]).refuses(&reason);
+    borrower.app(&["start", "next"]).fine();
+    lender.app(&["delete", "app"]).fine();
+    assert!(!Path::new(path.trim_start_matches("file://")).exists());
+}
+
+#[test]
 fn a_stale_log_does_not_revive_a_deleted_application() {
     let storage = tempfile::tempdir().unwrap();
     let mut service = on_storage(storage.path());

@@ -15,12 +15,14 @@ use weir_snapshot::Store;
 use super::{Call, check_snapshot_name, refused};
 use crate::application;
 use crate::application::planning::compatibility::check_restore;
+use crate::backup::borrowers;
 use crate::cluster::leadership::Leadership;
 use crate::job::job_paths;
 use crate::raft::meta::references::Reference;
 
 /// Bounds the records that deleted applications leave behind.
 const REMAINDERS_MAX: usize = 1000;
+const BORROWERS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
 const PROBE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
 
 pub async fn create(
@@ -51,7 +53,7 @@ pub async fn delete(
     request: v1::DeleteSnapshotRequest,
 ) -> Result<v1::DeleteSnapshotResponse, Status> {
     let record = record_name(call, &request.snapshot, request.standalone)?;
-    check_unused(&call.leader, &record, &request.snapshot)?;
+    check_unused(&call.leader, &record, &request.snapshot).await?;
     let command = Command::DeleteSnapshot {
         name: request.snapshot,
         created_ms: request.snapshot_created_ms,
@@ -66,33 +68,32 @@ pub async fn delete(
 
 /// A running job needs a snapshot only until its first checkpoint, and the deletion
 /// waits for that. A stopped application would keep it waiting indefinitely.
-fn check_unused(leader: &Leadership, record: &str, name: &str) -> Result<(), Status> {
-    let view = leader.raft.view().read();
-    let holder = view.application(record);
-    let Some(snapshot) = holder.as_ref().and_then(|it| it.snapshot(name)) else {
+async fn check_unused(leader: &Leadership, record: &str, name: &str) -> Result<(), Status> {
+    let Some(holder) = leader.raft.view().read().application(record) else {
         return Ok(());
     };
-    if snapshot.status() != SnapshotStatus::Ready {
+    let Some(snapshot) = holder
+        .snapshot(name)
+        .filter(|snapshot| snapshot.status() == SnapshotStatus::Ready)
+    else {
         return Ok(());
-    }
+    };
     // The reconciler knows more about the application's own snapshots.
-    refuse_waiting(view.references(&snapshot.path, (!snapshot.standalone).then_some(record)))
+    let ignored = (!snapshot.standalone).then_some(record);
+    refuse_waiting(references(leader, &holder, &snapshot.path, ignored).await)
 }
 
 /// Fails if the deletion of an application would take the state of another.
-pub fn check_not_borrowed(
+pub async fn check_not_borrowed(
     leader: &Leadership,
     name: &str,
     keep_snapshots: bool,
 ) -> Result<(), Status> {
-    let view = leader.raft.view().read();
-    let Some(record) = view
-        .application(name)
-        .filter(|record| record.state().taken_by.is_empty())
-    else {
+    let record = leader.raft.view().read().application(name);
+    let Some(record) = record.filter(|record| record.state().taken_by.is_empty()) else {
         return Ok(());
     };
-    let mut references = view.references(&record.state().directory, Some(name));
+    let mut references = references(leader, &record, &record.state().directory, Some(name)).await;
     for kept in record
         .snapshots
         .iter()
@@ -101,6 +102,22 @@ pub fn check_not_borrowed(
         references.retain(|reference| !layout::contains(&kept.path, &reference.location));
     }
     refuse_waiting(references)
+}
+
+/// Unreachable storage does not refuse a deletion, which checks again before it removes files.
+async fn references(
+    leader: &Leadership,
+    holder: &v1::ApplicationRecord,
+    path: &str,
+    ignored: Option<&str>,
+) -> Vec<Reference> {
+    let foreign = borrowers::references(leader, &holder.state().directory, path);
+    let foreign = tokio::time::timeout(BORROWERS_TIMEOUT, foreign).await;
+    let mut references = leader.raft.view().read().references(path, ignored);
+    if let Ok(Ok(foreign)) = foreign {
+        references.extend(foreign);
+    }
+    references
 }
 
 fn refuse_waiting(references: Vec<Reference>) -> Result<(), Status> {

@@ -19,6 +19,20 @@ pub struct Reference {
     pub is_running: bool,
 }
 
+impl Reference {
+    /// The references of one application into a directory.
+    pub fn of(record: &v1::ApplicationRecord, directory: &str) -> impl Iterator<Item = Self> {
+        let inside = record
+            .start_locations()
+            .filter(|location| !record.is_removing() && layout::contains(directory, location));
+        inside.map(|location| Self {
+            user: format!("application '{}'", record.name),
+            location: location.to_owned(),
+            is_running: record.state().job_active,
+        })
+    }
+}
+
 impl MetaState {
     /// Refuses a new reference to state whose deletion may begin before the reference is in the log.
     pub fn check_retained(&self, location: &str) -> Result<(), Refusal> {
@@ -48,20 +62,11 @@ impl MetaState {
 
     /// The references into a directory, except those of the application `ignored`.
     pub fn references(&self, directory: &str, ignored: Option<&str>) -> Vec<Reference> {
-        let mut references = Vec::new();
-        for record in self
+        let mut references: Vec<_> = self
             .applications()
-            .filter(|record| Some(record.name.as_str()) != ignored && !record.is_removing())
-        {
-            let inside = record
-                .start_locations()
-                .filter(|location| layout::contains(directory, location));
-            references.extend(inside.map(|location| Reference {
-                user: format!("application '{}'", record.name),
-                location: location.to_owned(),
-                is_running: record.state().job_active,
-            }));
-        }
+            .filter(|record| Some(record.name.as_str()) != ignored)
+            .flat_map(|record| Reference::of(record, directory))
+            .collect();
         let starting = self.jobs().filter(|job| {
             job.application.is_empty() && !has_ended(job.state()) && job.checkpoints.is_empty()
         });
