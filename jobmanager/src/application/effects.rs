@@ -140,10 +140,7 @@ impl Site {
         reservation: &mut Option<Reservation>,
     ) -> Result<Outcome, Setback> {
         let s3 = &self.leader.s3;
-        if matches!(
-            effect,
-            Effect::Plan { .. } | Effect::Copy { .. } | Effect::Remove { .. }
-        ) {
+        if matches!(effect, Effect::Plan { .. } | Effect::Copy { .. }) {
             self.check_owner().await?;
         }
         match effect {
@@ -201,7 +198,7 @@ impl Site {
                 copied.map_err(StorageError::from)?;
             }
             Effect::Remove { path } => {
-                self.check_unreferenced(path).await?;
+                self.check_removable(path).await?;
                 storage::remove(s3, path).await?;
             }
         }
@@ -214,9 +211,10 @@ impl Site {
         Ok(record.state().directory.clone())
     }
 
-    async fn check_unreferenced(&self, path: &str) -> Result<(), Setback> {
+    async fn check_removable(&self, path: &str) -> Result<(), Setback> {
         let foreign = borrowers::references(&self.leader, &self.directory()?, path).await;
         let mut references = foreign.map_err(|error| Setback::Transient(error.to_string()))?;
+        self.check_owner().await?;
         // The log is read last, because a recovery moves applications into it.
         references.extend(
             self.leader

@@ -10,8 +10,8 @@ use weir_proto::v1::meta_command::Command as MetaCommand;
 
 use super::RequestError;
 use super::storage::{self, StorageError, StoredFiles};
-use crate::backup::BackupError;
 use crate::backup::guard::{self, Check};
+use crate::backup::{BackupError, borrowers};
 use crate::cluster::leadership::Leadership;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
@@ -93,6 +93,11 @@ pub async fn submit(
                 super::ensure_driver(leader, name);
                 leader.applications.wake(name);
                 leader.applications.announce_change();
+                if request.command.savepoint().is_some() {
+                    // Other clusters find the reference in the backup. After a failure, the driver writes it.
+                    let secured = guard::secure(leader, directory, Check::IfChanged);
+                    let _ = tokio::time::timeout(borrowers::TIMEOUT, secured).await;
+                }
                 return Ok(accepted);
             }
             Err(error @ ProposeError::Unknown(_)) => return Err(error.into()),

@@ -1,12 +1,18 @@
 //! Finds the applications of other clusters that can start from this cluster's state. Only their backups know them.
 
+use std::time::Duration;
+
 use weir_application::reconcile::{RecordExt as _, layout};
 use weir_snapshot::SnapshotError;
 
 use super::content::BackupExt as _;
-use super::{journal, selection};
+use super::scan::scan;
+use super::selection;
 use crate::cluster::leadership::Leadership;
 use crate::raft::meta::references::Reference;
+
+/// How long a request waits for the storage to write or to find a reference.
+pub const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The references into `path`, which is in the application directory `directory`, from the same storage.
 pub async fn references(
@@ -22,7 +28,10 @@ pub async fn references(
             && layout::is_application_directory(other)
             && !leader.backups.holds(other)
     };
-    let scan = journal::scan(layout::root(directory), is_foreign, &leader.s3).await?;
+    let scan = scan(layout::root(directory), is_foreign, &leader.s3).await?;
+    for error in &scan.damaged {
+        tracing::warn!("cannot check whether another application starts from {path}: {error}");
+    }
     let state = leader.raft.view().read();
     let mut references = Vec::new();
     for found in scan

@@ -195,18 +195,10 @@ async fn write(
     };
     for _ in 0..TRIES {
         let newest = journal.newest(written.as_ref()).await?;
-        let tombstone = if newest.is_none()
-            && entry.backup.application().is_some()
-            && !entry.backup.is_removing()
-        {
-            tombstone::read(directory, &leader.s3).await?
-        } else {
-            None
-        };
-        let last_writer = newest
-            .as_ref()
-            .map(|newest| &newest.backup)
-            .or(tombstone.as_ref());
+        if newest.is_none() || newest != *written {
+            check_not_deleted(leader, directory, &entry.backup).await?;
+        }
+        let last_writer = newest.as_ref().map(|newest| &newest.backup);
         if let Some(other) =
             last_writer.filter(|backup| !leader.raft.view().read().continues(backup))
         {
@@ -228,16 +220,32 @@ async fn write(
         {
             return Ok(());
         }
-        if entry.backup.is_removing() {
-            tombstone::write(directory, &signature, &leader.s3).await?;
-        }
         entry.sequence = newest.map_or(1, |newest| newest.sequence.saturating_add(1));
         if journal.append(&entry).await? {
+            // Only the appended backup decides the deletion: until then, a recovery can take the directory.
+            if entry.backup.is_removing() {
+                tombstone::write(directory, &signature, &leader.s3).await?;
+            }
+            // A late write also succeeds in a directory that was deleted meanwhile.
+            check_not_deleted(leader, directory, &entry.backup).await?;
             *written = Some(entry);
             return Ok(());
         }
     }
     Err(BackupError::Contended)
+}
+
+async fn check_not_deleted(
+    leader: &Leadership,
+    directory: &str,
+    backup: &v1::Backup,
+) -> Result<(), BackupError> {
+    match tombstone::overriding(backup, directory, &leader.s3).await? {
+        Some(deleter) => Err(BackupError::Taken(
+            deleter.describe_owner(&backup.owner().owner_id),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Takes a directory from its owner, whose last backup `convert` gets. Returns the new backup.

@@ -3,7 +3,6 @@
 //! A file is a `v1::Backup` followed by its SHA-256.
 
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 use weir_application::reconcile::layout;
@@ -16,7 +15,6 @@ use crate::raft::meta::version::{MAX_CLUSTER_VERSION, Unreadable};
 /// Old files are deleted in batches. Some stay, because a listing is not atomic.
 const FILES_MAX: usize = 8;
 const FILES_KEPT: usize = 3;
-const PARALLEL_READS: usize = 16;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Entry {
@@ -125,56 +123,10 @@ pub async fn read_if_intact(
     }
 }
 
-/// The newest backup of a directory.
-#[derive(Debug, Clone)]
-pub struct Found {
-    pub directory: String,
-    pub backup: v1::Backup,
-}
-
-#[derive(Default)]
-pub struct Scan {
-    pub found: Vec<Found>,
-    pub damaged: Vec<SnapshotError>,
-}
-
-/// Reads the directories in `parent` whose URLs are wanted.
-pub async fn scan(
-    parent: &str,
-    is_wanted: impl Fn(&str) -> bool,
-    s3: &S3Config,
-) -> Result<Scan, SnapshotError> {
-    let names = Store::open(parent, s3)?.list_level("").await?.folders;
-    let read = |directory: String| async move {
-        let entry = Journal::open(&directory, s3)?.newest(None).await?;
-        Ok(entry.map(|entry| Found {
-            directory,
-            backup: entry.backup,
-        }))
-    };
-    let reads: Vec<_> = names
-        .into_iter()
-        .map(|name| format!("{parent}/{}", name.trim_end_matches('/')))
-        .filter(|directory| is_wanted(directory))
-        .map(read)
-        .collect();
-    let mut results = stream::iter(reads).buffered(PARALLEL_READS);
-    let mut scan = Scan::default();
-    while let Some(result) = results.next().await {
-        match result {
-            Ok(found) => scan.found.extend(found),
-            Err(error @ SnapshotError::Damaged { .. }) => scan.damaged.push(error),
-            // Weir has not created a directory with such a name.
-            Err(SnapshotError::Url { .. }) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(scan)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backup::scan::scan;
 
     #[tokio::test]
     async fn only_the_successor_of_the_newest_entry_is_accepted() {

@@ -11,6 +11,7 @@ mod journal;
 pub mod lease;
 pub mod namesakes;
 pub mod recovery;
+mod scan;
 mod selection;
 mod tombstone;
 

@@ -8,7 +8,7 @@ use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1;
 
 use super::content::BackupExt as _;
-use super::journal::{self, Found};
+use super::scan::{Found, Scan, scan};
 use super::{BackupError, guard, lease};
 use crate::application::planning::compatibility::is_latest;
 use crate::application::refusal_status;
@@ -42,14 +42,13 @@ pub async fn check(
         return Ok(None);
     }
     let root = storage::root(leader)?;
-    let scan =
-        tokio::time::timeout(TIMEOUT, journal::scan(&root, is_named(name), &leader.s3)).await;
+    let scan = tokio::time::timeout(TIMEOUT, scan(&root, is_named(name), &leader.s3)).await;
     let timed_out = weir_snapshot::SnapshotError::Timeout {
         action: "list",
         url: root.clone(),
         seconds: TIMEOUT.as_secs(),
     };
-    let journal::Scan { mut found, damaged } = scan
+    let Scan { mut found, damaged } = scan
         .unwrap_or(Err(timed_out))
         .map_err(StorageError::NotWritable)?;
     if let Some(error) = damaged.first().filter(|_| chosen.is_none()) {
@@ -124,7 +123,7 @@ fn outdated_choice(found: &[Found], controller: &str, restore: &v1::Restore) -> 
 
 /// Once a controller has created the application again, the state that its predecessor has kept is no longer the latest.
 pub async fn retire(leader: &Leadership, name: &str, controller: &str) -> Result<(), Status> {
-    let scan = journal::scan(&storage::root(leader)?, is_named(name), &leader.s3).await;
+    let scan = scan(&storage::root(leader)?, is_named(name), &leader.s3).await;
     for Found { directory, backup } in scan.map_err(BackupError::from)?.found {
         if backup
             .record()

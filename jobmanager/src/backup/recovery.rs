@@ -14,7 +14,7 @@ use weir_proto::v1::recovered_application::Action;
 
 use super::content::{self, BackupExt as _};
 use super::guard::{self, Check};
-use super::journal::{self, Found};
+use super::scan::{Found, scan};
 use super::selection::{Selection, Wanted, select};
 use super::{BackupError, lease};
 use crate::application::{RequestError, follow_ended_job, refusal_status, storage};
@@ -162,7 +162,7 @@ async fn survey(
         response.storage.clone(),
         content::clusters(&response.storage),
     ] {
-        let scan = journal::scan(&parent, |_| true, &leader.s3)
+        let scan = scan(&parent, |_| true, &leader.s3)
             .await
             .map_err(BackupError::from)?;
         found.extend(scan.found);

@@ -6,7 +6,7 @@ use weir_application::reconcile::RecordExt as _;
 use weir_proto::v1;
 
 use super::content::BackupExt as _;
-use super::journal::Found;
+use super::scan::Found;
 use crate::raft::meta::MetaState;
 
 /// Whose applications are wanted, besides those that an older copy of this cluster's log lacks.

@@ -172,8 +172,6 @@ fn a_snapshot_that_another_cluster_starts_from_is_not_deleted() {
             path,
         ])
         .fine();
-    // A recovery first brings the cluster's own backups up to date.
-    recover(&borrower, &["--dry-run"]);
 
     let reason = ["application 'next' of cluster", &borrower.grpc];
     lender
@@ -202,6 +200,23 @@ fn a_stale_log_does_not_revive_a_deleted_application() {
     wait_until_disowned(&service, "older copy");
     service.app(&["delete", "app"]).fine();
     service.deploy("app", IDLE, "").fine();
+}
+
+#[test]
+fn a_surviving_backup_does_not_revive_a_deleted_application() {
+    let storage = tempfile::tempdir().unwrap();
+    let (mut old, new) = (on_storage(storage.path()), on_storage(storage.path()));
+    old.deploy("app", IDLE, "").fine();
+    old.app(&["stop", "app"]).fine();
+    old.kill_all();
+    copy(storage.path(), &old.path("before"));
+    assert_eq!(recover(&new, &[]), ["app stay-stopped"]);
+    new.app(&["delete", "app"]).fine();
+    copy(&old.path("before/."), storage.path());
+
+    assert_eq!(recover(&new, &[]), [""; 0]);
+    old.restart().unwrap();
+    wait_until_disowned(&old, &new.grpc);
 }
 
 #[test]

@@ -22,7 +22,6 @@ use crate::raft::meta::references::Reference;
 
 /// Bounds the records that deleted applications leave behind.
 const REMAINDERS_MAX: usize = 1000;
-const BORROWERS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
 const PROBE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
 
 pub async fn create(
@@ -112,7 +111,7 @@ async fn references(
     ignored: Option<&str>,
 ) -> Vec<Reference> {
     let foreign = borrowers::references(leader, &holder.state().directory, path);
-    let foreign = tokio::time::timeout(BORROWERS_TIMEOUT, foreign).await;
+    let foreign = tokio::time::timeout(borrowers::TIMEOUT, foreign).await;
     let mut references = leader.raft.view().read().references(path, ignored);
     if let Ok(Ok(foreign)) = foreign {
         references.extend(foreign);
