@@ -1,8 +1,6 @@
 package weir.host.state;
 
-import java.util.Arrays;
-
-/** The cached value of one key of the store. */
+/** A cached map entry, list chunk or timer: one key of the store. */
 class Cell extends Entry {
   private static final int OVERHEAD_BYTES = 104;
 
@@ -31,15 +29,5 @@ class Cell extends Entry {
   @Override
   long weight() {
     return OVERHEAD_BYTES + key.length + (value == null ? 0 : value.length);
-  }
-
-  /** Copies a new value, in place if it fits well. */
-  void overwrite(byte[] bytes, int count) {
-    if (value != null && count <= value.length && value.length <= 2L * count + Long.BYTES) {
-      System.arraycopy(bytes, 0, value, 0, count);
-    } else {
-      value = Arrays.copyOf(bytes, count);
-    }
-    length = count;
   }
 }

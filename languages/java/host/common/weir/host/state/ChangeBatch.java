@@ -14,11 +14,18 @@ final class ChangeBatch {
   private ByteBuffer packed = ByteBuffer.allocate(INITIAL_BYTES);
 
   void put(byte[] key, byte[] value, int length) {
-    begin(key, length).putInt(length).put(value, 0, length);
+    begin(key, 0, key.length, length).putInt(length).put(value, 0, length);
+  }
+
+  void put(ValueRecord record) {
+    int length = record.valueLength();
+    begin(record.bytes, record.keyStart(), record.keyLength(), length)
+        .putInt(length)
+        .put(record.bytes, record.valueStart(), length);
   }
 
   void delete(byte[] key) {
-    begin(key, 0).putInt(-1);
+    begin(key, 0, key.length, 0).putInt(-1);
   }
 
   int size() {
@@ -32,12 +39,12 @@ final class ChangeBatch {
     packed.clear();
   }
 
-  private ByteBuffer begin(byte[] key, int valueLength) {
-    int needed = Math.addExact(HEADER_BYTES + key.length, valueLength);
+  private ByteBuffer begin(byte[] key, int keyStart, int keyLength, int valueLength) {
+    int needed = Math.addExact(HEADER_BYTES + keyLength, valueLength);
     if (packed.remaining() < needed) {
       int capacity = Math.max(Math.addExact(size(), needed), 2 * packed.capacity());
       packed = ByteBuffer.allocate(capacity).put(packed.flip());
     }
-    return packed.put(KeyValueStore.PUT).putInt(key.length).put(key);
+    return packed.put(KeyValueStore.PUT).putInt(keyLength).put(key, keyStart, keyLength);
   }
 }

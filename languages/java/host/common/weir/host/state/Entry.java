@@ -2,9 +2,6 @@ package weir.host.state;
 
 /** An element of an {@link EntryTable}, and the unit of eviction. */
 abstract class Entry {
-  /** The heat of an entry that was prefetched and has not been used yet. */
-  static final byte PREFETCHED = -1;
-
   final CachedState state;
   final byte[] key;
 

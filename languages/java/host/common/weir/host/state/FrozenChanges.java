@@ -25,20 +25,23 @@ final class FrozenChanges {
   private final BooleanSupplier closed;
   private volatile Cell[] cells;
   private ChangeBatch batch;
+  private ChangedValues values;
   private int written;
   private Throwable failure;
 
-  /** {@code log} has the changes that precede those of the cells. */
+  /** {@code log} has the changes that precede those of the values and cells. */
   FrozenChanges(
       KeyValueStore store,
       long checkpoint,
       ChangeBatch log,
+      ChangedValues values,
       Cell[] cells,
       int count,
       BooleanSupplier closed) {
     this.store = store;
     this.checkpoint = checkpoint;
     this.batch = log;
+    this.values = values;
     this.cells = cells;
     this.count = count;
     this.closed = closed;
@@ -108,12 +111,16 @@ final class FrozenChanges {
         written++;
       }
     }
+    while (values.hasNext() && batch.size() < ChangeBatch.TARGET_BYTES) {
+      batch.put(values.next());
+    }
     if (batch.size() > 0) {
       batch.writeTo(store, true);
     }
-    if (written == count) {
+    if (written == count && !values.hasNext()) {
       store.seal();
       batch = null;
+      values = null;
       cells = null;
     }
   }

@@ -9,26 +9,31 @@ import org.apache.flink.util.function.BiFunctionWithException;
 
 /** A state with one value for each key and namespace. */
 abstract class SingleValueState<K, N, V> extends AbstractState<K, N, V> {
+  final ValueCache values;
+
   SingleValueState(Binding<K, N, V> binding) {
     super(binding);
+    values = new ValueCache(cache, cached);
   }
 
   public final V getInternal() throws IOException {
-    Cell cell = currentCell();
-    return cell == null ? null : serializer.deserialize(context.input(cell.value, 0, cell.length));
+    ValueRecord record = currentRecord();
+    return record == null
+        ? null
+        : serializer.deserialize(context.input(record.bytes, record.valueStart(), record.end()));
   }
 
   public final void updateInternal(V value) throws IOException {
     KeyBuilder<K> key = select();
     DataOutputSerializer out = context.output();
     serializer.serialize(value, out);
-    cache.write(cached, key.buffer(), key.length(), out.getSharedBuffer(), out.length());
+    values.write(key.buffer(), key.length(), out.getSharedBuffer(), out.length());
   }
 
   @Override
   public final void clear() {
     KeyBuilder<K> key = select();
-    cache.delete(cached, key.buffer(), key.length());
+    values.delete(key.buffer(), key.length());
   }
 
   /** Merges the sources in order and the target last, as Flink's RocksDB backend does. */
@@ -59,9 +64,9 @@ abstract class SingleValueState<K, N, V> extends AbstractState<K, N, V> {
 
   @Override
   final boolean preload(StateScan stored, long limit) {
-    while (stored.hasNext() && cache.usedBytes() < limit) {
+    while (stored.hasNext() && cache.usedBytes() < limit && !cache.values.isFull()) {
       Page.Item item = stored.next();
-      cache.add(new Cell(cached, item.key(), item.value()));
+      values.load(item.key(), item.value(), 0);
     }
     return !stored.hasNext();
   }
@@ -71,20 +76,22 @@ abstract class SingleValueState<K, N, V> extends AbstractState<K, N, V> {
     if (!expired.test(StoreKeys.readLong(stored.value(), 0))) {
       return;
     }
-    Cell cell = cache.read(cached, stored.key(), stored.key().length);
-    if (cell != null && expired.test(StoreKeys.readLong(cell.value, 0))) {
-      cache.delete(cached, cell.key, cell.key.length);
+    ValueRecord record = values.read(stored.key(), stored.key().length);
+    if (record != null && expired.test(StoreKeys.readLong(record.bytes, record.valueStart()))) {
+      values.delete(stored.key(), stored.key().length);
     }
   }
 
   @Override
   final byte[] serializeForQuery() {
-    Cell cell = currentCell();
-    return cell == null ? null : Arrays.copyOf(cell.value, cell.length);
+    ValueRecord record = currentRecord();
+    return record == null
+        ? null
+        : Arrays.copyOfRange(record.bytes, record.valueStart(), record.end());
   }
 
-  private Cell currentCell() {
+  private ValueRecord currentRecord() {
     KeyBuilder<K> key = select();
-    return cache.read(cached, key.buffer(), key.length());
+    return values.read(key.buffer(), key.length());
   }
 }

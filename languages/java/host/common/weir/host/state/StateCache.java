@@ -2,8 +2,9 @@ package weir.host.state;
 
 import java.io.Closeable;
 import java.util.ArrayList;
-import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import weir.host.bridge.KeyValueStore;
 
 /**
@@ -11,7 +12,8 @@ import weir.host.bridge.KeyValueStore;
  *
  * <p>Entries are evicted only by {@link #makeRoom}, so callers must not hold on to one across that
  * call. Eviction is a clock with use counts: an entry that was used once goes before any entry that
- * is used again and again.
+ * is used again and again. Single values have one clock, and maps and lists another. The one with
+ * more memory advances.
  */
 final class StateCache {
   /** Entries outside the table that count towards the budget. */
@@ -20,16 +22,18 @@ final class StateCache {
     void spill();
   }
 
-  private static final byte MAX_HEAT = 3;
+  static final byte MAX_HEAT = 3;
   private static final long MAX_EVICTION_BYTES = 1 << 20;
 
   final KeyValueStore store;
   final WriteBuffer writes;
+  final ValueLog values;
+  private final Map<Integer, CachedState> valueStates = new HashMap<>();
   private final MemoryBudget budget;
   private final long minShareBytes;
   private final EntryTable entries = new EntryTable();
   private final List<Spillable> timerQueues = new ArrayList<>();
-  private long usedBytes;
+  private long rangeBytes;
   private long timerBytes;
 
   /** The keys of evicted entries. Null before the first eviction and once it has been dropped. */
@@ -40,6 +44,7 @@ final class StateCache {
   StateCache(KeyValueStore store, MemoryBudget budget, long minShareBytes) {
     this.store = store;
     this.writes = new WriteBuffer(store);
+    this.values = writes.values;
     this.budget = budget;
     this.minShareBytes = minShareBytes;
   }
@@ -61,44 +66,6 @@ final class StateCache {
             || evicted.mayContain(StoreKeys.hash(key, length)));
   }
 
-  /** Returns the cell of a key that is present, or null. */
-  Cell read(CachedState state, byte[] key, int length) {
-    Cell cell = (Cell) find(state, key, length);
-    if (cell == null) {
-      if (!needsRead(state, key, length)) {
-        return null;
-      }
-      state.coldReads++;
-      cell = add(new Cell(state, Arrays.copyOf(key, length), store.get(key, length)));
-    }
-    return cell.value == null ? null : cell;
-  }
-
-  void write(CachedState state, byte[] key, int length, byte[] value, int valueLength) {
-    Cell cell = (Cell) find(state, key, length);
-    if (cell == null) {
-      cell = addUnread(state, key, length);
-    }
-    long before = cell.weight();
-    writes.beforeChange(cell);
-    cell.overwrite(value, valueLength);
-    usedBytes += cell.weight() - before;
-  }
-
-  void delete(CachedState state, byte[] key, int length) {
-    Cell cell = (Cell) find(state, key, length);
-    if (cell == null) {
-      if (!needsRead(state, key, length)) {
-        return;
-      }
-      cell = addUnread(state, key, length);
-    }
-    long before = cell.weight();
-    writes.delete(cell);
-    usedBytes += cell.weight() - before;
-    emptied(cell);
-  }
-
   /** Looks up an entry and counts that as a use. */
   Entry find(CachedState state, byte[] key, int length) {
     Entry entry = state.last;
@@ -107,21 +74,17 @@ final class StateCache {
     }
     entry = entries.get(key, length);
     if (entry != null) {
-      if (entry.heat < MAX_HEAT && entry.heat++ == Entry.PREFETCHED) {
-        state.coldReads++;
+      if (entry.heat < MAX_HEAT) {
+        entry.heat++;
       }
       state.last = entry;
     }
     return entry;
   }
 
-  boolean contains(byte[] key, int length) {
-    return entries.get(key, length) != null;
-  }
-
   <E extends Entry> E add(E entry) {
     entries.add(entry);
-    usedBytes += entry.weight();
+    rangeBytes += entry.weight();
     entry.state.last = entry;
     return entry;
   }
@@ -137,10 +100,14 @@ final class StateCache {
 
   void remove(Entry entry) {
     entries.remove(entry);
-    usedBytes -= entry.weight();
+    rangeBytes -= entry.weight();
     if (entry.state.last == entry) {
       entry.state.last = null;
     }
+  }
+
+  void addValueState(CachedState state) {
+    valueStates.put(state.id, state);
   }
 
   void addTimerQueue(Spillable queue) {
@@ -148,16 +115,15 @@ final class StateCache {
   }
 
   void account(long bytes) {
-    usedBytes += bytes;
+    rangeBytes += bytes;
   }
 
   void accountTimers(long bytes) {
-    usedBytes += bytes;
     timerBytes += bytes;
   }
 
   long usedBytes() {
-    return usedBytes;
+    return rangeBytes + timerBytes + values.bytes() + (evicted == null ? 0 : evicted.bytes());
   }
 
   long limitBytes() {
@@ -170,15 +136,14 @@ final class StateCache {
   }
 
   void makeRoom() {
-    if (usedBytes > budget.share()) {
+    values.compact(2);
+    if (exceeds(budget.share())) {
       evict(budget.share());
     }
   }
 
-  private Cell addUnread(CachedState state, byte[] key, int length) {
-    Cell cell = new Cell(state, Arrays.copyOf(key, length), null);
-    cell.stored = needsRead(state, key, length);
-    return add(cell);
+  private boolean exceeds(long limit) {
+    return usedBytes() > limit || values.isFull();
   }
 
   private void evict(long limit) {
@@ -186,47 +151,57 @@ final class StateCache {
       timerQueues.forEach(Spillable::spill);
     }
     if (evicted != null && (evicted.isFull() || evicted.bytes() > limit / 3)) {
-      usedBytes -= evicted.bytes();
       evicted = null;
     }
     long target = limit - Math.min(limit / 16, MAX_EVICTION_BYTES);
-    while (usedBytes > target && !entries.isEmpty()) {
-      for (Entry entry = entries.nextBucket(); entry != null; ) {
-        Entry next = entry.next;
-        // However hot it is, one huge map or list must not displace everything else.
-        if (entry.heat > 0 && entry.weight() <= limit / 4) {
-          entry.heat--;
-        } else {
-          evict(entry);
-        }
-        entry = next;
+    // However hot it is, one huge value, map or list must not displace everything else.
+    long maxKeptBytes = limit / 4;
+    while (exceeds(target) && !(entries.isEmpty() && values.isEmpty())) {
+      if (values.compact(4)) {
+        continue;
+      }
+      if (values.isEmpty() || !entries.isEmpty() && rangeBytes > values.bytes()) {
+        evictRanges(maxKeptBytes);
+      } else {
+        values.evict(this::evictValue, maxKeptBytes);
       }
     }
     // Also covers deleted keys whose reads the filter has prevented so far.
     writes.publish();
   }
 
-  private void addToFilter(Entry entry) {
-    if (!hasEvicted) {
-      hasEvicted = true;
-      evicted = new KeyFilter(budget.share() / 8);
-      usedBytes += evicted.bytes();
-    }
-    if (evicted != null) {
-      evicted.add(entry.hash);
+  private void evictRanges(long maxKeptBytes) {
+    for (Entry entry = entries.nextBucket(); entry != null; ) {
+      Entry next = entry.next;
+      if (entry.heat > 0 && entry.weight() <= maxKeptBytes) {
+        entry.heat--;
+      } else {
+        ((CellRange) entry).cells.values().forEach(writes::writeBack);
+        noteEviction(entry.state, entry.hash);
+        remove(entry);
+      }
+      entry = next;
     }
   }
 
-  private void evict(Entry entry) {
-    if (entry instanceof CellRange range) {
-      range.cells.values().forEach(writes::writeBack);
-    } else {
-      writes.writeBack((Cell) entry);
+  private void evictValue(ValueRecord record, int hash, boolean changed) {
+    if (changed) {
+      writes.put(record);
     }
-    if (!entry.state.hasUnseenEntries) {
-      addToFilter(entry);
+    noteEviction(valueStates.get(StoreKeys.stateIdAt(record.bytes, record.keyStart())), hash);
+  }
+
+  private void noteEviction(CachedState state, int hash) {
+    state.complete = false;
+    if (state.hasUnseenEntries) {
+      return;
     }
-    entry.state.complete = false;
-    remove(entry);
+    if (!hasEvicted) {
+      hasEvicted = true;
+      evicted = new KeyFilter(budget.share() / 8);
+    }
+    if (evicted != null) {
+      evicted.add(hash);
+    }
   }
 }

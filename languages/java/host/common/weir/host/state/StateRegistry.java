@@ -125,7 +125,7 @@ final class StateRegistry<K> {
   private void offerToPrefetcher(AbstractState<K, ?, ?> state) {
     if (state instanceof SingleValueState<?, ?, ?>
         && state.getNamespaceSerializer() instanceof VoidNamespaceSerializer) {
-      prefetcher.register((AbstractState<K, VoidNamespace, ?>) state);
+      prefetcher.register((SingleValueState<K, VoidNamespace, ?>) state);
     }
   }
 

@@ -47,7 +47,15 @@ final class StoreKeys {
   }
 
   static int keyGroup(byte[] key) {
-    return (key[0] & 0xff) << 8 | key[1] & 0xff;
+    return keyGroup(key, 0);
+  }
+
+  static int keyGroup(byte[] bytes, int keyStart) {
+    return (bytes[keyStart] & 0xff) << 8 | bytes[keyStart + 1] & 0xff;
+  }
+
+  static int stateIdAt(byte[] bytes, int keyStart) {
+    return (int) INT.get(bytes, keyStart + KEY_GROUP_BYTES);
   }
 
   static void setKeyGroup(byte[] key, int keyGroup) {
@@ -107,17 +115,21 @@ final class StoreKeys {
 
   /** For tables in memory only. */
   static int hash(byte[] key, int length) {
+    return hash(key, 0, length);
+  }
+
+  static int hash(byte[] key, int from, int length) {
     long hash = length;
     if (length < Long.BYTES) {
       for (int i = 0; i < length; i++) {
-        hash = hash << 8 | key[i] & 0xff;
+        hash = hash << 8 | key[from + i] & 0xff;
       }
     } else {
       int lastWord = length - Long.BYTES;
       for (int i = 0; i < lastWord; i += Long.BYTES) {
-        hash = mix(hash ^ readLong(key, i));
+        hash = mix(hash ^ readLong(key, from + i));
       }
-      hash = mix(hash ^ readLong(key, lastWord));
+      hash = mix(hash ^ readLong(key, from + lastWord));
     }
     return (int) mix(hash);
   }

@@ -8,6 +8,8 @@ import org.apache.flink.runtime.state.VoidNamespace;
 
 /** Prefetches single-value states without a namespace. Other store keys are not known ahead. */
 final class ValuePrefetcher<K> implements KeyPrefetcher {
+  private record Miss(ValueCache values, byte[] key) {}
+
   /** A state is prefetched while it has at least this many cold reads per batch. */
   private static final int MIN_COLD_READS = 32;
 
@@ -15,23 +17,23 @@ final class ValuePrefetcher<K> implements KeyPrefetcher {
 
   private final StateContext<K> context;
   private final KeyBuilder<K> builder;
-  private final List<AbstractState<K, VoidNamespace, ?>> states = new ArrayList<>();
-  private final List<AbstractState<K, VoidNamespace, ?>> active = new ArrayList<>();
-  private final List<Cell> missing = new ArrayList<>();
+  private final List<SingleValueState<K, VoidNamespace, ?>> states = new ArrayList<>();
+  private final List<SingleValueState<K, VoidNamespace, ?>> active = new ArrayList<>();
+  private final List<Miss> missing = new ArrayList<>();
 
   ValuePrefetcher(StateContext<K> context) {
     this.context = context;
     this.builder = new KeyBuilder<>(context.keySerializer);
   }
 
-  void register(AbstractState<K, VoidNamespace, ?> state) {
+  void register(SingleValueState<K, VoidNamespace, ?> state) {
     states.add(state);
   }
 
   @Override
   public boolean wanted() {
     active.clear();
-    for (AbstractState<K, VoidNamespace, ?> state : states) {
+    for (SingleValueState<K, VoidNamespace, ?> state : states) {
       if (state.cached.coldReads >= MIN_COLD_READS) {
         active.add(state);
       }
@@ -48,11 +50,10 @@ final class ValuePrefetcher<K> implements KeyPrefetcher {
       return;
     }
     builder.setKey((K) key, keyGroup);
-    for (AbstractState<K, VoidNamespace, ?> state : active) {
+    for (SingleValueState<K, VoidNamespace, ?> state : active) {
       state.select(builder, VoidNamespace.INSTANCE);
-      if (context.cache.needsRead(state.cached, builder.buffer(), builder.length())
-          && !context.cache.contains(builder.buffer(), builder.length())) {
-        missing.add(new Cell(state.cached, builder.copy(), null));
+      if (state.values.misses(builder.buffer(), builder.length())) {
+        missing.add(new Miss(state.values, builder.copy()));
       }
     }
   }
@@ -62,15 +63,12 @@ final class ValuePrefetcher<K> implements KeyPrefetcher {
     if (missing.isEmpty()) {
       return;
     }
-    int size = missing.stream().mapToInt(cell -> Integer.BYTES + cell.key.length).sum();
+    int size = missing.stream().mapToInt(miss -> Integer.BYTES + miss.key.length).sum();
     ByteBuffer keys = ByteBuffer.allocate(size);
-    missing.forEach(cell -> keys.putInt(cell.key.length).put(cell.key));
+    missing.forEach(miss -> keys.putInt(miss.key.length).put(miss.key));
     ByteBuffer values = ByteBuffer.wrap(context.cache.store.multiGet(keys.array(), size));
-    for (Cell cell : missing) {
-      byte[] value = Page.readField(values);
-      if (!context.cache.contains(cell.key, cell.key.length)) {
-        context.cache.add(new Cell(cell.state, cell.key, value)).heat = Entry.PREFETCHED;
-      }
+    for (Miss miss : missing) {
+      miss.values.load(miss.key, Page.readField(values), ValueRecord.PREFETCHED);
     }
     missing.clear();
   }

@@ -4,7 +4,7 @@ import java.util.Arrays;
 import weir.host.bridge.KeyValueStore;
 
 /**
- * The changes that the store does not have yet: changed cells, and a log of earlier changes.
+ * The changes that the store does not have yet: changed values and cells, and earlier changes.
  *
  * <p>A deletion goes to the log at once, so a deleted cell needs no memory. Reads of the store may
  * miss any change until {@link #publish}. Whoever forgets a change must therefore publish before
@@ -16,6 +16,7 @@ final class WriteBuffer {
 
   private static final int INITIAL_CELLS = 64;
 
+  final ValueLog values = new ValueLog();
   private final KeyValueStore store;
   private Cell[] changed = new Cell[INITIAL_CELLS];
   private int count;
@@ -77,6 +78,11 @@ final class WriteBuffer {
     writeLogIfFull();
   }
 
+  void put(ValueRecord record) {
+    log.put(record);
+    writeLogIfFull();
+  }
+
   /** Moves the cell's change, if it has one, to the log. */
   void writeBack(Cell cell) {
     if (cell.epoch == epoch) {
@@ -86,7 +92,7 @@ final class WriteBuffer {
     }
   }
 
-  /** Makes all changes visible to reads of the store, except those of currently changed cells. */
+  /** Makes all changes visible to reads of the store, except those of changed values and cells. */
   void publish() {
     if (unpublished || log.size() > 0) {
       finishSnapshot();
@@ -97,18 +103,22 @@ final class WriteBuffer {
 
   /** Makes all changes visible to reads of the store. */
   void flush() {
+    for (ChangedValues records = values.takeChanges(); records.hasNext(); ) {
+      put(records.next());
+    }
     while (count > 0) {
       writeBack(changed[count - 1]);
     }
     publish();
   }
 
-  /** Begins a snapshot of all changes so far. Its cost does not depend on their number. */
+  /** Begins a snapshot of all changes so far. It reads and copies none of them. */
   FrozenChanges freeze(long checkpoint) {
     finishSnapshot();
     store.beginSnapshot(checkpoint);
-    frozen = new FrozenChanges(store, checkpoint, log, changed, count, () -> closed);
-    unpublished |= count > 0 || log.size() > 0;
+    ChangedValues records = values.takeChanges();
+    frozen = new FrozenChanges(store, checkpoint, log, records, changed, count, () -> closed);
+    unpublished |= records.mayHaveAny() || count > 0 || log.size() > 0;
     log = new ChangeBatch();
     changed = new Cell[INITIAL_CELLS];
     count = 0;

@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.SplittableRandom;
 import org.apache.flink.api.common.state.ListState;
 import org.apache.flink.api.common.state.ListStateDescriptor;
 import org.apache.flink.api.common.state.MapState;
@@ -18,6 +19,7 @@ import org.apache.flink.api.common.state.StateTtlConfig;
 import org.apache.flink.api.common.state.ValueState;
 import org.apache.flink.api.common.state.ValueStateDescriptor;
 import org.apache.flink.api.common.typeutils.base.IntSerializer;
+import org.apache.flink.api.common.typeutils.base.array.BytePrimitiveArraySerializer;
 import org.apache.flink.api.common.typeutils.base.array.IntPrimitiveArraySerializer;
 import org.apache.flink.runtime.state.KeyedStateHandle;
 import org.apache.flink.streaming.api.operators.TimerHeapInternalTimer;
@@ -32,7 +34,7 @@ class CacheTest {
   private static final IntSerializer INT = IntSerializer.INSTANCE;
   private static final long BUDGET = 200_000;
 
-  /** Each kind of entry has a weight above 100 bytes, so this is ten times the budget. */
+  /** Each kind of entry has a weight above 30 bytes, so this is at least three times the budget. */
   private static final int MANY = 20_000;
 
   private final Backends backends = new Backends();
@@ -102,6 +104,55 @@ class CacheTest {
       backend.setCurrentKey(key);
       assertEquals(key % 2 == 0 ? null : key, state.value());
     }
+  }
+
+  @ParameterizedTest
+  @ValueSource(longs = {20_000, 2_000_000, TestBackend.LARGE})
+  void valuesOfAnySizeMatchAMapAcrossSnapshots(long memoryBytes) throws Exception {
+    var descriptor = new ValueStateDescriptor<>("bytes", BytePrimitiveArraySerializer.INSTANCE);
+    SplittableRandom random = new SplittableRandom(memoryBytes);
+    TestKeyedBackend<Integer> backend = backends.weir(memoryBytes, INT);
+    byte[][] expected = new byte[3000][];
+    for (int round = 0; round < 9; round++) {
+      ValueState<byte[]> state = Backends.state(backend, descriptor);
+      var snapshot = Backends.beginSnapshot(backend);
+      byte[][] frozen = expected.clone();
+      for (int step = 0; step < 8000; step++) {
+        int key = random.nextInt(1 + random.nextInt(expected.length));
+        backend.setCurrentKey(key);
+        switch (random.nextInt(5)) {
+          case 0, 1 -> assertArrayEquals(expected[key], state.value());
+          case 2 -> state.update(expected[key] = null);
+          default -> {
+            expected[key] = new byte[random.nextInt(random.nextInt(100) == 0 ? 300_000 : 4)];
+            random.nextBytes(expected[key]);
+            state.update(expected[key]);
+          }
+        }
+      }
+      KeyedStateHandle handle = Backends.finish(snapshot);
+      if (round % 3 == 2) {
+        backend = backends.weir(memoryBytes, INT, handle);
+        expected = frozen;
+      }
+    }
+  }
+
+  @Test
+  void replacedValuesDoNotDisplaceColdOnes() throws Exception {
+    TestKeyedBackend<Integer> backend = backends.weir(BUDGET, INT);
+    ValueState<Integer> state = Backends.state(backend, value);
+    for (int round = 0; round < 40; round++) {
+      for (int key = 0; key < (round == 0 ? 1000 : 500); key++) {
+        backend.setCurrentKey(key);
+        state.update(round);
+      }
+      Backends.snapshot(backend);
+    }
+    backend.setCurrentKey(999);
+    assertEquals(0, state.value());
+    assertEquals(0, backend.store.reads());
+    assertTrue(backend.cachedBytes() < BUDGET / 2);
   }
 
   @Test
