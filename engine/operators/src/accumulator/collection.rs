@@ -4,9 +4,9 @@
 //! taken back before it came has a negative count, and is none of the group's. In keyed state each is an entry of its own.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use ahash::AHashMap;
 use arrow::array::{
     Array, ArrayRef, AsArray, Int64Array, ListArray, RecordBatch, StructArray, UInt32Array,
 };
@@ -20,6 +20,7 @@ use weir_dataflow::{Batch, Error, Result, RowKind, nested};
 
 use super::changes::Changes;
 use super::column::{FrozenEntry, Weights, each, mismatch};
+use super::value_group::{Entry, Group};
 use crate::codec::{Reader, put_signed};
 
 /// What is made of a group's values.
@@ -29,33 +30,6 @@ enum Shape {
     Last,
     List,
     Bag,
-}
-
-/// A value; its bytes are a key of one column.
-#[derive(Debug, Clone)]
-pub(super) struct Entry {
-    bytes: Arc<[u8]>,
-    count: i64,
-}
-
-#[derive(Debug, Clone, Default)]
-struct Group {
-    values: BTreeMap<i64, Entry>,
-    /// Where each value is, by the hash of its identity.
-    places: BTreeSet<(u64, i64)>,
-}
-
-impl Group {
-    /// The first place of a value that is not in front of `from`, and the count there.
-    fn find(&self, (bytes, hash): (&[u8], u64), from: i64) -> Option<(i64, i64)> {
-        let places = self.places.range((hash, from)..);
-        places
-            .take_while(|(other, _)| *other == hash)
-            .find_map(|(_, place)| {
-                let entry = self.values.get(place)?;
-                (*entry.bytes == *bytes).then_some((*place, entry.count))
-            })
-    }
 }
 
 /// Values by slot.
@@ -112,7 +86,7 @@ impl Collection {
         else {
             return bytes.into();
         };
-        let mut key = Vec::new();
+        let mut key = Vec::with_capacity(32);
         // Decoding reports a corrupt value.
         let projected = nested::project(row, fields, wanted, &mut key);
         projected.map_or(bytes.into(), |()| key.into())
@@ -124,21 +98,26 @@ impl Collection {
 
     /// The stored values of a slot that have this identity.
     fn stored<'a>(&'a self, slot: u32, identity: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
-        let (group, hash) = (&self.groups[slot as usize], hash_key(identity));
-        let places = group.places.range((hash, i64::MIN)..=(hash, i64::MAX));
-        let entries = places.filter_map(|(_, place)| group.values.get(place));
+        let entries = self.groups[slot as usize].with_hash(hash_key(identity), i64::MIN);
         entries
+            .map(|(_, entry)| entry)
             .filter(move |entry| entry.count > 0 && *self.identity(&entry.bytes) == *identity)
             .map(|entry| &*entry.bytes)
     }
 
     /// Rewrites a batch so that a retraction names the stored value with its row key, and an insertion first retracts that value.
-    /// The values are in the column `argument`.
-    pub fn retract_by_key(&self, batch: &Batch, argument: usize, slots: &[u32]) -> Result<Batch> {
+    /// The values are in the column `argument`. `None` if the batch needs no change.
+    pub fn retract_by_key(
+        &self,
+        batch: &Batch,
+        argument: usize,
+        slots: &[u32],
+    ) -> Result<Option<Batch>> {
         let values = self.encode(batch.data().columns().get(argument).ok_or_else(mismatch)?)?;
         let identities: Vec<Cow<'_, [u8]>> =
             values.iter().map(|value| self.identity(value)).collect();
-        let mut latest: HashMap<(u32, &[u8]), Option<&[u8]>> = HashMap::new();
+        let mut latest: AHashMap<(u32, &[u8]), Option<&[u8]>> =
+            AHashMap::with_capacity(slots.len());
         let (mut rows, mut kinds, mut bytes) = (Vec::new(), Vec::new(), Vec::new());
         for (row, (slot, identity)) in slots.iter().zip(&identities).enumerate() {
             let value = (!batch.kind(row).is_retraction()).then(|| values.get(row));
@@ -151,10 +130,14 @@ impl Collection {
             kinds.resize(bytes.len(), RowKind::Insert);
             rows.resize(bytes.len(), row as u32);
         }
+        let is_same = |row: usize| rows[row] as usize == row && bytes[row] == values.get(row);
+        if rows.len() == slots.len() && (0..rows.len()).all(is_same) {
+            return Ok(None);
+        }
         let data = take_record_batch(batch.data(), &UInt32Array::from(rows))?;
         let mut columns = data.columns().to_vec();
         columns[argument] = self.decode(&bytes)?;
-        Batch::with_kinds(RecordBatch::try_new(data.schema(), columns)?, kinds)
+        Batch::with_kinds(RecordBatch::try_new(data.schema(), columns)?, kinds).map(Some)
     }
 
     /// More slots.
@@ -165,15 +148,15 @@ impl Collection {
     /// Moves the values of another collection's slot `from` into an empty slot.
     pub fn take_over(&mut self, slot: usize, other: &mut Self, from: usize) {
         self.groups[slot] = std::mem::take(&mut other.groups[from]);
-        let entries = self.groups[slot].values.values();
-        self.bytes += entries
-            .map(|entry| size_of_entry(entry.bytes.len()))
-            .sum::<usize>();
+        self.bytes += self.groups[slot].memory();
     }
 
     /// No values.
     pub fn reset(&mut self, slot: usize) {
-        let places: Vec<i64> = self.groups[slot].values.keys().copied().collect();
+        let places: Vec<i64> = self.groups[slot]
+            .entries()
+            .map(|(place, _)| place)
+            .collect();
         for place in places {
             self.remove(slot, place);
         }
@@ -199,7 +182,7 @@ impl Collection {
             /// Of those that were there before, the ones in front of this place are taken back.
             next: i64,
         }
-        let mut counts: HashMap<(u32, &[u8]), Counts> = HashMap::new();
+        let mut counts: AHashMap<(u32, &[u8]), Counts> = AHashMap::with_capacity(slots.len());
         let rows = slots.iter().zip(kinds).zip(keys.iter());
         let signs = rows.map(|((slot, kind), bytes)| {
             let known = counts.entry((*slot, bytes)).or_default();
@@ -229,71 +212,68 @@ impl Collection {
     }
 
     fn add(&mut self, slot: usize, bytes: &[u8], times: i64) {
+        let value = self.hashed(bytes);
         if self.shape == Shape::Bag {
-            let place = self.groups[slot]
-                .find(self.hashed(bytes), 0)
-                .map(|(place, _)| place);
-            self.count(slot, place, bytes, times);
+            let place = self.groups[slot].find(value, 0).map(|(place, _)| place);
+            self.count(slot, place, value, times);
             return;
         }
         for _ in 0..times.abs() {
             // One that was taken back before, or the first one that is there: of a value there are never both.
-            let first = self.groups[slot].find(self.hashed(bytes), 0);
+            let first = self.groups[slot].find(value, 0);
             let known = first.filter(|(_, count)| *count == -times.signum());
             let place = known.map(|(place, _)| place);
-            self.count(slot, place, bytes, times.signum());
+            self.count(slot, place, value, times.signum());
         }
     }
 
     /// Adds to the count of the entry at `place`, or of a new one behind all others.
-    fn count(&mut self, slot: usize, place: Option<i64>, bytes: &[u8], times: i64) {
+    fn count(&mut self, slot: usize, place: Option<i64>, value: (&[u8], u64), times: i64) {
         let group = &self.groups[slot];
         let place = place.unwrap_or_else(|| {
-            let last = group.values.last_key_value();
+            let last = group.entries().next_back();
             last.map_or(0, |(place, _)| place + 1)
         });
-        let before = group.values.get(&place).map_or(0, |entry| entry.count);
+        let before = group.get(place).map_or(0, |entry| entry.count);
         if before + times == 0 {
             self.remove(slot, place);
             return;
         }
         self.touch(slot, place);
-        let group = &mut self.groups[slot];
-        if let Some(entry) = group.values.get_mut(&place) {
-            entry.count += times;
-            return;
+        match self.groups[slot].count_mut(place) {
+            Some(count) => *count += times,
+            None => self.insert(slot, place, value, times),
         }
-        self.insert(slot, place, bytes, times);
     }
 
-    fn insert(&mut self, slot: usize, place: i64, bytes: &[u8], count: i64) {
-        let bytes: Arc<[u8]> = bytes.into();
-        self.bytes += size_of_entry(bytes.len());
-        let hash = self.hashed(&bytes).1;
-        let group = &mut self.groups[slot];
-        group.places.insert((hash, place));
-        group.values.insert(place, Entry { bytes, count });
+    fn insert(&mut self, slot: usize, place: i64, (bytes, hash): (&[u8], u64), count: i64) {
+        let bytes = bytes.into();
+        self.edit(slot, |group| {
+            group.insert(place, Entry { bytes, count, hash })
+        });
     }
 
     fn remove(&mut self, slot: usize, place: i64) {
         self.touch(slot, place);
-        if let Some(entry) = self.groups[slot].values.remove(&place) {
-            self.bytes -= size_of_entry(entry.bytes.len());
-            let hash = self.hashed(&entry.bytes).1;
-            self.groups[slot].places.remove(&(hash, place));
-        }
+        self.edit(slot, |group| group.remove(place));
+    }
+
+    fn edit(&mut self, slot: usize, change: impl FnOnce(&mut Group)) {
+        let group = &mut self.groups[slot];
+        self.bytes -= group.memory();
+        change(group);
+        self.bytes += group.memory();
     }
 
     /// An entry is about to change: if it is frozen, what it was is set aside.
     fn touch(&mut self, slot: usize, place: i64) {
-        let before = || self.groups[slot].values.get(&place).cloned();
+        let before = || self.groups[slot].get(place).cloned();
         self.changes.record((slot as u32, place), before);
     }
 
     /// All values of one slot are those of another, behind its own.
     pub fn absorb(&mut self, from: usize, into: usize) {
-        let values: Vec<Entry> = self.groups[from].values.values().cloned().collect();
-        for entry in values {
+        for (_, entry) in self.groups[from].clone().entries() {
             self.add(into, &entry.bytes, entry.count);
         }
     }
@@ -334,7 +314,9 @@ impl Collection {
     /// Partial results: the values of slots, with their counts if this is a bag; NULL where there are none. Of FIRST and LAST the one value.
     pub fn gather(&self, slots: &[u32]) -> Result<ArrayRef> {
         let of = |slot: &u32| {
-            let values = self.groups[*slot as usize].values.values();
+            let values = self.groups[*slot as usize]
+                .entries()
+                .map(|(_, entry)| entry);
             values.filter(|entry| entry.count > 0)
         };
         if matches!(self.shape, Shape::First | Shape::Last) {
@@ -370,6 +352,10 @@ impl Collection {
     }
 
     fn pick(&self, picked: Vec<Option<&Entry>>) -> Result<ArrayRef> {
+        let bytes: Vec<&[u8]> = picked.iter().flatten().map(|entry| &*entry.bytes).collect();
+        if bytes.len() == picked.len() {
+            return self.decode(&bytes);
+        }
         let mut next = 0;
         let places = picked.iter().map(|entry| {
             entry.map(|_| {
@@ -378,7 +364,6 @@ impl Collection {
             })
         });
         let places: UInt32Array = places.collect();
-        let bytes: Vec<&[u8]> = picked.iter().flatten().map(|entry| &*entry.bytes).collect();
         Ok(take(&self.decode(&bytes)?, &places, None)?)
     }
 
@@ -389,7 +374,7 @@ impl Collection {
 
     /// At most `limit` frozen entries, as they were at the freeze.
     pub fn take_frozen(&mut self, limit: usize) -> Vec<FrozenEntry> {
-        let current = |(slot, at): &(u32, i64)| self.groups[*slot as usize].values.get(at).cloned();
+        let current = |(slot, at): &(u32, i64)| self.groups[*slot as usize].get(*at).cloned();
         let encoded = |((slot, place), entry): ((u32, i64), Option<Entry>)| {
             let value = entry.map(|entry| {
                 let mut value = Vec::with_capacity(entry.bytes.len() + 2);
@@ -409,26 +394,16 @@ impl Collection {
             .map_err(|_| Error::State("corrupt key of a collected value".to_owned()))?;
         let (place, slot) = (i64::from_le_bytes(place), slot as usize);
         let count = value.signed()?;
-        if !self.groups[slot].values.contains_key(&place) {
-            self.insert(slot, place, value.0, count);
+        if self.groups[slot].get(place).is_none() {
+            self.insert(slot, place, self.hashed(value.0), count);
         }
         Ok(())
     }
 
     /// Bytes in memory, roughly.
     pub fn memory(&self) -> usize {
-        // Each group with values has two B-tree nodes, however few its values are.
-        let trees = self.groups.len().min(self.bytes / size_of_entry(0));
-        self.groups.capacity() * size_of::<Group>()
-            + trees * 500
-            + self.bytes
-            + self.changes.len() * 32
+        self.groups.capacity() * size_of::<Group>() + self.bytes + self.changes.len() * 32
     }
-}
-
-/// Of an entry in memory with its place by value, roughly.
-fn size_of_entry(bytes: usize) -> usize {
-    bytes + 100
 }
 
 fn pair(item: &FieldRef) -> Result<&Fields> {

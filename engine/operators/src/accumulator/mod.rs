@@ -12,6 +12,7 @@ mod plan;
 mod result;
 mod scan;
 mod texts;
+mod value_group;
 mod values;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};

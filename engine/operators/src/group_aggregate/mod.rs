@@ -127,9 +127,11 @@ impl<const EVERY_CHANGE: bool> KeyedOperator for GroupAggregate<EVERY_CHANGE> {
         check_kinds(&batch, self.spec.input_retracts, "an aggregation")?;
         self.keys.encode(&self.encoder, batch.data())?;
         self.store.resolve(&mut self.keys, &mut context.state)?;
-        if let Some(primitive) = self.kept_rows.filter(|_| self.spec.row_key.is_some()) {
-            let (stored, argument) = self.collection(primitive)?;
-            batch = stored.retract_by_key(&batch, argument, &self.keys.slots)?;
+        if let Some(primitive) = self.kept_rows.filter(|_| self.spec.row_key.is_some())
+            && let (stored, argument) = self.collection(primitive)?
+            && let Some(rewritten) = stored.retract_by_key(&batch, argument, &self.keys.slots)?
+        {
+            batch = rewritten;
             if batch.num_rows() == 0 {
                 return Ok(());
             }

@@ -90,15 +90,22 @@ impl<R: Rule> Joiner<R> {
         let schemas = &context.input_schemas;
         let declared = || sides.iter().zip(inputs);
         let primary_keys = declared().map(|(side, input)| PrimaryKey::new(&side.key, input));
+        let primary_keys: Vec<_> = primary_keys.collect::<Result<_>>()?;
+        let mut store = JoinTable::new(
+            declared().map(|(side, input)| (side, input.ttl.clone())),
+            context,
+        )?;
+        for (key, side) in primary_keys.iter().zip(&mut store.sides) {
+            if let Some(key) = key {
+                key.track_evictions(side);
+            }
+        }
         Ok(Self {
             rule,
-            store: JoinTable::new(
-                declared().map(|(side, input)| (side, input.ttl.clone())),
-                context,
-            )?,
+            store,
             output: context.output_schema.clone(),
             keys: JoinKeys::new(sides, null_safe)?,
-            primary_keys: primary_keys.collect::<Result<_>>()?,
+            primary_keys,
             condition: Condition::new(condition, schemas)?,
             waiting: None,
             chunk_rows: usize::MAX,
@@ -207,7 +214,8 @@ impl<R: Rule> Joiner<R> {
         }
         // A cached key needs no reads for later rows, but a large one is cheaper to read row by row.
         let is_scanned = key.is_some() || !side.has_large_keys;
-        let is_stopped = is_scanned && store.load(|it| it == input, &chunk.slots, state)?.is_some();
+        let slots = store.slots_to_read(input, (&chunk.slots, &chunk.encoded))?;
+        let is_stopped = is_scanned && store.load(|it| it == input, &slots, state)?.is_some();
         if is_stopped {
             store.sides[input].has_large_keys = true;
             store.release(state)?;

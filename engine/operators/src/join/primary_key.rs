@@ -5,9 +5,9 @@
 //!
 //! The index is in memory only, and is rebuilt from the stored rows.
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
+use ahash::AHashMap;
 use arrow::datatypes::SchemaRef;
 use weir_common::key_group::hash_key;
 use weir_dataflow::key::KeyEncoder;
@@ -17,7 +17,7 @@ use weir_layout::tables::Columns;
 use super::joiner::Input;
 use super::probe::Chunk;
 use crate::input::indexes;
-use crate::state::{JoinTable, NONE, Side, State, rows_of};
+use crate::state::{EvictedIds, JoinTable, NONE, Side, State, rows_of};
 
 /// The primary key of one input. Call [`Self::identify`] and [`Self::resolve`] before a chunk is joined, and
 /// [`Self::drop_replaced`] after its rows are stored.
@@ -58,6 +58,12 @@ impl PrimaryKey {
         }))
     }
 
+    /// Lets the side tell which of its primary keys need a read.
+    pub fn track_evictions(&self, side: &mut Side) {
+        side.evicted_ids =
+            (!self.columns.is_empty()).then(|| EvictedIds::new(self.columns.clone()));
+    }
+
     /// Makes the chunk retract exactly the stored rows. `null_keys` lists rows that an earlier version of the job has not stored.
     pub fn resolve(&mut self, chunk: &mut Chunk, side: &Side, null_keys: &[usize]) -> Result<()> {
         if !self.retracts {
@@ -90,7 +96,7 @@ impl PrimaryKey {
         let (batch, rows, now_ms) = (&chunk.batch, &chunk.encoded, chunk.now_ms);
         let mut changes = Vec::with_capacity(self.ids.len());
         // The row of this batch that an ID has now; `None` after a retraction.
-        let mut current: HashMap<u32, Option<usize>> = HashMap::with_capacity(self.ids.len());
+        let mut current: AHashMap<u32, Option<usize>> = AHashMap::with_capacity(self.ids.len());
         for (row, id) in self.ids.iter().enumerate() {
             let (kind, first) = (batch.kind(row), changes.len());
             let change = |kind, bytes| Change { kind, row, bytes };
@@ -130,7 +136,7 @@ impl PrimaryKey {
         let side = &mut store.sides[input];
         let mut newest = side.len() as u32;
         side.by_primary_key.next.resize(newest as usize, NONE);
-        let mut kept: HashMap<u32, u32> = HashMap::with_capacity(self.ids.len());
+        let mut kept: AHashMap<u32, u32> = AHashMap::with_capacity(self.ids.len());
         let mut replaced = Vec::new();
         for (row, id) in self.ids.iter().enumerate().rev() {
             if *id == NONE {
@@ -175,7 +181,8 @@ impl PrimaryKey {
         state: &mut State<'_>,
     ) -> Result<()> {
         self.identify(chunk, &mut store.sides[chunk.input])?;
-        store.load_if(chunk.input, &chunk.slots, state, |side, slot, row| {
+        let slots = store.slots_to_read(chunk.input, (&chunk.slots, &chunk.encoded))?;
+        store.load_if(chunk.input, &slots, state, |side, slot, row| {
             let hash = self.project(&side.encoder, slot, row)?;
             Ok(hash.is_none_or(|hash| side.by_primary_key.ids.find(&self.bytes, hash).is_some()))
         })?;

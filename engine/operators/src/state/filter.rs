@@ -1,6 +1,7 @@
 //! Remembers which keys have left a cache, so that a key that was never stored needs no read.
 
 const BITS_PER_KEY: usize = 12;
+const SATURATED_KEYS_PER_WORD: usize = 24;
 /// A filter of this size is allowed under any budget.
 const SMALL_BYTES: usize = 4 << 10;
 
@@ -41,6 +42,11 @@ impl KeyFilter {
             let (word, bits) = place(hash, layer.len());
             layer[word] & bits == bits
         })
+    }
+
+    /// Whether most lookups of other hashes are false positives.
+    pub fn is_saturated(&self) -> bool {
+        self.count > self.layers.last().map_or(0, Vec::len) * SATURATED_KEYS_PER_WORD
     }
 
     /// Whether the filter is within `limit` bytes.

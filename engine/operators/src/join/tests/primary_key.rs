@@ -86,14 +86,14 @@ fn all_rows_of_a_key_in_state_written_without_the_key_are_replaced() {
 
 /// Batches of rows: join key, primary key, and a value or a deletion.
 fn batches() -> impl Strategy<Value = Vec<Vec<(i64, i64, Option<i64>)>>> {
-    let row = (0i64..2, 0i64..3, prop::option::weighted(0.7, 0i64..20));
+    let row = (0i64..2, 0i64..8, prop::option::weighted(0.7, 0i64..20));
     prop::collection::vec(prop::collection::vec(row, 1..6), 1..20)
 }
 
 proptest! {
     #[test]
-    fn a_left_join_folds_to_the_latest_rows(batches in batches(), spills in any::<bool>(), restores in 1usize..8) {
-        let (spec, memory) = (keyed(JoinKind::Left, true, &[0, 1]), if spills { 0 } else { MEMORY });
+    fn a_left_join_folds_to_the_latest_rows(batches in batches(), memory in prop::sample::select(vec![0, 2000, 6000, MEMORY]), restores in 1usize..20) {
+        let spec = keyed(JoinKind::Left, true, &[0, 1]);
         let mut harness = start(&spec, memory, None);
         let (mut table, mut result) = (BTreeMap::new(), Vec::new());
         fold(&mut result, push(&mut harness, 0, "0 a; 1 a"));
@@ -112,7 +112,7 @@ proptest! {
             expected.sort();
             result.sort();
             prop_assert_eq!(&result, &expected);
-            if number % restores == 0 {
+            if (number + 1) % restores == 0 {
                 let snapshot = harness.snapshot().unwrap();
                 harness = start(&spec, memory, Some(&snapshot));
             }

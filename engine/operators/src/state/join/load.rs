@@ -69,6 +69,28 @@ impl JoinTable {
         Ok(stopped)
     }
 
+    /// The slots in which these rows may replace or repeat a row that is not cached.
+    pub fn slots_to_read(
+        &mut self,
+        input: usize,
+        (slots, rows): (&[u32], &EncodedKeys),
+    ) -> Result<Vec<u32>> {
+        let (side, mut needed) = (&mut self.sides[input], Vec::new());
+        for (slot, row) in slots.iter().copied().zip(rows.iter()) {
+            if slot == NONE || side.has_all(slot) {
+                continue;
+            }
+            if let Some(ids) = &mut side.evicted_ids {
+                let hash = ids.hash(&side.encoder, self.keys.table.hash(slot), row)?;
+                if !ids.filter.may_contain(hash) {
+                    continue;
+                }
+            }
+            needed.push(slot);
+        }
+        Ok(needed)
+    }
+
     /// Loads only the rows in these slots that `is_needed` accepts. They stay cached until [`Self::release`].
     pub fn load_if(
         &mut self,

@@ -5,6 +5,7 @@
 mod due;
 mod ending;
 mod entry;
+mod evicted_ids;
 mod index;
 mod load;
 mod rows;
@@ -17,6 +18,7 @@ use weir_layout::tables::JoinSide;
 use super::Ttl;
 use super::keys::KeyCache;
 pub use due::Due;
+pub use evicted_ids::EvictedIds;
 pub use load::Pages;
 pub use side::{NONE, Side};
 

@@ -10,6 +10,7 @@ use weir_layout::tables::JoinFormat;
 
 use super::ending::Ending;
 use super::entry::decode;
+use super::evicted_ids::EvictedIds;
 use super::index::KeyIndex;
 use super::rows::Rows;
 use crate::state::{DirtySet, KeyFilter, Ttl};
@@ -45,6 +46,8 @@ pub struct Side {
     pub(super) complete: bool,
     /// The hashes of the join keys with stored entries that left the cache. `None` if they are unknown, as after a large restore.
     pub(super) evicted: Option<KeyFilter>,
+    /// The same for primary keys. Also `None` if the input has none beyond its join key.
+    pub evicted_ids: Option<EvictedIds>,
     /// Loading the keys of the input's own rows has run out of memory before.
     pub has_large_keys: bool,
     /// How often entries were found since the last eviction.
@@ -91,6 +94,7 @@ impl Side {
             dirty: DirtySet::default(),
             complete: true,
             evicted: Some(KeyFilter::default()),
+            evicted_ids: None,
             has_large_keys: false,
             reads: 0,
             key_buffer: Vec::new(),
@@ -110,6 +114,7 @@ impl Side {
         side.first_in_memory = self.first_in_memory;
         side.complete = self.complete;
         (side.evicted, side.reads) = (self.evicted.take(), self.reads);
+        side.evicted_ids = self.evicted_ids.take();
         side.has_large_keys = self.has_large_keys;
         side.ending.ended_ms = self.ending.ended_ms;
         side

@@ -46,9 +46,10 @@ impl Table for JoinTable {
             })?;
             if !fits {
                 let whole: Vec<bool> = (0..self.sides.len()).map(|at| at != input).collect();
-                self.rebuild(&whole, &[]);
+                self.rebuild(&whole, &[])?;
                 (self.sides[input].complete, self.keys.complete) = (false, false);
                 self.sides[input].evicted = None;
+                self.sides[input].evicted_ids = None;
             }
         }
         Ok(())
@@ -100,11 +101,14 @@ impl Table for JoinTable {
             side.weigh(&self.keys, &mut weights);
         }
         let (hot, _) = self.keys.hottest(share, |slot| weights[slot as usize]);
-        self.rebuild(&whole, &hot);
+        self.rebuild(&whole, &hot)?;
         for side in &mut self.sides {
             // The budget may have shrunk since the filter grew.
             let limit = self.filter_bytes.saturating_mul(FILTER_PART / 2);
             side.evicted.take_if(|evicted| !evicted.fits(limit));
+            let left = limit.saturating_sub(side.evicted.as_ref().map_or(0, KeyFilter::memory));
+            side.evicted_ids
+                .take_if(|ids| !ids.filter.fits(left) || ids.filter.is_saturated());
             side.reads = 0;
         }
         Ok(())
@@ -133,13 +137,16 @@ impl Table for JoinTable {
                 }
             }
         }
-        self.rebuild(&vec![true; self.sides.len()], &[]);
+        self.rebuild(&vec![true; self.sides.len()], &[])?;
         state.write(deletions)
     }
 
     fn memory(&self) -> usize {
         let sides: usize = self.sides.iter().map(Side::memory).sum();
-        let filters = self.sides.iter().filter_map(|side| side.evicted.as_ref());
+        let filters = self.sides.iter().flat_map(|side| {
+            let ids = side.evicted_ids.as_ref().map(|ids| &ids.filter);
+            side.evicted.iter().chain(ids)
+        });
         self.keys.memory()
             + sides
             + filters.map(KeyFilter::memory).sum::<usize>()
@@ -177,7 +184,7 @@ impl JoinTable {
 
     /// Keeps the live entries of the `whole` inputs. Of the others, which have no unwritten changes, it keeps the `hot` keys that are
     /// marked as loaded.
-    fn rebuild(&mut self, whole: &[bool], hot: &[u32]) {
+    fn rebuild(&mut self, whole: &[bool], hot: &[u32]) -> Result<()> {
         let mut is_hot = vec![false; self.keys.len()];
         hot.iter().for_each(|slot| is_hot[*slot as usize] = true);
         let mut is_kept = is_hot.clone();
@@ -201,14 +208,19 @@ impl JoinTable {
             for (loaded, slot) in side.loaded.iter_mut().zip(&kept) {
                 *loaded = stays(old, *slot as usize) && old.has_all(*slot);
             }
+            let mut evicted_ids = Vec::new();
             let mut is_evicted = vec![false; is_hot.len()];
             for entry in 0..old.len() as u32 {
                 let slot = old.slot(entry) as usize;
                 if old.count(entry) > 0 && stays(old, slot) {
                     old.rows.free_before(entry);
                     side.take_over(new_slots[slot], old, entry);
-                } else {
-                    is_evicted[slot] |= old.count(entry) > 0;
+                } else if old.count(entry) > 0 {
+                    is_evicted[slot] = true;
+                    if let Some(ids) = &mut side.evicted_ids {
+                        let key_hash = self.keys.table.hash(old.slot(entry));
+                        evicted_ids.push(ids.hash(&old.encoder, key_hash, old.row(entry))?);
+                    }
                 }
             }
             let evicted = self.keys.slots().filter(|slot| is_evicted[*slot as usize]);
@@ -217,6 +229,11 @@ impl JoinTable {
             if let Some(filter) = &mut side.evicted {
                 filter.extend(evicted.into_iter(), self.filter_bytes);
             }
+            if let Some(ids) = &mut side.evicted_ids {
+                // There are more rows than join keys, and a false positive costs a scan.
+                ids.filter
+                    .extend(evicted_ids.into_iter(), self.filter_bytes.saturating_mul(2));
+            }
             if !whole {
                 side.first_in_memory = side.next_sequence;
             }
@@ -224,6 +241,7 @@ impl JoinTable {
             *old = side;
         }
         self.keys.keep(&kept);
+        Ok(())
     }
 
     fn expire_cached(&mut self, input: usize, now_ms: i64) {

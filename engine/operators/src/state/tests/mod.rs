@@ -284,6 +284,25 @@ fn a_join_reads_no_key_that_the_input_has_never_stored() {
 }
 
 #[test]
+fn a_join_reads_nothing_for_a_new_primary_key() {
+    let (mut rig, mut table) = (Rig::new(1, 0), join_table(true, 0));
+    table.sides[0].evicted_ids = Some(EvictedIds::new(vec![true]));
+    for (id, reads) in [(b"a", 0), (b"b", 0), (b"a", 1)] {
+        let ids = std::sync::Arc::new(arrow::array::BinaryArray::from_iter_values([id]));
+        let data = rows_of(&context().output_schema, vec![ids], 1).unwrap();
+        let rows = table.sides[0].encoder.encode_batch(&data).unwrap();
+        let slots = [table.slot_of(b"key")];
+        table.prepare(&slots);
+        assert_eq!(
+            table.slots_to_read(0, (&slots, &rows)).unwrap().len(),
+            reads
+        );
+        table.insert(0, slots[0], rows.get(0), 0, 0);
+        rig.state().fit(&mut [&mut table], 0).unwrap();
+    }
+}
+
+#[test]
 fn a_join_row_whose_renewal_is_still_being_written_does_not_expire() {
     let (mut rig, mut table) = (Rig::new(1, 0), join_table(true, 1000));
     for now_ms in [1, 900] {
