@@ -41,6 +41,10 @@ final class EntryTable {
     size--;
   }
 
+  int bucketCount() {
+    return buckets.length;
+  }
+
   boolean isEmpty() {
     return size == 0;
   }

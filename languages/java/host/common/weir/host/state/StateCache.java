@@ -12,8 +12,8 @@ import weir.host.bridge.KeyValueStore;
  *
  * <p>Entries are evicted only by {@link #makeRoom}, so callers must not hold on to one across that
  * call. Eviction is a clock with use counts: an entry that was used once goes before any entry that
- * is used again and again. Single values have one clock, and maps and lists another. The one with
- * more memory advances.
+ * is used again and again. Single values have one clock, and maps and lists another. Both turn
+ * at the same speed.
  */
 final class StateCache {
   /** Entries outside the table that count towards the budget. */
@@ -40,6 +40,9 @@ final class StateCache {
   private KeyFilter evicted;
 
   private boolean hasEvicted;
+
+  /** By how many revolutions the clock of the values is ahead. */
+  private double valueLead;
 
   StateCache(KeyValueStore store, MemoryBudget budget, long minShareBytes) {
     this.store = store;
@@ -147,11 +150,13 @@ final class StateCache {
   }
 
   private void evict(long limit) {
-    if (timerBytes > limit / 2) {
+    boolean forgets = timerBytes > limit / 2;
+    if (forgets) {
       timerQueues.forEach(Spillable::spill);
     }
     if (evicted != null && (evicted.isFull() || evicted.bytes() > limit / 3)) {
       evicted = null;
+      forgets = true;
     }
     long target = limit - Math.min(limit / 16, MAX_EVICTION_BYTES);
     // However hot it is, one huge value, map or list must not displace everything else.
@@ -160,14 +165,19 @@ final class StateCache {
       if (values.compact(4)) {
         continue;
       }
-      if (values.isEmpty() || !entries.isEmpty() && rangeBytes > values.bytes()) {
+      forgets = true;
+      if (values.isEmpty() || !entries.isEmpty() && valueLead > 0) {
+        valueLead = values.isEmpty() ? 0 : valueLead - 1.0 / entries.bucketCount();
         evictRanges(maxKeptBytes);
       } else {
+        valueLead = entries.isEmpty() ? 0 : valueLead + 1.0 / values.segmentCount();
         values.evict(this::evictValue, maxKeptBytes);
       }
     }
-    // Also covers deleted keys whose reads the filter has prevented so far.
-    writes.publish();
+    if (forgets) {
+      // Also covers deleted keys whose reads the filter has prevented so far.
+      writes.publish();
+    }
   }
 
   private void evictRanges(long maxKeptBytes) {

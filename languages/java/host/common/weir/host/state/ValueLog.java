@@ -111,13 +111,17 @@ final class ValueLog {
     return new ChangedValues(spans);
   }
 
+  long segmentCount() {
+    return next - oldest;
+  }
+
   boolean isEmpty() {
     return oldest == next;
   }
 
   /** Whether it must shrink under any budget. */
   boolean isFull() {
-    return index.isFull() || next - oldest >= MAX_SEGMENTS / 2;
+    return index.isFull() || segmentCount() >= MAX_SEGMENTS / 2;
   }
 
   long bytes() {
@@ -206,7 +210,7 @@ final class ValueLog {
 
   /** A record beyond the usual size has a segment to itself. */
   private Segment addSegment(int recordBytes) {
-    if (next - oldest == segments.length) {
+    if (segmentCount() == segments.length) {
       Segment[] larger = new Segment[2 * segments.length];
       for (long number = oldest; number < next; number++) {
         larger[(int) number & larger.length - 1] = segment(number);

@@ -143,16 +143,18 @@ class CacheTest {
     TestKeyedBackend<Integer> backend = backends.weir(BUDGET, INT);
     ValueState<Integer> state = Backends.state(backend, value);
     for (int round = 0; round < 40; round++) {
-      for (int key = 0; key < (round == 0 ? 1000 : 500); key++) {
+      var snapshot = Backends.beginSnapshot(backend);
+      for (int key = 0; key < (round == 0 ? 3600 : 3000); key++) {
         backend.setCurrentKey(key);
         state.update(round);
       }
-      Backends.snapshot(backend);
+      assertFalse(backend.store.lastSnapshot().isDone(), "the task has written the snapshot");
+      Backends.finish(snapshot);
     }
-    backend.setCurrentKey(999);
+    backend.setCurrentKey(3599);
     assertEquals(0, state.value());
     assertEquals(0, backend.store.reads());
-    assertTrue(backend.cachedBytes() < BUDGET / 2);
+    assertWithinBudget(backend);
   }
 
   @Test
