@@ -1,7 +1,14 @@
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.time.Duration;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.functions.OpenContext;
 import org.apache.flink.api.common.functions.RichMapFunction;
+import org.apache.flink.api.common.state.MapState;
+import org.apache.flink.api.common.state.MapStateDescriptor;
 import org.apache.flink.api.common.state.ValueState;
 import org.apache.flink.api.common.state.ValueStateDescriptor;
 import org.apache.flink.api.common.typeinfo.Types;
@@ -12,10 +19,10 @@ import org.apache.flink.streaming.api.functions.sink.v2.DiscardingSink;
 import org.apache.flink.streaming.api.windowing.assigners.SlidingEventTimeWindows;
 
 /**
- * The jobs of the benchmark. Arguments: {@code stateless|value|window KEYS WARM_UP_ROWS ROWS}.
+ * The jobs of the benchmark. Arguments: {@code stateless|value|map|window KEYS WARM_UP_ROWS ROWS}.
  *
- * <p>The job prints the CPU time of its process after the warm-up and after the final checkpoint,
- * and a checksum of its output.
+ * <p>The job appends the CPU time of its process after the warm-up and after the final checkpoint,
+ * and a checksum of its output, to the file in the system property {@code measurements}.
  */
 public class Workloads {
   public static class Sale {
@@ -42,6 +49,7 @@ public class Workloads {
         switch (args[0]) {
           case "stateless" -> sales.filter(sale -> sale.amount > 10);
           case "value" -> sales.map(new RunningTotal());
+          case "map" -> sales.map(new TotalsByCategory());
           case "window" ->
               sales
                   .window(SlidingEventTimeWindows.of(Duration.ofSeconds(10), Duration.ofSeconds(5)))
@@ -79,7 +87,12 @@ public class Workloads {
   }
 
   private static void report(String name, long value) {
-    System.out.println("measured " + name + " " + value);
+    try {
+      Path file = Path.of(System.getProperty("measurements"));
+      Files.writeString(file, name + " " + value + "\n", StandardOpenOption.APPEND);
+    } catch (IOException cause) {
+      throw new UncheckedIOException(cause);
+    }
   }
 
   static class RunningTotal extends RichMapFunction<Sale, Sale> {
@@ -96,6 +109,27 @@ public class Workloads {
       Sale before = total.value();
       Sale after = before == null ? sale : add(sale, before);
       total.update(after);
+      return after;
+    }
+  }
+
+  static class TotalsByCategory extends RichMapFunction<Sale, Sale> {
+    private static final long serialVersionUID = 1;
+    private transient MapState<Long, Sale> totals;
+
+    @Override
+    public void open(OpenContext context) {
+      totals =
+          getRuntimeContext()
+              .getMapState(new MapStateDescriptor<>("totals", Long.class, Sale.class));
+    }
+
+    @Override
+    public Sale map(Sale sale) throws Exception {
+      long category = sale.amount % 4;
+      Sale before = totals.get(category);
+      Sale after = before == null ? sale : add(sale, before);
+      totals.put(category, after);
       return after;
     }
   }
