@@ -36,6 +36,7 @@ impl Texts {
     }
 
     /// Appends a value.
+    #[inline]
     pub fn push(&mut self, value: &[u8]) {
         self.bytes.extend_from_slice(value);
         self.end();
@@ -56,6 +57,7 @@ impl Texts {
         written
     }
 
+    #[inline]
     fn end(&mut self) {
         // Batches are bounded far below 2 GiB; saturation would show as an invalid offset, not as wrong data.
         self.offsets
@@ -108,6 +110,8 @@ pub struct Column {
     field: FieldRef,
     /// The name as JSON has it in front of a value: in quotes, with the colon.
     label: Box<[u8]>,
+    length: usize,
+    /// Ends at the last NULL, so that other values cost nothing here.
     nulls: NullBufferBuilder,
     pub values: Values,
 }
@@ -154,11 +158,13 @@ impl Column {
         Ok(Self {
             field: Arc::clone(field),
             label: label(field.name()).into(),
+            length: 0,
             nulls: NullBufferBuilder::new(1024),
             values,
         })
     }
 
+    #[inline]
     pub fn name(&self) -> &str {
         self.field.name()
     }
@@ -185,16 +191,21 @@ impl Column {
         self.len() == 0
     }
 
+    #[inline]
     pub fn len(&self) -> usize {
-        self.nulls.len()
+        self.length
     }
 
     /// Completes a value that was appended to `values`.
+    #[inline]
     pub fn set_valid(&mut self) {
-        self.nulls.append_non_null();
+        self.length += 1;
     }
 
     pub fn append_null(&mut self) {
+        self.nulls
+            .append_n_non_nulls(self.length - self.nulls.len());
+        self.length += 1;
         self.nulls.append_null();
         match &mut self.values {
             Values::Null => {}
@@ -220,6 +231,7 @@ impl Column {
 
     /// Takes back everything after the first `length` values, also what was appended to `values` without being completed.
     pub fn truncate(&mut self, length: usize) {
+        self.length = self.length.min(length);
         if self.nulls.len() > length {
             self.nulls.truncate(length);
         }
@@ -259,7 +271,8 @@ impl Column {
 
     /// The array; the column is empty afterwards.
     pub fn finish(&mut self) -> Result<ArrayRef> {
-        let length = self.nulls.len();
+        let length = std::mem::take(&mut self.length);
+        self.nulls.append_n_non_nulls(length - self.nulls.len());
         let nulls = self.nulls.finish();
         let data_type = self.field.data_type();
         Ok(match &mut self.values {

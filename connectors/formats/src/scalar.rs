@@ -71,7 +71,19 @@ fn push<T>(values: &mut Vec<T>, value: Option<T>) -> Result<(), Mismatch> {
 }
 
 /// Appends the scalar; after an error the column is as before.
+#[inline(always)]
 pub fn append(column: &mut Column, scalar: Scalar<'_>, rules: ScalarRules) -> Result<(), Mismatch> {
+    // The commonest cases need no call.
+    match (&mut column.values, scalar) {
+        (Values::Text(texts), Scalar::Text(text)) => texts.push(text.as_bytes()),
+        (Values::Int64(values), Scalar::Integer(text)) => push(values, text.parse().ok())?,
+        _ => return convert(column, scalar, rules),
+    }
+    column.set_valid();
+    Ok(())
+}
+
+fn convert(column: &mut Column, scalar: Scalar<'_>, rules: ScalarRules) -> Result<(), Mismatch> {
     match &mut column.values {
         Values::Text(texts) => texts.push(scalar.text().as_bytes()),
         Values::Int64(values) | Values::DayTime(values) => push(values, scalar.whole())?,

@@ -189,6 +189,7 @@ pub(super) fn check_type(field: &Field) -> Result<()> {
 
 impl Reader {
     /// Appends exactly one value to `column`, or fails and leaves it in disorder (the record is taken back then).
+    #[inline(always)]
     fn read_value(&mut self, parser: &mut Parser<'_>, column: &mut Column) -> Parsed<()> {
         let first = parser.peek();
         let position = parser.position();
@@ -209,6 +210,7 @@ impl Reader {
         }
     }
 
+    #[inline(always)]
     fn read_present(
         &mut self,
         parser: &mut Parser<'_>,
@@ -255,6 +257,7 @@ impl Reader {
         fault
     }
 
+    #[inline(never)]
     fn read_nested(
         &mut self,
         parser: &mut Parser<'_>,
@@ -415,6 +418,7 @@ fn null(column: &mut Column, position: usize) -> Parsed<()> {
 }
 
 /// The error for a value of another type. It does not show the value: records may hold secrets, and errors go to logs.
+#[cold]
 fn mismatch(column: &Column, position: usize, first: u8) -> Box<Fault> {
     let found = match first {
         b'"' => "a string that cannot be converted",

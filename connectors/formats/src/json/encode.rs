@@ -303,8 +303,17 @@ fn first_escaped<const SURROGATES: bool>(bytes: &[u8]) -> Option<usize> {
     let is_escaped = |byte: &u8| {
         (*byte < b' ') | (*byte == b'"') | (*byte == b'\\') | (SURROGATES & (*byte >= 0xf0))
     };
-    let clean = |block: &&[u8]| !block.iter().fold(false, |any, byte| any | is_escaped(byte));
-    let passed = bytes.chunks_exact(16).take_while(clean).count() * 16;
+    let is_clean = |block: &[u8; 16]| !block.iter().fold(false, |any, byte| any | is_escaped(byte));
+    let passed = bytes
+        .as_chunks()
+        .0
+        .iter()
+        .take_while(|block| is_clean(block))
+        .count()
+        * 16;
+    if bytes.len() - passed < 16 && bytes.last_chunk().is_some_and(is_clean) {
+        return None;
+    }
     let found = bytes[passed..].iter().position(is_escaped);
     found.map(|at| passed + at)
 }

@@ -150,7 +150,7 @@ impl<'a> Parser<'a> {
     #[inline]
     pub(super) fn take_all(&mut self, expected: &[u8]) -> bool {
         let next = self.bytes().get(self.at..self.at + expected.len());
-        let found = next.is_some_and(|next| next.last() == expected.last() && next == expected);
+        let found = next.is_some_and(|next| is_same(next, expected));
         self.at += if found { expected.len() } else { 0 };
         found
     }
@@ -166,7 +166,7 @@ impl<'a> Parser<'a> {
     }
 
     /// A number and whether it has a fraction or exponent.
-    #[inline]
+    #[inline(always)]
     pub(super) fn number(&mut self) -> Parsed<(&'a str, bool)> {
         let start = self.at;
         let bytes = self.bytes();
@@ -193,8 +193,7 @@ impl<'a> Parser<'a> {
 
     #[inline]
     fn digits(&mut self) -> Parsed<()> {
-        let rest = self.bytes()[self.at..].iter();
-        let count = rest.take_while(|byte| byte.is_ascii_digit()).count();
+        let count = count_digits(&self.bytes()[self.at..]);
         self.at += count;
         if count == 0 {
             return self.broken("expected a JSON value");
@@ -377,6 +376,39 @@ impl<'a> Parser<'a> {
             self.broken("expected a field name")
         }
     }
+}
+
+/// Compares slices of one length. Most are too short to be worth a call of `memcmp`.
+#[inline(always)]
+fn is_same(left: &[u8], right: &[u8]) -> bool {
+    fn ends<const N: usize>(bytes: &[u8]) -> Option<([u8; N], [u8; N])> {
+        Some((*bytes.first_chunk()?, *bytes.last_chunk()?))
+    }
+    match left.len() {
+        4..8 => ends::<4>(left) == ends::<4>(right),
+        8..=16 => ends::<8>(left) == ends::<8>(right),
+        _ => left == right,
+    }
+}
+
+/// The number of leading digits.
+#[inline(always)]
+fn count_digits(bytes: &[u8]) -> usize {
+    if let Some(block) = bytes.first_chunk::<16>() {
+        let values = u8x16::from_array(*block) - u8x16::splat(b'0');
+        let count = values
+            .min(u8x16::splat(9))
+            .simd_eq(values)
+            .to_bitmask()
+            .trailing_ones();
+        if count < 16 {
+            return count as usize;
+        }
+    }
+    bytes
+        .iter()
+        .take_while(|byte| byte.is_ascii_digit())
+        .count()
 }
 
 /// Most strings are short, and a call of `memchr2` would cost more than searching them.
