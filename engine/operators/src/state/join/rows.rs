@@ -10,12 +10,22 @@ use crate::state::rows::{Arena, Place};
 pub(super) struct Rows {
     arena: Arena,
     places: Vec<Place>,
-    index: HashTable<u32>,
+    index: HashTable<Indexed>,
+}
+
+/// With its hash, an entry moves to a larger table without a read of its row.
+struct Indexed {
+    entry: u32,
+    hash: u32,
 }
 
 /// A row that is only its join key has the hash that selected the subtask, so the upper bits are alike.
-fn hash(row: &[u8]) -> u64 {
-    hash_key(row).rotate_left(32)
+fn hash(row: &[u8]) -> u32 {
+    hash_key(row) as u32
+}
+
+fn widened(hash: u32) -> u64 {
+    u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
 impl Rows {
@@ -32,17 +42,24 @@ impl Rows {
 
     /// The entry of a row, which is added unless an equal one exists.
     pub fn intern(&mut self, row: &[u8]) -> u32 {
-        self.find(row).unwrap_or_else(|| {
+        let hash = hash(row);
+        self.find_hashed(row, hash).unwrap_or_else(|| {
             let entry = self.push(row);
-            let rehash = |entry: &u32| hash(self.arena.get(self.places[*entry as usize]).1);
-            self.index.insert_unique(hash(row), entry, rehash);
+            self.index
+                .insert_unique(widened(hash), Indexed { entry, hash }, |other| {
+                    widened(other.hash)
+                });
             entry
         })
     }
 
     pub fn find(&self, row: &[u8]) -> Option<u32> {
-        let found = self.index.find(hash(row), |entry| self.get(*entry) == row);
-        found.copied()
+        self.find_hashed(row, hash(row))
+    }
+
+    fn find_hashed(&self, row: &[u8], hash: u32) -> Option<u32> {
+        let is_equal = |other: &Indexed| other.hash == hash && self.get(other.entry) == row;
+        Some(self.index.find(widened(hash), is_equal)?.entry)
     }
 
     /// Frees most rows before `entry`. They must not be read again.
@@ -51,6 +68,6 @@ impl Rows {
     }
 
     pub fn memory(&self) -> usize {
-        self.arena.memory() + self.places.capacity() * 8 + self.index.capacity() * 6
+        self.arena.memory() + self.places.capacity() * 8 + self.index.capacity() * 10
     }
 }
