@@ -18,7 +18,8 @@ use crate::subtask::{Progress, RegionKey, Subtask};
 
 /// Longest sleep without subtasks; commands wake the thread.
 const PARK_EMPTY: Duration = Duration::from_secs(1);
-/// How often a busy slot, and an idle one, releases the free memory of its thread.
+/// A slot releases the free memory of its thread after this much work or backpressure, and otherwise at the longer interval.
+/// Allocations are slow after a release.
 const RELEASE: Duration = Duration::from_millis(20);
 const RELEASE_IDLE: Duration = Duration::from_millis(500);
 /// Commands that wait for the thread.
@@ -177,8 +178,10 @@ struct SlotThread {
     /// Ended with an error. They keep their channels until the attempt is torn down, so that the subtasks around them do not
     /// report broken channels over the real cause.
     failed: Vec<Subtask>,
-    /// Whether a subtask has been busy or blocked since `released_at`.
-    was_active: bool,
+    /// Whether a subtask has been blocked since `released_at`.
+    was_blocked: bool,
+    /// For how long the thread has been parked since then.
+    parked: Duration,
     released_at: Instant,
 }
 
@@ -189,7 +192,8 @@ impl SlotThread {
             parker,
             running: Vec::new(),
             failed: Vec::new(),
-            was_active: false,
+            was_blocked: false,
+            parked: Duration::ZERO,
             released_at: Instant::now(),
         }
     }
@@ -213,22 +217,24 @@ impl SlotThread {
             self.release_memory_if_due();
             if !busy {
                 let pauses = self.running.iter().map(Subtask::longest_pause);
+                let parked_at = Instant::now();
                 self.parker.park_timeout(pauses.min().unwrap_or(PARK_EMPTY));
+                self.parked += parked_at.elapsed();
             }
         }
     }
 
     /// Other threads free the batches of an idle slot, too.
     fn release_memory_if_due(&mut self) {
-        if self.released_at.elapsed()
-            >= if self.was_active {
-                RELEASE
-            } else {
-                RELEASE_IDLE
-            }
-        {
+        let interval = if self.was_blocked {
+            RELEASE
+        } else {
+            RELEASE_IDLE.min(RELEASE + self.parked)
+        };
+        if self.released_at.elapsed() >= interval {
             release_thread_memory();
-            (self.released_at, self.was_active) = (Instant::now(), false);
+            (self.released_at, self.was_blocked, self.parked) =
+                (Instant::now(), false, Duration::ZERO);
         }
     }
 
@@ -240,7 +246,7 @@ impl SlotThread {
             match guarded(|| self.running[index].step()) {
                 Ok(progress) => {
                     busy |= progress == Progress::Busy;
-                    self.was_active |= progress != Progress::Idle;
+                    self.was_blocked |= progress == Progress::Blocked;
                     index += 1;
                 }
                 Err(error) => self.fail(index, error),

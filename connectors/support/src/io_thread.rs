@@ -156,6 +156,8 @@ pub struct Worker<C> {
 
 /// How often an idle worker is given a turn, unless it says otherwise.
 const TURN: Duration = Duration::from_secs(1);
+/// A worker whose turn is this near is not woken for each command, but only when its queue is half full.
+const NAP: Duration = Duration::from_millis(5);
 
 /// What a worker thread does.
 pub trait Work<C>: Send {
@@ -188,6 +190,9 @@ impl<C: Send + 'static> Worker<C> {
         let must_wake = Arc::clone(&is_awaited);
         let handle = start(name, move || {
             loop {
+                if commands.is_empty() && work.patience() <= NAP {
+                    std::thread::park_timeout(work.patience());
+                }
                 let done = match commands.recv_timeout(work.patience()) {
                     Ok(command) => guarded(|| work.run(command)),
                     Err(RecvTimeoutError::Timeout) => guarded(|| work.idle()),
@@ -237,11 +242,21 @@ impl<C: Send + 'static> Worker<C> {
             None => false,
         };
         if sent {
+            if 2 * self.commands.as_ref().map_or(0, Sender::len) >= self.capacity {
+                self.wake();
+            }
             return Ok(());
         }
         Err(self.failure.lock().take().unwrap_or_else(|| {
             Error::Internal("the sink writer's I/O thread stopped unexpectedly".to_owned())
         }))
+    }
+
+    /// Makes the thread begin the submitted commands now, even if its turn is near.
+    pub fn wake(&self) {
+        if let Some(handle) = &self.handle {
+            handle.thread().unpark();
+        }
     }
 
     pub fn close(&mut self) {
@@ -279,6 +294,31 @@ pub fn answer<T>(system: &'static str, answer: &Receiver<Result<T>>) -> Result<T
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    struct Napping(Sender<u32>);
+
+    impl Work<u32> for Napping {
+        fn run(&mut self, command: u32) -> Result<()> {
+            self.0.send(command).unwrap();
+            Ok(())
+        }
+
+        fn patience(&self) -> Duration {
+            NAP
+        }
+    }
+
+    #[test]
+    fn a_worker_that_is_not_woken_still_runs_every_command_in_order() {
+        let (sender, done) = unbounded();
+        let worker = Worker::spawn("test", 8, SlotWaker::none(), Napping(sender)).unwrap();
+        for burst in [1, 3, 20] {
+            (0..burst).for_each(|command| worker.submit(command).unwrap());
+            for command in 0..burst {
+                assert_eq!(done.recv_timeout(ANSWER_TIMEOUT), Ok(command));
+            }
+        }
+    }
 
     #[test]
     fn a_panic_of_a_producer_is_an_error_and_not_the_end_of_the_data() {

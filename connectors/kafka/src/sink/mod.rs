@@ -162,6 +162,7 @@ impl SinkWriter for KafkaSink {
     fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {
         let (reply, written) = bounded(1);
         self.worker.submit(Command::Barrier(reply))?;
+        self.worker.wake();
         Ok(Box::new(move || answer("kafka", &written)))
     }
 

@@ -133,7 +133,9 @@ impl Sender {
                 let _ = reply.send(Ok(committables));
             }
         }
-        self.flush_if_due()
+        // Queued commands join the round. It ends when the queue is empty or a batch is full.
+        self.poll_idle_producers();
+        Ok(())
     }
 
     fn write(&mut self, records: &Records) -> Result<()> {
@@ -221,7 +223,7 @@ impl Sender {
         Ok(())
     }
 
-    fn flush_if_due(&mut self) -> Result<()> {
+    fn poll_idle_producers(&self) {
         // Producers that do not write must renew their tokens too.
         if let (None, Some(producer)) = (self.round, &self.producer) {
             producer.poll();
@@ -229,6 +231,10 @@ impl Sender {
         if let Some(transactions) = &self.transactions {
             transactions.pool.lock().iter().for_each(Producer::poll);
         }
+    }
+
+    fn flush_if_due(&mut self) -> Result<()> {
+        self.poll_idle_producers();
         match self.patience() {
             Duration::ZERO => self.flush(),
             _ => Ok(()),
