@@ -71,16 +71,24 @@ impl Pass<'_> {
         trigger: Trigger,
     ) {
         let is_wanted = self.takes_automatic_snapshots();
-        let Some(point) = self.draft.state.resume.clone().filter(|_| is_wanted) else {
+        let Some(mut point) = self.draft.state.resume.clone().filter(|_| is_wanted) else {
             return;
         };
         // A snapshot that was deleted while the job ran stays its latest state until the next checkpoint.
+        let checkpoints = layout::checkpoints(&self.draft.state.directory);
         let is_temporary = !point.job_id.is_empty()
+            || layout::contains(&checkpoints, &point.path)
             || self.draft.snapshots.iter().any(|snapshot| {
-                snapshot.path == point.path && snapshot.status() == Status::Deleting
+                layout::is_same(&snapshot.path, &point.path)
+                    && snapshot.status() == Status::Deleting
             });
         if !is_temporary || self.draft.snapshot_of_latest().is_some() {
             return;
+        }
+        // State that was chosen by its path has no time yet, by which to recognize its copy.
+        if point.created_ms == 0 {
+            point.created_ms = self.world.now_ms;
+            self.draft.state.resume = Some(point.clone());
         }
         let prefix = match trigger {
             Trigger::Stop => "stop",

@@ -111,6 +111,29 @@ fn replaced_state_is_saved_if_it_is_a_deleted_snapshot() {
 }
 
 #[test]
+fn replaced_state_is_saved_if_it_is_a_checkpoint_that_was_named_by_its_path() {
+    let mut world = World::running(1);
+    world.complete(Command::Stop { force: true });
+    let path = format!(
+        "{}/other/chk-7",
+        layout::checkpoints(&world.state().directory)
+    );
+    let committed = world.outside.committed;
+    world.outside.files.insert(path.clone(), committed);
+    let mut hanging = deploy(Code::Hanging, |_| ());
+    hanging.restore = restore(Kind::Savepoint, &path);
+    world.complete(Command::Deploy(hanging.into()));
+    world.complete(Command::Stop { force: true });
+    assert_eq!(world.state().resume.as_ref().unwrap().path, path);
+
+    let before = world.record().snapshots.len();
+    world.complete(Command::Start(restore(Kind::None, "")));
+    let saved = &world.record().snapshots[before];
+    assert_eq!(world.outside.files[&saved.path], committed);
+    assert!(saved.created_ms > 0);
+}
+
+#[test]
 fn the_retention_of_a_failed_update_deletes_nothing() {
     let keeping = |code, keep| {
         let snapshots = v1::SnapshotsSpec {
