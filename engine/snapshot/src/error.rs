@@ -59,7 +59,7 @@ pub enum SnapshotError {
         /// The service's own words.
         message: String,
     },
-    /// S3 rejected the credentials, or they lack a permission.
+    /// S3 rejected the credentials, or a permission is missing.
     #[error("cannot {action} {url}: {message}")]
     Denied {
         /// "write", "read" ...
@@ -114,6 +114,11 @@ impl SnapshotError {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::NoSpace {
                 action,
                 url: url.to_owned(),
+            },
+            io::ErrorKind::PermissionDenied => Self::Denied {
+                action,
+                url: url.to_owned(),
+                message: error.to_string(),
             },
             _ => Self::Store {
                 action,

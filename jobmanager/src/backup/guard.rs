@@ -10,6 +10,7 @@ use weir_application::reconcile::{RecordExt as _, layout};
 use weir_common::backoff::Backoff;
 use weir_proto::v1;
 
+use super::borrowers::Neighbors;
 use super::content::{self, BackupExt as _};
 use super::journal::{Entry, Journal};
 use super::{BackupError, tombstone};
@@ -28,6 +29,7 @@ pub struct Backups {
     pub(super) token: watch::Sender<Option<u64>>,
     /// A recovery excludes other recoveries and the creation of applications.
     pub(super) recovery: tokio::sync::RwLock<()>,
+    pub(super) neighbors: Neighbors,
     directories: Mutex<HashMap<String, Arc<Directory>>>,
 }
 

@@ -41,6 +41,17 @@ impl Journal {
         Ok(Some(Entry { sequence, backup }))
     }
 
+    /// The newest backup that is intact, even if a later release wrote it. Only for reading what it refers to.
+    pub async fn newest_intact(&self) -> Result<Option<v1::Backup>, SnapshotError> {
+        for sequence in self.sequences().await?.into_iter().rev() {
+            match read_any_version(&self.0, &file_name(sequence)).await {
+                Err(error) if error.is_damage() => {}
+                result => return result.map(Some),
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns whether the entry is now the newest.
     pub async fn append(&self, entry: &Entry) -> Result<bool, SnapshotError> {
         if self
@@ -93,6 +104,17 @@ pub fn encode(backup: &v1::Backup) -> Bytes {
 }
 
 pub async fn read(store: &Store, path: &str) -> Result<v1::Backup, SnapshotError> {
+    let backup = read_any_version(store, path).await?;
+    if backup.format_version > MAX_CLUSTER_VERSION {
+        return Err(SnapshotError::Damaged {
+            url: store.url_of(path),
+            reason: Unreadable::NewerVersion(backup.format_version).to_string(),
+        });
+    }
+    Ok(backup)
+}
+
+async fn read_any_version(store: &Store, path: &str) -> Result<v1::Backup, SnapshotError> {
     let damaged = |reason: String| SnapshotError::Damaged {
         url: store.url_of(path),
         reason,
@@ -103,13 +125,7 @@ pub async fn read(store: &Store, path: &str) -> Result<v1::Backup, SnapshotError
         .filter(|(message, hash)| Sha256::digest(message)[..] == hash[..]);
     let (message, _) =
         checked.ok_or_else(|| damaged("its content does not match its SHA-256".to_owned()))?;
-    let backup = v1::Backup::decode(message).map_err(|error| damaged(error.to_string()))?;
-    if backup.format_version > MAX_CLUSTER_VERSION {
-        return Err(damaged(
-            Unreadable::NewerVersion(backup.format_version).to_string(),
-        ));
-    }
-    Ok(backup)
+    v1::Backup::decode(message).map_err(|error| damaged(error.to_string()))
 }
 
 /// `None` if the file is missing or damaged.
@@ -148,6 +164,13 @@ mod tests {
 
         journal.0.put(&file_name(20), "cut".into()).await.unwrap();
         let scan = scan(root, |_| true, &s3).await.unwrap();
-        assert_eq!((scan.found.len(), scan.damaged.len()), (0, 1));
+        assert_eq!((scan.found.len(), scan.unreadable.len()), (0, 1));
+
+        let mut newer = entry(19);
+        newer.backup.format_version = MAX_CLUSTER_VERSION + 1;
+        let file = file_name(newer.sequence);
+        journal.0.put(&file, encode(&newer.backup)).await.unwrap();
+        assert!(read(&journal.0, &file).await.is_err());
+        assert_eq!(journal.newest_intact().await.unwrap(), Some(newer.backup));
     }
 }

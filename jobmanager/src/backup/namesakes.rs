@@ -8,7 +8,7 @@ use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1;
 
 use super::content::BackupExt as _;
-use super::scan::{Found, Scan, scan};
+use super::scan::{Found, Scan, Unreadable, scan};
 use super::{BackupError, guard, lease};
 use crate::application::planning::compatibility::is_latest;
 use crate::application::refusal_status;
@@ -48,10 +48,13 @@ pub async fn check(
         url: root.clone(),
         seconds: TIMEOUT.as_secs(),
     };
-    let Scan { mut found, damaged } = scan
+    let Scan {
+        mut found,
+        unreadable,
+    } = scan
         .unwrap_or(Err(timed_out))
         .map_err(StorageError::NotWritable)?;
-    if let Some(error) = damaged.first().filter(|_| chosen.is_none()) {
+    if let Some(Unreadable { error, .. }) = unreadable.first().filter(|_| chosen.is_none()) {
         return Err(refusal_status(refusal(&format!(
             "the storage may have state of application '{name}': {error}"
         ))));

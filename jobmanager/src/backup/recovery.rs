@@ -14,10 +14,11 @@ use weir_proto::v1::recovered_application::Action;
 
 use super::content::{self, BackupExt as _};
 use super::guard::{self, Check};
-use super::scan::{Found, scan};
+use super::scan::{Found, Unreadable, scan};
 use super::selection::{Selection, Wanted, select};
 use super::{BackupError, lease};
 use crate::application::{RequestError, follow_ended_job, refusal_status, storage};
+use crate::checkpoint::unrecorded;
 use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
@@ -26,7 +27,7 @@ use crate::raft::meta::version::CLUSTER_VERSION_3;
 const HANDOVER: Duration = lease::RENEWAL.saturating_add(Duration::from_secs(2));
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);
-const DAMAGE_REMEDY: &str = "an earlier backup can repeat output, so follow \"A damaged backup\" in docs/operations/disaster-recovery.md";
+const DAMAGE_REMEDY: &str = "follow \"A damaged backup\" in docs/operations/disaster-recovery.md";
 
 /// Who recovers, and how.
 #[derive(Clone, Copy)]
@@ -57,8 +58,9 @@ pub async fn on_request(
     };
     if request.dry_run {
         for found in &selection.applications {
+            let later = later_checkpoint(leader, found).await?;
             let backup = v1::Backup {
-                content: convert(leader, found, found.backup.clone(), intent),
+                content: convert(leader, found, found.backup.clone(), later.as_ref(), intent),
                 ..Default::default()
             };
             response.applications.push(v1::RecoveredApplication {
@@ -158,19 +160,23 @@ async fn survey(
         ..Default::default()
     };
     let mut found = Vec::new();
-    for parent in [
-        response.storage.clone(),
-        content::clusters(&response.storage),
-    ] {
-        let scan = scan(&parent, |_| true, &leader.s3)
+    let clusters = content::clusters(&response.storage);
+    for parent in [&response.storage, &clusters] {
+        // The storage can have other directories, such as lost+found.
+        let is_wanted = |directory: &str| {
+            *parent == clusters || reconcile::layout::is_application_directory(directory)
+        };
+        let scan = scan(parent, is_wanted, &leader.s3)
             .await
             .map_err(BackupError::from)?;
         found.extend(scan.found);
-        response.errors.extend(
-            scan.damaged
-                .iter()
-                .map(|error| format!("{error}; {DAMAGE_REMEDY}")),
-        );
+        for Unreadable { error, .. } in scan.unreadable {
+            response.errors.push(if error.is_damage() {
+                format!("{error}; {DAMAGE_REMEDY}")
+            } else {
+                error.to_string()
+            });
+        }
     }
     let selection = select(&leader.raft.view().read(), found, wanted);
     let selection = selection
@@ -245,8 +251,9 @@ async fn take_over(
     }
     let (mut backups, mut summaries) = (Vec::new(), Vec::new());
     for found in &selection.applications {
+        let later = later_checkpoint(leader, found).await?;
         let backup = guard::seize(leader, &found.directory, |newest| {
-            convert(leader, found, newest, intent)
+            convert(leader, found, newest, later.as_ref(), intent)
         })
         .await?;
         summaries.push(summary(found, &backup));
@@ -325,29 +332,47 @@ async fn merge_catalog(leader: &Leadership, found: &Found) -> Result<(), Status>
     Ok(())
 }
 
-/// Whether the directory is not the one that the backup was written to.
-fn is_copy(found: &Found) -> bool {
-    found
-        .backup
-        .record()
-        .is_some_and(|record| record.state().directory != found.directory)
+/// The job that ran when the backup was written.
+fn active_job(application: &mut v1::ApplicationBackup) -> Option<&mut v1::JobRecord> {
+    let state = application.record.as_ref()?.state();
+    let mut jobs = application.jobs.iter_mut();
+    jobs.find(|job| state.job_active && job.job_id == state.job_id)
+}
+
+/// A committed checkpoint that the backup lacks, because a later backup was damaged or not copied.
+async fn later_checkpoint(
+    leader: &Leadership,
+    found: &Found,
+) -> Result<Option<v1::CheckpointInfo>, BackupError> {
+    let mut application = found.relocated().unwrap_or_default();
+    match active_job(&mut application) {
+        Some(job) => Ok(unrecorded::find(&leader.s3, job).await?),
+        None => Ok(None),
+    }
 }
 
 fn convert(
     leader: &Leadership,
     found: &Found,
     newest: v1::Backup,
+    later: Option<&v1::CheckpointInfo>,
     intent: Intent<'_>,
 ) -> Option<Content> {
     let mut application = newest.application()?.clone();
-    if is_copy(found) {
+    if found.is_copy() {
         reconcile::relocate(&mut application, &found.directory);
     } else if newest.is_recovering && intent.may_start {
         return newest.content;
     }
+    // An owner that is alive has backed up its later checkpoints by now.
+    if newest == found.backup
+        && let Some(job) = active_job(&mut application)
+    {
+        job.checkpoints.extend(later.cloned());
+    }
     application.record = Some(reconcile::recovered(
         application.record.as_ref()?,
-        intent.may_start && !is_copy(found),
+        intent.may_start && !found.is_copy(),
         intent.caller,
         leader.clock.now_ms(),
     ));
@@ -369,9 +394,9 @@ fn summary(found: &Found, recovered: &v1::Backup) -> v1::RecoveredApplication {
         action: start.map_or(Action::StayStopped, |_| Action::Resume).into(),
         reason: if record.is_remainder() {
             "the standalone snapshots of a deleted application".to_owned()
-        } else if state.replay.is_some() && !is_copy(found) {
+        } else if state.replay.is_some() && !found.is_copy() {
             "a backfill was interrupted; repeat it if the history shows it as failed".to_owned()
-        } else if is_copy(found) {
+        } else if found.is_copy() {
             "the storage is a copy, so the original may still be running".to_owned()
         } else {
             state.error.clone()

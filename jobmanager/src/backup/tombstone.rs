@@ -38,5 +38,8 @@ pub(super) async fn overriding(
         return Ok(None);
     }
     let (store, path) = file(directory, s3)?;
-    journal::read_if_intact(&store, &path).await
+    match journal::read(&store, &path).await {
+        Err(SnapshotError::NotFound { .. }) => Ok(None),
+        result => result.map(Some),
+    }
 }

@@ -8,3 +8,4 @@ pub mod fall_back;
 pub mod retention;
 pub mod storage;
 pub mod takeover;
+pub mod unrecorded;

@@ -17,14 +17,16 @@ use super::placement::Placement;
 use super::prepare::prepare;
 use super::{Context, io, slots_of, snapshots};
 use crate::backup::guard::{self, Check};
-use crate::checkpoint::storage;
 use crate::checkpoint::takeover::announcements;
+use crate::checkpoint::{storage, unrecorded};
 use crate::cluster::leadership::Leadership;
 use crate::cluster::members::{Members, Wanted};
 use crate::cluster::scheduler::place::Shortage;
 use crate::job::parallelism::Rescale;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
+use crate::raft::meta::view::newest_checkpoint_id;
+use crate::raft::rebuild::SKIPPED_CHECKPOINTS;
 
 /// Why an input does not come.
 pub(super) enum Gone {
@@ -143,19 +145,44 @@ async fn choose_restore(
     base: String,
     verify: Verify,
 ) -> Outgoing {
-    let Some(job) = leader.raft.view().read().job(&job_id) else {
+    let Some(mut job) = leader.raft.view().read().job(&job_id) else {
         return Err(Gone::Reload);
     };
     if let Err(error) = guard::secure_job(&leader, &job_id, Check::Always).await {
         return Ok(Some(Input::RestoreChosen(Err((error.to_string(), true)))));
     }
-    let newest_checkpoint_id = crate::raft::meta::view::newest_checkpoint_id(&job);
+    if may_lack_checkpoint(&leader, &job) {
+        match unrecorded::find(&leader.s3, &job).await {
+            Ok(None) => {}
+            Ok(checkpoint) => {
+                let complete = Command::CompleteCheckpoint(v1::CompleteCheckpointCommand {
+                    job_id: job_id.clone(),
+                    attempt: job.attempt,
+                    checkpoint,
+                });
+                // If it is refused, the log has it by now or the job is ending.
+                let _ = answered(leader.propose(complete).await)?;
+                job = leader.raft.view().read().job(&job_id).ok_or(Gone::Reload)?;
+            }
+            Err(error) => return Ok(Some(Input::RestoreChosen(Err((error.to_string(), true))))),
+        }
+    }
+    let newest_checkpoint_id = newest_checkpoint_id(&job);
     let chosen = storage::choose_restore(&leader.s3, leader.connectors, &job, &base, verify).await;
     Ok(Some(Input::RestoreChosen(chosen.map(|restore| Choice {
         restore,
         newest_checkpoint_id,
         announcements: announcements(&job),
     }))))
+}
+
+/// A rebuilt quorum can lack the last entries of the log, and skips checkpoint IDs. The backup of an application reveals that, but
+/// a plain job has none.
+fn may_lack_checkpoint(leader: &Leadership, job: &v1::JobRecord) -> bool {
+    let commits = |graph| super::hosted::commits_output(graph, leader.connectors);
+    job.application.is_empty()
+        && job.next_checkpoint_id > newest_checkpoint_id(job) + SKIPPED_CHECKPOINTS
+        && job.graph.as_ref().is_some_and(commits)
 }
 
 async fn start_attempt(

@@ -14,7 +14,7 @@ use super::snapshot;
 /// Task managers may have seen terms that the survivor has missed, and refuse older ones.
 const SKIPPED_TERMS: u64 = 1000;
 /// Subtasks ignore a barrier whose ID they have seen. Flink's Kafka sink opens a transaction for each skipped ID, so this is small.
-const SKIPPED_CHECKPOINTS: u64 = 100;
+pub(crate) const SKIPPED_CHECKPOINTS: u64 = 100;
 
 /// Why the quorum was not rebuilt.
 #[derive(Debug, thiserror::Error)]

@@ -1,8 +1,12 @@
-//! The runbook for a damaged backup.
+//! Backups that are damaged, or older than the checkpoints beside them.
 
 use std::path::{Path, PathBuf};
 
-use super::{erase, on_storage, recover};
+use nix::sys::signal::Signal;
+use weir_tests::eventually::eventually;
+use weir_tests::service::{Service, TIMEOUT};
+
+use super::{copy, erase, on_storage, recover};
 use crate::service::backups::pipeline::Pipeline;
 
 /// The entries of a directory whose names start with `prefix`, in numeric order.
@@ -17,30 +21,54 @@ fn entries(directory: &Path, prefix: &str) -> Vec<PathBuf> {
     paths
 }
 
+fn load(service: &Service) -> Pipeline {
+    let pipeline = Pipeline::start();
+    service
+        .deploy(
+            "app",
+            &pipeline.script("'a'"),
+            "checkpoints: {interval: 1s}",
+        )
+        .fine();
+    pipeline.wait_for_output("a");
+    pipeline
+}
+
+/// Stops the input and the cluster, at a moment when the sink has committed everything.
+fn erase_after_commit(service: &mut Service, pipeline: &mut Pipeline, directory: &Path) {
+    pipeline.assert_exact();
+    let job = &entries(&directory.join("checkpoints"), "")[0];
+    let newest_committed = || {
+        let mut checkpoints = entries(job, "chk-").into_iter();
+        checkpoints.rfind(|path| path.join("_committed").exists())
+    };
+    let before = newest_committed();
+    eventually("another checkpoint is committed", TIMEOUT, || {
+        (newest_committed() != before).then_some(())
+    })
+    .unwrap();
+    erase(service);
+}
+
+/// A repetition is committed with the first checkpoint of the recovered job, and so before a snapshot is complete.
+fn assert_nothing_repeats(service: &Service, pipeline: &Pipeline) {
+    let rows = pipeline.rows();
+    for name in ["first", "second"] {
+        service.app(&["snapshot", "app", name]).fine();
+    }
+    assert_eq!(pipeline.rows(), rows);
+}
+
 #[test]
 #[ignore = "long: make test-full"]
-fn an_earlier_backup_continues_from_the_newest_checkpoint() {
+fn a_damaged_backup_is_named_and_the_one_before_it_is_used() {
     let storage = tempfile::tempdir().unwrap();
-    let (mut service, mut pipeline) = (on_storage(storage.path()), Pipeline::start());
-    let script = format!(
-        "SET 'execution.checkpointing.num-retained' = '10'; {}",
-        pipeline.script("'a'")
-    );
-    service
-        .deploy("app", &script, "checkpoints: {interval: 1s}")
-        .fine();
-    for _ in 0..3 {
-        pipeline.wait_for_output("a");
-    }
-    erase(&mut service);
+    let mut service = on_storage(storage.path());
+    let mut pipeline = load(&service);
     let directory = &entries(storage.path(), "app-")[0];
+    erase_after_commit(&mut service, &mut pipeline, directory);
     let backup = entries(&directory.join("backup"), "0").pop().unwrap();
     std::fs::write(&backup, "torn").unwrap();
-    let job = &entries(&directory.join("checkpoints"), "")[0];
-    let checkpoint = entries(job, "chk-")
-        .into_iter()
-        .rfind(|path| path.join("_metadata").exists())
-        .unwrap();
     let cluster = &entries(&storage.path().join("_clusters"), "")[0];
     let cluster = cluster.file_name().unwrap().to_str().unwrap();
 
@@ -50,17 +78,30 @@ fn an_earlier_backup_continues_from_the_newest_checkpoint() {
         .refuses(&[backup.to_str().unwrap(), "A damaged backup"]);
     std::fs::remove_file(&backup).unwrap();
     assert_eq!(
-        recover(&service, &["--from-cluster", cluster, "--no-start"]),
-        ["app stay-stopped"]
+        recover(&service, &["--from-cluster", cluster]),
+        ["app resume"]
     );
-    service
-        .app(&[
-            "start",
-            "app",
-            "--from-savepoint",
-            checkpoint.to_str().unwrap(),
-        ])
-        .fine();
+    assert_nothing_repeats(&service, &pipeline);
+}
+
+#[test]
+fn a_copy_with_an_earlier_backup_continues_from_its_newest_checkpoint() {
+    let dir = tempfile::tempdir().unwrap();
+    let [first, second, early] = ["first", "second", "early"].map(|name| dir.path().join(name));
+    let mut original = on_storage(&first);
+    let mut pipeline = load(&original);
+    let directory = &entries(&first, "app-")[0];
+    original.process().signal(Signal::SIGSTOP);
+    copy(&directory.join("backup"), &early);
+    original.process().signal(Signal::SIGCONT);
     pipeline.wait_for_output("a");
-    pipeline.assert_exact();
+    erase_after_commit(&mut original, &mut pipeline, directory);
+    std::fs::remove_dir_all(directory.join("backup")).unwrap();
+    std::fs::rename(&early, directory.join("backup")).unwrap();
+    std::fs::rename(&first, &second).unwrap();
+
+    let service = on_storage(&second);
+    assert_eq!(recover(&service, &[]), ["app stay-stopped"]);
+    service.app(&["start", "app"]).fine();
+    assert_nothing_repeats(&service, &pipeline);
 }

@@ -27,6 +27,16 @@ fn lose(storage: &tempfile::TempDir, disks: &[usize]) -> (Site, Pipeline) {
     (site, pipeline)
 }
 
+/// The first job manager is the survivor.
+fn rebuild_quorum(site: &mut Site) {
+    let data = format!(
+        "jobmanager.data_dir={}/jm0",
+        site.cluster.dir.path().display()
+    );
+    weir_says(&["jobmanager", "rebuild-quorum", "--conf", &data]).fine();
+    site.cluster.start_job_manager(0).unwrap();
+}
+
 fn wait_for_log(site: &Site, text: &str) {
     eventually(text, TIMEOUT, || {
         site.cluster.logs_contain(text).then_some(())
@@ -43,12 +53,7 @@ fn an_empty_majority_waits_for_the_survivor_which_rebuilds_the_quorum() {
         &site,
         "founded only if all job managers are running and empty",
     );
-    let data = format!(
-        "jobmanager.data_dir={}/jm0",
-        site.cluster.dir.path().display()
-    );
-    weir_says(&["jobmanager", "rebuild-quorum", "--conf", &data]).fine();
-    site.cluster.start_job_manager(0).unwrap();
+    rebuild_quorum(&mut site);
     eventually("all three vote", TIMEOUT, || {
         let roles = site.cluster.job_manager_roles().ok()?;
         (roles.values().filter(|role| *role != "learner").count() == 3).then_some(())
@@ -57,6 +62,46 @@ fn an_empty_majority_waits_for_the_survivor_which_rebuilds_the_quorum() {
     site.cluster.call("recover", &[]).unwrap();
     pipeline.wait_for_output("a");
     pipeline.assert_exact();
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_plain_job_repeats_nothing_if_the_survivor_lacks_its_last_checkpoints() {
+    let (mut site, mut pipeline) = (Site::start(&[]), Pipeline::start());
+    let script = format!(
+        "SET 'execution.checkpointing.interval' = '300 ms';
+         SET 'execution.checkpointing.num-retained' = '100'; {}",
+        pipeline.script("'a'")
+    );
+    let job = site.cluster.submit(&script, &[]).unwrap();
+    for _ in 0..2 {
+        pipeline.wait_for_output("a");
+    }
+    site.cluster.kill_job_manager(0);
+    for _ in 0..2 {
+        pipeline.wait_for_output("a");
+    }
+    // A marker follows its commit, so the output must not change while the cluster is lost.
+    pipeline.assert_exact();
+    let rows = pipeline.rows();
+    for _ in 0..2 {
+        site.cluster
+            .wait_for_checkpoint_after_now(&job, TIMEOUT)
+            .unwrap();
+    }
+    site.cluster.kill_task_manager(0);
+    for index in [1, 2] {
+        site.cluster.kill_job_manager(index);
+    }
+
+    rebuild_quorum(&mut site);
+    site.cluster.start_task_manager(0).unwrap();
+    for _ in 0..5 {
+        site.cluster
+            .wait_for_checkpoint_after_now(&job, TIMEOUT)
+            .unwrap();
+    }
+    assert_eq!(pipeline.rows(), rows);
 }
 
 #[test]
