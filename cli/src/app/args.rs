@@ -97,6 +97,10 @@ pub struct RestoreArgs {
     /// Drop saved state that matches no operator, instead of failing.
     #[arg(long)]
     pub allow_non_restored_state: bool,
+    /// Start a Flink program with the plan from the last run of its main(), instead of running it
+    /// again.
+    #[arg(long)]
+    pub stored_plan: bool,
 }
 
 impl RestoreArgs {
@@ -120,6 +124,7 @@ impl RestoreArgs {
             kind: kind.into(),
             source,
             allow_non_restored_state: self.allow_non_restored_state,
+            stored_plan: self.stored_plan,
             ..Default::default()
         })
     }
@@ -308,6 +313,10 @@ pub struct RollbackArgs {
     /// written since then is repeated.
     #[arg(long)]
     pub allow_repeated_output: bool,
+    /// Start a Flink program with the plan from the last run of its main(), instead of running it
+    /// again.
+    #[arg(long)]
+    pub stored_plan: bool,
     #[command(flatten)]
     pub wait: WaitArgs,
 }

@@ -52,6 +52,7 @@ pub async fn rollback(config: &Config, args: RollbackArgs) -> anyhow::Result<()>
         request_id: request_id(),
         to_version: args.to.unwrap_or(0),
         allow_repeated_output: args.allow_repeated_output,
+        stored_plan: args.stored_plan,
         ..Default::default()
     };
     let response = command.api.rollback_application(request).await?;

@@ -1,4 +1,5 @@
 import com.amazonaws.services.kinesisanalytics.runtime.KinesisAnalyticsRuntime;
+import java.io.StringReader;
 import java.nio.file.Files;
 import java.nio.file.Paths;
 import java.nio.file.StandardOpenOption;
@@ -24,7 +25,8 @@ import org.apache.flink.util.Collector;
  *
  * <p>The only argument is a directory. {@code exact/} in it gets each row exactly once, {@code
  * repeated} gets each row whenever it is processed, and {@code runs} gets the tag of each call of
- * main(). The property group {@code job} selects variants, and may name the directory instead.
+ * main(). The property group {@code job} selects variants, and may name the directory instead. The
+ * file {@code outside} in the directory overrides it.
  */
 public final class Counts {
   private static final long KEYS = 50;
@@ -32,6 +34,9 @@ public final class Counts {
   public static void main(String[] arguments) throws Exception {
     Properties job = KinesisAnalyticsRuntime.getApplicationProperties().get("job");
     String directory = arguments.length > 0 ? arguments[0] : job.getProperty("directory");
+    if (Files.exists(Paths.get(directory, "outside"))) {
+      job.load(new StringReader(Files.readString(Paths.get(directory, "outside"))));
+    }
     String tag = job.getProperty("tag");
     append(directory + "/runs", tag);
     System.out.println("Planning " + tag);
@@ -42,6 +47,9 @@ public final class Counts {
     var environment = StreamExecutionEnvironment.getExecutionEnvironment();
     if (job.containsKey("max-parallelism")) {
       environment.setMaxParallelism(Integer.parseInt(job.getProperty("max-parallelism")));
+    }
+    if (job.containsKey("parallelism")) {
+      environment.setParallelism(Integer.parseInt(job.getProperty("parallelism")));
     }
     var rate = RateLimiterStrategy.perSecond(Double.parseDouble(job.getProperty("rate", "200")));
     var source = new DataGeneratorSource<>(number -> number, Long.MAX_VALUE, rate, Types.LONG);

@@ -2,6 +2,7 @@
 
 mod adaptive;
 mod disaster;
+mod life_cycle;
 mod uploads;
 
 use std::path::Path;

@@ -60,6 +60,7 @@ pub async fn deploy(
         leader,
         record: record.as_deref(),
         uploads: call.uploads(),
+        reruns_main: false,
     };
     let record = site.record;
     let known = record.filter(|_| !request.dry_run);

@@ -68,6 +68,7 @@ pub async fn rollback(
             (restore, response) = check_rollback(call, &record, version, request).await?;
         }
     }
+    restore.stored_plan = request.stored_plan;
     if request.dry_run {
         response.operation = Some(v1::ApplicationOperation {
             kind: v1::application_operation::Kind::Rollback.into(),

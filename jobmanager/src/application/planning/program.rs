@@ -1,13 +1,13 @@
 //! Plans a version whose code is a Flink program.
 //!
-//! Plans of two runs of main() cannot be compared, so its inputs are: while they stay the same, the
-//! latest version's plan is reused.
+//! Plans of two runs of main() cannot be compared, so its inputs are: while they stay the same, a
+//! deployment reuses the latest version's plan.
 
 mod settings;
 
 use tonic::Status;
-use weir_application::reconcile::RecordExt as _;
-use weir_application::spec::SpecExt as _;
+use weir_application::reconcile::{RecordExt as _, VersionExt as _};
+use weir_application::spec::{PARALLELISM_SETTING, SpecExt as _};
 use weir_proto::v1;
 
 use super::candidate::{Latest, Planned, invalid};
@@ -17,6 +17,9 @@ use crate::application::storage::StoredFiles;
 use crate::job::programs::{self, Planner};
 use crate::job::{hosted, validate};
 use settings::{ProgramSettings, remove_restore_options};
+
+/// The option of a plan with the parallelism that main() was given. Flink's chains, and so its generated operator IDs, depend on it.
+const PLANNED_PARALLELISM: &str = "parallelism.planned";
 
 /// A program and a spec that are to become a version.
 pub struct ProgramCandidate<'a> {
@@ -30,18 +33,29 @@ pub struct ProgramCandidate<'a> {
 impl ProgramCandidate<'_> {
     pub async fn plan(&self, latest: Option<&Latest<'_>>) -> Result<Planned, Status> {
         let job_defaults = &self.site.leader.config.job_defaults;
-        let settings = ProgramSettings::new(self.spec, self.code, job_defaults).map_err(invalid)?;
+        let newest = match latest {
+            Some(_) => None,
+            None => self.newest_plan().await?,
+        };
+        let earlier = latest.or(newest.as_ref()).map(|earlier| &earlier.plan);
+        let settings =
+            ProgramSettings::new(self.spec, self.code, job_defaults, earlier).map_err(invalid)?;
         // Only main() can check a savepoint of Flink against the job.
         let migrates = self.restore.kind() == v1::restore::Kind::Savepoint
             && self.state.is_some_and(|it| it.flink_savepoint.is_some());
-        let reused = latest.filter(|it| !migrates && settings.can_reuse(it.version, &it.plan));
+        let same = latest.filter(|it| !migrates && settings.can_reuse(it.version, &it.plan));
+        let reused = same.filter(|_| !self.site.reruns_main);
         let (graph, directory) = match reused {
             Some(it) => (it.plan.clone(), it.record.directory_of(it.version)),
-            None => self.run_main(settings.program()).await?,
+            None => {
+                let mut program = settings.program();
+                let kept =
+                    same.map(|same| (PARALLELISM_SETTING.to_owned(), planned_parallelism(same)));
+                program.settings.extend(kept);
+                self.run_main(program).await?
+            }
         };
-        let plan = settings
-            .complete(graph, reused.is_some())
-            .map_err(invalid)?;
+        let plan = settings.complete(graph, same.is_some()).map_err(invalid)?;
         validate::graph(&plan.graph).map_err(Status::invalid_argument)?;
         let code = self.code.code.iter().chain(&self.code.jars);
         let produced = plan.graph.hosted.iter().flat_map(hosted::artifacts);
@@ -52,6 +66,18 @@ impl ProgramCandidate<'_> {
             keeps_job: reused.is_some(),
             plan,
         })
+    }
+
+    /// The latest version can be one that is not planned yet.
+    async fn newest_plan(&self) -> Result<Option<Latest<'_>>, Status> {
+        let versions = self
+            .site
+            .record
+            .into_iter()
+            .flat_map(|record| &record.versions);
+        let planned = versions.filter(|version| version.is_planned());
+        let newest = planned.max_by_key(|version| version.number);
+        Latest::load(self.site.leader, self.site.record, newest).await
     }
 
     /// The graph, and the directory that has its artifacts.
@@ -73,6 +99,8 @@ impl ProgramCandidate<'_> {
         };
         let mut graph = programs::plan(planner, program.clone()).await?;
         remove_restore_options(&mut graph, &program).map_err(invalid)?;
+        let given = program.settings.remove(PARALLELISM_SETTING);
+        (graph.options).extend(given.map(|value| (PLANNED_PARALLELISM.to_owned(), value)));
         let Some(job) = &mut graph.hosted else {
             return Err(Status::internal("main() has produced no Flink job"));
         };
@@ -81,4 +109,15 @@ impl ProgramCandidate<'_> {
             .await?;
         Ok((graph, uploads.url().to_owned()))
     }
+}
+
+fn planned_parallelism(latest: &Latest<'_>) -> String {
+    let recorded = latest.plan.options.get(PLANNED_PARALLELISM).cloned();
+    // Release 0.1.0 did not record it, but ran main() for the first version with these inputs.
+    recorded.unwrap_or_else(|| {
+        let versions = latest.record.versions.iter();
+        let same = versions.filter(|other| other.program_sha256 == latest.version.program_sha256);
+        let first = same.min_by_key(|other| other.number);
+        first.unwrap_or(latest.version).parallelism.to_string()
+    })
 }

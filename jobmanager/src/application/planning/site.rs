@@ -3,18 +3,17 @@
 use std::sync::Arc;
 
 use tonic::Status;
-use weir_application::reconcile::{PlannedVersion, RecordExt as _, Refusal};
+use weir_application::reconcile::{PlannedVersion, RecordExt as _, Refusal, VersionExt as _};
 use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 
 use super::candidate::{Candidate, Latest, Planned};
 use super::code::{self, Code};
-use super::compatibility::State;
+use super::compatibility::{State, is_latest};
 use super::kept_plan::{self, Verdict};
 use super::program::ProgramCandidate;
 use super::source::Source;
-use crate::application::refused;
-use crate::application::with_reason;
+use crate::application::{refusal_status, refused, with_reason};
 use crate::cluster::leadership::Leadership;
 use crate::job::programs::Uploads;
 
@@ -25,6 +24,8 @@ pub struct Site<'a> {
     pub record: Option<&'a v1::ApplicationRecord>,
     /// Holds the files of a Flink program while its main() runs. A native script does not need it.
     pub uploads: Result<Uploads, Status>,
+    /// A Flink program's main() runs even if its inputs are those of the latest version.
+    pub reruns_main: bool,
 }
 
 impl<'a> Site<'a> {
@@ -108,7 +109,7 @@ fn as_bad_code(status: Status) -> Status {
     }
 }
 
-/// Plans a version that was stored without a plan. Safe to repeat: files are named by their hashes.
+/// Plans a version that was stored without a plan, or a Flink program again. Safe to repeat: files are named by their hashes.
 pub async fn plan_stored(
     leader: &Arc<Leadership>,
     name: &str,
@@ -120,17 +121,30 @@ pub async fn plan_stored(
     let found = record.and_then(|it| Some((it, it.version(number)?)));
     let (stored, version) = found.ok_or_else(|| refused(Refusal::NoVersion(number)))?;
     let directory = stored.directory_of(version);
+    let is_start = !stored.state().job_active || !is_latest(restore);
     let site = Site {
         leader,
         record,
         uploads: Ok(Uploads::in_version(leader, &directory)?),
+        reruns_main: version.is_planned() || (is_start && !restore.stored_plan),
     };
     let source = Source::of_version(leader, stored, version).await?;
     let state = State::find(leader, record, restore).await?;
-    let current = Latest::load(leader, record, stored.current_version()).await?;
+    let own = Some(version).filter(|version| version.is_planned());
+    let current = Latest::load(leader, record, own.or(stored.current_version())).await?;
     let spec = version.spec.clone().unwrap_or_default();
     let start = (restore, state.as_ref());
     let planned = site.plan(&spec, &source, start, current.as_ref()).await?;
+    // The stored plan is replaced only by one that can start.
+    if let Some(state) = state.as_ref().filter(|_| version.is_planned()) {
+        let fit = state.check(&planned.plan.graph, restore);
+        fit.map_err(|misfit| {
+            refusal_status(misfit.reasons().wrapped(|reasons| {
+                let origin = &state.origin;
+                format!("main() now builds a job that cannot start from {origin}:\n{reasons}")
+            }))
+        })?;
+    }
     for warning in &planned.plan.warnings {
         tracing::warn!(application = name, "version {number}: {warning}");
     }

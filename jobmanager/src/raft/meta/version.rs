@@ -180,7 +180,12 @@ pub fn required_version(command: &Command) -> u32 {
 
 fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
     let has_new_fields = |state: &v1::ApplicationState| {
+        let queued = state.queue.iter().flat_map(|progress| &progress.restore);
+        let mut restores = queued
+            .chain(&state.pending_restore)
+            .chain(&state.requested_restore);
         state.replay.is_some()
+            || restores.any(|restore| restore.stored_plan)
             || !state.bad_versions.is_empty()
             || state.replaced.is_some()
             || !state.taken_by.is_empty()

@@ -2,6 +2,7 @@
 //! live rescale.
 
 use super::world::failure;
+use weir_common::problem::Problem;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::operation_progress::Step;
@@ -37,13 +38,33 @@ impl Pass<'_> {
         if !is_active && progress.no_start {
             return self.draft.store_only(progress, self.world.now_ms);
         }
-        match self.draft.version(version).is_none_or(|it| it.is_planned()) {
-            true => self.choose_course(progress),
-            false => self.enter(progress, Step::Plan, &format!("planning version {version}")),
+        let is_planned = self.draft.version(version).is_none_or(|it| it.is_planned());
+        if is_planned && !self.reruns_main(progress) {
+            self.choose_course(progress);
+        } else {
+            self.enter(progress, Step::Plan, &format!("planning version {version}"));
         }
     }
 
-    /// Plans a version that was stored without a plan.
+    /// A job that a user starts gets a fresh plan of a Flink program, as on MSF. main() may read credentials, and Flink's planner
+    /// draws the prefix of a sink's file names in it.
+    fn reruns_main(&self, progress: &v1::OperationProgress) -> bool {
+        let (state, restore) = (
+            &self.draft.state,
+            progress.restore.clone().unwrap_or_default(),
+        );
+        let version = self.draft.version(progress.version);
+        let is_program = version.is_some_and(|version| !version.program_sha256.is_empty());
+        let has_earlier_plan = match progress.kind() {
+            Kind::Create => false,
+            Kind::Start | Kind::Rollback => true,
+            _ => progress.same_plan_as != 0 || progress.version == state.version,
+        };
+        let is_automatic = progress.background || progress.restarts_job;
+        let keeps_job = state.job_active && is_latest(&restore) && self.keeps_plan(progress);
+        is_program && has_earlier_plan && !is_automatic && !keeps_job && !restore.stored_plan
+    }
+
     pub(super) fn plan(&mut self, progress: &mut v1::OperationProgress) {
         let effect = Effect::Plan {
             operation: progress.operation_id,
@@ -55,7 +76,11 @@ impl Pass<'_> {
                 self.record_plan(progress, &planned);
                 self.choose_course(progress);
             }
-            Outcome::Failed(error) => {
+            Outcome::Failed(mut error) => {
+                let version = self.draft.version(progress.version);
+                if version.is_some_and(|version| version.is_planned()) {
+                    error = self.offer_stored_plan(progress, error);
+                }
                 if !self.draft.state.job_active && !progress.no_start {
                     self.record_failed_start(progress.version, &error);
                 }
@@ -67,6 +92,19 @@ impl Pass<'_> {
                 }
             }
         }
+    }
+
+    fn offer_stored_plan(&self, progress: &v1::OperationProgress, error: Problem) -> Problem {
+        let command = match progress.kind() {
+            Kind::Rollback => "rollback",
+            _ if self.draft.state.job_active || progress.version != self.draft.state.version => {
+                "deploy"
+            }
+            _ => "start",
+        };
+        error.wrapped(|text| {
+            format!("{text}\nto use the plan from the last run of main() instead, run `weir app {command}` with --stored-plan")
+        })
     }
 
     fn record_plan(&mut self, progress: &mut v1::OperationProgress, planned: &PlannedVersion) {

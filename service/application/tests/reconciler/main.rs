@@ -9,6 +9,7 @@ mod jobs;
 mod kept_state;
 mod operations;
 mod ownership;
+mod programs;
 mod snapshots;
 mod versions;
 mod world;

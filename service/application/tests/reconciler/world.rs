@@ -36,6 +36,8 @@ pub struct World {
     pub taken_by: Option<&'static str>,
     /// Attached to every request.
     pub precondition: Option<v1::Precondition>,
+    /// How often a version has been planned.
+    pub plans: u32,
     term: u64,
     elected_ms: i64,
     effects: Vec<(Effect, Outcome)>,
@@ -59,6 +61,7 @@ impl World {
             borrowed: Vec::new(),
             taken_by: None,
             precondition: None,
+            plans: 0,
             term: 1,
             elected_ms: 0,
             effects: Vec::new(),
@@ -307,7 +310,10 @@ impl World {
             {
                 return Outcome::Pending("the storage is down".to_owned());
             }
-            Effect::Plan { version, .. } => return self.plan(*version),
+            Effect::Plan { version, .. } => {
+                self.plans += 1;
+                return self.plan(*version);
+            }
             Effect::Prepare {
                 version,
                 parallelism,
@@ -376,6 +382,7 @@ impl World {
         self.outside.files.insert(path, 0);
         Outcome::Planned(PlannedVersion {
             plan_sha256: format!("plan-{number}"),
+            program_sha256: version.program_sha256.clone(),
             parallelism: version.parallelism,
             ..Default::default()
         })

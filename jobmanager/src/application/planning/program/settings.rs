@@ -20,19 +20,28 @@ use crate::application::storage::sha256;
 use crate::job::hosted;
 use crate::job::parallelism::Rescale;
 
+/// Whose default parallelism counts if the program sets one too. Plans of release 0.1.0 lack it, and follow the application's.
+const PRECEDENCE: &str = "parallelism.precedence";
+const PROGRAM: &str = "program";
+const APPLICATION: &str = "application";
+
 pub struct ProgramSettings<'a> {
     spec: &'a v1::ApplicationSpec,
     /// Without the application's own parallelism.
     program: v1::Program,
     /// 0 if the application leaves it to the program and the cluster.
     parallelism: u32,
+    /// For the plan. `None` keeps the rule of release 0.1.0.
+    precedence: Option<&'a str>,
 }
 
 impl<'a> ProgramSettings<'a> {
+    /// `earlier` is the application's latest plan.
     pub fn new(
         spec: &'a v1::ApplicationSpec,
         code: &v1::Program,
         job_defaults: &BTreeMap<String, String>,
+        earlier: Option<&v1::JobGraph>,
     ) -> Result<Self, SpecError> {
         check(spec, code.kind())?;
         let mut settings = inherited(job_defaults);
@@ -46,6 +55,10 @@ impl<'a> ProgramSettings<'a> {
         }
         settings.retain(|key, _| !is_managed(key));
         settings.extend(checkpoint_fields(spec).map(|(key, value)| (key.to_owned(), value)));
+        let precedence = precedence(spec, code.kind(), earlier)?;
+        if precedence == Some(PROGRAM) {
+            settings.insert(PRECEDENCE.to_owned(), PROGRAM.to_owned());
+        }
         let program = v1::Program {
             main_class: spec.main_class.clone(),
             arguments: spec.arguments.clone(),
@@ -58,6 +71,7 @@ impl<'a> ProgramSettings<'a> {
             spec,
             program,
             parallelism: own_parallelism(spec)?,
+            precedence,
         })
     }
 
@@ -120,6 +134,8 @@ impl<'a> ProgramSettings<'a> {
             job.location.clear();
             job.flink_savepoint = None;
         }
+        let precedence = self.precedence.map(str::to_owned);
+        (graph.options).extend(precedence.map(|value| (PRECEDENCE.to_owned(), value)));
         let mut warnings = std::mem::take(&mut graph.warnings);
         let ignored = self.spec.settings.keys().filter(|key| is_managed(key));
         warnings.extend(ignored.map(|key| {
@@ -155,11 +171,17 @@ impl<'a> ProgramSettings<'a> {
                     ));
                 }
             }
-            None if widest != Some(parallelism) => warnings.push(
-                "the application's parallelism has no effect, because the program sets that of \
-                 every operator"
-                    .to_owned(),
-            ),
+            None if widest != Some(parallelism) => {
+                let mut warning = "the application's parallelism has no effect, because the \
+                                   program sets that of every operator"
+                    .to_owned();
+                if self.precedence == Some(PROGRAM) {
+                    warning += &format!(
+                        "; to override env.setParallelism(), set '{PRECEDENCE}' to '{APPLICATION}'"
+                    );
+                }
+                warnings.push(warning);
+            }
             _ => {}
         }
         (graph.options).insert(PARALLELISM.to_owned(), parallelism.to_string());
@@ -227,6 +249,26 @@ fn is_managed(key: &str) -> bool {
     MANAGED.iter().any(|(managed, _)| *managed == key)
 }
 
+fn precedence<'a>(
+    spec: &'a v1::ApplicationSpec,
+    kind: v1::program::Kind,
+    earlier: Option<&v1::JobGraph>,
+) -> Result<Option<&'a str>, SpecError> {
+    let is_released =
+        |plan: &v1::JobGraph| plan.hosted.is_some() && !plan.options.contains_key(PRECEDENCE);
+    Ok(match spec.settings.get(PRECEDENCE).map(String::as_str) {
+        Some(chosen @ (PROGRAM | APPLICATION)) => Some(chosen),
+        Some(_) => {
+            let message = format!("expected '{PROGRAM}' or '{APPLICATION}'");
+            return Err(SpecError::new(&["settings", PRECEDENCE], message));
+        }
+        None if earlier.is_some_and(is_released) => None,
+        // As for a script that runs natively.
+        None if kind == v1::program::Kind::Sql => Some(APPLICATION),
+        None => Some(PROGRAM),
+    })
+}
+
 /// From the field or the setting. 0 if the spec has neither.
 fn own_parallelism(spec: &v1::ApplicationSpec) -> Result<u32, SpecError> {
     let Some(text) = spec.settings.get(PARALLELISM) else {
@@ -282,7 +324,35 @@ mod tests {
             ..Default::default()
         };
         let defaults = [("state.checkpoints.dir".to_owned(), "/c".to_owned())].into();
-        ProgramSettings::new(spec, &code, &defaults)
+        ProgramSettings::new(spec, &code, &defaults, None)
+    }
+
+    #[test]
+    fn an_application_of_the_previous_release_keeps_its_parallelism_rule_until_it_is_changed() {
+        let code = v1::Program {
+            kind: v1::program::Kind::Jar.into(),
+            ..Default::default()
+        };
+        let mut latest = graph();
+        for (fields, follows_program) in [
+            ("", false),
+            ("description: new", false),
+            ("settings: {parallelism.precedence: program}", true),
+            ("settings: {parallelism.precedence: application}", false),
+            ("", true),
+        ] {
+            let (spec, defaults) = (spec(fields), BTreeMap::new());
+            let settings = ProgramSettings::new(&spec, &code, &defaults, Some(&latest)).unwrap();
+            let given = settings.program().settings.remove(PRECEDENCE);
+            assert_eq!(
+                given.as_deref() == Some(PROGRAM),
+                follows_program,
+                "{fields}"
+            );
+            latest = settings.complete(graph(), false).unwrap().graph;
+        }
+        let error = settings(&spec("settings: {parallelism.precedence: job}")).err();
+        assert_eq!(error.unwrap().field, ["settings", PRECEDENCE]);
     }
 
     fn graph() -> v1::JobGraph {
@@ -340,6 +410,7 @@ mod tests {
             "execution.checkpointing.interval=2000 ms",
             "own.key=x",
             "parallelism.default=3",
+            "parallelism.precedence=program",
             "pipeline.name=a",
             "restart-strategy.type=exponential-delay",
         ];

@@ -76,11 +76,12 @@ final class GraphDescription {
               "sink",
               factory instanceof SinkWriterOperatorFactory || !source && hasNoOutput(config));
     }
+    boolean keepsDefault = graph.getJobConfiguration().get(WeirEnvironment.KEEPS_PARALLELISM);
     out.put("id", vertex.getID().toHexString())
         .put("name", vertex.getName())
         .put("parallelism", Math.max(1, vertex.getParallelism()))
         .put("max_parallelism", Math.max(0, vertex.getMaxParallelism()))
-        .put("explicit_parallelism", vertex.isParallelismConfigured())
+        .put("explicit_parallelism", keepsDefault || vertex.isParallelismConfigured())
         .put("non_parallel", nonParallel && vertex.getParallelism() <= 1);
   }
 

@@ -4,6 +4,7 @@ import static org.apache.flink.configuration.CheckpointingOptions.CHECKPOINTING_
 
 import java.time.Duration;
 import java.util.List;
+import org.apache.flink.api.common.ExecutionConfig;
 import org.apache.flink.api.common.RuntimeExecutionMode;
 import org.apache.flink.api.connector.source.Boundedness;
 import org.apache.flink.api.dag.Transformation;
@@ -11,9 +12,11 @@ import org.apache.flink.client.program.StreamContextEnvironment;
 import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.configuration.ConfigOptions;
 import org.apache.flink.configuration.Configuration;
+import org.apache.flink.configuration.CoreOptions;
 import org.apache.flink.configuration.ExecutionOptions;
 import org.apache.flink.core.execution.PipelineExecutorServiceLoader;
 import org.apache.flink.datastream.impl.ExecutionContextEnvironment;
+import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 import org.apache.flink.streaming.api.graph.StreamGraph;
 import org.apache.flink.streaming.api.graph.StreamNode;
 import org.apache.flink.streaming.api.operators.InputFormatOperatorFactory;
@@ -37,24 +40,40 @@ public final class WeirEnvironment extends StreamContextEnvironment {
   static final ConfigOption<Boolean> BOUNDED =
       ConfigOptions.key("weir.internal.bounded").booleanType().defaultValue(false);
 
+  /** Marks a graph whose default parallelism the program has chosen, and which must keep it. */
+  static final ConfigOption<Boolean> KEEPS_PARALLELISM =
+      ConfigOptions.key("weir.internal.keeps-parallelism").booleanType().defaultValue(false);
+
+  private static final ConfigOption<String> PRECEDENCE =
+      ConfigOptions.key("parallelism.precedence").stringType().defaultValue("application");
+
   private final ClassLoader userCode;
+  private final Configuration given;
+  private boolean setsParallelism;
   private boolean lastGraphIsBounded;
 
+  /** {@code given} are Weir's settings, and {@code own} those that the program has passed. */
   private WeirEnvironment(
-      PipelineExecutorServiceLoader executors, Configuration settings, ClassLoader userCode) {
-    super(executors, withoutZeroInterval(settings), userCode, false, true);
+      PipelineExecutorServiceLoader executors,
+      Configuration given,
+      Configuration own,
+      ClassLoader userCode) {
+    super(executors, withoutZeroInterval(merged(given, own)), userCode, false, true);
     this.userCode = userCode;
-    applyDefaultInterval(settings, configuration);
+    this.given = given;
+    setsParallelism = own.contains(CoreOptions.DEFAULT_PARALLELISM);
+    applyDefaultInterval(merged(given, own), configuration);
+  }
+
+  private static Configuration merged(Configuration given, Configuration own) {
+    Configuration merged = new Configuration(given);
+    merged.addAll(own);
+    return merged;
   }
 
   static void install(
       PipelineExecutorServiceLoader executors, Configuration base, ClassLoader userCode) {
-    initializeContextEnvironment(
-        own -> {
-          Configuration merged = new Configuration(base);
-          merged.addAll(own);
-          return new WeirEnvironment(executors, merged, userCode);
-        });
+    initializeContextEnvironment(own -> new WeirEnvironment(executors, base, own, userCode));
     Configuration forV2 = withoutZeroInterval(base);
     applyDefaultInterval(base, forV2);
     forV2.set(DEFAULT_OF_V2, hasDefaultInterval(forV2));
@@ -77,12 +96,19 @@ public final class WeirEnvironment extends StreamContextEnvironment {
   }
 
   @Override
+  public StreamExecutionEnvironment setParallelism(int parallelism) {
+    setsParallelism = parallelism != ExecutionConfig.PARALLELISM_DEFAULT;
+    return super.setParallelism(parallelism);
+  }
+
+  @Override
   public StreamGraph getStreamGraph(boolean clearTransformations) {
     StreamGraph graph = super.getStreamGraph(false);
     if (dropDefaultCheckpoints(graph)) {
       graph = super.getStreamGraph(false);
     }
     markBoundedness(graph, transformations);
+    markParallelism(graph);
     if (clearTransformations) {
       transformations.clear();
     }
@@ -96,6 +122,7 @@ public final class WeirEnvironment extends StreamContextEnvironment {
       graph = super.generateStreamGraph(roots);
     }
     markBoundedness(graph, roots);
+    markParallelism(graph);
     return graph;
   }
 
@@ -119,6 +146,15 @@ public final class WeirEnvironment extends StreamContextEnvironment {
                         && source.getBoundedness() != Boundedness.BOUNDED);
     lastGraphIsBounded = !unbounded;
     graph.getJobConfiguration().set(BOUNDED, lastGraphIsBounded);
+  }
+
+  /** A program can also change the default through its ExecutionConfig or TableConfig. */
+  private void markParallelism(StreamGraph graph) {
+    boolean differs =
+        getParallelism() > 0 && getParallelism() != given.get(CoreOptions.DEFAULT_PARALLELISM);
+    if ((setsParallelism || differs) && given.get(PRECEDENCE).equals("program")) {
+      graph.getJobConfiguration().set(KEEPS_PARALLELISM, true);
+    }
   }
 
   /** If this returns true, the graph must be generated again: its sinks expect checkpoints. */

@@ -1,0 +1,72 @@
+//! When the main() of a Flink program runs again.
+
+use weir_application::reconcile::{Command, Deploy};
+use weir_proto::v1;
+use weir_proto::v1::restore::Kind;
+
+use crate::commands::deploy;
+use crate::jobs::Code;
+use crate::operations::STOP;
+use crate::world::World;
+
+fn program(code: Code, plan: &str, change: impl FnOnce(&mut Deploy)) -> Command {
+    let mut deploy = deploy(code, |_| ());
+    let version = deploy.version.as_mut().unwrap();
+    version.plan_sha256 = plan.to_owned();
+    version.program_sha256 = "inputs".to_owned();
+    change(&mut deploy);
+    Command::Deploy(deploy.into())
+}
+
+fn rollback(stored_plan: bool) -> Command {
+    Command::Rollback {
+        to_version: 1,
+        restore: v1::Restore {
+            stored_plan,
+            ..Default::default()
+        },
+        always_new_version: false,
+    }
+}
+
+#[test]
+fn main_runs_for_each_job_that_a_user_starts_from_an_earlier_plan() {
+    let start = |stored_plan| {
+        Command::Start(v1::Restore {
+            stored_plan,
+            ..Default::default()
+        })
+    };
+    let first = || program(Code::Good, "first", |_| ());
+    let second = || program(Code::Good, "second", |_| ());
+    let same = |kind| {
+        program(Code::Good, "first", |deploy| {
+            deploy.same_plan_as = 1;
+            deploy.restore.set_kind(kind);
+        })
+    };
+    for (name, commands, runs_main) in [
+        ("creation", vec![], false),
+        ("start", vec![STOP, start(false)], true),
+        ("stored start", vec![STOP, start(true)], false),
+        ("update", vec![second()], false),
+        ("rollback", vec![second(), rollback(false)], true),
+        ("stored rollback", vec![second(), rollback(true)], false),
+        ("new policy", vec![same(Kind::Latest)], false),
+        ("other state", vec![same(Kind::None)], true),
+        ("new policy starts", vec![STOP, same(Kind::Latest)], true),
+        ("rescale", vec![Command::Rescale(2)], false),
+        (
+            "automatic rollback",
+            vec![program(Code::Fatal, "bad", |_| ())],
+            false,
+        ),
+    ] {
+        let mut world = World::new(1);
+        for command in [first()].into_iter().chain(commands) {
+            world.complete(command);
+        }
+        assert!(world.state().job_active, "{name}");
+        assert_eq!(world.plans > 0, runs_main, "{name}");
+    }
+}
