@@ -18,6 +18,7 @@ const SUITES: &[&str] = &[
     "FlinkSuites$Queue",
     "FlinkSuites$QueueEvicting",
     "CacheTest",
+    "PythonThreadsTest",
     "RestoreTest",
     "StateBlobTest",
     "RocksDbComparisonTest",
@@ -48,7 +49,13 @@ fn passes(line: &str) {
     let repository = hosted::repository();
     let host = ["common".to_owned(), format!("flink-{line}")];
     let host = host.map(|root| repository.join("languages/java/host").join(root));
-    let tests = repository.join("tests/programs/state/suites/weir/host/state");
+    let root = repository.join("tests/programs/state/suites");
+    let mut tests = vec![root.join("weir/host/state")];
+    let mut suites = SUITES.to_vec();
+    if line == "2.3" {
+        tests.push(root.join("flink-2.3/weir/host/state"));
+        suites.push("StateV2Test");
+    }
     let mut javac = Command::new("javac");
     javac.args(JVM_OPTIONS.split(' ').map(|option| format!("-J{option}")));
     javac.args(["-proc:none", "-nowarn", "-encoding", "UTF-8", "-d"]);
@@ -56,7 +63,7 @@ fn passes(line: &str) {
     javac.arg("-cp").arg(std::env::join_paths(&jars).unwrap());
     javac.arg("-sourcepath");
     javac.arg(std::env::join_paths(host).unwrap());
-    let sources = std::fs::read_dir(tests).unwrap();
+    let sources = tests.iter().flat_map(|it| std::fs::read_dir(it).unwrap());
     succeed(javac.args(sources.map(|entry| entry.unwrap().path())));
 
     jars.insert(0, classes.path().to_owned());
@@ -67,9 +74,9 @@ fn passes(line: &str) {
     java.arg(format!("-Djava.io.tmpdir={}", classes.path().display()));
     java.arg(format!("-Dfixtures={}", fixtures.display()));
     java.arg("-cp").arg(std::env::join_paths(&jars).unwrap());
-    let summary = succeed(java.arg("weir.host.state.RunSuites").args(SUITES));
+    let summary = succeed(java.arg("weir.host.state.RunSuites").args(&suites));
     println!("{summary}");
-    assert_eq!(summary.matches(", 0 failed").count(), SUITES.len());
+    assert_eq!(summary.matches(", 0 failed").count(), suites.len());
 }
 
 #[test]

@@ -5,7 +5,6 @@ import java.io.UncheckedIOException;
 import java.util.Collections;
 import java.util.Iterator;
 import java.util.Map;
-import java.util.NoSuchElementException;
 import java.util.Objects;
 import java.util.function.Function;
 
@@ -39,10 +38,11 @@ final class MapIterator<U, V, T> implements Iterator<T> {
     return page.hasNext();
   }
 
+  /** Returns null at the end, as Flink's RocksDB backend does. */
   @Override
   public T next() {
     if (!hasNext()) {
-      throw new NoSuchElementException();
+      return null;
     }
     current = new LazyEntry(page.next());
     return projection.apply(current);
@@ -58,7 +58,7 @@ final class MapIterator<U, V, T> implements Iterator<T> {
   }
 
   /** Deserializes its key and its value on first use. */
-  private final class LazyEntry implements Map.Entry<U, V> {
+  final class LazyEntry implements Map.Entry<U, V> {
     private final Page.Item item;
     private U key;
     private V value;

@@ -5,21 +5,21 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.apache.flink.configuration.Configuration;
 import org.apache.flink.core.execution.SavepointFormatType;
 import org.apache.flink.runtime.execution.Environment;
 import org.apache.flink.runtime.jobgraph.OperatorID;
 import org.apache.flink.runtime.state.CheckpointableKeyedStateBackend;
 import org.apache.flink.runtime.state.DefaultOperatorStateBackendBuilder;
 import org.apache.flink.runtime.state.OperatorStateBackend;
-import org.apache.flink.runtime.state.StateBackend;
 import org.apache.flink.util.StringUtils;
 import weir.host.bridge.KeyValueStore;
 
 /** The state backend of one subtask, whichever backend the program configures. */
-public final class WeirStateBackend implements StateBackend {
+public final class WeirStateBackend extends StateBackendBase {
   private static final long serialVersionUID = 1L;
 
-  /** Flink passes the operator's ID only within a text such as {@code Name_<ID>_(1/4)}. */
+  /** Flink passes the operator's ID only within a text such as {@code Class_<ID>_(1/4)}. */
   private static final Pattern OPERATOR_ID = Pattern.compile("_(\\p{XDigit}{32})_\\(\\d+/\\d+\\)$");
 
   private final transient Function<OperatorID, KeyValueStore> stores;
@@ -40,7 +40,7 @@ public final class WeirStateBackend implements StateBackend {
     this.minShareBytes = minShareBytes;
   }
 
-  /** Returns null if the operator has no keyed backend yet. */
+  /** Returns null if the operator has no keyed backend yet, or does not prefetch. */
   public KeyPrefetcher prefetcher(OperatorID operator) {
     WeirKeyedStateBackend<?> backend = keyed.get(operator);
     return backend == null ? null : backend.prefetcher();
@@ -56,13 +56,13 @@ public final class WeirStateBackend implements StateBackend {
   public <K> CheckpointableKeyedStateBackend<K> createKeyedStateBackend(
       KeyedStateBackendParameters<K> parameters) throws Exception {
     OperatorID operator = operatorId(parameters.getOperatorIdentifier());
+    Configuration config = parameters.getEnv().getJobConfiguration();
+    KeyValueStore store = stores.apply(operator);
+    // All of PyFlink's operators have this word in the name of their class.
     WeirKeyedStateBackend<K> backend =
-        new WeirKeyedStateBackend<>(
-            parameters,
-            parameters.getEnv().getJobConfiguration(),
-            stores.apply(operator),
-            budget,
-            minShareBytes);
+        parameters.getOperatorIdentifier().contains("Python")
+            ? new SharedKeyedStateBackend<>(parameters, config, store, budget, minShareBytes)
+            : new WeirKeyedStateBackend<>(parameters, config, store, budget, minShareBytes);
     keyed.put(operator, backend);
     return backend;
   }

@@ -33,6 +33,7 @@ final class Backends implements AutoCloseable {
   final MockEnvironment environment = MockEnvironment.builder().build();
   final AtomicLong clock = new AtomicLong();
   int maxParallelism = 8;
+  String operator = "test";
 
   <K> TestKeyedBackend<K> weir(long memoryBytes, TypeSerializer<K> keys, KeyedStateHandle... from)
       throws Exception {
@@ -54,7 +55,7 @@ final class Backends implements AutoCloseable {
         new KeyedStateBackendParametersImpl<>(
             environment,
             environment.getJobID(),
-            "test",
+            operator,
             keys,
             maxParallelism,
             range,
