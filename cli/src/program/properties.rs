@@ -55,8 +55,12 @@ fn strings(id: &str, group: &Value) -> anyhow::Result<Map<String, Value>> {
     let convert = |(key, value): (&String, &Value)| match value {
         Value::String(_) => Ok((key.clone(), value.clone())),
         Value::Bool(_) => Ok((key.clone(), value.to_string().into())),
-        // Other numbers would not keep their digits: 1.10 would become 1.1.
-        Value::Number(number) if !number.is_f64() => Ok((key.clone(), value.to_string().into())),
+        // 1.10 becomes 1.1, which is the same number. A very large one would lose digits.
+        Value::Number(number)
+            if !number.is_f64() || number.as_f64().is_some_and(|it| it.abs() < 1e15) =>
+        {
+            Ok((key.clone(), value.to_string().into()))
+        }
         _ => bail!("the value of '{key}' in the group '{id}' must be a string in double quotes"),
     };
     properties.iter().map(convert).collect()
@@ -80,6 +84,15 @@ mod tests {
     }
 
     #[test]
+    fn decimal_numbers_are_accepted() {
+        let list = r#"[{"PropertyGroupId": "a", "PropertyMap": {"rate": 10.0, "share": 0.250}}]"#;
+        assert_eq!(
+            normalize(list).unwrap(),
+            r#"[{"PropertyGroupId":"a","PropertyMap":{"rate":"10.0","share":"0.25"}}]"#
+        );
+    }
+
+    #[test]
     fn a_mistake_is_located() {
         let group = |map: &str| format!(r#"{{"PropertyGroupId": "a", "PropertyMap": {map}}}"#);
         for (text, expected) in [
@@ -93,7 +106,7 @@ mod tests {
                 "'k' in the group 'a'",
             ),
             (
-                format!("[{}]", group(r#"{"k": 1.10}"#)),
+                format!("[{}]", group(r#"{"k": 123456789012345678901}"#)),
                 "'k' in the group 'a'",
             ),
         ] {

@@ -97,7 +97,7 @@ abstract class AbstractState<K, N, V> implements InternalKvState<K, N, V> {
         KvStateSerializer.deserializeKeyAndNamespace(keyAndNamespace, safeKeys, safeNamespaces);
     N current = namespace;
     try {
-      keys = new KeyBuilder<>(context.keySerializer);
+      keys = new KeyBuilder<>(context.keySerializer, context.keyGroups);
       keys.setKey(
           queried.f0, KeyGroupRangeAssignment.assignToKeyGroup(queried.f0, context.maxParallelism));
       namespace = queried.f1;

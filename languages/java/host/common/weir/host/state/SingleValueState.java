@@ -25,6 +25,9 @@ abstract class SingleValueState<K, N, V> extends AbstractState<K, N, V> {
 
   public final void updateInternal(V value) throws IOException {
     KeyBuilder<K> key = select();
+    if (!key.hasKey()) {
+      return;
+    }
     DataOutputSerializer out = context.output();
     serializer.serialize(value, out);
     values.write(key.buffer(), key.length(), out.getSharedBuffer(), out.length());

@@ -29,7 +29,7 @@ final class StateContext<K> {
     this.keyGroups = keyGroups;
     this.maxParallelism = maxParallelism;
     this.keySerializer = keySerializer;
-    this.currentKey = new KeyBuilder<>(keySerializer);
+    this.currentKey = new KeyBuilder<>(keySerializer, keyGroups);
     this.nextChunk = nextChunk;
   }
 

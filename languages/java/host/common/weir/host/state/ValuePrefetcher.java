@@ -23,7 +23,7 @@ final class ValuePrefetcher<K> implements KeyPrefetcher {
 
   ValuePrefetcher(StateContext<K> context) {
     this.context = context;
-    this.builder = new KeyBuilder<>(context.keySerializer);
+    this.builder = new KeyBuilder<>(context.keySerializer, context.keyGroups);
   }
 
   void register(SingleValueState<K, VoidNamespace, ?> state) {

@@ -137,6 +137,9 @@ final class WeirListState<K, N, T> extends CollectionState<K, N, List<T>>
   }
 
   private void append(byte[] prefix, int prefixLength, byte[] bytes, int length) {
+    if (!context.currentKey.hasKey()) {
+      return;
+    }
     CellRange range = ranges.forWrite(prefix, prefixLength);
     if (!ranges.appendToTail(range, bytes, length)) {
       ranges.appendChunk(range, context.nextChunk++, Arrays.copyOf(bytes, length));

@@ -113,6 +113,9 @@ final class WeirMapState<K, N, U, V> extends CollectionState<K, N, Map<U, V>>
   }
 
   void putEntry(byte[] storeKey, int prefixLength, V value) throws IOException {
+    if (!context.currentKey.hasKey()) {
+      return;
+    }
     DataOutputSerializer out = context.output();
     out.writeBoolean(value == null);
     if (value != null) {

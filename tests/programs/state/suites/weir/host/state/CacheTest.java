@@ -48,6 +48,42 @@ class CacheTest {
     backends.close();
   }
 
+  /** RocksDB's backend does this only without assertions, so it cannot be compared directly. */
+  @ParameterizedTest
+  @ValueSource(longs = {TestBackend.NONE, TestBackend.LARGE})
+  void stateIsEmptyBeforeTheFirstKey(long memoryBytes) throws Exception {
+    TestKeyedBackend<Integer> first = backends.weir(memoryBytes, INT);
+    for (int key = 0; key < 20; key++) {
+      first.setCurrentKey(key);
+      Backends.state(first, value).update(key);
+      Backends.state(first, list).add(key);
+      Backends.state(first, map).put(key, key);
+    }
+    TestKeyedBackend<Integer> backend = backends.weir(memoryBytes, INT, Backends.snapshot(first));
+    assertNull(Backends.state(backend, value).value());
+    assertNull(Backends.state(backend, list).get());
+    assertNull(Backends.state(backend, map).get(0));
+    assertTrue(Backends.state(backend, map).isEmpty());
+    Backends.state(backend, value).clear();
+    Backends.state(backend, map).clear();
+    Backends.state(backend, value).update(-1);
+    Backends.state(backend, list).update(List.of(-1));
+    Backends.state(backend, map).put(-1, -1);
+    assertEquals(3 * 20, backend.numKeyValueStateEntries());
+    backend.setCurrentKey(0);
+    assertEquals(0, Backends.state(backend, value).value());
+  }
+
+  @Test
+  void aMapIteratorGivesNullAtItsEndAsOnRocksDb() throws Exception {
+    TestKeyedBackend<Integer> backend = backends.weir(BUDGET, INT);
+    backend.setCurrentKey(1);
+    MapState<Integer, Integer> state = Backends.state(backend, map);
+    assertNull(state.keys().iterator().next());
+    assertNull(state.values().iterator().next());
+    assertNull(state.iterator().next());
+  }
+
   @Test
   void hotKeysStayWhileColdKeysPassThrough() throws Exception {
     TestKeyedBackend<Integer> backend = backends.weir(BUDGET, INT);
