@@ -41,12 +41,13 @@ COMPILER = "org.eclipse.jdt:ecj:3.40.0"
 LINES = {
     "1.20": {
         "release": "1.20.3",
-        "scala": [f"{FLINK}:flink-streaming-scala_2.12:1.20.3"],
+        # Programs for Flink 1 are built for Java 11, which includes Nashorn.
+        "extra": [f"{FLINK}:flink-streaming-scala_2.12:1.20.3", "org.openjdk.nashorn:nashorn-core:15.6"],
         "s3": "1.20.1",
     },
     "2.3": {
         "release": "2.3.0",
-        "scala": [],
+        "extra": [],
         "s3": "2.3.0",
     },
 }
@@ -76,8 +77,8 @@ def resolve(dependencies):
         return {":".join(match.group(1, 2, 3)): Path(match[4]) for match in matches if match}
 
 
-def lock_file(release, scala, s3):
-    class_path = [f"{FLINK}:flink-{module}:{release}" for module in MODULES] + scala + COMMON
+def lock_file(release, extra, s3):
+    class_path = [f"{FLINK}:flink-{module}:{release}" for module in MODULES] + extra + COMMON
     # These are taken without their dependencies.
     directories = {
         f"{FLINK}:flink-hadoop-fs:{release}": "opt",

@@ -236,21 +236,51 @@ fn a_missing_or_old_java_and_an_unknown_flink_version_are_named() {
     );
 }
 
-#[test]
-#[ignore = "long: make test-full"]
-fn a_program_uses_its_own_scala_and_writes_to_s3_with_weirs_settings() {
-    let scratch = tempfile::tempdir().unwrap();
-    let program = scratch.path().join("program.jar");
+/// The test programs in one jar, with a library from Maven in its `lib` directory.
+fn program_with(coordinates: &str, scratch: &Path) -> PathBuf {
+    let program = scratch.join("program.jar");
     fs::copy(jar("tests/programs/library", LINE), &program).unwrap();
-    fs::create_dir(scratch.path().join("lib")).unwrap();
-    let scala = maven_jar("org.scala-lang:scala-library:2.13.16");
-    fs::copy(scala, scratch.path().join("lib/scala.jar")).unwrap();
-    succeed(Command::new("jar").current_dir(scratch.path()).args([
+    fs::create_dir(scratch.join("lib")).unwrap();
+    fs::copy(maven_jar(coordinates), scratch.join("lib/library.jar")).unwrap();
+    succeed(Command::new("jar").current_dir(scratch).args([
         "--update",
         "--file",
         "program.jar",
         "lib",
     ]));
+    program
+}
+
+#[test]
+fn a_program_may_rely_on_java_11() {
+    let program = jar("tests/programs/library", LINE);
+    let said = finish(local(&program, LINE).args(["--class", "Java11"]));
+    assert_eq!(
+        said.fine().trim(),
+        "02.01.2020 UTF-16 3.1 AES 2020-03-04 42"
+    );
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_connector_for_an_older_flink_fails_at_once_and_is_named() {
+    let scratch = tempfile::tempdir().unwrap();
+    let connector = "org.apache.flink:flink-sql-connector-kafka:1.16.0";
+    let program = program_with(connector, scratch.path());
+    let broker = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = broker.local_addr().unwrap().to_string();
+    finish(local(&program, LINE).args(["--class", "OldConnector", "--", &address])).refuses(&[
+        "the kafka connector in the program's jar",
+        "upgrade it to a release for Flink 1.20",
+        "NoSuchMethodError",
+    ]);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_program_uses_its_own_scala_and_writes_to_s3_with_weirs_settings() {
+    let scratch = tempfile::tempdir().unwrap();
+    let program = program_with("org.scala-lang:scala-library:2.13.16", scratch.path());
 
     let s3 = Service::s3("hosted-library").unwrap();
     let endpoint = s3.endpoint();

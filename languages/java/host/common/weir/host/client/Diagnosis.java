@@ -9,6 +9,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.flink.client.program.ProgramInvocationException;
 import org.apache.flink.util.ExceptionUtils;
+import weir.host.runtime.protocol.LinkErrors;
 import weir.host.runtime.protocol.Reports;
 
 /** Explains why a program's main() has failed, and how to fix it. */
@@ -17,12 +18,6 @@ final class Diagnosis {
   private static final Pattern CLASS_VERSION =
       Pattern.compile("(\\S+) has been compiled by .*?\\(class file version (\\d{1,4})");
   private static final Pattern ENTRY_POINT = Pattern.compile("entry point class '(.*?)'");
-
-  /** Packages of Flink's connectors and formats, which are not part of the runtime library. */
-  private static final Pattern CONNECTOR =
-      Pattern.compile(
-          "org\\.apache\\.flink\\.(connectors?|formats|streaming\\.connectors|cdc|kinesis|kafka"
-              + "|avro|orc|hive)\\..*");
 
   private Diagnosis() {}
 
@@ -33,7 +28,7 @@ final class Diagnosis {
         return cause.getMessage();
       }
     }
-    Optional<String> hint = hint(causes);
+    Optional<String> hint = LinkErrors.connectorAdvice(thrown).or(() -> hint(causes));
     if (thrown instanceof ProgramInvocationException && !isFromMain(thrown)) {
       return mainClassProblem(thrown, program, hint);
     }
@@ -41,7 +36,8 @@ final class Diagnosis {
       if (cause instanceof JobFailure failure) {
         // The hint is more specific than the advice in the report.
         String report = failure.report();
-        return hint.map(text -> text + "\n" + report.replace(Reports.MISSING_CLASS_ADVICE, ""))
+        return hint.filter(text -> !report.contains(text))
+            .map(text -> text + "\n" + report.replace(Reports.MISSING_CLASS_ADVICE, ""))
             .orElse(report);
       }
     }
@@ -129,7 +125,7 @@ final class Diagnosis {
 
   private static String missingClass(String name) {
     String missing = "the class " + name + " is missing; ";
-    if (CONNECTOR.matcher(name).matches()) {
+    if (LinkErrors.isConnector(name)) {
       return missing
           + "it belongs to a connector or format, which must be bundled in the jar (Maven scope"
           + " 'compile', not 'provided') in a version for Flink "

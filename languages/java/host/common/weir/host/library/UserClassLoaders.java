@@ -27,10 +27,11 @@ public final class UserClassLoaders {
   }
 
   /**
-   * Lets a program that includes Scala 2.13 or 3 use it. By default, Flink loads Scala from the
-   * parent, where the runtime library has version 2.12.
+   * Prepares for loading a program. One that includes Scala 2.13 or 3 may use it: by default, Flink
+   * loads Scala from the parent, where the runtime library has version 2.12.
    */
   public static void configure(List<URL> jars, Configuration configuration) {
+    JdkPackages.openAll();
     if (includes(jars, NEWER_SCALA)) {
       List<String> patterns = configuration.get(CoreOptions.ALWAYS_PARENT_FIRST_LOADER_PATTERNS);
       configuration.set(

@@ -47,7 +47,8 @@ public final class Reports {
    */
   public static void failure(Endpoint endpoint, Throwable cause, boolean starting) {
     String trace = truncate(ExceptionUtils.stringifyException(cause), MAX_TRACE_CHARS);
-    String error = cause.getCause() == null ? trace : summary(cause) + "\n" + trace;
+    boolean isPlain = cause.getCause() == null && LinkErrors.advice(cause).isEmpty();
+    String error = isPlain ? trace : summary(cause) + "\n" + trace;
     send(
         endpoint,
         Frame.header("failed").put("error", error).put("fatal", isFatal(cause, starting)));
@@ -61,7 +62,11 @@ public final class Reports {
     String text = root.toString();
     String exception = PythonError.ofFunction(text).map(PythonError::summary).orElse(text);
     String summary = truncate(exception.replaceAll("\\s*\\R\\s*", " "), MAX_SUMMARY_CHARS);
-    return root instanceof ClassNotFoundException ? summary + MISSING_CLASS_ADVICE : summary;
+    boolean lacksLibrary =
+        root instanceof ClassNotFoundException && LinkErrors.connectorAdvice(cause).isEmpty();
+    return LinkErrors.advice(cause).map(advice -> advice + ". ").orElse("")
+        + summary
+        + (lacksLibrary ? MISSING_CLASS_ADVICE : "");
   }
 
   /** Whether a restart would fail in the same way. */
@@ -70,6 +75,8 @@ public final class Reports {
                 cause, ThrowableType.NonRecoverableError)
             .isPresent()
         || has(cause, StateMigrationException.class)
+        // Later, the error may be on a path that only a passing fault takes.
+        || LinkErrors.find(cause).filter(it -> starting || LinkErrors.concernsFlink(it)).isPresent()
         || (starting && has(cause, ClassNotFoundException.class))
         || (starting && has(cause, InvalidClassException.class));
   }
