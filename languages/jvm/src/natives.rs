@@ -63,7 +63,7 @@ fn next<'a>(env: &mut Env<'a>, _: JClass<'a>, endpoint: jlong) -> Result<Parts<'
 
 fn call<'a>(env: &mut Env<'a>, _: JClass<'a>, id: jlong, parts: Parts<'a>) -> Result<Parts<'a>> {
     let request = frame_from_java(env, &parts)?;
-    let reply = throwing(env, || ENDPOINTS.get(id)?.call(request))?;
+    let reply = throwing(env, || ENDPOINTS.get(id)?.call(request.spliced()?))?;
     frame_to_java(env, &reply)
 }
 

@@ -55,6 +55,22 @@ fn state_may_be_ten_times_the_memory_budget() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
+fn broadcast_state_needs_twice_its_size_on_the_heap_as_in_flink() {
+    let mut command = job("LargeBroadcast", "1.20");
+    // Each of the two subtasks has 60 MB, which Flink copies for a checkpoint.
+    command.env("WEIR_JAVA__OPTIONS", format!("{JVM_OPTIONS} -Xmx400m"));
+    let said = hosted::finish(command.args(["--parallelism", "2"]));
+    assert_eq!(rows(said.fine(), "intact"), ["6000", "6000"], "{said:?}");
+}
+
+#[test]
+fn state_v2_has_a_time_to_live() {
+    let said = hosted::finish(&mut job("AsyncExpiry", "2.3"));
+    assert_eq!(rows(said.fine(), "first"), ["1", "2", "3"]);
+}
+
+#[test]
 fn expired_state_is_deleted_in_the_background() {
     let said = hosted::finish(&mut job("Expiry", "1.20"));
     assert_eq!(said.fine().trim(), "deleted an expired value");

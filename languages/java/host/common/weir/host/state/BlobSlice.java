@@ -1,14 +1,13 @@
 package weir.host.state;
 
 import java.io.IOException;
-import java.util.Arrays;
+import java.nio.ByteBuffer;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.function.Supplier;
 import org.apache.flink.core.fs.FSDataInputStream;
 import org.apache.flink.runtime.state.PhysicalStateHandleID;
 import org.apache.flink.runtime.state.StreamStateHandle;
-import org.apache.flink.runtime.state.memory.ByteStreamStateHandle;
 
 /** A large stream within a {@link StateBlob}. It fetches the blob again only if it is read. */
 final class BlobSlice implements StreamStateHandle {
@@ -26,9 +25,8 @@ final class BlobSlice implements StreamStateHandle {
   }
 
   @Override
-  public FSDataInputStream openInputStream() throws IOException {
-    byte[] bytes = Arrays.copyOfRange(blob.get(), offset, offset + length);
-    return new ByteStreamStateHandle(name, bytes).openInputStream();
+  public FSDataInputStream openInputStream() {
+    return new Input(ByteBuffer.wrap(blob.get(), offset, length).slice());
   }
 
   @Override
@@ -48,4 +46,38 @@ final class BlobSlice implements StreamStateHandle {
 
   @Override
   public void discardState() {}
+
+  /** Flink's own stream over an array would need a copy of the slice. */
+  private static final class Input extends FSDataInputStream {
+    private final ByteBuffer bytes;
+
+    Input(ByteBuffer bytes) {
+      this.bytes = bytes;
+    }
+
+    @Override
+    public void seek(long position) throws IOException {
+      if (position < 0 || position > bytes.limit()) {
+        throw new IOException("The stored state is truncated or corrupt.");
+      }
+      bytes.position((int) position);
+    }
+
+    @Override
+    public long getPos() {
+      return bytes.position();
+    }
+
+    @Override
+    public int read() {
+      return bytes.hasRemaining() ? Byte.toUnsignedInt(bytes.get()) : -1;
+    }
+
+    @Override
+    public int read(byte[] target, int from, int wanted) {
+      int count = Math.min(wanted, bytes.remaining());
+      bytes.get(target, from, count);
+      return count == 0 && wanted > 0 ? -1 : count;
+    }
+  }
 }
