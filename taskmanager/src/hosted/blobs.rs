@@ -16,6 +16,8 @@ use crate::deploy::open::Site;
 const FILE_NAME: &str = "hosted-state";
 /// The name of an empty list that marks the operators of a subtask that had finished.
 pub const FINISHED: &str = "finished";
+/// Marks those that had also been closed.
+pub const CLOSED: &str = "closed";
 
 /// A small blob goes into the manifest. Blocks, as long as the checkpoint `is_wanted`.
 pub fn write(
@@ -47,12 +49,17 @@ fn inline(blob: &[u8]) -> v1::FileRef {
 /// What the restored snapshot, if there is one, says about an operator.
 pub fn describe(manifest: Option<&v1::Manifest>, uid: &str) -> protocol::Operator {
     let parts = manifest.map_or_else(Vec::new, |manifest| parts(manifest, uid));
-    let is_finished = |part: &v1::OperatorSnapshot| part.states.iter().any(|s| s.name == FINISHED);
-    let finished = parts.iter().filter(|part| is_finished(part));
+    let marked = |mark: &str| {
+        let has_mark =
+            |part: &v1::OperatorSnapshot| part.states.iter().any(|list| list.name == mark);
+        let marked = parts.iter().filter(|part| has_mark(part));
+        marked.map(|part| part.subtask).collect()
+    };
     protocol::Operator {
         id: uid.to_owned(),
         restored_parallelism: parts.first().map_or(0, |part| part.parallelism),
-        restored_finished: finished.map(|part| part.subtask).collect(),
+        restored_finished: marked(FINISHED),
+        restored_closed: marked(CLOSED),
     }
 }
 
@@ -145,6 +152,7 @@ mod tests {
         let known = describe(Some(&manifest), "a");
         assert_eq!(known.restored_parallelism, 3);
         assert_eq!(known.restored_finished, [2]);
+        assert!(known.restored_closed.is_empty());
         assert_eq!(describe(Some(&manifest), "b").restored_parallelism, 0);
         assert_eq!(describe(None, "a").restored_parallelism, 0);
     }

@@ -45,6 +45,8 @@ impl Description<'_> {
             properties_json: job.properties_json.clone(),
             python_executable: self.python,
             checkpointing: site.targets.checkpoints.is_some() && !job.batch,
+            periodic_checkpoints: (site.graph.checkpoint.as_ref())
+                .is_some_and(|checkpoint| checkpoint.interval_ms > 0),
             restored_checkpoint: manifest.map(|manifest| manifest.checkpoint_id),
             restored_flink_version: manifest.map(|manifest| manifest.flink_version.clone()),
             flink_savepoint: flink_savepoint.map(|savepoint| protocol::FlinkSavepoint {

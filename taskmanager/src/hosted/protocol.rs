@@ -46,6 +46,8 @@ pub struct OpenAttempt {
     pub python_executable: Option<PathBuf>,
     /// Whether the job can take checkpoints. Sinks that wait for one never commit otherwise.
     pub checkpointing: bool,
+    /// Whether it takes them by itself.
+    pub periodic_checkpoints: bool,
     /// The Weir snapshot that the attempt starts from.
     pub restored_checkpoint: Option<u64>,
     /// The Flink version that wrote it.
@@ -118,6 +120,8 @@ pub struct Operator {
     pub restored_parallelism: u32,
     /// The old subtasks that acknowledged that snapshot with `finished`.
     pub restored_finished: Vec<u32>,
+    /// Those that acknowledged it with `closed`.
+    pub restored_closed: Vec<u32>,
 }
 
 #[derive(Debug, Serialize)]
@@ -275,6 +279,9 @@ pub enum FromSubtask {
         /// Comes back in [`Operator::restored_finished`].
         #[serde(default)]
         finished: bool,
+        /// The operators were closed before the snapshot. Comes back in [`Operator::restored_closed`].
+        #[serde(default)]
+        closed: bool,
     },
     Decline {
         checkpoint: u64,

@@ -167,6 +167,9 @@ impl HostedSubtask {
             if snapshot.finished {
                 let states = &mut part.states;
                 states.put(blobs::FINISHED, Redistribution::Union, Vec::new());
+                if snapshot.closed {
+                    states.put(blobs::CLOSED, Redistribution::Union, Vec::new());
+                }
             }
             let blob = snapshot.blobs.remove(&*info.uid);
             let blob = blob.filter(|blob| !blob.is_empty());
@@ -208,6 +211,7 @@ struct Snapshot {
     blobs: HashMap<String, Bytes>,
     sync_ms: u64,
     finished: bool,
+    closed: bool,
 }
 
 impl Endpoint for HostedSubtask {
@@ -240,6 +244,7 @@ impl Endpoint for HostedSubtask {
                 operators,
                 sync_ms,
                 finished,
+                closed,
             } => {
                 if operators.len() != frame.payloads.len() {
                     let message = "an acknowledgement needs one blob for each operator";
@@ -250,6 +255,7 @@ impl Endpoint for HostedSubtask {
                     blobs: operators.into_iter().zip(frame.payloads).collect(),
                     sync_ms,
                     finished,
+                    closed,
                 })?;
             }
             FromSubtask::Decline { checkpoint, reason } => {

@@ -35,3 +35,36 @@ fn subtasks_exchange_end_and_restore_exactly() {
         assert_eq!(lines, expected, "Flink {line}");
     }
 }
+
+fn finished_branches_follow_flinks_rules(line: &str) {
+    let jar = hosted::jar("tests/programs/task/runtime", line);
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = hosted::local(&jar, line);
+    command.args(["--class", "FinishedBranches", "--"]);
+    let said = hosted::finish(command.arg(directory.path()));
+    let calls = ["first", "second"]
+        .map(|name| format!("{name} close, {name} flushed 100, {name} open"))
+        .join(", ");
+    let expected = [
+        &format!("ended: [{calls}]"),
+        "restarted: []",
+        "restored: []",
+        "chained: refused",
+        "fed: refused",
+        &format!("without checkpoints: [{calls}]"),
+        // Flink also runs the function again, but without its state, so it would repeat 1 and 2.
+        "partly ended: [1, 2, 3, 4]",
+    ];
+    assert_eq!(Vec::from_iter(said.fine().lines()), expected);
+}
+
+#[test]
+fn finished_branches_follow_flinks_rules_on_flink_1_20() {
+    finished_branches_follow_flinks_rules("1.20");
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn finished_branches_follow_flinks_rules_on_flink_2_3() {
+    finished_branches_follow_flinks_rules("2.3");
+}

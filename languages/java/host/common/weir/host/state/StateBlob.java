@@ -1,13 +1,13 @@
 package weir.host.state;
 
 import java.io.IOException;
-import java.io.InputStream;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.function.ObjIntConsumer;
 import java.util.function.Supplier;
 import java.util.stream.StreamSupport;
 import org.apache.flink.core.memory.DataInputDeserializer;
@@ -24,6 +24,7 @@ import org.apache.flink.runtime.state.OperatorStateHandle.StateMetaInfo;
 import org.apache.flink.runtime.state.OperatorStreamStateHandle;
 import org.apache.flink.runtime.state.StateObject;
 import org.apache.flink.runtime.state.StreamStateHandle;
+import org.apache.flink.runtime.state.filesystem.FileStateHandle;
 import org.apache.flink.runtime.state.memory.ByteStreamStateHandle;
 import org.apache.flink.util.function.SupplierWithException;
 import org.apache.flink.util.function.ThrowingConsumer;
@@ -44,12 +45,26 @@ public record StateBlob(OperatorSubtaskState state, byte[] coordinator) {
   /** Larger streams are not kept in memory, since every subtask decodes every blob. */
   private static final int MAX_INLINE_BYTES = 64 << 10;
 
-  /** Either argument may be null. Returns an empty array if there is no state at all. */
-  public static byte[] encode(OperatorSubtaskState stateOrNull, byte[] coordinator)
+  /** A blob is restored as one array. */
+  private static final long MAX_STREAM_BYTES = 2_000_000_000;
+
+  /**
+   * The state and the coordinator may be null. Returns an empty array if there is no state at all.
+   *
+   * @param files gets each stream that is in a file, and the offset in the result where it is left
+   *     out
+   */
+  public static byte[] encode(
+      OperatorSubtaskState stateOrNull, byte[] coordinator, ObjIntConsumer<String> files)
       throws IOException {
     OperatorSubtaskState state = stateOrNull == null ? noState() : stateOrNull;
     if (!state.hasState() && !state.isFinished() && coordinator == null) {
       return new byte[0];
+    }
+    if (state.getStateSize() > MAX_STREAM_BYTES) {
+      throw new IOException(
+          "An operator instance has more than 2 GB of operator and broadcast state. Move data to"
+              + " keyed state.");
     }
     DataOutputSerializer out = new DataOutputSerializer(1024);
     out.writeInt(VERSION);
@@ -58,10 +73,10 @@ public record StateBlob(OperatorSubtaskState state, byte[] coordinator) {
     if (coordinator != null) {
       BinaryFields.writeBytes(out, coordinator);
     }
-    writeAll(out, state.getManagedOperatorState(), handle -> writeOperatorState(out, handle));
-    writeAll(out, state.getRawOperatorState(), handle -> writeOperatorState(out, handle));
-    writeAll(out, state.getManagedKeyedState(), handle -> writeKeyedMetadata(out, handle));
-    writeAll(out, state.getRawKeyedState(), handle -> writeRawKeyedState(out, handle));
+    writeAll(out, state.getManagedOperatorState(), it -> writeOperatorState(out, it, files));
+    writeAll(out, state.getRawOperatorState(), it -> writeOperatorState(out, it, files));
+    writeAll(out, state.getManagedKeyedState(), it -> writeKeyedMetadata(out, it));
+    writeAll(out, state.getRawKeyedState(), it -> writeRawKeyedState(out, it, files));
     return out.getCopyOfBuffer();
   }
 
@@ -107,7 +122,8 @@ public record StateBlob(OperatorSubtaskState state, byte[] coordinator) {
     return new StateObjectCollection<>(handles);
   }
 
-  private static void writeOperatorState(DataOutputSerializer out, OperatorStateHandle handle)
+  private static void writeOperatorState(
+      DataOutputSerializer out, OperatorStateHandle handle, ObjIntConsumer<String> files)
       throws IOException {
     writeAll(
         out,
@@ -117,7 +133,7 @@ public record StateBlob(OperatorSubtaskState state, byte[] coordinator) {
           BinaryFields.writeString(out, state.getValue().getDistributionMode().name());
           BinaryFields.writeOffsets(out, state.getValue().getOffsets());
         });
-    writeStream(out, handle);
+    writeStream(out, handle.getDelegateStateHandle(), files);
   }
 
   private static OperatorStateHandle readOperatorState(
@@ -141,7 +157,8 @@ public record StateBlob(OperatorSubtaskState state, byte[] coordinator) {
     return new WeirKeyedStateHandle(BinaryFields.readRange(in), BinaryFields.readBytes(in));
   }
 
-  private static void writeRawKeyedState(DataOutputSerializer out, KeyedStateHandle handle)
+  private static void writeRawKeyedState(
+      DataOutputSerializer out, KeyedStateHandle handle, ObjIntConsumer<String> files)
       throws IOException {
     KeyGroupsStateHandle raw = (KeyGroupsStateHandle) handle;
     BinaryFields.writeRange(out, raw.getKeyGroupRange());
@@ -150,7 +167,7 @@ public record StateBlob(OperatorSubtaskState state, byte[] coordinator) {
         StreamSupport.stream(raw.getKeyGroupRange().spliterator(), false)
             .mapToLong(raw::getOffsetForKeyGroup)
             .toArray());
-    writeStream(out, raw);
+    writeStream(out, raw.getDelegateStateHandle(), files);
   }
 
   private static KeyedStateHandle readRawKeyedState(DataInputDeserializer in, Supplier<byte[]> blob)
@@ -160,15 +177,15 @@ public record StateBlob(OperatorSubtaskState state, byte[] coordinator) {
     return new KeyGroupsStateHandle(offsets, readStream(in, blob));
   }
 
-  private static void writeStream(DataOutputSerializer out, StreamStateHandle handle)
+  private static void writeStream(
+      DataOutputSerializer out, StreamStateHandle handle, ObjIntConsumer<String> files)
       throws IOException {
-    byte[] bytes = handle.asBytesIfInMemory().orElse(null);
-    if (bytes == null) {
-      try (InputStream stream = handle.openInputStream()) {
-        bytes = stream.readAllBytes();
-      }
+    if (handle instanceof FileStateHandle file) {
+      out.writeInt((int) file.getStateSize());
+      files.accept(file.getFilePath().getPath(), out.length());
+    } else {
+      BinaryFields.writeBytes(out, handle.asBytesIfInMemory().orElseThrow());
     }
-    BinaryFields.writeBytes(out, bytes);
   }
 
   private static StreamStateHandle readStream(DataInputDeserializer in, Supplier<byte[]> blob)

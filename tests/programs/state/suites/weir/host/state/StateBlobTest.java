@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.nio.file.Files;
@@ -15,6 +16,9 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
+import java.util.Map;
+import java.util.TreeMap;
+import org.apache.flink.api.common.JobID;
 import org.apache.flink.api.common.state.ListStateDescriptor;
 import org.apache.flink.api.common.state.MapStateDescriptor;
 import org.apache.flink.api.common.state.ValueStateDescriptor;
@@ -23,6 +27,8 @@ import org.apache.flink.core.fs.CloseableRegistry;
 import org.apache.flink.runtime.checkpoint.CheckpointOptions;
 import org.apache.flink.runtime.checkpoint.FinishedOperatorSubtaskState;
 import org.apache.flink.runtime.checkpoint.OperatorSubtaskState;
+import org.apache.flink.runtime.state.CheckpointStorageLocationReference;
+import org.apache.flink.runtime.state.CheckpointStreamFactory;
 import org.apache.flink.runtime.state.KeyGroupRange;
 import org.apache.flink.runtime.state.KeyGroupRangeOffsets;
 import org.apache.flink.runtime.state.KeyGroupsStateHandle;
@@ -36,6 +42,7 @@ import org.apache.flink.streaming.api.operators.TimerSerializer;
 import org.apache.flink.util.concurrent.FutureUtils;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 /** The stored formats, and the redistribution of operator state. */
 class StateBlobTest {
@@ -47,6 +54,11 @@ class StateBlobTest {
   private static final Path FIXTURES = Path.of(System.getProperty("fixtures", "."));
 
   private final Backends backends = new Backends();
+
+  @TempDir Path directory;
+
+  /** The size of the last blob without its files. */
+  private int heapBytes;
 
   @AfterEach
   void close() {
@@ -64,6 +76,16 @@ class StateBlobTest {
     assertEquals(large, second.getBroadcastState(MAP).get("rule"));
     assertArrayEquals(new byte[] {9}, operator.coordinatorState());
     assertFalse(operator.isFinished());
+  }
+
+  @Test
+  void largeStateBypassesTheHeapAndLeavesNoFile() throws Exception {
+    String large = "x".repeat(1_000_000);
+    RestoredOperator operator = restored(blob(0, large, "a"));
+    assertTrue(heapBytes < 1000, heapBytes + " bytes");
+    assertArrayEquals(new String[0], directory.toFile().list());
+    OperatorStateBackend backend = open(operator.subtaskState(0, 1, 4).getManagedOperatorState());
+    assertEquals(large, backend.getBroadcastState(MAP).get("rule"));
   }
 
   @Test
@@ -86,13 +108,13 @@ class StateBlobTest {
 
   @Test
   void aSubtaskWithoutStateStillGetsUnionState() throws Exception {
-    assertEquals(0, StateBlob.encode(null, null).length);
+    assertEquals(0, StateBlob.encode(null, null, null).length);
     RestoredOperator operator = restored(new byte[0], blob(1, "r", "d"));
     OperatorStateBackend first = open(operator.subtaskState(0, 2, 4).getManagedOperatorState());
     assertEquals(List.of("u1"), list(first.getUnionListState(UNION).get()));
     assertNull(operator.coordinatorState());
     assertTrue(
-        restored(StateBlob.encode(FinishedOperatorSubtaskState.INSTANCE, null)).isFinished());
+        restored(StateBlob.encode(FinishedOperatorSubtaskState.INSTANCE, null, null)).isFinished());
   }
 
   @Test
@@ -141,22 +163,43 @@ class StateBlobTest {
     backend.getListState(SPLIT).addAll(List.of(split));
     backend.getUnionListState(UNION).add("u" + index);
     backend.getBroadcastState(MAP).put("rule", rule);
+    CheckpointStreamFactory streams =
+        new SnapshotStorage(directory.toFile())
+            .createCheckpointStorage(new JobID())
+            .resolveCheckpointStorageLocation(1, CheckpointStorageLocationReference.getDefault());
     OperatorStateHandle managed =
         FutureUtils.runIfNotDoneAndGet(
                 backend.snapshot(
-                    1, 1, Backends.STREAMS, CheckpointOptions.forCheckpointWithDefaultLocation()))
+                    1, 1, streams, CheckpointOptions.forCheckpointWithDefaultLocation()))
             .getJobManagerOwnedSnapshot();
     int first = 2 * index;
     KeyGroupsStateHandle raw =
         new KeyGroupsStateHandle(
             new KeyGroupRangeOffsets(first, first + 1, new long[] {0, 1}),
             new ByteStreamStateHandle("raw", new byte[] {(byte) first, (byte) (first + 1)}));
-    return StateBlob.encode(
+    return encode(
         OperatorSubtaskState.builder()
             .setManagedOperatorState(managed)
             .setRawKeyedState(raw)
             .build(),
         index == 0 ? new byte[] {9} : null);
+  }
+
+  /** Inserts the files, as Rust does. */
+  private byte[] encode(OperatorSubtaskState state, byte[] coordinator) throws IOException {
+    Map<Integer, String> files = new TreeMap<>();
+    byte[] fields = StateBlob.encode(state, coordinator, (file, offset) -> files.put(offset, file));
+    heapBytes = fields.length;
+    ByteArrayOutputStream blob = new ByteArrayOutputStream();
+    int copied = 0;
+    for (Map.Entry<Integer, String> file : files.entrySet()) {
+      blob.write(fields, copied, file.getKey() - copied);
+      Files.copy(Path.of(file.getValue()), blob);
+      copied = file.getKey();
+    }
+    blob.write(fields, copied, fields.length - copied);
+    state.discardState();
+    return blob.toByteArray();
   }
 
   private static RestoredOperator restored(byte[]... blobs) {

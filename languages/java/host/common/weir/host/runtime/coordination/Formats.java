@@ -31,6 +31,10 @@ final class Formats {
 
   void initialize() throws Exception {
     for (Vertex vertex : vertices) {
+      // Initializing an output format can delete what the finished vertex has written.
+      if (job.restore().isFinished(vertex)) {
+        continue;
+      }
       vertex.plan().initializeOnMaster(new Context(job, vertex));
       InputSplitSource<?> splits = vertex.plan().getInputSplitSource();
       if (splits != null) {

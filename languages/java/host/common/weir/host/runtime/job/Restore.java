@@ -4,6 +4,8 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
+import org.apache.flink.runtime.jobgraph.DistributionPattern;
+import org.apache.flink.runtime.jobgraph.JobEdge;
 import org.apache.flink.runtime.jobgraph.OperatorID;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.util.StateMigrationException;
@@ -40,6 +42,9 @@ public final class Restore {
       }
     } catch (SavepointException cause) {
       throw new SuppressRestartsException(cause);
+    }
+    for (Vertex vertex : job.vertices()) {
+      refuseNewInput(job, vertex);
     }
     boolean fromFlink1 =
         savepoint == null
@@ -105,25 +110,61 @@ public final class Restore {
                     : hasEnded(operator));
   }
 
-  /**
-   * Whether Flink had closed the vertex and discarded its state before it wrote the savepoint that
-   * this job descends from. Such operators are never opened again.
-   */
+  /** Whether the head of the chain had ended in all subtasks. */
+  public boolean hasHeadEnded(Vertex vertex) {
+    return hasEnded(vertex.spec().operators().get(0));
+  }
+
+  /** Whether all subtasks had closed their operators, which are then never opened again. */
   public boolean isFinished(Vertex vertex) throws IOException {
     int finished = 0;
     for (AttemptSpec.Operator operator : vertex.spec().operators()) {
-      if (savepoint != null || hasEnded(operator)) {
-        Optional<RestoredOperator> restored = of(vertex, operator.id());
-        finished += restored.isPresent() && restored.get().isFinished() ? 1 : 0;
-      }
+      finished += isFinished(vertex, operator) ? 1 : 0;
     }
     if (finished > 0 && finished < vertex.spec().operators().size()) {
-      throw new SuppressRestartsException(
-          new IOException(
-              "Cannot restore '%s': it chains operators that had finished with operators that had not. Separate them with disableChaining()."
-                  .formatted(vertex.plan().getName())));
+      throw cannotRestore(
+          vertex,
+          "it chains operators that had finished with operators that had not. To run them all"
+              + " again");
     }
     return finished > 0;
+  }
+
+  private boolean isFinished(Vertex vertex, AttemptSpec.Operator operator) throws IOException {
+    if (savepoint == null && !hasEnded(operator)) {
+      return false;
+    }
+    Optional<RestoredOperator> restored = of(vertex, operator.id());
+    return restored.isPresent()
+        && ((savepoint == null
+                && operator.restoredClosed().size() == operator.restoredParallelism())
+            || restored.get().isFinished());
+  }
+
+  /** A subtask that was closed has given up its state, so it must not get new input. */
+  private void refuseNewInput(Job job, Vertex vertex) throws IOException {
+    boolean finished = isFinished(vertex);
+    boolean partly = !vertex.spec().operators().get(0).restoredClosed().isEmpty();
+    for (JobEdge edge : vertex.plan().getInputs()) {
+      Vertex input = job.vertex(edge.getSource().getProducer());
+      boolean reachesAll = edge.getDistributionPattern() == DistributionPattern.ALL_TO_ALL;
+      if ((finished || (partly && reachesAll))
+          && !isFinished(input)
+          && !input.spec().operators().stream().allMatch(Restore::hasEnded)) {
+        throw cannotRestore(
+            vertex,
+            "it had finished, but its input '%s' had not. To run it again"
+                .formatted(input.plan().getName()));
+      }
+    }
+  }
+
+  private static SuppressRestartsException cannotRestore(Vertex vertex, String reason) {
+    return new SuppressRestartsException(
+        new IOException(
+            ("Cannot restore '%s': %s, give the finished operators new uid()s and pass"
+                    + " --allow-non-restored-state.")
+                .formatted(vertex.plan().getName(), reason)));
   }
 
   private static boolean hasEnded(AttemptSpec.Operator operator) {

@@ -30,6 +30,11 @@ public record Vertex(JobVertex plan, AttemptSpec.Vertex spec) {
                         config.getStreamOperatorFactoryClass(loader)));
   }
 
+  /** Whether its head is a SourceFunction. */
+  public boolean hasSourceFunction() {
+    return plan.getInvokableClassName().endsWith(".SourceStreamTask");
+  }
+
   /** Whether it has an input or output format, which Flink prepares and finalizes centrally. */
   public boolean hasFormats() {
     return plan instanceof InputOutputFormatVertex;

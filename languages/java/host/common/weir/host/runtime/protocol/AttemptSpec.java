@@ -27,7 +27,11 @@ public record AttemptSpec(JsonNode json) {
       int id, JobVertexID flinkId, int parallelism, int maxParallelism, List<Operator> operators) {}
 
   /** An operator, and what the restored snapshot has of it. */
-  public record Operator(OperatorID id, int restoredParallelism, Set<Integer> restoredFinished) {}
+  public record Operator(
+      OperatorID id,
+      int restoredParallelism,
+      Set<Integer> restoredFinished,
+      Set<Integer> restoredClosed) {}
 
   /**
    * A subtask in this JVM.
@@ -89,6 +93,10 @@ public record AttemptSpec(JsonNode json) {
   /** Whether a final checkpoint follows the end of the data. */
   public boolean checkpointing() {
     return json.get("checkpointing").asBoolean();
+  }
+
+  public boolean periodicCheckpoints() {
+    return json.get("periodic_checkpoints").asBoolean();
   }
 
   public Optional<Long> restoredCheckpoint() {
@@ -161,7 +169,8 @@ public record AttemptSpec(JsonNode json) {
     return new Operator(
         operatorId(operator.get("id").asText()),
         operator.get("restored_parallelism").asInt(),
-        Set.copyOf(list(operator.get("restored_finished"), JsonNode::asInt)));
+        Set.copyOf(list(operator.get("restored_finished"), JsonNode::asInt)),
+        Set.copyOf(list(operator.get("restored_closed"), JsonNode::asInt)));
   }
 
   private static Subtask subtask(JsonNode subtask) {

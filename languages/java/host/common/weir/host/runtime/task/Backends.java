@@ -1,19 +1,13 @@
 package weir.host.runtime.task;
 
-import java.io.IOException;
 import java.util.Set;
-import org.apache.flink.api.common.JobID;
 import org.apache.flink.api.java.functions.KeySelector;
 import org.apache.flink.configuration.CheckpointingOptions;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.runtime.checkpoint.SubTaskInitializationMetricsBuilder;
 import org.apache.flink.runtime.jobgraph.OperatorID;
-import org.apache.flink.runtime.state.CheckpointStorage;
-import org.apache.flink.runtime.state.CheckpointStorageAccess;
-import org.apache.flink.runtime.state.CompletedCheckpointStorageLocation;
 import org.apache.flink.runtime.state.StateBackend;
 import org.apache.flink.runtime.state.hashmap.HashMapStateBackend;
-import org.apache.flink.runtime.state.memory.MemoryBackendCheckpointStorageAccess;
 import org.apache.flink.runtime.state.ttl.TtlTimeProvider;
 import org.apache.flink.streaming.api.graph.StreamConfig;
 import org.apache.flink.streaming.api.operators.InternalTimeServiceManager;
@@ -26,6 +20,7 @@ import weir.host.runtime.io.Prefetch;
 import weir.host.runtime.job.Job;
 import weir.host.runtime.job.Vertex;
 import weir.host.runtime.protocol.AttemptSpec;
+import weir.host.state.SnapshotStorage;
 import weir.host.state.WeirStateBackend;
 
 /** Replaces the state backend and the checkpoint storage that a program has chosen with Weir's. */
@@ -48,7 +43,7 @@ final class Backends {
             : weir;
     // StreamTask deserializes a backend of its own, which initializer() leaves unused.
     config.setStateBackend(new HashMapStateBackend());
-    config.setCheckpointStorage(new InMemory());
+    config.setCheckpointStorage(new SnapshotStorage(job.resources().getTmpWorkingDirectory()));
     config.serializeAllConfigs();
     // Weir decides when a task may close, so Flink need not wait for the final checkpoint.
     config
@@ -85,20 +80,5 @@ final class Backends {
     return keys == null || backend != weir
         ? Prefetch.NONE
         : new Prefetch(() -> weir.prefetcher(head), keys);
-  }
-
-  /** Keeps what the operators write in memory, until it is handed to Weir. */
-  private static final class InMemory implements CheckpointStorage {
-    private static final long serialVersionUID = 1L;
-
-    @Override
-    public CheckpointStorageAccess createCheckpointStorage(JobID job) throws IOException {
-      return new MemoryBackendCheckpointStorageAccess(job, null, null, false, Integer.MAX_VALUE);
-    }
-
-    @Override
-    public CompletedCheckpointStorageLocation resolveCheckpoint(String pointer) {
-      throw new UnsupportedOperationException("Weir's job manager resolves checkpoints.");
-    }
   }
 }

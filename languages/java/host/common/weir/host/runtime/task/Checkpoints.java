@@ -28,11 +28,17 @@ final class Checkpoints {
    * What the acknowledgement of a snapshot needs besides the operators' state.
    *
    * @param ended see {@link HostedTask#snapshot}
+   * @param closed whether the operators were closed before, so that the snapshot has nothing of
+   *     them
    */
-  record Begun(Map<OperatorID, byte[]> coordinatorStates, CompletableFuture<Boolean> ended) {}
+  record Begun(
+      Map<OperatorID, byte[]> coordinatorStates,
+      CompletableFuture<Boolean> ended,
+      boolean closed) {}
 
   private final int coordinators;
   private final Runnable wakeUp;
+  private final Closing closing;
   private final Queue<Checkpoint> waiting = new ArrayDeque<>();
   private final Map<OperatorID, Queue<Message.ToOperator>> held = new HashMap<>();
   private final Map<Long, Begun> begun = new ConcurrentHashMap<>();
@@ -46,9 +52,10 @@ final class Checkpoints {
   /** Records after a stop barrier are discarded, so a later snapshot could lack some. */
   private boolean stopped;
 
-  Checkpoints(int coordinators, Runnable wakeUp) {
+  Checkpoints(int coordinators, Runnable wakeUp, Closing closing) {
     this.coordinators = coordinators;
     this.wakeUp = wakeUp;
+    this.closing = closing;
   }
 
   void attach(HostedTask created) {
@@ -109,11 +116,12 @@ final class Checkpoints {
     task.flink().getEnvironment().declineCheckpoint(checkpoint.id(), cause);
   }
 
-  private void begin(Checkpoint checkpoint) {
+  private void begin(Checkpoint checkpoint) throws Exception {
+    closing.beforeSnapshot(task, checkpoint.id());
     Map<OperatorID, byte[]> states = new HashMap<>();
     heldMarkers().forEach(marker -> states.put(marker.operator(), marker.state()));
     CompletableFuture<Boolean> ended = new CompletableFuture<>();
-    begun.put(checkpoint.id(), new Begun(states, ended));
+    begun.put(checkpoint.id(), new Begun(states, ended, closing.isDone()));
     snapshotting = true;
     FutureUtils.forward(task.snapshot(checkpoint), ended);
     // If the snapshot throws, Flink fails the task.
@@ -140,7 +148,7 @@ final class Checkpoints {
         if (queue.peek() instanceof Message.Marker marker && marker.checkpoint() > checkpoint) {
           break;
         }
-        if (queue.remove() instanceof Message.Event event) {
+        if (queue.remove() instanceof Message.Event event && !closing.isDone()) {
           task.chain().dispatchOperatorEvent(event.operator(), event.event());
         }
       }

@@ -14,10 +14,9 @@ import org.apache.flink.util.function.RunnableWithException;
 /**
  * Ends the operators of a chain once, also across a restore.
  *
- * <p>A subtask takes part in checkpoints until the whole job has finished, so a checkpoint may hold
- * operators that have already emitted their final output. Restored from it, they are opened as
- * usual, which lets sinks commit. But {@code endInput} and {@code finish} are only called again if
- * there were new records.
+ * <p>Until {@link Closing}, a checkpoint may hold operators that have already emitted their final
+ * output. Restored from it, they are opened as usual, which lets sinks commit. But {@code endInput}
+ * and {@code finish} are only called again if there were new records.
  */
 final class EndOfInput {
   private static final String SINK_OPERATORS = "org.apache.flink.streaming.runtime.operators.sink";
@@ -41,10 +40,6 @@ final class EndOfInput {
     this.beforeEnd = beforeEnd;
     this.endedBeforeRestore = endedBeforeRestore;
     this.onDrained = onDrained;
-  }
-
-  boolean endedBeforeRestore() {
-    return endedBeforeRestore;
   }
 
   /** Completes once the operators have finished or were stopped. */

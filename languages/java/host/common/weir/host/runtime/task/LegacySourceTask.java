@@ -19,12 +19,15 @@ import weir.host.runtime.protocol.Checkpoint;
 final class LegacySourceTask extends SourceStreamTask implements HostedTask {
   private final TaskContext context;
   private final EndOfInput end;
+  private final boolean runsFunction;
   private final CompletableFuture<Void> finished = new CompletableFuture<>();
 
-  LegacySourceTask(Environment environment, TaskContext context) throws Exception {
+  LegacySourceTask(Environment environment, TaskContext context, boolean runsFunction)
+      throws Exception {
     super(environment);
     this.context = context;
     this.end = context.end();
+    this.runsFunction = runsFunction;
   }
 
   @Override
@@ -33,23 +36,27 @@ final class LegacySourceTask extends SourceStreamTask implements HostedTask {
     return context.backends().initializer(this, metrics);
   }
 
-  /** A function that had returned before the restored checkpoint is not run again. */
   @Override
   protected void processInput(MailboxDefaultAction.Controller controller) throws Exception {
-    if (end.endedBeforeRestore()) {
+    if (runsFunction) {
+      super.processInput(controller);
+    } else {
       controller.suspendDefaultAction();
       endData(StopMode.DRAIN);
       mailboxProcessor.suspend();
-    } else {
-      super.processInput(controller);
     }
   }
 
   @Override
   protected CompletableFuture<Void> getCompletionFuture() {
-    return end.endedBeforeRestore()
-        ? CompletableFuture.completedFuture(null)
-        : super.getCompletionFuture();
+    return runsFunction ? super.getCompletionFuture() : CompletableFuture.completedFuture(null);
+  }
+
+  @Override
+  protected void cancelTask() {
+    if (!context.closing().isDone() || !getCompletionFuture().isDone()) {
+      super.cancelTask();
+    }
   }
 
   @Override
@@ -70,7 +77,7 @@ final class LegacySourceTask extends SourceStreamTask implements HostedTask {
 
   @Override
   public CompletableFuture<Boolean> snapshot(Checkpoint checkpoint) {
-    boolean running = !end.reached().isDone() && !end.endedBeforeRestore();
+    boolean running = !end.reached().isDone() && runsFunction;
     CheckpointOptions options =
         checkpoint.stop() && running ? checkpoint.suspendingOptions() : checkpoint.options();
     CompletableFuture<Boolean> taken = triggerCheckpointAsync(checkpoint.metaData(), options);

@@ -174,11 +174,17 @@ public final class Subtask {
     lastCompleted = checkpoint;
     task.flink().notifyCheckpointCompleteAsync(checkpoint);
     // This mail follows the notification, and never runs if that fails.
-    mail.post(() -> report(Frame.header("committed").put("checkpoint", checkpoint)));
+    mail.post(
+        () -> {
+          report(Frame.header("committed").put("checkpoint", checkpoint));
+          context.closing().completed(task, checkpoint);
+        });
   }
 
   private void abort(long checkpoint) throws Exception {
-    task.flink().notifyCheckpointAbortAsync(checkpoint, lastCompleted);
+    if (!context.closing().isDone()) {
+      task.flink().notifyCheckpointAbortAsync(checkpoint, lastCompleted);
+    }
     context.checkpoints().abort(checkpoint);
   }
 
@@ -213,19 +219,21 @@ public final class Subtask {
     commits = job.isBatch() && vertex.commits(job.loader());
     boolean finished = job.restore().isFinished(vertex);
     int coordinators = finished ? 0 : vertex.plan().getOperatorCoordinators().size();
-    Checkpoints checkpoints = new Checkpoints(coordinators, wakeup::signal);
-    EndOfInput end =
-        new EndOfInput(
-            job.restore().hasEnded(vertex, spec.index()), this::beforeEnd, this::drained);
-    context =
-        new TaskContext(spec, new Backends(job, vertex, spec), outputs, wakeup, checkpoints, end);
+    // As in Flink, a SourceFunction runs again in all subtasks unless it had returned in all.
+    boolean runsFunction = vertex.hasSourceFunction() && !job.restore().hasHeadEnded(vertex);
+    boolean ended = !runsFunction && job.restore().hasEnded(vertex, spec.index());
+    EndOfInput end = new EndOfInput(ended, this::beforeEnd, this::drained);
+    Closing closing = new Closing(end, finished);
+    Checkpoints checkpoints = new Checkpoints(coordinators, wakeup::signal, closing);
+    Backends backends = new Backends(job, vertex, spec);
+    context = new TaskContext(spec, backends, outputs, wakeup, checkpoints, end, closing);
     TaskState state = new TaskState(job.restore(), vertex, spec, checkpoints, finished);
     Environment environment =
         new HostedEnvironment(
             job, context, state, master, metrics.group(), accumulators, this::failExternally);
     task =
-        vertex.plan().getInvokableClassName().endsWith(".SourceStreamTask")
-            ? new LegacySourceTask(environment, context)
+        vertex.hasSourceFunction()
+            ? new LegacySourceTask(environment, context, runsFunction)
             : new ChainTask(environment, context);
     checkpoints.attach(task);
   }
@@ -240,6 +248,8 @@ public final class Subtask {
   private void drained() throws IOException {
     if (job.isBatch()) {
       master.ended();
+    } else if (!job.spec().periodicCheckpoints() && !job.graph().isCheckpointingEnabled()) {
+      mail.post(() -> context.closing().request(task));
     }
     report(Frame.header("end_of_data"));
   }

@@ -11,4 +11,5 @@ record TaskContext(
     Outputs outputs,
     Wakeup wakeup,
     Checkpoints checkpoints,
-    EndOfInput end) {}
+    EndOfInput end,
+    Closing closing) {}

@@ -5,11 +5,11 @@ import java.io.UncheckedIOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.ObjIntConsumer;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.runtime.checkpoint.CheckpointException;
 import org.apache.flink.runtime.checkpoint.CheckpointMetaData;
 import org.apache.flink.runtime.checkpoint.CheckpointMetrics;
-import org.apache.flink.runtime.checkpoint.FinishedOperatorSubtaskState;
 import org.apache.flink.runtime.checkpoint.InflightDataRescalingDescriptor;
 import org.apache.flink.runtime.checkpoint.OperatorSubtaskState;
 import org.apache.flink.runtime.checkpoint.PrioritizedOperatorSubtaskState;
@@ -19,6 +19,7 @@ import org.apache.flink.runtime.checkpoint.channel.SequentialChannelStateReader;
 import org.apache.flink.runtime.checkpoint.filemerging.FileMergingSnapshotManager;
 import org.apache.flink.runtime.jobgraph.OperatorID;
 import org.apache.flink.runtime.state.LocalRecoveryConfig;
+import org.apache.flink.runtime.state.StateUtil;
 import org.apache.flink.runtime.state.TaskStateManager;
 import org.apache.flink.runtime.state.changelog.ChangelogStateHandle;
 import org.apache.flink.runtime.state.changelog.StateChangelogStorage;
@@ -40,6 +41,7 @@ final class TaskState implements TaskStateManager {
   private final AttemptSpec.Subtask spec;
   private final Checkpoints checkpoints;
   private final boolean finishedOnRestore;
+  private final ClosedState closed;
   private final Optional<Long> restoredCheckpoint;
 
   TaskState(
@@ -47,13 +49,18 @@ final class TaskState implements TaskStateManager {
       Vertex vertex,
       AttemptSpec.Subtask spec,
       Checkpoints checkpoints,
-      boolean finishedOnRestore) {
+      boolean finishedOnRestore)
+      throws IOException {
     this.restore = restore;
     this.vertex = vertex;
     this.spec = spec;
     this.checkpoints = checkpoints;
     this.finishedOnRestore = finishedOnRestore;
     restoredCheckpoint = restore.checkpointOf(vertex);
+    closed = new ClosedState(vertex);
+    if (finishedOnRestore) {
+      closed.keepRestored(restore, spec.index());
+    }
   }
 
   /** Called on the thread that has completed the asynchronous part of the snapshot. */
@@ -64,18 +71,43 @@ final class TaskState implements TaskStateManager {
       TaskStateSnapshot snapshot,
       TaskStateSnapshot localCopy) {
     Checkpoints.Begun begun = checkpoints.take(checkpoint.getCheckpointId());
-    if (begun == null) {
-      return;
+    TaskStateSnapshot unneeded = snapshot;
+    try {
+      if (begun != null) {
+        if (snapshot != null && begun.ended().join()) {
+          unneeded = closed.keep(snapshot);
+        }
+        acknowledge(checkpoint, metrics, snapshot, begun);
+      }
+    } finally {
+      // Deletes the files of SnapshotStorage.
+      StateUtil.discardStateObjectQuietly(unneeded);
     }
+  }
+
+  private void acknowledge(
+      CheckpointMetaData checkpoint,
+      CheckpointMetrics metrics,
+      TaskStateSnapshot snapshot,
+      Checkpoints.Begun begun) {
     ObjectNode header =
         Frame.header("acknowledge")
             .put("checkpoint", checkpoint.getCheckpointId())
             .put("sync_ms", metrics.getSyncDurationMillis())
-            .put("finished", begun.ended().join() || finishedOnRestore);
+            .put("finished", begun.ended().join() || begun.closed())
+            .put("closed", begun.closed());
     ArrayNode operators = header.putArray("operators");
+    ArrayNode splices = header.putArray("splices");
     List<byte[]> blobs = new ArrayList<>();
+    ObjIntConsumer<String> files =
+        (file, offset) ->
+            splices
+                .addObject()
+                .put("payload", blobs.size())
+                .put("offset", offset)
+                .put("file", file);
     for (AttemptSpec.Operator operator : vertex.spec().operators()) {
-      byte[] blob = encode(snapshot, operator.id(), begun.coordinatorStates().get(operator.id()));
+      byte[] blob = encode(snapshot, operator.id(), begun, files);
       if (blob.length > 0) {
         operators.add(operator.id().toHexString());
         blobs.add(blob);
@@ -84,15 +116,21 @@ final class TaskState implements TaskStateManager {
     spec.endpoint().call(new Frame(header, blobs));
   }
 
-  private byte[] encode(TaskStateSnapshot snapshot, OperatorID operator, byte[] coordinator) {
+  private byte[] encode(
+      TaskStateSnapshot snapshot,
+      OperatorID operator,
+      Checkpoints.Begun begun,
+      ObjIntConsumer<String> files) {
     OperatorSubtaskState state = null;
-    if (finishedOnRestore) {
-      state = FinishedOperatorSubtaskState.INSTANCE;
+    if (begun.closed()) {
+      state = closed.of(operator);
     } else if (snapshot != null) {
       state = snapshot.getSubtaskStateByOperatorID(operator);
     }
+    byte[] coordinator =
+        begun.coordinatorStates().getOrDefault(operator, closed.ofCoordinator(operator));
     try {
-      return StateBlob.encode(state, coordinator);
+      return StateBlob.encode(state, coordinator, files);
     } catch (IOException cause) {
       throw new UncheckedIOException(cause);
     }
