@@ -232,6 +232,10 @@ async fn take_over(
     selection: &Selection,
     intent: Intent<'_>,
 ) -> Result<Vec<v1::RecoveredApplication>, Status> {
+    let mut later_checkpoints = Vec::new();
+    for found in &selection.applications {
+        later_checkpoints.push(later_checkpoint(leader, found).await?);
+    }
     for found in &selection.catalogs {
         merge_catalog(leader, found).await?;
     }
@@ -250,8 +254,7 @@ async fn take_over(
         .await?;
     }
     let (mut backups, mut summaries) = (Vec::new(), Vec::new());
-    for found in &selection.applications {
-        let later = later_checkpoint(leader, found).await?;
+    for (found, later) in selection.applications.iter().zip(later_checkpoints) {
         let backup = guard::seize(leader, &found.directory, |newest| {
             convert(leader, found, newest, later.as_ref(), intent)
         })

@@ -49,9 +49,10 @@ impl ProgramCandidate<'_> {
             Some(it) => (it.plan.clone(), it.record.directory_of(it.version)),
             None => {
                 let mut program = settings.program();
-                let kept =
-                    same.map(|same| (PARALLELISM_SETTING.to_owned(), planned_parallelism(same)));
-                program.settings.extend(kept);
+                if let Some(same) = same {
+                    let planned = self.planned_parallelism(same).await?;
+                    (program.settings).insert(PARALLELISM_SETTING.to_owned(), planned);
+                }
                 self.run_main(program).await?
             }
         };
@@ -66,6 +67,27 @@ impl ProgramCandidate<'_> {
             keeps_job: reused.is_some(),
             plan,
         })
+    }
+
+    async fn planned_parallelism(&self, latest: &Latest<'_>) -> Result<String, Status> {
+        if let Some(recorded) = latest.plan.options.get(PLANNED_PARALLELISM) {
+            return Ok(recorded.clone());
+        }
+        // Release 0.1.0 did not record it. It is that of the first version with the same result of main().
+        let result = |plan: &v1::JobGraph| plan.hosted.as_ref().and_then(|job| job.plan.clone());
+        let mut earlier = Vec::from_iter(&latest.record.versions);
+        earlier.retain(|version| {
+            version.number < latest.version.number
+                && version.program_sha256 == latest.version.program_sha256
+        });
+        earlier.sort_by_key(|version| version.number);
+        for version in earlier {
+            let loaded = Latest::load(self.site.leader, Some(latest.record), Some(version)).await?;
+            if loaded.is_some_and(|loaded| result(&loaded.plan) == result(&latest.plan)) {
+                return Ok(version.parallelism.to_string());
+            }
+        }
+        Ok(latest.version.parallelism.to_string())
     }
 
     /// The latest version can be one that is not planned yet.
@@ -109,15 +131,4 @@ impl ProgramCandidate<'_> {
             .await?;
         Ok((graph, uploads.url().to_owned()))
     }
-}
-
-fn planned_parallelism(latest: &Latest<'_>) -> String {
-    let recorded = latest.plan.options.get(PLANNED_PARALLELISM).cloned();
-    // Release 0.1.0 did not record it, but ran main() for the first version with these inputs.
-    recorded.unwrap_or_else(|| {
-        let versions = latest.record.versions.iter();
-        let same = versions.filter(|other| other.program_sha256 == latest.version.program_sha256);
-        let first = same.min_by_key(|other| other.number);
-        first.unwrap_or(latest.version).parallelism.to_string()
-    })
 }

@@ -128,10 +128,20 @@ pub async fn plan_stored(
         uploads: Ok(Uploads::in_version(leader, &directory)?),
         reruns_main: version.is_planned() || (is_start && !restore.stored_plan),
     };
-    let source = Source::of_version(leader, stored, version).await?;
+    let mut source = Source::of_version(leader, stored, version).await?;
     let state = State::find(leader, record, restore).await?;
     let own = Some(version).filter(|version| version.is_planned());
     let current = Latest::load(leader, record, own.or(stored.current_version())).await?;
+    // The jars that a script names on S3 are part of its version, and may have changed there.
+    if let Some(job) = current
+        .as_ref()
+        .filter(|_| own.is_some())
+        .and_then(|own| own.plan.hosted.as_ref())
+        && source.script.is_some()
+        && source.code.jars.is_empty()
+    {
+        source.code.jars.clone_from(&job.jars);
+    }
     let spec = version.spec.clone().unwrap_or_default();
     let start = (restore, state.as_ref());
     let planned = site.plan(&spec, &source, start, current.as_ref()).await?;

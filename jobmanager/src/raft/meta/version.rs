@@ -193,7 +193,7 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
             || state
                 .queue
                 .iter()
-                .any(|progress| progress.backfill.is_some())
+                .any(|progress| progress.backfill.is_some() || progress.replaced_plan.is_some())
     };
     if change
         .and_then(|change| change.state.as_ref())
@@ -266,6 +266,9 @@ impl MetaState {
         {
             state.bad_versions.clear();
             state.replaced = None;
+            for progress in &mut state.queue {
+                progress.replaced_plan = None;
+            }
         }
         if let Some(command) = &entry.command {
             self.require_version(required_version(command))?;

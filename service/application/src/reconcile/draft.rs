@@ -5,6 +5,7 @@ use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::application_snapshot::{Status as SnapshotStatus, Trigger};
+use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::snapshot_operation::Kind as SnapshotKind;
 
 use super::{RecordExt as _, change, layout, metadata, record};
@@ -135,6 +136,15 @@ impl Draft {
             operation.set_status(status);
             operation.ended_ms = now_ms;
         });
+        // Once the job is submitted, its outcome decides.
+        let mut queue = self.state.queue.iter();
+        let ended = queue.find(|progress| progress.operation_id == id);
+        let unused = ended.filter(|progress| {
+            status != Status::Successful
+                && progress.step() != Step::Await
+                && progress.step() != Step::Abort
+        });
+        self.restore_plan(unused.and_then(|progress| progress.replaced_plan.clone()));
         self.state.queue.retain(|it| it.operation_id != id);
     }
 

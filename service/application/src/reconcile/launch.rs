@@ -149,6 +149,9 @@ impl Pass<'_> {
 
     pub(super) fn await_job(&mut self, progress: &mut v1::OperationProgress) {
         let version = progress.version;
+        if self.job_has_checkpoint() {
+            progress.replaced_plan = None;
+        }
         if !self.draft.state.job_active {
             let state = &self.draft.state;
             let error = match state.ending() {
@@ -213,7 +216,8 @@ impl Pass<'_> {
     }
 
     /// The job stays, so the state that it replaces is no longer the latest.
-    fn keep_start_point(&mut self, progress: &v1::OperationProgress) {
+    fn keep_start_point(&mut self, progress: &mut v1::OperationProgress) {
+        progress.replaced_plan = None;
         let state = &mut self.draft.state;
         let before = std::mem::replace(&mut state.resume, state.started_from.clone());
         let chosen = state.started_from.as_ref().map(|point| &point.path);
@@ -246,6 +250,7 @@ impl Pass<'_> {
         }
         self.draft.clear_error(progress.operation_id);
         progress.fallback = None;
+        progress.replaced_plan = None;
         progress.restore = Some(latest_state());
         let description = format!(
             "restarting version {}, because it has recovered and committed output",
@@ -261,6 +266,7 @@ impl Pass<'_> {
     }
 
     pub(super) fn roll_back(&mut self, progress: &mut v1::OperationProgress) {
+        self.draft.restore_plan(progress.replaced_plan.take());
         let state = &mut self.draft.state;
         let Some(fallback) = progress.fallback.take() else {
             // The application ran before this operation, so it is not merely stopped.

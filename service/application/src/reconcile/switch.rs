@@ -9,6 +9,7 @@ use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::record::{VersionExt as _, is_latest};
+use super::versions::plan_of;
 use super::world::{GRACE_MS, Pass, slots_of};
 use super::{Effect, Outcome, PlannedVersion};
 use crate::spec::SpecExt as _;
@@ -110,6 +111,7 @@ impl Pass<'_> {
     fn record_plan(&mut self, progress: &mut v1::OperationProgress, planned: &PlannedVersion) {
         let mut versions = self.draft.versions.iter_mut();
         if let Some(version) = versions.find(|it| it.number == progress.version) {
+            progress.replaced_plan = version.is_planned().then(|| plan_of(version));
             planned.apply_to(version);
         }
         if self.draft.state.job_id.is_empty() {

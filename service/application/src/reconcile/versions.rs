@@ -9,7 +9,33 @@ use super::draft::Draft;
 use super::record::{VersionExt as _, target_number};
 use crate::spec::SpecExt as _;
 
+/// The fields that planning sets.
+pub(super) fn plan_of(version: &v1::ApplicationVersion) -> v1::ApplicationVersion {
+    v1::ApplicationVersion {
+        number: version.number,
+        plan_sha256: version.plan_sha256.clone(),
+        program_sha256: version.program_sha256.clone(),
+        flink_version: version.flink_version.clone(),
+        parallelism: version.parallelism,
+        ..Default::default()
+    }
+}
+
 impl Draft {
+    /// Takes back a new plan whose job has not run, so that a fallback or a recovery uses one that has.
+    pub(super) fn restore_plan(&mut self, replaced: Option<v1::ApplicationVersion>) {
+        let Some(plan) = replaced else {
+            return;
+        };
+        let mut versions = self.versions.iter_mut();
+        if let Some(version) = versions.find(|version| version.number == plan.number) {
+            version.plan_sha256 = plan.plan_sha256;
+            version.program_sha256 = plan.program_sha256;
+            version.flink_version = plan.flink_version;
+            version.parallelism = plan.parallelism;
+        }
+    }
+
     /// Returns the number that the version gets.
     pub(super) fn add_version(&mut self, mut version: v1::ApplicationVersion, now_ms: i64) -> u64 {
         version.updated_from = self.state.last_version;

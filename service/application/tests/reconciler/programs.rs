@@ -70,3 +70,34 @@ fn main_runs_for_each_job_that_a_user_starts_from_an_earlier_plan() {
         assert_eq!(world.plans > 0, runs_main, "{name}");
     }
 }
+
+#[test]
+fn a_new_plan_replaces_the_stored_one_only_if_its_job_runs() {
+    let other_state = || {
+        program(Code::Good, "first", |deploy| {
+            deploy.version = None;
+            deploy.restore.set_kind(Kind::None);
+        })
+    };
+    let plan = |world: &World| world.record().versions[0].plan_sha256.clone();
+    let mut world = World::new(1);
+    world.complete(program(Code::Good, "first", |_| ()));
+    world.slots = 0;
+    let id = world.request(other_state()).unwrap().unwrap();
+    world.run_until(|world| plan(world) != "first");
+    world.complete(Command::Stop { force: true });
+    assert!(!world.record().operation(id).unwrap().error.is_empty());
+    assert_eq!(plan(&world), "first");
+
+    world.slots = 4;
+    world.complete(other_state());
+    assert_eq!(plan(&world), "plan-1");
+
+    let mut world = World::new(1);
+    world.complete(program(Code::Incompatible, "first", |_| ()));
+    world.run_until(|world| world.outside.committed > 0);
+    world.complete(STOP);
+    let start = world.complete(Command::Start(Default::default()));
+    assert!(start.error.contains("does not fit"), "{start:?}");
+    assert_eq!(plan(&world), "first");
+}

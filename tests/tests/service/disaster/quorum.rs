@@ -70,7 +70,9 @@ fn a_plain_job_repeats_nothing_if_the_survivor_lacks_its_last_checkpoints() {
     let (mut site, mut pipeline) = (Site::start(&[]), Pipeline::start());
     let script = format!(
         "SET 'execution.checkpointing.interval' = '300 ms';
+         SET 'execution.checkpointing.dir' = '{}/checkpoints';
          SET 'execution.checkpointing.num-retained' = '100'; {}",
+        site.cluster.dir.path().display(),
         pipeline.script("'a'")
     );
     let job = site.cluster.submit(&script, &[]).unwrap();

@@ -4,6 +4,7 @@ import static org.apache.flink.configuration.CheckpointingOptions.CHECKPOINTING_
 
 import java.time.Duration;
 import java.util.List;
+import java.util.function.Supplier;
 import org.apache.flink.api.common.ExecutionConfig;
 import org.apache.flink.api.common.RuntimeExecutionMode;
 import org.apache.flink.api.connector.source.Boundedness;
@@ -14,6 +15,7 @@ import org.apache.flink.configuration.ConfigOptions;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.CoreOptions;
 import org.apache.flink.configuration.ExecutionOptions;
+import org.apache.flink.configuration.ReadableConfig;
 import org.apache.flink.core.execution.PipelineExecutorServiceLoader;
 import org.apache.flink.datastream.impl.ExecutionContextEnvironment;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
@@ -101,14 +103,18 @@ public final class WeirEnvironment extends StreamContextEnvironment {
     return super.setParallelism(parallelism);
   }
 
+  /** The Table API passes the program's TableConfig. */
+  @Override
+  public void configure(ReadableConfig settings, ClassLoader loader) {
+    setsParallelism |=
+        settings != configuration
+            && settings.getOptional(CoreOptions.DEFAULT_PARALLELISM).isPresent();
+    super.configure(settings, loader);
+  }
+
   @Override
   public StreamGraph getStreamGraph(boolean clearTransformations) {
-    StreamGraph graph = super.getStreamGraph(false);
-    if (dropDefaultCheckpoints(graph)) {
-      graph = super.getStreamGraph(false);
-    }
-    markBoundedness(graph, transformations);
-    markParallelism(graph);
+    StreamGraph graph = generate(transformations, () -> super.getStreamGraph(false));
     if (clearTransformations) {
       transformations.clear();
     }
@@ -117,10 +123,17 @@ public final class WeirEnvironment extends StreamContextEnvironment {
 
   @Override
   public StreamGraph generateStreamGraph(List<Transformation<?>> roots) {
-    StreamGraph graph = super.generateStreamGraph(roots);
+    return generate(roots, () -> super.generateStreamGraph(roots));
+  }
+
+  private StreamGraph generate(List<Transformation<?>> roots, Supplier<StreamGraph> flink) {
+    boolean byProgram = setsParallelism;
+    StreamGraph graph = flink.get();
     if (dropDefaultCheckpoints(graph)) {
-      graph = super.generateStreamGraph(roots);
+      graph = flink.get();
     }
+    // Flink calls setParallelism() while it expands a sink.
+    setsParallelism = byProgram;
     markBoundedness(graph, roots);
     markParallelism(graph);
     return graph;
@@ -148,7 +161,7 @@ public final class WeirEnvironment extends StreamContextEnvironment {
     graph.getJobConfiguration().set(BOUNDED, lastGraphIsBounded);
   }
 
-  /** A program can also change the default through its ExecutionConfig or TableConfig. */
+  /** A program can also change the default through its ExecutionConfig. */
   private void markParallelism(StreamGraph graph) {
     boolean differs =
         getParallelism() > 0 && getParallelism() != given.get(CoreOptions.DEFAULT_PARALLELISM);

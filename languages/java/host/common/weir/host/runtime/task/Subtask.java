@@ -248,10 +248,17 @@ public final class Subtask {
   private void drained() throws IOException {
     if (job.isBatch()) {
       master.ended();
-    } else if (!job.spec().periodicCheckpoints() && !job.graph().isCheckpointingEnabled()) {
+    } else if (closesAtEnd()) {
       mail.post(() -> context.closing().request(task));
     }
     report(Frame.header("end_of_data"));
+  }
+
+  /** A parallel SourceFunction waits for a snapshot, from which {@link ClosedState} is taken. */
+  private boolean closesAtEnd() {
+    return !job.spec().periodicCheckpoints()
+        && !job.graph().isCheckpointingEnabled()
+        && !(vertex.hasSourceFunction() && vertex.parallelism() > 1);
   }
 
   private void invoke() throws Exception {
