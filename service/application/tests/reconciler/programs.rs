@@ -1,6 +1,6 @@
 //! When the main() of a Flink program runs again.
 
-use weir_application::reconcile::{Command, Deploy};
+use weir_application::reconcile::{Command, Deploy, RecordExt as _};
 use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
 
