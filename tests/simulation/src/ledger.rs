@@ -154,13 +154,16 @@ impl Ledger {
         {
             return Some("output is skipped");
         }
+        // A restore commits the pending transactions of the chosen state, even if its job never continues from it.
+        let choices = self.choices.iter();
+        let is_chosen = choices
+            .filter_map(|choice| choice.state.get(&table.pipeline))
+            .any(|chosen| {
+                self.transactions[*chosen].writer == *writer
+                    && self.ancestry(*chosen).any(|earlier| earlier == id)
+            });
         let chain = self.chains.entry(table.clone()).or_default();
-        // A restore commits the transaction of the chosen state, even if its job never continues from it.
-        let is_restored = chain.head > Some(id)
-            && self
-                .choices
-                .iter()
-                .any(|choice| choice.state.get(&table.pipeline) == Some(&id));
+        let is_restored = chain.head > Some(id) && is_chosen;
         if id < chain.branch_start || is_restored {
             return None;
         }

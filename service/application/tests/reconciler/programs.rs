@@ -9,10 +9,9 @@ use crate::jobs::Code;
 use crate::operations::STOP;
 use crate::world::World;
 
-fn program(code: Code, plan: &str, change: impl FnOnce(&mut Deploy)) -> Command {
+fn program(code: Code, change: impl FnOnce(&mut Deploy)) -> Command {
     let mut deploy = deploy(code, |_| ());
     let version = deploy.version.as_mut().unwrap();
-    version.plan_sha256 = plan.to_owned();
     version.program_sha256 = "inputs".to_owned();
     change(&mut deploy);
     Command::Deploy(deploy.into())
@@ -37,10 +36,9 @@ fn main_runs_for_each_job_that_a_user_starts_from_an_earlier_plan() {
             ..Default::default()
         })
     };
-    let first = || program(Code::Good, "first", |_| ());
-    let second = || program(Code::Good, "second", |_| ());
+    let good = || program(Code::Good, |_| ());
     let same = |kind| {
-        program(Code::Good, "first", |deploy| {
+        program(Code::Good, |deploy| {
             deploy.same_plan_as = 1;
             deploy.restore.set_kind(kind);
         })
@@ -49,21 +47,21 @@ fn main_runs_for_each_job_that_a_user_starts_from_an_earlier_plan() {
         ("creation", vec![], false),
         ("start", vec![STOP, start(false)], true),
         ("stored start", vec![STOP, start(true)], false),
-        ("update", vec![second()], false),
-        ("rollback", vec![second(), rollback(false)], true),
-        ("stored rollback", vec![second(), rollback(true)], false),
+        ("update", vec![good()], false),
+        ("rollback", vec![good(), rollback(false)], true),
+        ("stored rollback", vec![good(), rollback(true)], false),
         ("new policy", vec![same(Kind::Latest)], false),
         ("other state", vec![same(Kind::None)], true),
         ("new policy starts", vec![STOP, same(Kind::Latest)], true),
         ("rescale", vec![Command::Rescale(2)], false),
         (
             "automatic rollback",
-            vec![program(Code::Fatal, "bad", |_| ())],
+            vec![program(Code::Fatal, |_| ())],
             false,
         ),
     ] {
         let mut world = World::new(1);
-        for command in [first()].into_iter().chain(commands) {
+        for command in [good()].into_iter().chain(commands) {
             world.complete(command);
         }
         assert!(world.state().job_active, "{name}");
@@ -74,30 +72,32 @@ fn main_runs_for_each_job_that_a_user_starts_from_an_earlier_plan() {
 #[test]
 fn a_new_plan_replaces_the_stored_one_only_if_its_job_runs() {
     let other_state = || {
-        program(Code::Good, "first", |deploy| {
+        program(Code::Good, |deploy| {
             deploy.version = None;
             deploy.restore.set_kind(Kind::None);
         })
     };
     let plan = |world: &World| world.record().versions[0].plan_sha256.clone();
     let mut world = World::new(1);
-    world.complete(program(Code::Good, "first", |_| ()));
+    world.complete(program(Code::Good, |_| ()));
+    let first = plan(&world);
     world.slots = 0;
     let id = world.request(other_state()).unwrap().unwrap();
-    world.run_until(|world| plan(world) != "first");
+    world.run_until(|world| plan(world) != first);
     world.complete(Command::Stop { force: true });
     assert!(!world.record().operation(id).unwrap().error.is_empty());
-    assert_eq!(plan(&world), "first");
+    assert_eq!(plan(&world), first);
 
     world.slots = 4;
     world.complete(other_state());
     assert_eq!(plan(&world), "plan-1");
 
     let mut world = World::new(1);
-    world.complete(program(Code::Incompatible, "first", |_| ()));
+    world.complete(program(Code::Incompatible, |_| ()));
     world.run_until(|world| world.outside.committed > 0);
     world.complete(STOP);
+    let first = plan(&world);
     let start = world.complete(Command::Start(Default::default()));
     assert!(start.error.contains("does not fit"), "{start:?}");
-    assert_eq!(plan(&world), "first");
+    assert_eq!(plan(&world), first);
 }

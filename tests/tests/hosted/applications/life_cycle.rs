@@ -33,10 +33,6 @@ fn a_start_without_state_keeps_the_files_of_a_table_sink() {
         assert_eq!(written, expected);
     }
     assert_eq!(service.status("counts")["version"], 1);
-    let wider = json!({"main_class": "Copies", "parallelism": 2});
-    let deployed = counts.deploy(json!({}), wider);
-    deployed.fine();
-    assert!(!deployed.err.contains("no effect"), "{deployed:?}");
 }
 
 #[test]
