@@ -7,6 +7,8 @@ use weir_common::config::S3Config;
 use weir_proto::v1;
 use weir_snapshot::{Located, Publication, SnapshotError, Store, commit, manifest, paths};
 
+use crate::checkpoint::storage::open_savepoint;
+
 const PARALLEL_COPIES: usize = 4;
 
 /// Safe to repeat: the result is the same, and the manifest is written last.
@@ -37,6 +39,23 @@ pub(super) async fn to_savepoint(s3: &S3Config, from: &str, to: &str) -> Result<
             url: target.url_of(paths::METADATA),
             reason: "the directory contains another snapshot".to_owned(),
         }),
+    }
+}
+
+/// For a directory that only this copy writes to. After a recovery from an earlier backup, the copy can be complete and its source deleted.
+pub(super) async fn to_own_snapshot(
+    s3: &S3Config,
+    from: &str,
+    to: &str,
+) -> Result<(), SnapshotError> {
+    match to_savepoint(s3, from, to).await {
+        Err(error @ (SnapshotError::NoSnapshot { .. } | SnapshotError::NotFound { .. })) => {
+            match open_savepoint(s3, to).await {
+                Err(incomplete) if incomplete.is_damage() => Err(error),
+                complete => complete.map(drop),
+            }
+        }
+        copied => copied,
     }
 }
 
@@ -113,6 +132,28 @@ fn as_savepoint(mut manifest: v1::Manifest) -> v1::Manifest {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_complete_snapshot_needs_its_source_no_longer() {
+        let (dir, s3) = (tempfile::tempdir().unwrap(), S3Config::default());
+        let store = Store::open(dir.path().to_str().unwrap(), &s3).unwrap();
+        let [from, to, other] = ["chk-1", "snapshot", "other"].map(|name| store.url_of(name));
+        let manifest = v1::Manifest {
+            checkpoint_id: 1,
+            kind: v1::SnapshotKind::Checkpoint.into(),
+            ..Default::default()
+        };
+        weir_snapshot::publish(&store, "chk-1/_metadata", &manifest)
+            .await
+            .unwrap();
+        to_own_snapshot(&s3, &from, &to).await.unwrap();
+        std::fs::remove_dir_all(dir.path().join("chk-1")).unwrap();
+
+        to_own_snapshot(&s3, &from, &to).await.unwrap();
+        assert!(to_savepoint(&s3, &from, &to).await.is_err());
+        let error = to_own_snapshot(&s3, &from, &other).await.unwrap_err();
+        assert!(error.to_string().contains("chk-1"), "{error}");
+    }
 
     #[test]
     fn urls_are_split_at_a_directory() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use weir_application::reconcile::{Effect, Outcome, RecordExt as _};
+use weir_application::reconcile::{Effect, Outcome, RecordExt as _, layout};
 use weir_common::backoff::Backoff;
 use weir_common::problem::{ErrorCode, Problem};
 
@@ -194,7 +194,11 @@ impl Site {
                 }
             }
             Effect::Copy { from, to } => {
-                let copied = copy::to_savepoint(s3, from, to).await;
+                let copied = if layout::contains(&layout::snapshots(&self.directory()?), to) {
+                    copy::to_own_snapshot(s3, from, to).await
+                } else {
+                    copy::to_savepoint(s3, from, to).await
+                };
                 copied.map_err(StorageError::from)?;
             }
             Effect::Remove { path } => {
