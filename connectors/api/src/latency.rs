@@ -153,7 +153,10 @@ impl Path {
 
 /// The delay of a watermark with the form `column - INTERVAL ...`.
 fn delay(watermark: &v1::WatermarkSpec) -> Option<Duration> {
-    let (_, interval) = watermark.expr.as_ref()?.text.rsplit_once(" - INTERVAL '")?;
+    let (column, interval) = watermark.expr.as_ref()?.text.rsplit_once(" - INTERVAL '")?;
+    if column.contains("INTERVAL") {
+        return None;
+    }
     let seconds = interval.strip_suffix("' SECOND")?.parse().ok()?;
     Duration::try_from_secs_f64(seconds).ok()
 }

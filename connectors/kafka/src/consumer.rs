@@ -14,10 +14,9 @@ use rdkafka::{ClientContext, Offset, TopicPartitionList};
 use weir_dataflow::{Error, Result};
 
 use super::client::{ClientEvents, consumer_config};
-use super::fetch_policy::Statistics;
+use super::fetch_policy::{FetchPolicy, Statistics};
 use super::ffi::consume::{BatchConsumer, leader_epoch};
 use super::options::SourceOptions;
-use super::properties::Native;
 use super::split::Split;
 use super::topics::Topics;
 
@@ -81,6 +80,9 @@ fn new_topic_id(message: &str) -> Option<(String, String)> {
 pub struct Consumer {
     pub records: BatchConsumer<Context>,
     events: ClientEvents,
+    /// Added to the timeout of a lookup, whose two requests may each queue behind a held fetch. A timeout would close the connection
+    /// and discard that fetch.
+    queueing: Duration,
     cluster_id: OnceLock<Option<String>>,
     is_login_refused: AtomicBool,
     is_group_denied: AtomicBool,
@@ -88,9 +90,15 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    pub fn open(options: &SourceOptions, fetch_settings: Native) -> Result<Self> {
+    pub fn open(
+        options: &SourceOptions,
+        policy: &mut FetchPolicy,
+        learned_brokers: &[String],
+    ) -> Result<Self> {
         let mut config = consumer_config(options)?;
-        for (key, value) in fetch_settings {
+        let brokers = [&options.client.brokers[..], learned_brokers].concat();
+        config.set("bootstrap.servers", brokers.join(","));
+        for (key, value) in policy.configure() {
             config.set(key, value);
         }
         config
@@ -110,6 +118,7 @@ impl Consumer {
         Ok(Self {
             records: BatchConsumer::new(base),
             events,
+            queueing: 2 * policy.max_wait(),
             cluster_id: OnceLock::new(),
             is_login_refused: AtomicBool::new(false),
             is_group_denied: AtomicBool::new(false),
@@ -174,9 +183,9 @@ impl Consumer {
         action: &str,
         call: impl Fn(&BaseConsumer<Context>, Duration) -> KafkaResult<T>,
     ) -> Result<T> {
-        let attempt = |timeout| match self.is_cancelled() {
+        let attempt = |timeout: Duration| match self.is_cancelled() {
             true => Err(KafkaError::Canceled),
-            false => call(&self.records.base, timeout),
+            false => call(&self.records.base, timeout + self.queueing),
         };
         let response = self.events.retry(action, || {}, attempt)?;
         self.is_login_refused.store(false, Ordering::Relaxed);

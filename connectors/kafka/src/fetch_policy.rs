@@ -45,12 +45,14 @@ impl FetchOptions {
         let number = |name: &str, least: i64, most: i64| -> Result<Option<usize>> {
             Ok(integer(reader, name, -1)?.map(|value| value.clamp(least, most) as usize))
         };
+        // Other requests to a broker queue behind a held fetch, and must not time out there.
+        let longest_wait = answer_timeout(reader)? / 2;
         Ok(Self {
             min_bytes: number("fetch.min.bytes", 1, 100_000_000)?,
             max_bytes: number("fetch.max.bytes", 1000, 1 << 30)?,
             partition_bytes: number("max.partition.fetch.bytes", 1, 1_000_000_000)?,
             max_wait: number("fetch.max.wait.ms", 1, 300_000)?
-                .map(|millis| Duration::from_millis(millis as u64)),
+                .map(|millis| Duration::from_millis(millis as u64).min(longest_wait)),
         })
     }
 
@@ -93,6 +95,11 @@ pub struct Statistics {
 
 #[derive(Debug, Deserialize)]
 struct BrokerStatistics {
+    /// Negative for bootstrap servers and the client's own entries.
+    #[serde(rename = "nodeid")]
+    id: i32,
+    #[serde(rename = "nodename")]
+    address: String,
     #[serde(rename = "rxbytes")]
     received_bytes: usize,
     #[serde(rename = "toppars")]
@@ -100,6 +107,21 @@ struct BrokerStatistics {
 }
 
 impl Statistics {
+    /// The addresses of the brokers that the consumer has learned from the cluster.
+    pub fn broker_addresses(&self) -> Vec<String> {
+        let learned = self.brokers.values().filter(|broker| broker.id >= 0);
+        learned
+            .filter_map(|broker| broker.address.rsplit_once(':'))
+            .map(|(host, port)| {
+                if host.contains(':') && !host.starts_with('[') {
+                    format!("[{host}]:{port}")
+                } else {
+                    format!("{host}:{port}")
+                }
+            })
+            .collect()
+    }
+
     fn memory_bytes(&self) -> usize {
         self.record_bytes + self.records * RECORD_OVERHEAD
     }
@@ -146,29 +168,33 @@ impl FetchPolicy {
         self.queue_bytes
     }
 
+    /// How long brokers hold records because of the latency budget.
+    fn hold(&self) -> Option<Duration> {
+        // A tenth of the wait is left for the round trip and for processing the larger batch.
+        let hold = self.wait * 9 / 10;
+        (self.options.own_wait().is_none() && hold.as_millis() > 0).then_some(hold)
+    }
+
+    /// The longest time that a broker leaves a fetch unanswered.
+    pub fn max_wait(&self) -> Duration {
+        self.hold().or(self.options.max_wait).unwrap_or(LONG_POLL)
+    }
+
     /// The settings of a new consumer, whose statistics are observed from now on.
     pub fn configure(&mut self) -> Native {
         self.measured = Statistics::default();
-        let FetchOptions {
-            min_bytes,
-            max_wait,
-            partition_bytes,
-            ..
-        } = self.options;
-        let partition_bytes = partition_bytes.unwrap_or(MAX_FETCH_BYTES);
-        // A tenth of the wait is left for the round trip and for processing the larger batch.
-        let hold = self.wait * 9 / 10;
-        let (min_bytes, max_wait) = if self.options.own_wait().is_none() && hold.as_millis() > 0 {
+        let partition_bytes = self.options.partition_bytes.unwrap_or(MAX_FETCH_BYTES);
+        let min_bytes = if self.hold().is_some() {
             let full_bytes = self.fetch_bytes.min(partition_bytes).min(MAX_FETCH_BYTES);
-            (full_bytes.div_ceil(2), hold)
+            full_bytes.div_ceil(2)
         } else {
-            (min_bytes.unwrap_or(1), max_wait.unwrap_or(LONG_POLL))
+            self.options.min_bytes.unwrap_or(1)
         };
         // librdkafka triples its buffer until a zstd batch fits, and gives up when that passes the limit of a response.
         let response_bytes = RESPONSE_BYTES * if self.accepts_huge_batches { 3 } else { 1 };
         let numbers = [
             ("fetch.min.bytes", min_bytes),
-            ("fetch.wait.max.ms", max_wait.as_millis() as usize),
+            ("fetch.wait.max.ms", self.max_wait().as_millis() as usize),
             ("fetch.max.bytes", self.fetch_bytes),
             ("max.partition.fetch.bytes", partition_bytes),
             // These two must be below and above the fetch size.
@@ -184,14 +210,7 @@ impl FetchPolicy {
             ("queued.max.messages.kbytes", self.queue_bytes / 1024),
             // How soon a full queue is checked again. The default of a second would starve a fast reader.
             ("fetch.queue.backoff.ms", 5),
-            (
-                "statistics.interval.ms",
-                if self.options.max_bytes.is_some() {
-                    0
-                } else {
-                    1000
-                },
-            ),
+            ("statistics.interval.ms", 1000),
         ];
         numbers
             .into_iter()

@@ -18,7 +18,7 @@ use weir_dataflow::{Error, Result, SlotWaker};
 
 use super::consumer::{Consumer, Partition, Position};
 use super::discovery::{Discovery, Found, TOPIC_TIMEOUT};
-use super::fetch_policy::FetchPolicy;
+use super::fetch_policy::{FetchPolicy, Statistics};
 use super::lag::Lag;
 use super::offsets;
 use super::options::Stop;
@@ -83,6 +83,7 @@ impl Fetcher {
             partitions,
             lag,
             policy,
+            learned_brokers: Vec::new(),
             awaited_messages: 0,
             parts: sender,
             shared: Arc::clone(&shared),
@@ -166,6 +167,8 @@ struct Worker {
     partitions: Partitions,
     lag: Lag,
     policy: FetchPolicy,
+    /// A new consumer also tries these, because the table's bootstrap servers may be down by then.
+    learned_brokers: Vec<String>,
     /// Messages that must be taken before a partition is paused, which discards its prefetched ones.
     awaited_messages: usize,
     parts: Sender<Result<Vec<Fetched>>>,
@@ -200,7 +203,8 @@ impl Worker {
         // librdkafka cannot read a recreated topic whose leader epochs are lower than the old ones, nor change its fetch size.
         // Both take a new consumer.
         loop {
-            let consumer = match Consumer::open(&self.discovery.options, self.policy.configure()) {
+            let options = &self.discovery.options;
+            let consumer = match Consumer::open(options, &mut self.policy, &self.learned_brokers) {
                 Ok(consumer) => Arc::new(consumer),
                 Err(error) => return self.fail(error),
             };
@@ -351,11 +355,14 @@ impl Worker {
     }
 
     fn needs_other_settings(&mut self, consumer: &Consumer) -> bool {
+        let statistics = consumer.take_statistics();
+        let addresses = statistics.as_ref().map(Statistics::broker_addresses);
+        if let Some(addresses) = addresses.filter(|addresses| !addresses.is_empty()) {
+            self.learned_brokers = addresses;
+        }
         let has_changed = self.partitions.has_failed_to_decompress
             && self.policy.accept_huge_batches()
-            || consumer
-                .take_statistics()
-                .is_some_and(|statistics| self.policy.observe(statistics));
+            || statistics.is_some_and(|statistics| self.policy.observe(statistics));
         if has_changed {
             tracing::debug!(policy = ?self.policy, "kafka: reconnecting with another fetch size");
         }

@@ -114,6 +114,7 @@ fn idle_timeout_limits_the_wait_to_a_part_of_the_watermark_delay() {
         ("ts", 0),
         ("ts - INTERVAL '0.5' SECOND", 50),
         ("ts - INTERVAL '1' MINUTE", 200),
+        ("ts + INTERVAL '9' SECOND - INTERVAL '10' SECOND", 0),
     ] {
         let settings = format!(
             "SET 'table.exec.source.idle-timeout' = '1 s'; ALTER TABLE t MODIFY WATERMARK FOR ts AS {watermark};"
@@ -124,5 +125,25 @@ fn idle_timeout_limits_the_wait_to_a_part_of_the_watermark_delay() {
             WINDOW,
             millis,
         );
+    }
+}
+
+/// The budget recognizes clock functions by name, so a new one must be added to its list.
+#[test]
+fn every_clock_function_prevents_a_wait() {
+    let names = weir_expr::functions::all()
+        .iter()
+        .map(|function| function.name());
+    let clocks = names.filter(|name| {
+        weir_expr::functions::is_volatile(name) && !["RAND", "RAND_INTEGER", "UUID"].contains(name)
+    });
+    for name in clocks {
+        let call = match name {
+            "CURRENT_WATERMARK" => format!("{name}(ts)"),
+            "CURRENT_ROW_TIMESTAMP" | "PROCTIME" => format!("{name}()"),
+            _ => name.to_owned(),
+        };
+        let statement = format!("{ARCHIVE} WHERE CAST({call} AS STRING) <> CAST(k AS STRING)");
+        assert_wait("", &statement, 0);
     }
 }

@@ -3,6 +3,7 @@
 use rand::SeedableRng;
 use rand::distr::{Alphanumeric, SampleString};
 use rand::rngs::StdRng;
+use rdkafka::mocking::MockCluster;
 use weir_tests::eventually::eventually;
 use weir_tests::kafka::{create_topic, produce, produce_with};
 use weir_tests::memory;
@@ -99,6 +100,59 @@ fn zstd_batch_of_340_megabytes_is_read() {
         memory::run(640 << 20, 1, &script).unwrap().lines.len(),
         3400
     );
+}
+
+/// A burst of records makes the source replace its consumer with one that has larger fetches.
+#[test]
+fn fetch_size_changes_while_the_bootstrap_server_is_down() {
+    let kafka = MockCluster::new(2).unwrap();
+    kafka.create_topic("input", 1, 1).unwrap();
+    kafka.partition_leader("input", 0, Some(2)).unwrap();
+    let brokers = kafka.bootstrap_servers();
+    let (bootstrap, leader) = brokers.split_once(',').unwrap();
+    let pipeline = Pipeline::start();
+    let script = format!(
+        "{} {} CREATE TABLE input (n BIGINT) WITH ('connector' = 'kafka', 'topic' = 'input', 'format' = 'json',
+           'properties.bootstrap.servers' = '{bootstrap}', 'scan.startup.mode' = 'earliest-offset');
+         INSERT INTO output SELECT n FROM input;",
+        pipeline.checkpoints("300 ms"),
+        pipeline.output("n BIGINT")
+    );
+    let job = pipeline.cluster.submit(&script, &[]).unwrap();
+    let uncompressed = [
+        ("compression.type", "none"),
+        ("enable.idempotence", "false"),
+    ];
+    for burst in 0..10 {
+        let numbers = burst * 100..(burst + 1) * 100;
+        let rows = numbers.map(|n| format!(r#"{{"n":{n},"labels":"{}"}}"#, "x".repeat(12_000)));
+        produce_with(&uncompressed, leader, "input", 1, rows).unwrap();
+        pipeline.expect(&job, 0..(burst + 1) * 100);
+        if burst == 0 {
+            kafka.broker_down(1).unwrap();
+        }
+    }
+}
+
+/// Lookups of offsets and metadata queue behind the held fetches.
+#[test]
+#[ignore = "long: make test-full"]
+fn long_fetch_wait_delivers_all_records() {
+    let kafka = SharedKafka::connect().unwrap();
+    let ((name, options), pipeline) = (topic(&kafka, 2), Pipeline::start());
+    let script = format!(
+        "{} {} CREATE TABLE input (n BIGINT) WITH ({options}, 'properties.fetch.min.bytes' = '1000000',
+           'properties.fetch.max.wait.ms' = '20000');
+         INSERT INTO output SELECT n FROM input;",
+        pipeline.checkpoints("300 ms"),
+        pipeline.output("n BIGINT")
+    );
+    let job = pipeline.cluster.submit(&script, &[]).unwrap();
+    for end in [100, 200] {
+        let rows = (end - 100..end).map(|n| format!(r#"{{"n":{n}}}"#));
+        produce(&kafka.address(), &name, 2, rows).unwrap();
+        pipeline.expect(&job, 0..end);
+    }
 }
 
 /// Runs a query over a live topic without a latency budget and with the default one. The second partition stays empty.

@@ -17,7 +17,7 @@ fn observe(policy: &mut FetchPolicy, response_bytes: usize, ratio: usize, leader
     let broker = |id| {
         (
             format!("{id}"),
-            json!({"rxbytes": 1, "toppars": {"t-0": {}}}),
+            json!({"nodeid": id, "nodename": "", "rxbytes": 1, "toppars": {"t-0": {}}}),
         )
     };
     let statistics = json!({
@@ -68,6 +68,7 @@ fn explicit_properties_win() {
         (&[][..], 0, ["1", "500"]),
         (&[], 100, ["32768", "90"]),
         (&[("fetch.max.wait.ms", "200")], 100, ["1", "200"]),
+        (&[("fetch.max.wait.ms", "20000")], 100, ["1", "5000"]),
         (&[("fetch.min.bytes", "1")], 100, ["1", "500"]),
         (&[("fetch.min.bytes", "9000")], 500, ["9000", "500"]),
     ] {
@@ -92,4 +93,24 @@ fn truncated_batches_and_headers_do_not_prevent_growth() {
         ..Statistics::default()
     };
     assert!(policy(&[], 0).observe(statistics));
+}
+
+#[test]
+fn only_learned_brokers_have_addresses() {
+    let brokers = [(-1, "bootstrap:1"), (0, "a:1"), (1, "::1:2"), (2, "")].map(|(id, address)| {
+        let broker = BrokerStatistics {
+            id,
+            address: address.to_owned(),
+            received_bytes: 0,
+            partitions: HashMap::new(),
+        };
+        (id.to_string(), broker)
+    });
+    let statistics = Statistics {
+        brokers: brokers.into(),
+        ..Statistics::default()
+    };
+    let mut addresses = statistics.broker_addresses();
+    addresses.sort();
+    assert_eq!(addresses, ["[::1]:2", "a:1"]);
 }
