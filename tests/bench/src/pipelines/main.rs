@@ -55,7 +55,7 @@ struct Options {
     /// Events before the first measurement.
     #[arg(long, default_value_t = 1_000_000, value_parser = value_parser!(u64).range(100..))]
     warm_up: u64,
-    /// File for the figures. Those of other pipelines and engines in it are kept.
+    /// File for the figures.
     #[arg(long, default_value = "bench-pipelines.json")]
     output: PathBuf,
     /// The binary `weir`.
@@ -77,7 +77,7 @@ fn main() -> anyhow::Result<()> {
             options.engines == [Engine::Copier],
         );
     }
-    let mut outcomes: Vec<Outcome> = figures::read(&options.output)?;
+    let mut outcomes: Vec<Outcome> = Vec::new();
     broker::start(&options.root)?;
     let mut failures = 0;
     for &pipeline in &options.pipelines {
@@ -86,7 +86,6 @@ fn main() -> anyhow::Result<()> {
             .iter()
             .filter(|engine| engine.runs(pipeline))
         {
-            outcomes.retain(|other| (other.pipeline, other.engine) != (pipeline, engine));
             if let Err(error) = run::measure(&options, pipeline, engine, &mut outcomes) {
                 failures += 1;
                 eprintln!("{pipeline:?} failed on {engine:?}: {error:#}");

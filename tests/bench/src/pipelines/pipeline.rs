@@ -45,6 +45,10 @@ impl Topics {
 }
 
 impl Pipeline {
+    pub fn has_state(self) -> bool {
+        !matches!(self, Self::Filter | Self::Avro | Self::Parquet)
+    }
+
     /// How long brokers hold Weir's fetches by default.
     pub fn hold_ms(self) -> u64 {
         match self {

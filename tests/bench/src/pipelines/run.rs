@@ -22,6 +22,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const PHASE_TIMEOUT: Duration = Duration::from_secs(7200);
 /// Each live phase follows so many unmeasured seconds at its rate. They include the checkpoint of the previous phase's changes.
 const SETTLE_SECONDS: u64 = 10;
+/// A checkpoint interval, and time to write the checkpoint. Until then, an engine may keep changed state in memory.
+const STATE_WRITE_WAIT: Duration = Duration::from_secs(12);
 
 /// Adds the outcome of each phase.
 pub fn measure(
@@ -123,7 +125,16 @@ impl Job<'_> {
     ) -> anyhow::Result<Outcome> {
         self.phase = self.phase.next(events, rate);
         let expected = self.oracle.after(&self.phase, self.pipeline, self.engine);
+        let prepared_from = Instant::now();
         self.input.prepare(&self.phase)?;
+        // The cost of a backlog includes writing its own state, but not that of the warm-up.
+        let is_measured_backlog = rate.is_none() && self.phase.ids.start > 0;
+        let write_wait = if is_measured_backlog && self.pipeline.has_state() {
+            STATE_WRITE_WAIT
+        } else {
+            Duration::ZERO
+        };
+        std::thread::sleep(write_wait.saturating_sub(prepared_from.elapsed()));
         self.workers.iter().try_for_each(Usage::reset_peak)?;
         eprintln!("{:?} on {:?}: {events} events", self.pipeline, self.engine);
         let (cpu_before, start) = (self.total(Usage::cpu_seconds)?, Instant::now());
@@ -137,12 +148,14 @@ impl Job<'_> {
                 .map_err(|_| anyhow::anyhow!("the sender panicked"))??;
             latencies
         })?;
+        let elapsed = start.elapsed();
+        std::thread::sleep(write_wait);
         let outcome = Outcome {
             pipeline: self.pipeline,
             engine: self.engine,
             rate,
             events,
-            seconds: start.elapsed().as_secs_f64(),
+            seconds: elapsed.as_secs_f64(),
             cpu_seconds: self.total(Usage::cpu_seconds)? - cpu_before,
             peak_rss_mb: self.total(Usage::peak_rss_mb)?,
             p50_ms: percentile_ms(&mut latencies, 50),
