@@ -25,6 +25,10 @@ const FREED_LATENCY: Duration = Duration::from_millis(400);
 const RECOVERY_FRACTION: f64 = 1.0 / 64.0;
 /// Within this distance of the target, the process is under pressure.
 const NEAR_BYTES: u64 = 128 * MIB;
+/// Each operator evicts on its own, and copies its changes when it does. The margin of the target covers this many operators.
+const COVERED_OPERATORS: u64 = 8;
+/// By how much each further operator lowers the target, up to a quarter of the budget in all.
+const EVICTION_BYTES: u64 = 2 * MIB;
 
 static ALLOCATOR: OnceLock<Allocator> = OnceLock::new();
 
@@ -62,6 +66,7 @@ pub async fn run(node: Arc<Node>) {
             resident: resident.unwrap_or(0),
             working_sets: node.working_sets.used_bytes() as u64,
             rocksdb: node.memory.used_bytes(),
+            operators: node.working_sets.member_count() as u64,
         };
         let limits = governor.observe(started.elapsed(), usage);
         if applied.replace(limits) != Some(limits) {
@@ -74,12 +79,14 @@ pub async fn run(node: Arc<Node>) {
     }
 }
 
-/// In bytes.
+/// Sizes are in bytes.
 #[derive(Debug, Clone, Copy)]
 struct Usage {
     resident: u64,
     working_sets: u64,
     rocksdb: u64,
+    /// The members of the working-set pool.
+    operators: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,6 +103,7 @@ struct Governor {
     budget: MemoryBudget,
     /// The resident memory to aim for. The rest of the allowance is for what grows before an eviction takes effect.
     target: u64,
+    max_eviction_bytes: u64,
     recovery_per_second: f64,
     /// The recent peak of resident memory outside the state pools.
     overhead: u64,
@@ -109,6 +117,7 @@ impl Governor {
         Self {
             budget: MemoryBudget::of(memory_bytes),
             target: memory_bytes.saturating_add(ALLOWANCE_BYTES) - margin,
+            max_eviction_bytes: memory_bytes / 4,
             recovery_per_second: memory_bytes as f64 * RECOVERY_FRACTION,
             overhead: 0,
             history: VecDeque::new(),
@@ -117,12 +126,14 @@ impl Governor {
 
     fn observe(&mut self, now: Duration, usage: Usage) -> Limits {
         self.measure_overhead(now, usage);
+        let evictions = usage.operators.saturating_sub(COVERED_OPERATORS) * EVICTION_BYTES;
+        let target = self.target - evictions.min(self.max_eviction_bytes);
         // In whole mebibytes, so that the limits do not change with every observation.
-        let room = self.target.saturating_sub(self.overhead) / MIB * MIB;
+        let room = target.saturating_sub(self.overhead) / MIB * MIB;
         let within = |bytes: u64, most: u64| bytes.clamp(most / MIN_FRACTION, most);
         let rocksdb = within(room / 2, self.budget.rocksdb_bytes);
         let left = room.saturating_sub(usage.rocksdb.next_multiple_of(MIB).min(rocksdb));
-        let (purge_ms, interval_ms) = match self.target.checked_sub(usage.resident) {
+        let (purge_ms, interval_ms) = match target.checked_sub(usage.resident) {
             None => (10, 20),
             Some(..NEAR_BYTES) => (100, 20),
             Some(_) => (1000, 100),
@@ -158,6 +169,7 @@ mod tests {
             resident,
             working_sets,
             rocksdb,
+            operators: 1,
         };
         let limits = governor.observe(Duration::from_millis(ms), usage);
         [limits.working_sets / MIB, limits.rocksdb / MIB]
@@ -170,6 +182,20 @@ mod tests {
         assert_eq!(observe(governor, 20, [820, 260, 260]), [222, 222]);
         assert_eq!(observe(governor, 1020, [600, 230, 230]), [227, 227]);
         assert_eq!(observe(governor, 60_000, [600, 230, 230]), [260, 260]);
+    }
+
+    #[test]
+    fn many_operators_leave_room_for_their_evictions() {
+        for (operators, rocksdb) in [(8, 222), (64, 166), (1000, 142)] {
+            let usage = Usage {
+                resident: 820 * MIB,
+                working_sets: 260 * MIB,
+                rocksdb: 260 * MIB,
+                operators,
+            };
+            let limits = Governor::new(640 * MIB).observe(Duration::ZERO, usage);
+            assert_eq!(limits.rocksdb / MIB, rocksdb, "{operators}");
+        }
     }
 
     #[test]

@@ -47,6 +47,11 @@ impl MemoryPool {
         self.used.load(Ordering::Relaxed)
     }
 
+    /// The number of operators that have joined.
+    pub fn member_count(&self) -> usize {
+        self.members().len()
+    }
+
     /// Resizes the pool. Members that no longer fit are [recalled](MemoryLease::is_recalled).
     pub fn set_limit(&self, limit: usize) {
         self.limit.store(limit, Ordering::Relaxed);

@@ -20,6 +20,9 @@ const FIXED_BASE_TIME_MS: i64 = 1_767_225_600_000;
 const LEAST_SPLITS: u32 = 8;
 /// Paced, each split gets a turn so many times a second.
 const TURNS_PER_SECOND: u64 = 10;
+/// The part of the connector's memory that an event of a batch accounts for. It is copied several times on its way through a slot.
+const EVENT_BYTES: usize = 4 << 10;
+const MIN_BATCH_ROWS: usize = 512;
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 struct SplitState {
@@ -55,6 +58,7 @@ impl SplitState {
 pub(super) struct NexmarkReader {
     generator: Generator,
     end: u64,
+    batch_rows: u64,
     limit: Limit,
     splits: Vec<SplitState>,
     /// Splits that are still to be announced, then those that have ended.
@@ -110,6 +114,8 @@ impl NexmarkReader {
         Ok(Self {
             generator: Generator::new(plan, &options, base_time_ms),
             end: options.events.unwrap_or(u64::MAX / 4),
+            batch_rows: (context.buffer_bytes / EVENT_BYTES).clamp(MIN_BATCH_ROWS, BATCH_ROWS)
+                as u64,
             splits,
             announced: 0,
             finished: Vec::new(),
@@ -196,6 +202,7 @@ impl SourceReader for NexmarkReader {
         };
         let mut stop = state
             .block_end()
+            .min(state.next + self.batch_rows)
             .min(self.end)
             .min(self.limit.of(state.split));
         if let Some((pacer, start)) = &mut self.pacer {

@@ -81,6 +81,17 @@ fn any_parallelism_gives_the_same_events() {
 }
 
 #[test]
+fn a_small_memory_share_gives_the_same_events_in_smaller_batches() {
+    let options = [("events.num", "20000")];
+    let mut context = source_context(full_schema(), 0, 1, &[]);
+    context.buffer_bytes = 4 << 20;
+    let reader = CONNECTORS.open_source(&source("nexmark", &options), context);
+    let batches = drain(&mut *reader.unwrap(), usize::MAX);
+    assert_eq!(batches.iter().map(Batch::num_rows).max(), Some(1024));
+    assert!(rows(&batches) == rows(&drain(&mut *open(&options, 0, 1), usize::MAX)));
+}
+
+#[test]
 fn a_restored_reader_goes_on_where_the_snapshot_was_at_another_parallelism() {
     let options = [("events.num", "200000")];
     let all = rows(&drain(&mut *open(&options, 0, 1), usize::MAX));
