@@ -27,7 +27,7 @@ debug: setup
 	@$(PHASE) "build: binary" $(CARGO) build --locked --workspace --bin weir
 
 # TEST=text runs only the Rust tests whose name contains the text.
-test: dashboard
+test: test-setup dashboard
 	tools/test.sh $(if $(TEST),rust $(TEST),short)
 
 # Runs the unit tests of one crate without linking the binary, for example CRATE=weir-connectors-kafka.
@@ -37,16 +37,16 @@ test-crate: setup
 	tools/test.sh crate $(CRATE) $(TEST)
 
 # TEST=text runs only the Python tests whose name contains the text.
-test-python: dashboard
+test-python: test-setup dashboard
 	tools/test.sh python -m "not long" $(if $(TEST),-k "$(TEST)")
 
 # TEST=text runs only the browser tests whose name contains the text.
-test-dashboard: dashboard
+test-dashboard: test-setup dashboard
 	tools/test.sh browser --grep-invert @long $(if $(TEST),--grep "$(TEST)")
 
 # Adds the long tests. SHARD=2/8 runs the second of eight parts, and TEST=text only the Rust tests whose name contains the text.
 test-full: SHARD ?= 1/1
-test-full: dashboard
+test-full: test-setup dashboard
 	tools/test.sh full $(SHARD) $(TEST)
 
 # Compares random queries with Flink. SEED repeats a run; differences are written to differences/ as case files.
@@ -59,7 +59,7 @@ test-differential: debug
 .PHONY: simulate
 simulate: RUNS ?= 10000
 simulate: setup
-	$(CARGO) run --locked --profile simulation --package weir-simulation -- $(if $(SEED),replay $(SEED),search $$(date +%s)00000 $(RUNS))
+	$(CARGO) run --locked --profile simulation --package weir-simulation --example simulate -- $(if $(SEED),replay $(SEED),search $$(date +%s)00000 $(RUNS))
 
 # Runs each fuzz target, or those in TARGETS, for DURATION seconds.
 fuzz: DURATION ?= 300
@@ -174,6 +174,11 @@ chart-install-test:
 
 setup: dashboard
 	@tools/setup.sh workspace
+
+# First, so that one message names all missing packages.
+.PHONY: test-setup
+test-setup:
+	@$(PHASE) "test: install tools" tools/setup.sh test
 
 dashboard:
 	@$(BUILD_DASHBOARD)

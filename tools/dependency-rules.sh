@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Fails if a change to a connector would recompile the planner or a manager.
+# Fails if a change to a connector would recompile the planner or a manager, or if `cargo install --git` would be ambiguous.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 core=(--package weir-sql --package weir-session --package weir-jobmanager --package weir-taskmanager)
@@ -14,3 +14,11 @@ forbid() { # forbid EDGES PATTERN
 forbid normal,build 'weir-connectors.*'
 # Their unit tests use a few real connectors.
 forbid normal,build,dev 'weir-connectors(-kafka)?'
+
+with_binaries=$(cargo metadata --locked --no-deps --format-version 1 | python3 -c '
+import json, sys
+print(*(package["name"] for package in json.load(sys.stdin)["packages"] if any("bin" in target["kind"] for target in package["targets"])))')
+if [ "$with_binaries" != weir ]; then
+  echo "cargo install --git needs a single package with binaries, but there are: $with_binaries. Use an example instead." >&2
+  exit 1
+fi

@@ -2,10 +2,33 @@
 
 #![allow(clippy::unwrap_used)]
 
-use std::process::Command;
+use std::process::{Command, ExitCode};
+
+use libtest_mimic::{Arguments, Trial};
+
+/// Each seed needs a process of its own, so this executable is also the simulator.
+fn main() -> anyhow::Result<ExitCode> {
+    if matches!(
+        std::env::args().nth(1).as_deref(),
+        Some("replay" | "search")
+    ) {
+        return weir_simulation::main().map(|()| ExitCode::SUCCESS);
+    }
+    let trial = |name: &str, test: fn()| {
+        Trial::test(name, move || {
+            test();
+            Ok(())
+        })
+    };
+    let trials = vec![
+        trial("the_invariants_hold", the_invariants_hold),
+        trial("a_seed_replays_exactly", a_seed_replays_exactly),
+    ];
+    Ok(libtest_mimic::run(&Arguments::from_args(), trials).exit_code())
+}
 
 fn simulate(arguments: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_weir-simulation"))
+    let output = Command::new(std::env::current_exe().unwrap())
         .args(arguments)
         .output()
         .unwrap();
@@ -18,7 +41,6 @@ fn simulate(arguments: &[&str]) -> String {
     log
 }
 
-#[test]
 fn the_invariants_hold() {
     assert_eq!(
         simulate(&["search", "1", "12"]),
@@ -26,7 +48,6 @@ fn the_invariants_hold() {
     );
 }
 
-#[test]
 fn a_seed_replays_exactly() {
     let log = simulate(&["replay", "13"]);
     assert!(log.contains("commit: transaction"), "{log}");

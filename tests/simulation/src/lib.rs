@@ -29,7 +29,8 @@ enum Arguments {
     Search { first: u64, count: u64 },
 }
 
-fn main() -> Result<()> {
+/// Runs the command line of this process.
+pub fn main() -> Result<()> {
     match Arguments::parse() {
         Arguments::Replay { seed } => run::run(seed),
         Arguments::Search { first, count } => search(first, count),
