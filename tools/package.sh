@@ -16,7 +16,8 @@ strip -o "$root/bin/weir" "$binary"
 "$binary" completions zsh >"$root/completions/_weir"
 "$binary" completions fish >"$root/completions/weir.fish"
 # The manual, and every page and file that it links to.
-git ls-files -z LICENSE '*.md' docs examples deploy proto/weir | xargs -0 cp --parents -t "$root"
+git ls-files -z LICENSE '*.md' docs examples deploy proto/weir tests/msf/main.tf \
+  tests/programs/task/itcases/{known-failures.txt,resources/classes.txt} | xargs -0 cp --parents -t "$root"
 
 archive() { tar --sort=name --owner=0 --group=0 --numeric-owner -czf "$@" && echo "$1"; }
 archive "$output/$name.tar.gz" -C "$stage" "$name"

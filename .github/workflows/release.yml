@@ -30,6 +30,9 @@ jobs:
           WEIR_IMAGE: ${{ env.REGISTRY }}/${{ github.repository }}
       - name: Deploy the example from the archive and the wheel
         run: tools/try-packages.sh dist
+      # Both architectures write the chart under the same name.
+      - if: runner.arch != 'X64'
+        run: rm dist/*.tgz
       - uses: actions/upload-artifact@v4
         with:
           name: dist-${{ runner.arch }}

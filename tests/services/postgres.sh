@@ -11,7 +11,8 @@ find_server
 AS=(); [ "$(id -u)" != 0 ] || AS=(unshare --user --map-user=65534 --map-group=65534)
 svc_install() {
   [ -n "$BIN" ] || { once "$DIR" debian_packages postgresql && find_server; } || return 1
-  [[ $BIN != "$DIR"/* ]] || link_programs "$DIR" "$BIN/psql"
+  # An installed client is not unpacked again.
+  [[ $BIN != "$DIR"/* || ! -x $BIN/psql ]] || link_programs "$DIR" "$BIN/psql"
 }
 [[ $BIN != "$DIR"/* && -n $BIN ]] || use_libraries "$DIR"
 svc_run() {
@@ -27,5 +28,5 @@ svc_run() {
   fi
   exec "${AS[@]}" "$BIN/postgres" -D "$DATA/data" -h 127.0.0.1 -p "$PORT" -k '' -c fsync=off -c wal_level=logical
 }
-svc_ready() { "$BIN/pg_isready" -q -h 127.0.0.1 -p "$PORT"; }
+svc_ready() { PATH=$BIN:$PATH pg_isready -q -h 127.0.0.1 -p "$PORT"; }
 weir_main "$@"

@@ -75,8 +75,9 @@ def studio(directory, *arguments):
 
 @pytest.fixture
 def page():
-    chromium = shutil.which("chromium")
-    assert chromium, "the browser tests need chromium on PATH"
+    installed = filter(None, map(shutil.which, ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"]))
+    chromium = os.environ.get("WEIR_CHROMIUM") or next(installed, None)
+    assert chromium, "the browser tests need Chromium or Chrome on PATH, or WEIR_CHROMIUM"
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=chromium, args=CHROMIUM_FLAGS)
         page = browser.new_page(viewport={"width": 1000, "height": 2200})

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import ctypes
 import importlib
 import importlib.util
 import json
@@ -20,6 +19,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from .._binary import binary_path
+from .._platform import parent_death_signal
 from .._target import flags
 from ..errors import ConnectError, Error
 from ..session import connect
@@ -30,7 +30,6 @@ _EXTRA = ("jupyterlab", "ipykernel", "ipywidgets", "bqplot", "pandas")
 _PATH_KEYS = ("tls.ca", "tls.certificate", "tls.key", "auth.token_file")
 _START_TIMEOUT = 120.0
 _STOP_TIMEOUT = 30.0
-_PR_SET_PDEATHSIG = 1
 
 
 def main(arguments: Sequence[str]) -> None:
@@ -92,7 +91,6 @@ def _is_listening(address: str) -> bool:
 @contextlib.contextmanager
 def _local_service(options: Sequence[str]) -> Iterator[str]:
     """Runs `weir serve` and yields its address."""
-    prctl = ctypes.CDLL(None).prctl
     process = subprocess.Popen(
         [binary_path(), "serve", "--http=127.0.0.1:0", *options],
         env={"WEIR_PYTHON__EXECUTABLE": sys.executable, **os.environ},
@@ -102,7 +100,7 @@ def _local_service(options: Sequence[str]) -> Iterator[str]:
         # JupyterLab asks for confirmation after Ctrl-C, so the service must not receive it.
         start_new_session=True,
         # The service also stops if this process is killed.
-        preexec_fn=lambda: prctl(_PR_SET_PDEATHSIG, int(signal.SIGTERM)),
+        preexec_fn=parent_death_signal(signal.SIGTERM),
     )
     try:
         yield _announced_address(process)

@@ -1,7 +1,6 @@
 """Ties the worker's life to the task manager's, and reports its progress."""
 
 import contextlib
-import ctypes
 import faulthandler
 import logging
 import os
@@ -11,11 +10,10 @@ import sys
 import threading
 import time
 from collections.abc import Sized
-from pathlib import Path
 
+from .. import _platform
 from .channel import PROGRESS, Channel, Disconnected
 
-_PR_SET_PDEATHSIG = 1
 _REPORT_SECONDS = 0.25
 
 
@@ -24,12 +22,10 @@ def attach() -> Channel:
     connection = socket.socket(fileno=os.dup(0))
     with open(os.devnull) as nothing:
         os.dup2(nothing.fileno(), 0)
-    if sys.platform == "linux":
-        # Works even if a function never releases the interpreter lock.
-        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL))
-        with contextlib.suppress(OSError):
-            # If the machine runs out of memory, the kernel should kill the worker rather than the task manager.
-            Path("/proc/self/oom_score_adj").write_text("1000")
+    # Works even if a function never releases the interpreter lock.
+    _platform.parent_death_signal(signal.SIGKILL)()
+    # If the machine runs out of memory, the kernel should kill the worker rather than the task manager.
+    _platform.prefer_as_oom_victim()
     for stream in (sys.stdout, sys.stderr):
         stream.reconfigure(line_buffering=True, encoding="utf-8", errors="backslashreplace")  # type: ignore[union-attr]
     # The task manager asks for the stack of a worker that hangs.

@@ -24,6 +24,8 @@ public final class PythonMain {
     Path script = Path.of(arguments[1]);
     String properties = Files.readString(Path.of(arguments[2]));
     site.fill(properties);
+    // The driver works in TMPDIR/pyflink, which another user of the machine may own.
+    System.setProperty("java.io.tmpdir", site.directory().getParent().toString());
     List<String> options = new ArrayList<>(List.of("--python", script.toString(), "--"));
     options.addAll(List.of(arguments).subList(3, arguments.length));
     Class<?> driver = Class.forName(DRIVER, true, Thread.currentThread().getContextClassLoader());
