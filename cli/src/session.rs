@@ -8,6 +8,7 @@
 //! | `hello` | The cluster's address |
 //! | `execute` | One per statement, then `end`. A query is only planned. |
 //! | `fetch` | The job ID of a planned query, its rows as Arrow IPC, then `end` |
+//! | `inline` | The script with its parameters as literals |
 //! | `register_function` | `end` |
 //! | `wait` | A job's summary once it has ended |
 //! | `finish` | `end`, once the embedded cluster's INSERT jobs have committed their output |
@@ -187,6 +188,7 @@ async fn dispatch(
                 &peer.departure.guard(ended).await?,
             ));
         }
+        "inline" => return Ok(json!({ "sql": execute::inline(request)? })),
         "execute" => execute::run(state, request, peer).await?,
         "fetch" => fetch::run(state, request, peer).await?,
         "register_function" => {

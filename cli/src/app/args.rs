@@ -161,6 +161,10 @@ pub struct DeployArgs {
     pub file: PathBuf,
     #[command(flatten)]
     pub overrides: Overrides,
+    /// Run a notebook's cells, and deploy the statements that they issue. Queries and shell commands
+    /// do not run.
+    #[arg(long)]
+    pub execute: bool,
     /// Check the new version and print its effect on state, but change nothing.
     #[arg(long)]
     pub dry_run: bool,

@@ -15,7 +15,7 @@ use weir_proto::v1;
 use weir_sql::options::current_key;
 
 use super::args::Overrides;
-use super::notebook::{Notebook, is_notebook};
+use super::notebook::{Conversion, Notebook, is_notebook};
 use crate::errors::{problem_of, reported};
 use crate::program::{ProgramArgs, read_properties};
 use crate::python::Packer;
@@ -40,7 +40,12 @@ pub struct Definition {
 }
 
 impl Definition {
-    pub fn read(config: &Config, path: &Path, overrides: Overrides) -> anyhow::Result<Self> {
+    pub fn read(
+        config: &Config,
+        path: &Path,
+        overrides: Overrides,
+        conversion: Conversion,
+    ) -> anyhow::Result<Self> {
         let location = path.to_string_lossy();
         let mut definition = Self {
             path: path.to_owned(),
@@ -61,7 +66,7 @@ impl Definition {
             return Ok(definition);
         }
         if is_notebook(path) {
-            return definition.with_notebook(config, path);
+            return definition.with_notebook(config, path, conversion);
         }
         let content = text::read(path).with_context(|| format!("cannot read {location}"))?;
         match ApplicationFile::from_yaml(&content) {
@@ -73,13 +78,18 @@ impl Definition {
             Some(code) if is_remote(&code.to_string_lossy()) => {
                 Err(definition.locate(SpecError::new(&["code"], "a notebook must be local")))
             }
-            Some(code) => definition.with_notebook(config, &code),
+            Some(code) => definition.with_notebook(config, &code, conversion),
             None => Ok(definition),
         }
     }
 
-    fn with_notebook(mut self, config: &Config, path: &Path) -> anyhow::Result<Self> {
-        let notebook = Notebook::convert(config, path)?;
+    fn with_notebook(
+        mut self,
+        config: &Config,
+        path: &Path,
+        conversion: Conversion,
+    ) -> anyhow::Result<Self> {
+        let notebook = Notebook::convert(config, path, conversion)?;
         (self.script, self.notebook) = (Some(notebook.script()), Some(notebook));
         Ok(self)
     }

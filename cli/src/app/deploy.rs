@@ -10,6 +10,7 @@ use weir_proto::v1::deploy_application_response::Change;
 use super::api::{Api, is_not_found, request_id};
 use super::args::DeployArgs;
 use super::definition::Definition;
+use super::notebook::Conversion;
 use super::progress::Progress;
 use super::wait::Command;
 use super::{backfill, json, program, text};
@@ -20,9 +21,19 @@ const PLANNING: &str =
     "Planning the job. On first use, a task manager downloads Flink's runtime library.";
 
 pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
-    let mut definition = Definition::read(config, &args.file, args.overrides)?;
-    if let Some(notebook) = definition.notebook() {
-        notebook.list_skipped();
+    let conversion = if args.execute {
+        Conversion::Execute
+    } else {
+        Conversion::Read
+    };
+    let mut definition = Definition::read(config, &args.file, args.overrides, conversion)?;
+    match definition.notebook() {
+        Some(notebook) => notebook.list_skipped(),
+        None => anyhow::ensure!(
+            !args.execute,
+            "{}: --execute applies only to a notebook (.ipynb or .zpln)",
+            args.file.display()
+        ),
     }
     let mut api = Api::new(config, &args.cluster)?;
     let expected_version = match definition.is_script() {

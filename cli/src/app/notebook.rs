@@ -3,6 +3,7 @@
 use std::io::{Write, stdout};
 use std::path::{Path, PathBuf};
 
+use anyhow::Context;
 use serde_json::{Value, json};
 use weir_common::config::Config;
 use weir_common::problem::{Place, Problem};
@@ -18,14 +19,30 @@ pub struct Notebook {
     converted: Value,
 }
 
+/// How the statements of a notebook are found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Conversion {
+    /// From the text of its cells.
+    Read,
+    /// By running its cells against a session that records them.
+    Execute,
+}
+
 pub fn is_notebook(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default();
     extension.eq_ignore_ascii_case("ipynb") || extension.eq_ignore_ascii_case("zpln")
 }
 
 impl Notebook {
-    pub fn convert(config: &Config, path: &Path) -> anyhow::Result<Self> {
-        let request = json!({ "command": "convert", "path": path.to_string_lossy() });
+    pub fn convert(config: &Config, path: &Path, conversion: Conversion) -> anyhow::Result<Self> {
+        let location = path.to_string_lossy();
+        let request = match conversion {
+            Conversion::Read => json!({ "command": "convert", "path": location }),
+            Conversion::Execute => {
+                let binary = std::env::current_exe().context("cannot find the weir binary")?;
+                json!({ "command": "execute", "path": location, "binary": binary.to_string_lossy() })
+            }
+        };
         Ok(Self {
             path: path.to_owned(),
             converted: Tool::new(config).call(&request)?,

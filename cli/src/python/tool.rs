@@ -53,6 +53,8 @@ impl Tool {
         input.write_all(request.to_string().as_bytes())?;
         input.rewind()?;
         let mut command = Command::new(&self.executable);
+        // The order of a set is part of a pickle, and an unchanged notebook must give the same version.
+        command.env("PYTHONHASHSEED", "0");
         let output = command.args(["-c", BOOTSTRAP]).stdin(input).output();
         let output = output.map_err(|error| self.unusable(&error.to_string()))?;
         let stderr = String::from_utf8_lossy(&output.stderr);

@@ -1,4 +1,4 @@
-//! The `execute` and `register_function` requests.
+//! The `execute`, `inline` and `register_function` requests.
 
 use serde_json::{Value, json};
 use weir_proto::v1;
@@ -32,6 +32,14 @@ pub async fn run(state: &State, request: &Request, peer: &mut Peer) -> anyhow::R
         peer.send(&reply, &payload).await?;
     }
     Ok(())
+}
+
+pub fn inline(request: &Request) -> anyhow::Result<String> {
+    let script = request.text("sql")?;
+    Ok(match parameters::decode(&request.header["parameters"])? {
+        Some(parameters) => weir_sql::parse::inline_parameters(script, &parameters)?,
+        None => script.to_owned(),
+    })
 }
 
 async fn execute(

@@ -43,6 +43,17 @@ pub(crate) fn option_values(statement: &mut Statement) -> Vec<&mut String> {
     }
 }
 
+/// The text that [`substitute`] turns into `value`.
+pub(crate) fn escaped(value: &str) -> String {
+    let mut escaped = value.to_owned();
+    for (at, _) in value.rmatch_indices(START) {
+        if !value[at..].starts_with(REFERENCE_START) {
+            escaped.insert(at, '$');
+        }
+    }
+    escaped
+}
+
 /// Replaces each reference once. Secret references and their escapes are left for the connector.
 pub(crate) fn substitute(value: &str, properties: &Properties) -> Result<String> {
     let mut substituted = String::new();

@@ -10,6 +10,7 @@ mod foreign;
 pub(crate) mod forms;
 mod functions;
 pub(crate) mod hints;
+mod inline;
 mod keywords;
 mod line_ends;
 pub(crate) mod match_recognize;
@@ -38,6 +39,7 @@ pub(crate) fn normalized(text: &str) -> String {
     comments::with_dashes(&line_ends::normalized(text)).into_owned()
 }
 
+pub use inline::inline_parameters;
 pub use parameters::{Parameter, Parameters};
 pub use script::{is_complete, parse_script, parse_script_with};
 pub(crate) use script::{parse_stored, parse_within};

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::tokenizer::{Span, Token, TokenWithSpan};
 
 use super::match_recognize;
 use super::words::is_word;
@@ -46,7 +46,18 @@ pub enum Parameters {
     Named(BTreeMap<String, Parameter>),
 }
 
-pub(super) fn bind(tokens: Vec<TokenWithSpan>, values: &Parameters) -> Result<Vec<TokenWithSpan>> {
+/// A placeholder, and the tokens that replace it.
+pub(super) struct Binding<'a> {
+    pub span: Span,
+    pub literal: &'a [Token],
+    pub is_option: bool,
+}
+
+pub(super) fn bind(
+    tokens: Vec<TokenWithSpan>,
+    values: &Parameters,
+    mut observe: impl FnMut(Binding<'_>),
+) -> Result<Vec<TokenWithSpan>> {
     let mut bound: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
     let mut statement = Position::default();
     let mut supply = Supply {
@@ -85,6 +96,11 @@ pub(super) fn bind(tokens: Vec<TokenWithSpan>, values: &Parameters) -> Result<Ve
             _ => Ok(literal),
         });
         let literal = literal.map_err(|error| error.at_location(span.start))?;
+        observe(Binding {
+            span,
+            literal: &literal,
+            is_option: statement.in_options,
+        });
         statement.previous = None;
         bound.extend(
             literal

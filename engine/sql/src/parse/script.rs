@@ -108,7 +108,8 @@ pub fn is_complete(text: &str) -> bool {
     }
 }
 
-fn tokenize(text: &str, parameters: Option<&Parameters>) -> Result<Vec<TokenWithSpan>> {
+/// The tokens as they are written, with their placeholders.
+pub(super) fn unbound_tokens(text: &str) -> Result<Vec<TokenWithSpan>> {
     let hidden = comments::with_dashes(text).replace('$', DOLLAR);
     let mut tokens = Tokenizer::new(&FlinkDialect, &hidden)
         .tokenize_with_location()
@@ -116,8 +117,13 @@ fn tokenize(text: &str, parameters: Option<&Parameters>) -> Result<Vec<TokenWith
     if hidden.len() != text.len() {
         tokens.iter_mut().for_each(show_dollars);
     }
+    Ok(tokens)
+}
+
+fn tokenize(text: &str, parameters: Option<&Parameters>) -> Result<Vec<TokenWithSpan>> {
+    let mut tokens = unbound_tokens(text)?;
     if let Some(values) = parameters {
-        tokens = parameters::bind(tokens, values)?;
+        tokens = parameters::bind(tokens, values, |_| {})?;
     }
     let mut operators = 0;
     let mut patterns = match_recognize::patterns(&tokens).into_iter().peekable();

@@ -40,6 +40,12 @@ def quoted(name: str) -> str:
     return "`" + name.replace("`", "``") + "`"
 
 
+def definition(name: str, columns: list[str], option: str) -> str:
+    """Replaces the table. The value of `option` is a parameter."""
+    create = f"CREATE TEMPORARY TABLE {quoted(name)} ({', '.join(columns)}) WITH ('connector' = 'dataframe', '{option}' = ?)"
+    return f"DROP TEMPORARY TABLE IF EXISTS {quoted(name)}; {create}"
+
+
 def convert(data: Any) -> tuple[list[str], pa.Table]:
     """The SQL column definitions, and the rows in the Arrow layout of those types."""
     table = _to_arrow(data)
@@ -119,7 +125,7 @@ def _write(table: pa.Table, sink: Any, compression: str | None) -> None:
 
 
 def write_file(table: pa.Table, directory: Path) -> Path:
-    """For an embedded cluster, which shares the file system."""
+    """For an embedded cluster, which shares the file system, and for deploying the session."""
     path = directory / f"{uuid.uuid4().hex}.arrows"
     _write(table, str(path), None)
     return path

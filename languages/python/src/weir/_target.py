@@ -33,13 +33,17 @@ class Tls:
         return keys
 
 
+def setting_text(value: object) -> str:
+    return str(value).lower() if isinstance(value, bool) else f"{value}"
+
+
 def flags(**values: object) -> list[str]:
     """Command-line flags. Each value is attached with `=`, so that it cannot be read as another flag."""
     result = []
     for name, value in values.items():
         flag = "--" + name.replace("_", "-")
         if isinstance(value, Mapping):
-            result += [f"{flag}={key}={str(item).lower() if isinstance(item, bool) else item}" for key, item in value.items()]
+            result += [f"{flag}={key}={setting_text(item)}" for key, item in value.items()]
         elif value is True:
             result.append(flag)
         elif value is not None and value is not False:

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import builtins
+import contextlib
 import math
+import os
+import tempfile
 import warnings
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta, timezone
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ._target import Setting, StrPath, known_fields
-from .errors import Error, WeirWarning
+from .errors import ArgumentError, Error, WeirWarning
 
 if TYPE_CHECKING:
     from .session import Session
@@ -216,9 +220,10 @@ class Applications:
 
     def deploy(
         self,
-        file: StrPath,
+        file: StrPath | Session,
         *,
         name: str | None = None,
+        execute: bool = False,
         parallelism: int | None = None,
         settings: Mapping[str, Setting] | None = None,
         properties: Mapping[str, Setting] | None = None,
@@ -235,29 +240,63 @@ class Applications:
     ) -> Deployment:
         """Creates or updates an application from an application file, a SQL script or a notebook.
 
+        `execute` runs the notebook's cells to find its statements. If `file` is a session, the application consists of the
+        statements that it has executed, and `name` is required.
+
         `backfill` rebuilds the state by replaying the input. `backfill_from` implies it, and accepts an inexact replay from
         `"oldest"`, a `datetime` (local time if naive), a `date` (UTC) or a `timedelta` before now.
         """
-        values = self._session._run(
-            ["app", "deploy"],
-            file,
-            name=name,
-            parallelism=parallelism,
-            set=settings,
-            property=properties,
-            from_snapshot=from_snapshot,
-            from_savepoint=from_savepoint,
-            no_state=no_state,
-            allow_non_restored_state=allow_non_restored_state,
-            backfill=backfill,
-            backfill_from=_backfill_start(backfill_from),
-            dry_run=dry_run,
-            no_start=not start,
-            **_waiting(wait, timeout),
-        )[-1]
+        with self._code(file, name, starts=start and not dry_run) as path:
+            values = self._session._run(
+                ["app", "deploy"],
+                path,
+                name=name,
+                execute=execute and path is file,
+                parallelism=parallelism,
+                set=settings,
+                property=properties,
+                from_snapshot=from_snapshot,
+                from_savepoint=from_savepoint,
+                no_state=no_state,
+                allow_non_restored_state=allow_non_restored_state,
+                backfill=backfill,
+                backfill_from=_backfill_start(backfill_from),
+                dry_run=dry_run,
+                no_start=not start,
+                **_waiting(wait, timeout),
+            )[-1]
         for warning in values["warnings"]:
             warnings.warn(warning, WeirWarning, stacklevel=2)
         application = Application(self._session, values["name"])
         operation, verdict = _operation(values["operation"]), (values.get("verdict"), values.get("verdict_summary"))
         plan = values["backfill"]["sinks"] if values.get("backfill") else None
         return Deployment(application, values["change"], values["version"], values["effects"], operation, values.get("skipped", []), *verdict, plan)
+
+    @contextlib.contextmanager
+    def _code(self, source: StrPath | Session, name: str | None, *, starts: bool) -> Iterator[StrPath]:
+        """The file to deploy."""
+        if isinstance(source, str | os.PathLike):
+            yield source
+            return
+        from .deploy import DeployError, recorded
+
+        if not hasattr(source, "_recording"):
+            raise ArgumentError(f"expected a path or a session, not {type(source).__name__}")
+        if name is None:
+            raise ArgumentError("pass the name of the application: deploy(session, name='NAME')")
+        with tempfile.TemporaryDirectory() as directory:
+            path = Path(directory, "session.ipynb")
+            try:
+                recorded.save(source._recording, self._session._inline, path)
+            except DeployError as error:
+                raise Error(f"cannot deploy the session: {error}") from None
+            if starts and not source.closed:
+                _check_ended(source)
+            yield path
+
+
+def _check_ended(session: Session) -> None:
+    own = {job for entry in session._recording.entries for job in entry.jobs}
+    if running := [job.job_id for job in session.jobs.list() if job.job_id in own and not job.ended]:
+        advice = f"press Stop in its cell or call session.jobs.get({running[0]!r}).cancel(), and deploy again"
+        raise Error(f"job {running[0]} of the session is still running, so each row would be written twice; {advice}")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import collections
 import contextlib
 import importlib
@@ -10,17 +11,21 @@ import sys
 import threading
 import warnings
 import weakref
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from . import _parameters
 from ._parameters import Parameters
+from ._recording import Frame, PickledFunction, Recording, environment_changes
 from ._sidecar import Message, Sidecar
-from ._target import Setting, StrPath, Target, Tls, flags
+from ._target import Setting, StrPath, Target, Tls, flags, setting_text
 from .applications import Applications
 from .errors import ArgumentError, Error, SqlError, WeirWarning
 from .jobs import Jobs
 from .result import Result
+
+# While `weir app deploy --execute` runs a notebook, this opens its sessions.
+substitute: Callable[[Recording], Session] | None = None
 
 
 def connect(
@@ -45,6 +50,11 @@ def connect(
         raise ArgumentError("the address is empty; pass HOST:PORT, or None for an embedded cluster")
     if address is None and (token is not None or tls is not None):
         raise ArgumentError("token and tls need the address of a service")
+    defaults = {**({} if parallelism is None else {"parallelism.default": parallelism}), **(settings or {})}
+    # Only the workers of an embedded cluster inherit this process's environment.
+    recording = Recording({key: setting_text(value) for key, value in defaults.items()}, environment_changes() if address is None else {})
+    if substitute is not None:
+        return substitute(recording)
     environment = {"WEIR_PYTHON__EXECUTABLE": sys.executable, **os.environ}
     if token is not None:
         environment["WEIR_TOKEN"] = token
@@ -60,16 +70,17 @@ def connect(
     if address is None:
         # The embedded cluster has neither TLS nor authentication, whatever the configuration says.
         environment = {name: value for name, value in environment.items() if not name.startswith("WEIR_")}
-        return Session(sidecar, Target(hello["address"], [], environment), embedded=True)
-    return Session(sidecar, Target(address, options, environment), embedded=False)
+        return Session(sidecar, Target(hello["address"], [], environment), recording, embedded=True)
+    return Session(sidecar, Target(address, options, environment), recording, embedded=False)
 
 
 class Session:
     """Tables, functions and settings, and the cluster on which jobs run. Create one with `connect`. Threads may share it."""
 
-    def __init__(self, sidecar: Sidecar, target: Target, *, embedded: bool) -> None:
+    def __init__(self, sidecar: Sidecar, target: Target, recording: Recording, *, embedded: bool) -> None:
         self._sidecar = sidecar
         self._target = target
+        self._recording = recording
         # Queries whose `Result` is gone. Finalizers must not do I/O, so the next statement reports them.
         self._released: collections.deque[int] = collections.deque()
         self._registering = threading.Lock()
@@ -100,11 +111,14 @@ class Session:
 
         self._sidecar.check_open()
         columns, table = _frames.convert(data)
-        option, value = ("path", str(_frames.write_file(table, self._sidecar.directory))) if self.embedded else ("data", _frames.inline(table))
-        name = _frames.quoted(name)
-        create = f"CREATE TEMPORARY TABLE {name} ({', '.join(columns)}) WITH ('connector' = 'dataframe', '{option}' = ?)"
+        path = _frames.write_file(table, self._sidecar.directory)
         with self._registering:
-            self._execute(f"DROP TEMPORARY TABLE IF EXISTS {name}; {create}", [value])
+            if self.embedded:
+                self._send(_frames.definition(name, columns, "path"), [str(path)], [])
+            else:
+                self._send(_frames.definition(name, columns, "data"), [_frames.inline(table)], [])
+            frame = Frame(name, lambda: base64.b64encode(path.read_bytes()).decode())
+            self._recording.add(_frames.definition(name, columns, "data"), None, [], [], frame=frame)
 
     def register_function(self, function: Any, name: str | None = None) -> None:
         """Makes a function that is decorated with `@weir.udf` or `@weir.udtf` callable in SQL, replacing one of that name.
@@ -121,6 +135,7 @@ class Session:
         pickled = functions.serialize(function)
         description = {**declared.describe(), "fingerprint": fingerprint.of_pickle(declared)}
         self._sidecar.call({"type": "register_function", "name": name, "description": description}, payload=pickled)
+        self._recording.register(PickledFunction(name, pickled, description["fingerprint"]))
         self._notebook_functions.discard(name.lower())
 
     @property
@@ -153,8 +168,18 @@ class Session:
     def _execute(self, text: str, params: Parameters | None) -> list[Result]:
         if not isinstance(text, str):
             raise ArgumentError(f"the SQL text must be a str, not {type(text).__name__}")
-        request = {"type": "execute", "sql": text, "parameters": _parameters.encode(params), "released": self._take_released()}
         results: list[Result] = []
+        try:
+            self._send(text, params, results)
+        finally:
+            if any(result.kind in ("ok", "job") for result in results):
+                jobs = [result.job.id for result in results if result.job is not None]
+                self._recording.add(text, _parameters.encode(params), [result.statement for result in results], jobs)
+        return results
+
+    def _send(self, text: str, params: Parameters | None, results: list[Result]) -> None:
+        """Appends to `results`, which keeps those before a statement that fails."""
+        request = {"type": "execute", "sql": text, "parameters": _parameters.encode(params), "released": self._take_released()}
         with contextlib.closing(self._sidecar.request(request)) as channel:
             while True:
                 try:
@@ -162,10 +187,14 @@ class Session:
                 except SqlError as error:
                     raise (_parameters.explain_unbound(error) if params is None else error) from None
                 if reply["type"] == "end":
-                    return results
+                    return
                 results.append(Result(self, reply, payload))
                 for warning in reply["warnings"]:
-                    warnings.warn(warning, WeirWarning, stacklevel=3)
+                    warnings.warn(warning, WeirWarning, stacklevel=4)
+
+    def _inline(self, text: str, parameters: Any) -> str:
+        """The text with the encoded `parameters` as literals."""
+        return text if parameters is None else str(self._sidecar.call({"type": "inline", "sql": text, "parameters": parameters})["sql"])
 
     def _take_released(self) -> list[int]:
         released = []

@@ -89,6 +89,11 @@ def test_exploration_that_only_reads_is_skipped(tmp_path):
     assert [item["cell"] for item in converted["skipped"] if item["line"] is None] == list(range(3, 3 + len(exploration)))
 
 
+def test_a_magic_that_cannot_matter_is_skipped(tmp_path):
+    assert convert(write_notebook(tmp_path / "n.ipynb", "%env AWS_REGION=eu-west-1", INSERT))["functions"] is None
+    assert load(tmp_path, "RATE = 2", FUNCTION, INSERT, "%timeit f(1)")["f"](1) == 2
+
+
 def test_a_traceback_names_the_cell_and_line(tmp_path):
     with pytest.raises(ZeroDivisionError) as raised:
         load(tmp_path, FUNCTION, "print(1)\n\nRATE = 1 // 0", INSERT)
@@ -148,6 +153,19 @@ def test_modules_beside_the_notebook_are_shipped(tmp_path):
         (["@weir.udf\ndef f(:\n  pass", INSERT], "cell 1, line 2: invalid Python"),
         (["# load\n%%sql\nINSERT INTO t VALUES (1)", INSERT], "%%sql must be the first line"),
         (["x = 1\nsession.sql(f'INSERT INTO {x} VALUES (1)')", INSERT], "cell 1, line 2: this SQL statement depends on running Python"),
+        (["RATE = 1", "%time T.update(k=3)", FUNCTION, INSERT], "cell 2, line 1: the magic %time .*--execute"),
+        (["RATE = 1\nif RATE:\n    %env FACTOR=3", FUNCTION, INSERT], "cell 1, line 3: the magic %env .*--execute"),
+        (["run params.py", INSERT], "cell 1, line 1: the magic %run .*--execute"),
+        (["%%timeit\ns.sql(q)", INSERT], "cell 1, line 1: the magic %timeit .*--execute"),
+        (["RATE = []", "@rule\ndef g(x): pass", FUNCTION, INSERT], "cell 2, line 1: the decorator @rule .*--execute"),
+        (["class RATE: pass", "class B(RATE): pass", FUNCTION, INSERT], "cell 2, line 1: a subclass of RATE .*--execute"),
+        ([INSERT, "q = 'INSERT INTO t VALUES (1)'\ncurrent_session().sql(q)"], "cell 2, line 2: this SQL statement depends .*--execute"),
+        (["[s.sql('INSERT INTO t VALUES (1)') for _ in range(2)]", INSERT], "cell 1, line 1: this SQL statement depends"),
+        (["s = current_session()\nrun = s.sql", INSERT], "cell 1, line 2: this SQL statement depends"),
+        (["import lib\nlib.set_up(current_session())", INSERT], "cell 1, line 2: code that receives the session"),
+        (["use_session(weir.connect(settings={'a': 'b'}))", INSERT], "cell 1, line 1: the settings of this session .*--execute"),
+        (["s = weir.connect()\ns.sql(\"SET 'a' = 'b'\")", INSERT], "cell 2, line 2: this statement runs in another session"),
+        (["current_session().register_table('s', frame)", INSERT], "cell 1, line 1: cell 2 uses this table"),
         (["%%sql\n\nINSERT INTO t VALUES ('a)"], "cell 1, line 3: ' is not closed"),
     ],
 )

@@ -1,6 +1,7 @@
 """`weir app import`, and deploying a note."""
 
 import codecs
+import json
 import subprocess
 from pathlib import Path
 
@@ -9,6 +10,7 @@ import pytest
 from support import eventually
 
 import weir
+from weir.deploy.convert import convert
 
 NOTE = Path(__file__).with_name("orders.zpln")
 
@@ -55,3 +57,24 @@ def test_a_note_and_its_notebook_run_as_the_same_application(service, tmp_path):
     service.run("app", "import", NOTE, "--output", tmp_path / "note.ipynb")
     service.run("app", "deploy", tmp_path / "note.ipynb", "--dry-run")
     service.run("app", "delete", "note")
+
+
+@pytest.mark.parametrize(
+    ("paragraph", "statement"),
+    [
+        ("%flink.conf\n# zone\nflink.execution.mode local\ntable.local-time-zone  Asia/Tokyo", "SET 'table.local-time-zone' = 'Asia/Tokyo'"),
+        ("%flink.conf\npipeline.name=it's", "SET 'pipeline.name' = 'it''s'"),
+        ('%flink.pyflink\nst_env.get_config().get_configuration().set_string(\n "table.exec.state.ttl", "1 h")', "SET 'table.exec.state.ttl' = '1 h'"),
+        ("%flink.pyflink\ns_env.enable_checkpointing(5000)", "SET 'execution.checkpointing.interval' = '5000 ms'"),
+        ('%flink\n// on\nstenv.getConfig.getConfiguration.setBoolean("table.exec.mini-batch.enabled", true)', "SET 'table.exec.mini-batch.enabled' = 'true'"),
+        ('%flink\nimport com.example.Mask\nstenv.registerFunction("mask", new Mask())', "FUNCTION `mask` AS 'com.example.Mask' LANGUAGE JAVA"),
+        ('%flink.pyflink\nst_env.register_java_function("mask", "com.example.Mask")', "FUNCTION `mask` AS 'com.example.Mask' LANGUAGE JAVA"),
+        ("%flink.ssql(parallelism=3)\nINSERT INTO t VALUES (2)", "SET 'parallelism.default' = '3'"),
+    ],
+)
+def test_settings_and_java_functions_become_sql(tmp_path, paragraph, statement):
+    note = tmp_path / "note.zpln"
+    note.write_text(json.dumps({"paragraphs": [{"text": paragraph}, {"text": "%flink.ssql\nINSERT INTO t VALUES (1)"}]}))
+    converted = convert(note)
+    assert converted["script"].splitlines()[0].endswith(f"{statement};")
+    assert converted["skipped"] == []

@@ -140,3 +140,20 @@ def test_restarting_the_kernel_cancels_its_queries(service, remote, tmp_path):
         wait_until_cancelled(remote, job)
     finally:
         kernel.close()
+
+
+def test_a_live_notebook_deploys_the_last_run_of_each_cell(service, remote, tmp_path):
+    kernel = Kernel(service.address, tmp_path)
+    try:
+        kernel.run("%%sql\nCREATE TABLE live_shown (v STRING) WITH ('connector' = 'print')")
+        for text in ("first", "second"):
+            kernel.run(f"@weir.udf\ndef word() -> str:\n    return {text!r}", cellId="function")
+            kernel.run("%%sql\nINSERT INTO live_shown SELECT word()", cellId="insert")
+        shown = kernel.run("s = weir.notebook.current_session()\n[it['cell'] for it in s.applications.deploy(s, name='kernel').skipped]")
+    finally:
+        kernel.close()
+    assert shown == "[5]"
+    application = remote.applications.get("kernel")
+    assert eventually("the row is printed", lambda: [line.message for line in application.logs() if "+I" in line.message]) == ["+I[second]"]
+    application.delete()
+    remote.sql("DROP TABLE live_shown")

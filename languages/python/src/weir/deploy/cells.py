@@ -21,6 +21,10 @@ class Cell:
     source: str
     tags: tuple[str, ...] = ()
 
+    @property
+    def reason_to_skip(self) -> str | None:
+        return "a raw cell" if self.kind == "raw" else f"tagged {SKIP_TAG}" if SKIP_TAG in self.tags else None
+
 
 def read_json(path: Path) -> Any:
     try:

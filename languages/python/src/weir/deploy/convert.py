@@ -1,88 +1,96 @@
-"""Turns a notebook into a SQL script and a module with its functions, without executing any cell."""
+"""Turns a notebook into a SQL script and a module with its functions. No cell runs unless that is requested."""
 
 import ast
-import contextlib
+import importlib.util
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from . import DeployError, sql_text, statements, zeppelin
+from . import DeployError, doubts, recorded, sql_text, statements, zeppelin
 from .cells import SKIP_TAG, Cell, cells_of, read_json
-from .runtime import MODULE, module_source
+from .draft import SQL_START, Draft, create_function
+from .local_modules import imported, local_modules
+from .runtime import module_source
 from .slicing import Function, Slicer, declared_functions, literal, registration
-from .sql_text import SqlStatement
 from .statements import Statement
 
-_SQL_METHODS = ("sql", "script", "execute_sql")
-_SQL_START = re.compile(r"\s*(CREATE|INSERT|SET|USE|DROP|ALTER|EXECUTE|BEGIN)\s", re.IGNORECASE)
 _CELL_MAGIC = re.compile(r"\s*%%(\w+)(.*)")
 _PYTHON_MAGICS = ("time", "capture")
-_SHOWN_CHARACTERS = 60
 
 
 @dataclass
-class _Notebook:
-    # Each with the number of Python statements before it.
-    sql: list[tuple[SqlStatement, int]] = field(default_factory=list)
+class _Notebook(Draft):
+    # For each SQL statement, the number of Python statements before it, and its session.
+    positions: list[int] = field(default_factory=list)
+    owners: list[doubts.Connection] = field(default_factory=list)
+    sessions: doubts.Sessions = field(default_factory=doubts.Sessions)
     python: list[Statement] = field(default_factory=list)
     # Functions that are registered by a call, and not found by their decorator.
     registered: list[Function] = field(default_factory=list)
     sql_cells: set[int] = field(default_factory=set)
-    skipped: list[dict[str, Any]] = field(default_factory=list)
+    # The refusals of magics that can change a function, each with the number of SQL statements before it.
+    magics: list[tuple[int, DeployError]] = field(default_factory=list)
 
-    def skip(self, cell: int, line: int | None, text: str, reason: str) -> None:
-        start = " ".join(text.split())
-        shown = start if len(start) <= _SHOWN_CHARACTERS else f"{start[:_SHOWN_CHARACTERS]}..."
-        self.skipped.append({"cell": cell, "line": line, "text": shown, "reason": reason})
+    def check_magic(self, cell: int, line: int, text: str) -> None:
+        if refusal := doubts.check_magic(cell, line, text):
+            self.magics.append((len(self.sql), refusal))
 
 
-def convert(path: Path) -> dict[str, Any]:
-    """The script, the cell and line of each of its lines, the functions' code, what was skipped, and warnings."""
+def convert(path: Path, *, execute: bool = False) -> dict[str, Any]:
+    """See `Draft.answer`."""
     document = read_json(path)
-    notebook = _Notebook()
-    warnings: list[str] = []
-    if zeppelin.is_note(document):
-        note = zeppelin.convert_note(document, path)
-        cells = note.cells
-        warnings = note.dropped
-    else:
-        cells = cells_of(document, path)
+    if isinstance(document, dict) and isinstance(saved := document.get(recorded.SAVED_KEY), dict):
+        return saved
+    note = zeppelin.convert_note(document, path) if zeppelin.is_note(document) else None
+    cells, notebook = note.cells if note else cells_of(document, path), _Notebook(warnings=note.dropped if note else [])
     try:
-        return {**_convert(notebook, cells, path.parent), "warnings": warnings}
+        return _execute(notebook, cells, path.absolute().parent) if execute else _convert(notebook, cells, path.parent)
     except DeployError as error:
         raise DeployError(f"{path}: {error}") from None
+
+
+def _execute(draft: Draft, cells: list[Cell], directory: Path) -> dict[str, Any]:
+    if importlib.util.find_spec("IPython") is None:
+        raise DeployError("--execute needs IPython; install Weir's wheel with the notebook extra, as in `pip install 'PATH/TO/WHEEL[notebook]'`")
+    from .execute import execute
+
+    return execute(cells, directory, draft)
 
 
 def _convert(notebook: _Notebook, cells: Sequence[Cell], directory: Path) -> dict[str, Any]:
     for cell in cells:
         _read_cell(notebook, cell)
-    _drop_after_last_insert(notebook)
+    doubts.check_modules(notebook.python, directory)
+    notebook.drop_after_last_insert()
+    del notebook.positions[len(notebook.sql) :], notebook.owners[len(notebook.sql) :]
+    notebook.sessions.check(notebook.owners, notebook.sql)
     functions, needed = _functions(notebook)
     _skip_python(notebook, needed)
+    if not functions:
+        return notebook.answer(notebook.sql, None, [])
+    for position, refusal in notebook.magics:
+        if position < len(notebook.sql):
+            raise refusal
     kept = [statement for statement in notebook.python if statement in needed]
-    parts = [(it.statement.cell, it.statement.line, _create_function(it)) for it in functions]
-    parts += [(statement.cell, statement.line, statement.text) for statement, _ in notebook.sql]
-    return {
-        "script": "".join(f"{text};\n" for _, _, text in parts),
-        "origins": [(cell, line + offset) for cell, line, text in parts for offset in range(text.count("\n") + 1)],
-        "functions": {"source": _module(kept), "files": _local_modules((it.node for it in kept), directory)} if functions else None,
-        "skipped": sorted((item for item in notebook.skipped if item["cell"]), key=lambda item: (item["cell"], item["line"] or 0)),
-    }
+    doubts.check_definitions((statement for statement in notebook.python[: notebook.positions[-1]] if statement not in needed), kept)
+    created = [create_function(it.name, it.variable, it.statement.cell, it.statement.line) for it in functions]
+    modules = local_modules((name for statement in kept for name in imported(statement.node)), directory)
+    return notebook.answer([*created, *notebook.sql], _module(kept), list(map(str, modules)))
 
 
 def _read_cell(notebook: _Notebook, cell: Cell) -> None:
     if cell.kind == "markdown" or not cell.source.strip():
         return
     magic = _CELL_MAGIC.match(cell.source)
-    if cell.kind == "raw" or SKIP_TAG in cell.tags:
-        notebook.skip(cell.number, None, cell.source, "a raw cell" if cell.kind == "raw" else f"tagged {SKIP_TAG}")
+    if reason := cell.reason_to_skip:
+        notebook.skip(cell.number, None, cell.source, reason)
     elif magic is None:
         _read_python(notebook, cell.number, cell.source)
     elif magic[1] == "sql":
         notebook.sql_cells.add(cell.number)
-        start = magic.start(2) if _SQL_START.match(f"{magic[2]} ") else magic.end()
+        start = magic.start(2) if SQL_START.match(f"{magic[2]} ") else magic.end()
         _read_sql(notebook, cell.number, 1, re.sub(r".", " ", cell.source[:start]) + cell.source[start:])
         if (into := re.search(r"--into[\s=]+['\"]?(\w+)", magic[2])) and into[1].isidentifier():
             # The result replaces any earlier value of the variable.
@@ -90,18 +98,19 @@ def _read_cell(notebook: _Notebook, cell: Cell) -> None:
     elif magic[1] in _PYTHON_MAGICS:
         _read_python(notebook, cell.number, "\n" * magic[0].count("\n") + cell.source[magic.end() :])
     else:
+        notebook.check_magic(cell.number, 1 + magic[0].count("\n"), cell.source)
         notebook.skip(cell.number, None, cell.source, f"a %%{magic[1]} cell")
 
 
-def _read_sql(notebook: _Notebook, cell: int, line: int, text: str) -> None:
+def _read_sql(notebook: _Notebook, cell: int, line: int, text: str, session: doubts.Connection | None = None) -> None:
     for statement in sql_text.split(text, cell, line):
-        if reason := statement.reason_to_skip:
-            notebook.skip(cell, statement.line, statement.text, reason)
-        else:
-            notebook.sql.append((statement, len(notebook.python)))
+        if notebook.add(statement):
+            notebook.positions.append(len(notebook.python))
+            notebook.owners.append(session or notebook.sessions.current)
 
 
 def _read_python(notebook: _Notebook, cell: int, original: str) -> None:
+    lines = original.split("\n")
     try:
         source, nodes = statements.parse(original)
         analyzed = [statements.analyze(cell, part, text) for node in nodes for part, text in statements.parts(source, node)]
@@ -111,12 +120,17 @@ def _read_python(notebook: _Notebook, cell: int, original: str) -> None:
             raise DeployError(f"cell {cell}: %%sql must be the first line of its cell") from None
         if re.search(r"\budt?f\b|^\s*(INSERT|CREATE)\s", original, re.MULTILINE | re.IGNORECASE):
             raise DeployError(f"cell {cell}, line {line}: invalid Python: {message}; fix it, or tag the cell '{SKIP_TAG}'") from None
+        notebook.check_magic(cell, 1, original)
         notebook.skip(cell, line, original, f"invalid Python ({message})")
         return
+    for number, (line, replaced) in enumerate(zip(lines, source.split("\n"), strict=True), 1):
+        if line != replaced and not re.match(r"%%sql|%sql ", line):
+            notebook.check_magic(cell, number, line)
     for statement in analyzed:
         if statement.text == "get_ipython()":
-            _read_magic(notebook, statement, original.split("\n")[statement.line - 1])
+            _read_magic(notebook, statement, lines[statement.line - 1])
         elif not (_read_sql_call(notebook, statement) or _read_registration(notebook, statement)):
+            notebook.sessions.follow(statement)
             notebook.python.append(statement)
 
 
@@ -132,19 +146,16 @@ def _read_magic(notebook: _Notebook, statement: Statement, line: str) -> None:
 
 
 def _read_sql_call(notebook: _Notebook, statement: Statement) -> bool:
-    """Reads `session.sql("CREATE ...")` like a SQL cell. An application must not silently lack an INSERT."""
-    for node in ast.walk(statement.node):
-        if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in _SQL_METHODS and node.args):
-            continue
-        start = next((text for part in ast.walk(node.args[0]) if isinstance(part, ast.expr) and (text := literal(part))), "")
-        if not _SQL_START.match(re.sub(r"--.*", "", start)):
-            continue
-        text = literal(node.args[0])
-        if text is None or len(node.args) > 1 or node.keywords or not isinstance(statement.node, ast.Expr | ast.Assign):
-            advice = f"move it to a %%sql cell and use runtime properties for its variable parts, or tag the cell '{SKIP_TAG}'"
-            raise DeployError(f"cell {statement.cell}, line {node.lineno}: this SQL statement depends on running Python code; {advice}")
-        _read_sql(notebook, statement.cell, node.args[0].lineno, text)
-        return True
+    """Reads `session.sql("CREATE ...")` like a SQL cell, also if methods of its result are called."""
+    node = statement.node.value if isinstance(statement.node, ast.Expr | ast.Assign) else None
+    while isinstance(node, ast.Call | ast.Attribute):
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in doubts.SQL_METHODS:
+            text = literal(node.args[0]) if len(node.args) == 1 and not node.keywords else None
+            if text is None or all(it.reason_to_skip for it in sql_text.split(text, statement.cell, node.args[0].lineno)):
+                return False
+            _read_sql(notebook, statement.cell, node.args[0].lineno, text, notebook.sessions.resolve(node.func.value, statement.cell))
+            return True
+        node = node.func if isinstance(node, ast.Call) else node.value
     return False
 
 
@@ -167,24 +178,12 @@ def _read_registration(notebook: _Notebook, statement: Statement) -> bool:
     return True
 
 
-def _drop_after_last_insert(notebook: _Notebook) -> None:
-    while notebook.sql and not notebook.sql[-1][0].writes:
-        statement, _ = notebook.sql[-1]
-        # A misspelled INSERT must reach the planner, which explains it.
-        if not _SQL_START.match(f"{statement.tokens[0]} ") and statement.tokens[0] != "RESET":
-            return
-        notebook.skip(statement.cell, statement.line, statement.text, "after the last INSERT")
-        notebook.sql.pop()
-    if not notebook.sql:
-        raise DeployError("the notebook has no INSERT statement, so there is nothing to deploy; add a %%sql cell with INSERT INTO")
-
-
 def _functions(notebook: _Notebook) -> tuple[list[Function], set[Statement]]:
     """The functions that the deployed SQL calls, as they are at the last INSERT, and the statements that they need."""
-    calls = set().union(*(statement.calls for statement, _ in notebook.sql))
-    final = _definitions(notebook, notebook.sql[-1][1], calls, is_final=True)
+    calls = set().union(*(statement.calls for statement in notebook.sql))
+    final = _definitions(notebook, notebook.positions[-1], calls, is_final=True)
     in_views: set[str] = set()
-    for statement, position in notebook.sql:
+    for statement, position in zip(notebook.sql, notebook.positions, strict=True):
         if "VIEW" in statement.tokens[:5]:
             in_views |= statement.calls
         earlier = _definitions(notebook, position, statement.calls | in_views) if statement.writes else {}
@@ -222,11 +221,6 @@ def _skip_python(notebook: _Notebook, needed: set[Statement]) -> None:
                 notebook.skip(cell, statement.line, statement.text, reason)
 
 
-def _create_function(function: Function) -> str:
-    name = function.name.replace("`", "``")
-    return f"CREATE TEMPORARY SYSTEM FUNCTION `{name}` AS '{MODULE}.{function.variable}' LANGUAGE PYTHON"
-
-
 def _module(kept: Sequence[Statement]) -> str:
     """Keeps each statement on its line, for tracebacks."""
     sources: dict[int, str] = {}
@@ -235,27 +229,3 @@ def _module(kept: Sequence[Statement]) -> str:
         gap = statement.line - 1 - source.count("\n")
         sources[statement.cell] = source + ("\n" * gap if gap > 0 or not source else "; ") + statement.text
     return module_source([(cell, f"{source}\n") for cell, source in sources.items()])
-
-
-def _local_modules(nodes: Iterable[ast.AST], directory: Path) -> list[str]:
-    """The modules and packages beside the notebook that the code imports, directly or through each other."""
-    found: set[Path] = set()
-    pending = list(nodes)
-    while pending:
-        for name in _imported(pending.pop()):
-            package, module = directory / name, directory / f"{name}.py"
-            path = package if (package / "__init__.py").is_file() else module
-            if name == "weir" or path in found or not path.exists():
-                continue
-            found.add(path)
-            for file in path.rglob("*.py") if path.is_dir() else [path]:
-                # Importing the file reports its syntax error.
-                with contextlib.suppress(SyntaxError, ValueError):
-                    pending.append(ast.parse(file.read_bytes()))
-    return sorted(map(str, found))
-
-
-def _imported(tree: ast.AST) -> set[str]:
-    names = {alias.name for node in ast.walk(tree) if isinstance(node, ast.Import) for alias in node.names}
-    names |= {node.module for node in ast.walk(tree) if isinstance(node, ast.ImportFrom) and node.module and not node.level}
-    return {name.partition(".")[0] for name in names}

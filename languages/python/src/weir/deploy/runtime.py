@@ -1,14 +1,17 @@
-"""Runs the statements that were extracted from a notebook, when a worker imports their module."""
+"""Defines a notebook's functions when a worker imports their module, from the notebook's statements or from pickles."""
 
 import __future__
 
 import ast
+import base64
 import linecache
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 MODULE = "weir_notebook"
+# The variable of the module that has the fingerprint of each pickled function.
+FINGERPRINTS = "__fingerprints__"
 
 
 def module_source(cells: Sequence[tuple[int, str]]) -> str:
@@ -41,3 +44,18 @@ def run_cells(namespace: dict[str, Any], cells: Sequence[tuple[int, str]]) -> No
             exec(code, namespace)
     finally:
         os.chdir(previous)
+
+
+def pickles_source(functions: Sequence[tuple[str, bytes, str]], environment: Mapping[str, str]) -> str:
+    """A module with a variable for each function, given as the variable's name, the pickle and the fingerprint."""
+    entries = "".join(f"    ({variable!r}, {base64.b64encode(content)!r}, {fingerprint!r}),\n" for variable, content, fingerprint in functions)
+    return f"__import__('importlib').import_module({__name__!r}).load_pickles(globals(), [\n{entries}], {dict(environment)!r})\n"
+
+
+def load_pickles(namespace: dict[str, Any], functions: Sequence[tuple[str, bytes, str]], environment: Mapping[str, str]) -> None:
+    """Stored applications call this, so its signature must not change."""
+    from weir.functions import deserialize
+
+    os.environ.update(environment)
+    namespace.update({variable: deserialize(base64.b64decode(content)) for variable, content, _ in functions})
+    namespace[FINGERPRINTS] = {variable: fingerprint for variable, _, fingerprint in functions}

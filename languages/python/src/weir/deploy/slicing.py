@@ -11,9 +11,9 @@ from .cells import SKIP_TAG
 from .mutations import Tracker
 from .statements import Statement
 
-_DECORATORS = {"udf", "udtf", "udaf", "udtaf"}
+DECORATORS = {"udf", "udtf", "udaf", "udtaf"}
 _INTERACTIVE = re.compile(r"\b(weir\.connect|weir\.notebook\.\w+|current_session|get_ipython|input)\(")
-_REGISTRATIONS = ("register_function", "create_temporary_function", "create_temporary_system_function")
+REGISTRATIONS = ("register_function", "create_temporary_function", "create_temporary_system_function")
 
 
 @dataclass(frozen=True)
@@ -26,7 +26,7 @@ class Function:
 
 def registration(node: ast.stmt) -> tuple[ast.expr, str | None] | None:
     """The function and the name in `session.register_function(f, "name")`, or in PyFlink's equivalents."""
-    if not (isinstance(node, ast.Expr) and isinstance(call := node.value, ast.Call) and _last_name(call.func) in _REGISTRATIONS):
+    if not (isinstance(node, ast.Expr) and isinstance(call := node.value, ast.Call) and last_name(call.func) in REGISTRATIONS):
         return None
     arguments = [*call.args, *(keyword.value for keyword in call.keywords)]
     names = [text for argument in arguments if (text := literal(argument)) is not None]
@@ -38,7 +38,7 @@ def literal(node: ast.expr) -> str | None:
     return node.value if isinstance(node, ast.Constant) and isinstance(node.value, str) else None
 
 
-def _last_name(node: ast.expr) -> str | None:
+def last_name(node: ast.expr) -> str | None:
     while isinstance(node, ast.Call):
         node = node.func
     return node.attr if isinstance(node, ast.Attribute) else node.id if isinstance(node, ast.Name) else None
@@ -46,11 +46,11 @@ def _last_name(node: ast.expr) -> str | None:
 
 def declared_functions(statements: Sequence[Statement]) -> dict[str, Function]:
     """By their upper-case name in SQL. A later definition replaces an earlier one."""
-    decorators = set(_DECORATORS)
+    decorators = set(DECORATORS)
     functions: dict[str, Function] = {}
     for statement in statements:
         if isinstance(statement.node, ast.ImportFrom):
-            decorators |= {alias.asname for alias in statement.node.names if alias.asname and alias.name in _DECORATORS}
+            decorators |= {alias.asname for alias in statement.node.names if alias.asname and alias.name in DECORATORS}
         functions.update({function.name.upper(): function for function in _declared_by(statement, decorators)})
     return functions
 
@@ -64,8 +64,8 @@ def _declared_by(statement: Statement, decorators: set[str]) -> Iterator[Functio
     else:
         return
     for call in calls:
-        if _last_name(call) in decorators:
-            keywords = [keyword for part in ast.walk(call) if isinstance(part, ast.Call) and _last_name(part) in decorators for keyword in part.keywords]
+        if last_name(call) in decorators:
+            keywords = [keyword for part in ast.walk(call) if isinstance(part, ast.Call) and last_name(part) in decorators for keyword in part.keywords]
             names = [name for keyword in keywords if keyword.arg == "name" and (name := literal(keyword.value))]
             wrapped = (
                 [argument.id for argument in call.args[:1] if isinstance(argument, ast.Name)]
@@ -89,7 +89,7 @@ class Slicer:
         tracker = Tracker()
         for statement in statements:
             try:
-                effects = tracker.run(statement.node, (it.variable for it in _declared_by(statement, _DECORATORS)))
+                effects = tracker.run(statement.node, (it.variable for it in _declared_by(statement, DECORATORS)))
             except RecursionError:
                 raise DeployError(f"{statement.place}: the code is nested too deeply; move it to a module, or tag the cell '{SKIP_TAG}'") from None
             doubts = {name: definitions[name].cell for name in effects.may_change & definitions.keys()}
@@ -125,7 +125,7 @@ class Slicer:
             if (statement := self._statements[index]) not in deployed:
                 problem = f"this statement may change '{name}', which function '{function.name}' needs"
                 cell = self._doubts[index][name]
-                advice = f"to deploy it, move it to cell {cell}, which defines '{name}'; to leave it out, move it to a cell with the tag '{SKIP_TAG}'"
+                advice = f"to deploy it, pass --execute or move it to cell {cell}, which defines '{name}'; to leave it out, tag its cell '{SKIP_TAG}'"
                 raise DeployError(f"{statement.place}: {problem}; {advice}")
 
     def _writers(self, name: str, position: int, function: Function) -> list[int]:
@@ -154,10 +154,10 @@ def _assigned(statement: Statement, definitions: dict[str, Statement]) -> set[st
     if isinstance(statement.node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
         return changes
     calls = [node for node in ast.walk(statement.node) if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)]
-    pending, seen = [name for call in calls if (name := _last_name(call.func))], set()
+    pending, seen = [name for call in calls if (name := last_name(call.func))], set()
     while pending:
         callee = definitions.get(pending.pop())
-        if callee is None or callee in seen or any(_declared_by(callee, _DECORATORS)):
+        if callee is None or callee in seen or any(_declared_by(callee, DECORATORS)):
             continue
         seen.add(callee)
         changes |= callee.binds_later

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from . import DeployError
 
 _TOKEN = re.compile(
-    r"""(?P<space>\s+|--[^\n]*|/\*.*?\*/)|(?P<text>'[^']*'|"[^"]*")|(?P<word>`[^`]*`|[\w$]+)|(?P<open>['"`]|/\*)|(?P<symbol>.)""",
+    r"""(?P<space>\s+|(?:--|//)[^\n]*|/\*.*?\*/)|(?P<text>'[^']*'|"[^"]*")|(?P<word>`[^`]*`|[\w$]+)|(?P<open>['"`]|/\*)|(?P<symbol>.)""",
     re.DOTALL,
 )
 _QUERIES = ("SELECT", "WITH", "VALUES", "TABLE", "(")
@@ -67,6 +67,14 @@ def split(text: str, cell: int, first_line: int) -> Iterator[SqlStatement]:
             tokens.append("" if token.lastgroup == "text" else token[0].strip("`").upper())
     if tokens:
         yield statement()
+
+
+def quoted_string(text: str) -> str:
+    return "'" + text.replace("'", "''") + "'"
+
+
+def set_statement(key: str, value: str) -> str:
+    return f"SET {quoted_string(key)} = {quoted_string(value)}"
 
 
 def _is_open_set(tokens: list[str]) -> bool:

@@ -1,10 +1,12 @@
 """Answers one JSON request of the `weir` binary, from standard input to standard output."""
 
 import json
+import os
 import sys
 from pathlib import Path
 from typing import Any
 
+from ..errors import Error
 from . import DeployError
 from .describe import describe
 from .install import unpack
@@ -53,12 +55,20 @@ def _answer(request: dict[str, Any]) -> dict[str, Any]:
 
     if request["command"] == "convert":
         return convert.convert(Path(request["path"]))
+    if request["command"] == "execute":
+        os.environ.setdefault("WEIR_BIN", request["binary"])
+        return convert.convert(Path(request["path"]), execute=True)
     return {"warnings": zeppelin.import_note(Path(request["path"]), Path(request["output"]), overwrite=request["force"])}
 
 
 def main() -> None:
-    try:
-        answer = _answer(json.load(sys.stdin.buffer))
-    except (DeployError, OSError) as error:
-        answer = {"error": str(error)}
-    json.dump(answer, sys.stdout)
+    with os.fdopen(os.dup(1), "w") as output:
+        # What a notebook prints must not mix with the JSON.
+        os.dup2(2, 1)
+        try:
+            answer = _answer(json.load(sys.stdin.buffer))
+        except (DeployError, Error, OSError) as error:
+            answer = {"error": str(error)}
+        json.dump(answer, output)
+    # A notebook may have left threads behind, for which Python would wait.
+    os._exit(0)

@@ -7,9 +7,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from . import DeployError
+from . import DeployError, studio_settings
 from .cells import Cell, read_json
 from .slicing import literal, registration
+from .sql_text import set_statement
 from .text import unix_lines
 
 # Zeppelin allows comment lines before the directive.
@@ -19,6 +20,7 @@ _SQL_MODES = {"ssql": "streaming", "bsql": "batch"}
 _PYTHON = ("pyflink", "ipyflink", "python", "python.ipython", "ipython")
 # A live table applies whatever changes a query has, so it needs none of these.
 _DISPLAY_OPTIONS = ("type", "refreshInterval", "threshold")
+_SETTING_OPTIONS = {"parallelism": "parallelism.default", "maxParallelism": "pipeline.max-parallelism"}
 _CHARTS = {"lineChart": "line", "stackedAreaChart": "line", "multiBarChart": "bar"}
 _TABLE_ENVIRONMENTS = {"st_env", "bt_env", "st_env_2", "bt_env_2"}
 _ZEPPELIN_VARIABLES = {*_TABLE_ENVIRONMENTS, "s_env", "b_env", "z"}
@@ -100,6 +102,9 @@ def _add_paragraph(note: ConvertedNote, number: int, text: str, paragraph: dict[
     body = text[directive.end() :] if directive else text
     if not body.strip():
         return
+    is_enabled = _find(paragraph, "config", "enabled") is not False
+    if is_enabled and (directive is None or directive["interpreter"] == "flink") and (statements := studio_settings.of_scala(body)):
+        return _add_statements(note, number, statements)
     if directive is None:
         raise _UnsupportedError("it names no interpreter, so Zeppelin runs it as Scala; for SQL, start it with %%sql")
     interpreter = directive["interpreter"].removeprefix("flink.")
@@ -107,20 +112,37 @@ def _add_paragraph(note: ConvertedNote, number: int, text: str, paragraph: dict[
     body = re.sub(r"\A[ \t]*\n?", "", body)
     if interpreter in ("md", "markdown", "md.md"):
         note.cells.append(Cell(number, "markdown", body))
-    elif _find(paragraph, "config", "enabled") is False:
+    elif not is_enabled:
         raise _UnsupportedError("running it is disabled in the note")
     elif interpreter in _SQL_MODES:
+        options = {name: value.strip().strip('"') for name, value in _OPTION.findall(directive["options"] or "") if name not in _DISPLAY_OPTIONS}
+        # The options apply to their paragraph only, but an application is one job with one set of settings.
+        if re.search(r"\bINSERT\b", body, re.IGNORECASE):
+            _add_statements(note, number, [set_statement(key, options.pop(name)) for name, key in _SETTING_OPTIONS.items() if name in options])
         _add_sql(note, number, _SQL_MODES[interpreter], f"%%sql{_chart_options(paragraph)}\n{body}")
-        options = [name for name, _ in _OPTION.findall(directive["options"] or "") if name not in _DISPLAY_OPTIONS]
         if options:
-            note.dropped.append(f"paragraph {number}: dropped the options {', '.join(options)}; use SET for job settings such as 'parallelism.default'")
-            note.warnings.append(note.dropped[-1])
+            _drop(note, f"paragraph {number}: dropped the options {', '.join(options)}; use SET for job settings such as 'parallelism.default'")
+    elif interpreter == "conf":
+        statements, keys = studio_settings.of_conf(body)
+        _add_statements(note, number, statements)
+        if keys:
+            _drop(note, f"paragraph {number}: dropped {', '.join(keys)}, which configure Zeppelin or its cluster; use ADD JAR for jars")
     elif interpreter in _PYTHON:
         note.cells.append(Cell(number, "code", f"# %{directive['interpreter']}\n{_python(body)}"))
         note.has_python = True
     else:
-        advice = {"flink": "; rewrite Scala functions in Python", "conf": "; use SET for job settings"}
-        raise _UnsupportedError(f"%{directive['interpreter']} is not supported{advice.get(interpreter, '')}")
+        advice = "; rewrite Scala functions in Python" if interpreter == "flink" else ""
+        raise _UnsupportedError(f"%{directive['interpreter']} is not supported{advice}")
+
+
+def _drop(note: ConvertedNote, warning: str) -> None:
+    note.dropped.append(warning)
+    note.warnings.append(warning)
+
+
+def _add_statements(note: ConvertedNote, number: int, statements: list[str]) -> None:
+    if statements:
+        note.cells.append(Cell(number, "code", "%%sql\n" + "\n".join(f"{statement};" for statement in statements)))
 
 
 def _add_sql(note: ConvertedNote, number: int, mode: str, source: str) -> None:
@@ -154,7 +176,7 @@ def _chart_options(paragraph: dict[str, Any]) -> str:
 
 
 def _python(source: str) -> str:
-    """Sends registrations and DDL to the notebook's session instead of Zeppelin's table environment."""
+    """Sends registrations, settings and DDL to the notebook's session instead of Zeppelin's table environment."""
     try:
         nodes = ast.parse(source).body
     except (SyntaxError, ValueError) as error:
@@ -169,12 +191,16 @@ def _python(source: str) -> str:
             continue
         call = node.value if isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) else None
         found = registration(node)
-        if found and found[1] and len(used) == 1:
+        if statement := studio_settings.of_python(node):
+            text = f"{session}.sql({statement!r})"
+        elif found and found[1] and len(used) == 1:
             text = f"{session}.register_function({ast.get_source_segment(source, found[0])}, {found[1]!r})"
         elif call and ast.unparse(call.func) in (f"{name}.execute_sql" for name in _TABLE_ENVIRONMENTS) and call.args and literal(call.args[0]):
             text = f"{session}.sql({ast.get_source_segment(source, call.args[0])})"
         else:
-            raise _UnsupportedError(f"it uses Zeppelin's '{used[0].id}' for more than registering a function or running SQL; rewrite it in SQL")
+            raise _UnsupportedError(
+                f"it uses Zeppelin's '{used[0].id}' for more than changing a setting, registering a function or running SQL; rewrite it in SQL"
+            )
         last = (node.end_lineno or node.lineno) - 1
         before, after = lines[node.lineno - 1].encode()[: node.col_offset], lines[last].encode()[node.end_col_offset :]
         lines[node.lineno - 1 : last + 1] = (before.decode() + text + after.decode()).split("\n")

@@ -38,4 +38,5 @@ def load_ipython_extension(shell: Any) -> None:
     """Called by `%load_ext weir`."""
     from .magic import SqlMagic
 
-    SqlMagic(shell, current_session).install()
+    # The shell of `weir app deploy --execute` brings a class that shows nothing.
+    getattr(shell, "sql_magic", SqlMagic)(shell, current_session).install()

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from IPython.display import display
 
-from .. import functions
+from .. import _recording, functions
 from .._frames import quoted
 from ..errors import Error, WeirWarning
 from ..result import Result
@@ -41,6 +41,7 @@ class SqlMagic:
         self._session = session
         self._cell = ""
         self._panels: dict[str, list[Panel]] = {}
+        self._runs: dict[str, _recording.CellRun] = {}
 
     def install(self) -> None:
         self._shell.register_magic_function(self.sql, "cell", "sql")
@@ -76,6 +77,13 @@ class SqlMagic:
         for cell in (self._cell, *deleted):
             for panel in self._panels.pop(cell, []):
                 panel.close()
+            if cell in self._runs:
+                self._runs.pop(cell).replaced = True
+        self._runs[self._cell] = _recording.current_cell = _recording.CellRun(self._cell_number())
+
+    def _cell_number(self) -> int:
+        # Versions of IPython raise `execution_count` at different times. The history starts with an empty entry.
+        return len(self._shell.history_manager.input_hist_raw)
 
     def _run(self, options: Options, text: str) -> None:
         session = self._session()
