@@ -142,7 +142,7 @@ def mistakes_are_named():
 
 def every_operation_of_the_model_is_known():
     for method, operation in api.meta.method_to_api_mapping.items():
-        is_unsupported = any(part in operation for part in ["Input", "Output", "ReferenceDataSource", "ImportSnapshot"])
+        is_unsupported = any(part in operation for part in ["Input", "Output", "ReferenceDataSource"])
         if is_unsupported:
             refused("UnsupportedOperationException", operation, getattr(unchecked, method))
         elif operation not in ["ListApplications", "ListSnapshots"]:

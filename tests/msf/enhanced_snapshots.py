@@ -1,4 +1,4 @@
-"""A second application continues from an enhanced snapshot of a deleted one, and a third from its export."""
+"""A second application continues from an enhanced snapshot of a deleted one, a third from its export, and a fourth from an import of that."""
 
 import os
 from pathlib import Path
@@ -91,3 +91,20 @@ Path("red.sql").write_text(h.script("red"))
 Path("red.yaml").write_text(f"{{name: red, code: red.sql, properties: {{job: {{directory: '{DIRECTORY}'}}}}, checkpoints: {{interval: 300ms}}}}")
 h.weir_app("deploy", "red.yaml", "--from-savepoint", f"s3://{h.BUCKET}/{prefix}")
 assert_continues("red")
+
+source = {"BucketARN": h.BUCKET_ARN, "KeyPrefix": prefix}
+configuration = {"SourceType": "S3", "ImportRoleArn": h.ROLE, "SourceS3PrefixLocation": source}
+absent = {**configuration, "SourceS3PrefixLocation": {**source, "KeyPrefix": "absent"}}
+refused("InvalidArgumentException", "source", api.import_snapshot, **SNAPSHOT, ImportSourceConfiguration=absent)
+imported = finish(api.import_snapshot(**SNAPSHOT, ImportSourceConfiguration=configuration))
+expect([imported["SnapshotOperation"], imported["SnapshotSourceLocationDescription"]["S3PrefixLocation"]], ["ImportSnapshot", source])
+refused("ResourceInUseException", "handover", api.import_snapshot, **SNAPSHOT, ImportSourceConfiguration=configuration)
+details = api.describe_snapshot(**SNAPSHOT)["SnapshotInfoDetails"]
+expect([details["SnapshotFormat"], details["SnapshotSourceDescription"]], ["WEIR", {"S3PrefixLocation": source}])
+expect(names(SnapshotInitiatorOperation="ImportSnapshot"), ["handover"])
+h.weir_app("stop", "red")
+create("gold")
+h.finish("gold", api.start_application(ApplicationName="gold", RunConfiguration=h.restore("RESTORE_FROM_CUSTOM_SNAPSHOT", SnapshotArn=arn)))
+assert_continues("gold")
+assert "no position that Flink's 'datagen' connector" in h.weir_app("export-snapshot", "handover", "handover", "--type", "canonical")
+finish(api.delete_snapshot(**SNAPSHOT, SnapshotCreationTimestamp=details["SnapshotCreationTimestamp"]))

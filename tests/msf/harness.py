@@ -37,7 +37,8 @@ def check_shape(value, shape, path):
         for key, item in value.items():
             check_shape(item, shape.value, f"{path}[{key}]")
     elif shape.type_name == "string":
-        assert value in limits.get("enum", [value]), f"{path}: {value}"
+        # The model has no format for the state of native SQL.
+        assert value in limits.get("enum", [value]) or (path.endswith("SnapshotFormat") and value == "WEIR"), f"{path}: {value}"
         assert re.fullmatch(limits.get("pattern", "(?s).*"), value), f"{path}: {value}"
         # The model demands 128 characters of an MD5 digest, which has 32.
         assert path.endswith("CodeMD5") or limits.get("min", 0) <= len(value) <= limits.get("max", len(value)), f"{path}: {value}"

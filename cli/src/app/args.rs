@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ValueHint::FilePath;
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use weir_client::{BackfillStartError, backfill_from};
 use weir_common::clock::Clock;
 use weir_common::units::parse_duration_ms;
@@ -275,7 +275,19 @@ pub struct ExportSnapshotArgs {
     /// Name of the snapshot.
     pub snapshot: String,
     /// An s3:// URL or a directory of the job manager, in which the savepoint is created.
-    pub destination: String,
+    #[arg(required_unless_present = "kind")]
+    pub destination: Option<String>,
+    /// The format of the savepoint. Default: weir.
+    #[arg(long = "type", value_name = "TYPE")]
+    pub kind: Option<SavepointType>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum SavepointType {
+    /// For Weir only.
+    Weir,
+    /// For Flink and Weir. For native SQL, print the sources' positions as Flink's options instead.
+    Canonical,
 }
 
 #[derive(Debug, Clone, Args)]

@@ -54,6 +54,11 @@ impl Progress {
             self.print(&format!("  {}", step.description));
         }
         self.printed_steps = operation.steps.len();
+        self.show(detail);
+    }
+
+    /// Without a terminal, it is printed only now and then.
+    pub fn show(&mut self, detail: &str) {
         let interval = (self.started_at.elapsed() / 10).clamp(PLAIN_INTERVAL, PLAIN_INTERVAL_MAX);
         let is_due = self.printed_at.elapsed() >= interval;
         if let Some(spinner) = &self.spinner {

@@ -10,10 +10,12 @@ use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 
 use super::api::{Api, is_not_found, request_id};
-use super::args::{DeleteSnapshotArgs, ExportSnapshotArgs, NameArgs};
+use super::args::{DeleteSnapshotArgs, ExportSnapshotArgs, NameArgs, SavepointType};
+use super::progress::Progress;
 use super::wait::Command;
 use super::{json, text};
 use crate::args::{ClusterCommand, OutputFormat};
+use crate::status::units::bytes;
 use crate::terminal::notice;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -73,20 +75,28 @@ pub async fn export(config: &Config, args: ExportSnapshotArgs) -> anyhow::Result
         request_id: request_id(),
         snapshot: args.snapshot.clone(),
         standalone,
-        destination: args.destination,
+        destination: args.destination.unwrap_or_default(),
+        canonical: args.kind == Some(SavepointType::Canonical),
     };
-    let mut export = api
-        .export_snapshot(request)
-        .await?
-        .operation
-        .unwrap_or_default();
+    let mut response = api.export_snapshot(request).await?;
+    let Some(mut export) = response.operation.take() else {
+        return print_starts(&name, &args.snapshot, &response, cluster.format);
+    };
+    let mut progress = Progress::new();
     while export.status() == Status::InProgress {
+        if let Some(percent) = (100 * export.done_bytes).checked_div(export.total_bytes) {
+            progress.show(&format!(
+                "converted {percent}% of {}",
+                bytes(export.total_bytes)
+            ));
+        }
         tokio::time::sleep(POLL_INTERVAL).await;
         let snapshot = find(&mut api.through_outage(), &name, &args.snapshot, standalone).await?;
         let mut operations = snapshot.into_iter().flat_map(|it| it.operations);
         let found = operations.find(|it| it.id == export.id);
         export = found.context("the snapshot was deleted before its export was confirmed")?;
     }
+    drop(progress);
     if export.status() != Status::Successful {
         bail!("the export failed: {}", export.error);
     }
@@ -96,6 +106,46 @@ pub async fn export(config: &Config, args: ExportSnapshotArgs) -> anyhow::Result
             let fields = json!({ "name": name, "snapshot": args.snapshot, "path": export.path });
             writeln!(stdout(), "{fields}")?;
         }
+    }
+    Ok(())
+}
+
+fn print_starts(
+    name: &str,
+    snapshot: &str,
+    response: &v1::ExportSnapshotResponse,
+    format: OutputFormat,
+) -> anyhow::Result<()> {
+    if format == OutputFormat::Json {
+        let start = |start: &v1::SourceStart| json!({ "source": start.source, "options": start.options, "note": start.note });
+        let fields = json!({
+            "name": name,
+            "snapshot": snapshot,
+            "path": null,
+            "sources": Vec::from_iter(response.starts.iter().map(start)),
+            "unused_state": response.unused_state,
+        });
+        return Ok(writeln!(stdout(), "{fields}")?);
+    }
+    notice(&text::wrapped(
+        "Flink cannot use the state of native SQL, so no savepoint was written. With these table options, it continues where the snapshot's sources were.",
+    ));
+    if !response.unused_state.is_empty() {
+        notice(&text::wrapped(&format!(
+            "warning: on Flink, these operators would start empty: {}. For complete results, start earlier.",
+            response.unused_state.join("; ")
+        )));
+    }
+    let quoted = |text: &str| format!("'{}'", text.replace('\'', "''"));
+    for start in &response.starts {
+        let comments = start.source.lines().chain(start.note.lines());
+        let mut lines = Vec::from_iter(comments.map(|line| format!("-- {line}")));
+        let options = start
+            .options
+            .iter()
+            .map(|(key, value)| format!("{} = {}", quoted(key), quoted(value)));
+        lines.push(Vec::from_iter(options).join(",\n"));
+        writeln!(stdout(), "{}", lines.join("\n").trim_end())?;
     }
     Ok(())
 }

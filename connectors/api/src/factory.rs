@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::datatypes::Schema;
+use bytes::Bytes;
 use weir_common::local_paths::LocalPaths;
 use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
@@ -96,6 +97,11 @@ pub trait SourceFactory {
     /// Whether readers follow [`SourceContext::replay`]. Secret references are not resolved in `spec`.
     fn replayable(&self, _spec: &v1::Source) -> Replayable {
         Replayable::No
+    }
+
+    /// Where Flink's connector has to start in order to continue after the positions of a snapshot. Empty if it cannot.
+    fn flink_starts(&self, _positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {
+        Ok(Vec::new())
     }
 
     /// How long a reader holds records at most, if the job allows it `budget`. Becomes [`SourceContext::wait`].

@@ -153,6 +153,22 @@ impl ConnectorRegistry {
         factory.map_or(Replayable::No, |factory| factory.replayable(source))
     }
 
+    /// See [`SourceFactory::flink_starts`]. Has at least one item.
+    pub fn flink_starts(
+        self,
+        connector: &str,
+        positions: &[bytes::Bytes],
+    ) -> Result<Vec<v1::SourceStart>> {
+        let mut starts = self.source(connector)?.flink_starts(positions)?;
+        if starts.is_empty() {
+            starts.push(v1::SourceStart {
+                note: format!("The snapshot has no position that Flink's '{connector}' connector can start from."),
+                ..Default::default()
+            });
+        }
+        Ok(starts)
+    }
+
     /// See [`SourceFactory::wait`]. Invalid options are reported when the table is described or opened.
     pub(crate) fn source_wait(self, source: &v1::Source, budget: Duration) -> Duration {
         let reader = self.reader(&source.connector, &source.options);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
+use bytes::Bytes;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions, OptionReader,
@@ -190,6 +191,10 @@ impl SourceFactory for Kinesis {
 
     fn replayable(&self, _: &v1::Source) -> Replayable {
         Replayable::Exactly
+    }
+
+    fn flink_starts(&self, positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {
+        kinesis::flink_start::starts(positions)
     }
 }
 

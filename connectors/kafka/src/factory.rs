@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use arrow::datatypes::Schema;
+use bytes::Bytes;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectorFactory, Factories, LocalPath, OptionReader, Options, SecretOption, SinkContext,
@@ -94,6 +95,10 @@ impl SourceFactory for Kafka {
 
     fn replayable(&self, _: &v1::Source) -> Replayable {
         Replayable::Exactly
+    }
+
+    fn flink_starts(&self, positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {
+        crate::flink_start::starts(positions)
     }
 }
 

@@ -17,6 +17,7 @@ mod failure;
 mod fetch_policy;
 mod fetcher;
 mod ffi;
+mod flink_start;
 mod lag;
 mod metadata;
 mod offsets;

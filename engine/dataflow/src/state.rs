@@ -41,6 +41,13 @@ pub fn event_time<'a>(items: impl IntoIterator<Item = &'a Bytes>) -> Option<i64>
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct StateTable(pub u8);
 
+/// The one table of a Flink program's operator.
+pub const HOSTED_TABLE: StateTable = StateTable(0);
+/// An empty list that marks the hosted operators of a subtask that had finished.
+pub const FINISHED_LIST: &str = "finished";
+/// Marks those that had also been closed.
+pub const CLOSED_LIST: &str = "closed";
+
 /// What a scan calls for each entry, with the key and the value; `false` ends the scan.
 pub type Visit<'a> = dyn FnMut(KeyGroup, &[u8], &[u8]) -> Result<bool> + 'a;
 

@@ -6,7 +6,7 @@ use weir_common::config::S3Config;
 use crate::{Result, SnapshotError, Store, locate, paths};
 
 /// The first bytes of Flink's `_metadata`.
-pub(crate) const MAGIC: [u8; 4] = [0x49, 0x60, 0x67, 0x2d];
+pub const MAGIC: [u8; 4] = [0x49, 0x60, 0x67, 0x2d];
 /// The magic number, the format version (u32) and the checkpoint ID (i64), all big-endian.
 const HEADER_BYTES: usize = 16;
 

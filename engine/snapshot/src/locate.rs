@@ -21,7 +21,7 @@ pub struct Located {
 }
 
 /// The directory that contains `_metadata`.
-pub(crate) fn directory(path: &str) -> &str {
+pub fn directory(path: &str) -> &str {
     path.trim_end_matches('/')
         .trim_end_matches(paths::METADATA)
         .trim_end_matches('/')

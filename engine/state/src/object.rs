@@ -55,4 +55,43 @@ impl Transfers {
             Ok(content)
         })
     }
+
+    /// The verified content of a file, which may be inline. Blocks.
+    pub fn read_file(&self, base: &Store, file: &v1::FileRef) -> weir_dataflow::Result<Bytes> {
+        if !file.path.is_empty() {
+            return Ok(self
+                .read(base, vec![file.clone()])?
+                .pop()
+                .unwrap_or_default());
+        }
+        let name = || format!("the file '{}' in the manifest", file.local_name);
+        let verified = FileInfo::of(&file.content).expect(file, name);
+        verified.map_err(|error| weir_dataflow::Error::Restore(error.to_string()))?;
+        Ok(Bytes::copy_from_slice(&file.content))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weir_common::config::S3Config;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_corrupt_inline_file_is_refused() {
+        let FileInfo {
+            size_bytes,
+            checksum,
+        } = FileInfo::of(b"state");
+        let file = v1::FileRef {
+            size_bytes,
+            checksum,
+            content: b"stale".to_vec(),
+            ..Default::default()
+        };
+        let store = Store::open("/unused", &S3Config::default()).unwrap();
+        let transfers = Transfers::new(tokio::runtime::Handle::current(), 1);
+        let error = transfers.read_file(&store, &file).unwrap_err();
+        assert!(error.is_fatal(), "{error}");
+    }
 }

@@ -6,6 +6,7 @@ mod preconditions;
 mod read;
 mod resume;
 mod snapshots;
+mod transfer;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -277,7 +278,18 @@ impl ApplicationService for ApplicationApi {
         let call = self
             .call(caller, &request.name, &request.request_id)
             .await?;
-        snapshots::export(&call, request).await.map(Response::new)
+        transfer::export(&call, request).await.map(Response::new)
+    }
+
+    async fn import_snapshot(
+        &self,
+        request: Request<v1::ImportSnapshotRequest>,
+    ) -> Answer<v1::ImportSnapshotResponse> {
+        let (caller, request) = open(request)?;
+        let call = self
+            .call(caller, &request.snapshot, &request.request_id)
+            .await?;
+        transfer::import(&call, request).await.map(Response::new)
     }
 
     async fn recover_applications(
@@ -295,8 +307,8 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::ListStandaloneSnapshotsRequest>,
     ) -> Answer<v1::ListStandaloneSnapshotsResponse> {
         let (caller, request) = open(request)?;
-        let listed =
-            snapshots::list_standalone(&*self.current().await?, &caller, &request.snapshot);
+        let leader = self.current().await?;
+        let listed = snapshots::list_standalone(&leader, &caller, &request.snapshot).await;
         Ok(Response::new(listed))
     }
 
@@ -357,8 +369,11 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::ListSnapshotsRequest>,
     ) -> Answer<v1::ListSnapshotsResponse> {
-        let record = find(&*self.current().await?, &request.get_ref().name)?;
-        let snapshots = record.snapshots.clone();
+        let leader = self.current().await?;
+        let mut snapshots = find(&leader, &request.get_ref().name)?.snapshots.clone();
+        for snapshot in &mut snapshots {
+            leader.applications.exports.add_progress(snapshot);
+        }
         Ok(Response::new(v1::ListSnapshotsResponse { snapshots }))
     }
 

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use weir_common::config::S3Config;
 use weir_proto::v1;
-use weir_snapshot::{Located, Publication, SnapshotError, Store, commit, manifest, paths};
+use weir_snapshot::{
+    Located, ManifestError, Publication, SnapshotError, Store, commit, manifest, paths,
+};
 
 use crate::checkpoint::storage::open_savepoint;
 
@@ -13,8 +15,16 @@ const PARALLEL_COPIES: usize = 4;
 
 /// Safe to repeat: the result is the same, and the manifest is written last.
 pub(super) async fn to_savepoint(s3: &S3Config, from: &str, to: &str) -> Result<(), SnapshotError> {
-    let source = weir_snapshot::locate(from, s3).await?;
     let target = Store::open(to, s3)?;
+    let source = match weir_snapshot::locate(from, s3).await {
+        Err(SnapshotError::Manifest {
+            source: ManifestError::Flink,
+            ..
+        }) => {
+            return copy_flink_savepoint(&Store::open(from, s3)?, &target).await;
+        }
+        located => located?,
+    };
     // Subtasks may share a file.
     let files: BTreeMap<&str, &v1::FileRef> = manifest::files(&source.manifest)
         .map(|file| (file.path.as_str(), file))
@@ -40,6 +50,16 @@ pub(super) async fn to_savepoint(s3: &S3Config, from: &str, to: &str) -> Result<
             reason: "the directory contains another snapshot".to_owned(),
         }),
     }
+}
+
+/// The paths in a savepoint's `_metadata` are relative to its directory.
+async fn copy_flink_savepoint(source: &Store, target: &Store) -> Result<(), SnapshotError> {
+    let files = source.list("").await?;
+    let files = files.iter().filter(|file| file.path != paths::METADATA);
+    let copies = Vec::from_iter(files.map(|file| source.copy_to(&file.path, target)));
+    let copies = stream::iter(copies).buffer_unordered(PARALLEL_COPIES);
+    copies.try_collect::<()>().await?;
+    source.copy_to(paths::METADATA, target).await
 }
 
 /// For a directory that only this copy writes to. After a recovery from an earlier backup, the copy can be complete and its source deleted.

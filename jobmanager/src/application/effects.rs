@@ -201,6 +201,9 @@ impl Site {
                 };
                 copied.map_err(StorageError::from)?;
             }
+            Effect::Convert { from, to } => {
+                self.leader.applications.exports.run(s3, from, to).await?
+            }
             Effect::Remove { path } => {
                 self.check_removable(path).await?;
                 storage::remove(s3, path).await?;

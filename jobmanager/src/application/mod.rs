@@ -4,6 +4,7 @@
 mod allowances;
 pub mod autoscaling;
 pub mod backfill;
+pub mod canonical;
 mod copy;
 mod driver;
 mod effects;
@@ -24,7 +25,7 @@ use weir_proto::v1;
 
 pub use allowances::inherit_allowances;
 pub use refusal::{RequestError, check_snapshot_name, refusal_status, refused, with_reason};
-pub use requests::{Artifacts, isolate, request, submit};
+pub use requests::{Artifacts, isolate, new_directory_id, request, submit};
 
 use crate::cluster::leadership::Leadership;
 use crate::raft::ProposeError;
@@ -40,6 +41,7 @@ const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Applications {
     drivers: Mutex<HashMap<String, Arc<Link>>>,
     changes: watch::Sender<u64>,
+    pub exports: canonical::Exports,
 }
 
 /// What the task of an application shares with others.

@@ -60,6 +60,9 @@ pub async fn submit(
         let record = leader.raft.view().read().application(name);
         let record = match (record, &artifacts) {
             (Some(record), _) => record,
+            (None, None) if matches!(request.command, Command::ImportSnapshot { .. }) => {
+                Arc::new(blank_at(leader, name, &name.replace('/', "-"))?)
+            }
             (None, None) => return Err(Refusal::NoApplication(name.to_owned()).into()),
             (None, Some(_)) => Arc::new(blank(leader, name)?),
         };
@@ -145,11 +148,23 @@ pub async fn isolate(leader: &Arc<Leadership>, name: &str, reason: String) -> An
 /// The record of an application that does not exist yet.
 fn blank(leader: &Leadership, name: &str) -> Result<v1::ApplicationRecord, RequestError> {
     check_name(name).map_err(|error| Refusal::Invalid(format!("name: {error}")))?;
-    let (root, id) = (storage::root(leader)?, rand::random::<u64>() >> 16);
+    blank_at(leader, name, &format!("{name}-{}", new_directory_id()))
+}
+
+pub fn new_directory_id() -> String {
+    format!("{:012x}", rand::random::<u64>() >> 16)
+}
+
+fn blank_at(
+    leader: &Leadership,
+    name: &str,
+    directory: &str,
+) -> Result<v1::ApplicationRecord, RequestError> {
+    let root = storage::root(leader)?;
     Ok(v1::ApplicationRecord {
         name: name.to_owned(),
         state: Some(v1::ApplicationState {
-            directory: format!("{root}/{name}-{id:012x}"),
+            directory: format!("{root}/{directory}"),
             ..Default::default()
         }),
         ..Default::default()

@@ -8,7 +8,7 @@ use weir_dataflow::{KeyedState, Result, StateTable};
 use crate::Frame;
 
 /// All keyed state of a hosted operator is in this table. Java's keys name the state.
-pub const TABLE: StateTable = StateTable(0);
+pub const TABLE: StateTable = weir_dataflow::state::HOSTED_TABLE;
 
 /// The Rust side of `weir.host.bridge.Endpoint`.
 pub trait Endpoint: Send + Sync {

@@ -71,6 +71,8 @@ pub fn rule(path: &str) -> Option<Rule> {
         },
         ("weir.v1.ApplicationService", _) => match method {
             "ListApplications" | "ListStandaloneSnapshots" => (Viewer, Read, Filtered),
+            // It reads any path with the cluster's credentials.
+            "ImportSnapshot" => (Operator, Change, Cluster),
             "GetApplication" | "GetHistory" | "ListSnapshots" | "GetCode" => {
                 (Viewer, Read, Application)
             }

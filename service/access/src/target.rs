@@ -165,6 +165,13 @@ fn application(method: &str, message: &[u8]) -> Result<Target, Status> {
             let request: v1::UpdateMetadataRequest = parse(message)?;
             return Ok(Target::snapshot(request.name, &request.snapshot));
         }
+        "ImportSnapshot" => {
+            let request: v1::ImportSnapshotRequest = parse(message)?;
+            return Ok(Target::snapshot(
+                request.snapshot.clone(),
+                &request.snapshot,
+            ));
+        }
         "ExportSnapshot" => {
             let request: v1::ExportSnapshotRequest = parse(message)?;
             return Ok(Target::snapshot(request.name, &request.snapshot));

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use weir_dataflow::{Barrier, Error, Result};
+use weir_dataflow::state::{CLOSED_LIST, FINISHED_LIST};
+use weir_dataflow::{Barrier, Result};
 use weir_jvm::Frame;
 use weir_proto::v1;
 use weir_snapshot::FileInfo;
@@ -14,10 +15,6 @@ use crate::backend::SnapshotTargets;
 use crate::deploy::open::Site;
 
 const FILE_NAME: &str = "hosted-state";
-/// The name of an empty list that marks the operators of a subtask that had finished.
-pub const FINISHED: &str = "finished";
-/// Marks those that had also been closed.
-pub const CLOSED: &str = "closed";
 
 /// A small blob goes into the manifest. Blocks, as long as the checkpoint `is_wanted`.
 pub fn write(
@@ -58,8 +55,8 @@ pub fn describe(manifest: Option<&v1::Manifest>, uid: &str) -> protocol::Operato
     protocol::Operator {
         id: uid.to_owned(),
         restored_parallelism: parts.first().map_or(0, |part| part.parallelism),
-        restored_finished: marked(FINISHED),
-        restored_closed: marked(CLOSED),
+        restored_finished: marked(FINISHED_LIST),
+        restored_closed: marked(CLOSED_LIST),
     }
 }
 
@@ -84,11 +81,8 @@ impl RestoredBlobs {
         let Some(file) = find(&restore.manifest, operator, subtask) else {
             return Ok(Vec::new());
         };
-        if file.path.is_empty() {
-            return Ok(vec![read_inline(file, operator)?]);
-        }
         let transfers = &self.0.targets.transfers;
-        Ok(transfers.read(&restore.source.base, vec![file.clone()])?)
+        Ok(vec![transfers.read_file(&restore.source.base, file)?])
     }
 }
 
@@ -97,13 +91,6 @@ fn find<'a>(manifest: &'a v1::Manifest, operator: &str, subtask: u32) -> Option<
     parts
         .filter(|part| part.subtask == subtask && part.operator_uid == operator)
         .find_map(|part| part.hosted_state.as_ref())
-}
-
-fn read_inline(file: &v1::FileRef, operator: &str) -> Result<Bytes> {
-    let name = || format!("the state of operator {operator} in the manifest");
-    let verified = FileInfo::of(&file.content).expect(file, name);
-    verified.map_err(|error| Error::Restore(error.to_string()))?;
-    Ok(Bytes::copy_from_slice(&file.content))
 }
 
 #[cfg(test)]
@@ -120,7 +107,7 @@ mod tests {
         };
         let mut finished = part(2, None);
         finished.states.push(v1::OperatorState {
-            name: FINISHED.to_owned(),
+            name: FINISHED_LIST.to_owned(),
             ..Default::default()
         });
         // Subtask 1 has a second part for more keyed state.
@@ -139,9 +126,9 @@ mod tests {
     #[test]
     fn blobs_are_found_by_operator_and_old_subtask() {
         let manifest = manifest();
-        let read = |uid, index| find(&manifest, uid, index).map(|f| read_inline(f, uid).unwrap());
-        assert_eq!(read("a", 0).unwrap(), "zero");
-        assert_eq!(read("a", 1).unwrap(), "one");
+        let read = |uid, index| find(&manifest, uid, index).map(|file| &file.content[..]);
+        assert_eq!(read("a", 0).unwrap(), b"zero");
+        assert_eq!(read("a", 1).unwrap(), b"one");
         assert_eq!(read("a", 2), None);
         assert_eq!(read("b", 0), None);
     }
@@ -155,13 +142,5 @@ mod tests {
         assert!(known.restored_closed.is_empty());
         assert_eq!(describe(Some(&manifest), "b").restored_parallelism, 0);
         assert_eq!(describe(None, "a").restored_parallelism, 0);
-    }
-
-    #[test]
-    fn a_corrupt_inline_blob_is_refused() {
-        let mut file = inline(b"state");
-        file.content[0] ^= 1;
-        let error = read_inline(&file, "a").unwrap_err();
-        assert!(error.is_fatal(), "{error}");
     }
 }

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use weir_common::clock::Clock;
 use weir_common::ids::{CheckpointId, SubtaskId};
+use weir_dataflow::state::{CLOSED_LIST, FINISHED_LIST};
 use weir_dataflow::{Barrier, Deferred, Error, OperatorInfo, Result, SnapshotPart};
 use weir_jvm::{Endpoint, Frame};
 use weir_proto::v1;
@@ -166,9 +167,9 @@ impl HostedSubtask {
             let mut part = SnapshotPart::default();
             if snapshot.finished {
                 let states = &mut part.states;
-                states.put(blobs::FINISHED, Redistribution::Union, Vec::new());
+                states.put(FINISHED_LIST, Redistribution::Union, Vec::new());
                 if snapshot.closed {
-                    states.put(blobs::CLOSED, Redistribution::Union, Vec::new());
+                    states.put(CLOSED_LIST, Redistribution::Union, Vec::new());
                 }
             }
             let blob = snapshot.blobs.remove(&*info.uid);

@@ -29,7 +29,7 @@ struct Counts {
     line: &'static str,
 }
 
-fn serve(line: &str, conf: &[(&str, &str)]) -> Service {
+pub(super) fn serve(line: &str, conf: &[(&str, &str)]) -> Service {
     hosted::library(line);
     let owned = |(key, value): &(&str, &str)| (key.to_string(), value.to_string());
     let service = Service::with_options(ServiceOptions {
@@ -41,7 +41,7 @@ fn serve(line: &str, conf: &[(&str, &str)]) -> Service {
 }
 
 /// `weir app ARGUMENTS -- PROGRAM_ARGUMENTS`, with time for a JVM to start.
-fn app(service: &Service, arguments: &[&str], program_arguments: &[&str]) -> Said {
+pub(super) fn app(service: &Service, arguments: &[&str], program_arguments: &[&str]) -> Said {
     let mut command = service.command(&[&["app"], arguments].concat());
     command.args(["--format", "json"]);
     if !program_arguments.is_empty() {
@@ -51,7 +51,7 @@ fn app(service: &Service, arguments: &[&str], program_arguments: &[&str]) -> Sai
 }
 
 #[track_caller]
-fn parsed(said: &Said) -> Value {
+pub(super) fn parsed(said: &Said) -> Value {
     serde_json::from_str(said.fine()).unwrap()
 }
 

@@ -2,6 +2,7 @@
 
 pub mod flink_savepoints;
 mod suites;
+mod way_back;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -19,7 +19,7 @@ pub(super) const MARGIN_MS: i64 = 60_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Progress {
     /// All records that arrived before this time were read.
-    read_until_ms: i64,
+    pub(super) read_until_ms: i64,
     /// When the record at the position was read. `None` if the position is not that of a record.
     record_read_ms: Option<i64>,
 }

@@ -9,6 +9,7 @@ mod consumer;
 mod expiry;
 mod fetch_size;
 mod fetcher;
+pub(crate) mod flink_start;
 mod frontier;
 mod hash_range;
 mod lag;

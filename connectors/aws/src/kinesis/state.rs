@@ -55,6 +55,14 @@ pub(super) fn decode(
     Ok(slices)
 }
 
+/// The slices of all streams.
+pub(super) fn slices(items: &[Bytes]) -> Result<Vec<Slice>> {
+    let states = items
+        .iter()
+        .map(|item| split_state::decode::<State>("kinesis", item));
+    states.map(|state| Ok(state?.slice)).collect()
+}
+
 /// The index of the stream that a state belongs to. A table may switch between the name and the ARN of a stream.
 fn owner(state: &State, streams: &[Stream]) -> Result<Option<usize>> {
     let id = state.stream_id.as_deref();

@@ -6,8 +6,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use bytes::Bytes;
 use weir_common::config::S3Config;
 use weir_common::limits::BATCH_ROWS;
+use weir_dataflow::state::Visit;
 use weir_dataflow::{Error, KeyedState as _, Result, StateTable};
 use weir_layout::{RowReader, lists};
 use weir_proto::v1;
@@ -107,6 +109,27 @@ impl SnapshotReader {
             visit(rows.finish()?)?;
         }
         Ok(())
+    }
+
+    /// Gives the entries of one database to `visit`, in the order of key groups and keys. Blocks.
+    ///
+    /// # Errors
+    /// If a file is missing or damaged, or `visit` fails.
+    pub fn scan(
+        &self,
+        keyed: &v1::KeyedState,
+        table: StateTable,
+        visit: &mut Visit<'_>,
+    ) -> Result<()> {
+        self.restore(keyed, 0)?.scan(table, visit)
+    }
+
+    /// The content of one of the snapshot's files. Blocks.
+    ///
+    /// # Errors
+    /// If it is missing or damaged.
+    pub fn file(&self, file: &v1::FileRef) -> Result<Bytes> {
+        self.transfers.read_file(&self.located.base, file)
     }
 
     fn list(&self, uid: &str, name: &str) -> Result<RecordBatch> {

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use futures::{StreamExt as _, stream};
 use tonic::Status;
 use weir_access::Principal;
 use weir_application::reconcile::{
@@ -10,7 +11,6 @@ use weir_application::reconcile::{
 };
 use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
-use weir_snapshot::Store;
 
 use super::{Call, check_snapshot_name, refused};
 use crate::application;
@@ -22,7 +22,7 @@ use crate::raft::meta::references::Reference;
 
 /// Bounds the records that deleted applications leave behind.
 const REMAINDERS_MAX: usize = 1000;
-const PROBE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
+const PARALLEL_READS: usize = 16;
 
 pub async fn create(
     call: &Call,
@@ -131,46 +131,6 @@ fn refuse_waiting(references: Vec<Reference>) -> Result<(), Status> {
     }
 }
 
-pub async fn export(
-    call: &Call,
-    request: v1::ExportSnapshotRequest,
-) -> Result<v1::ExportSnapshotResponse, Status> {
-    let record = record_name(call, &request.snapshot, request.standalone)?;
-    let command = Command::ExportSnapshot {
-        name: request.snapshot,
-        destination: check_destination(call, &request.destination).await?,
-    };
-    let snapshot = send(call, &record, command).await?.snapshot;
-    let mut operations = snapshot.into_iter().flat_map(|it| it.operations);
-    let operation = operations.rfind(|it| it.request_id == call.request_id);
-    Ok(v1::ExportSnapshotResponse { operation })
-}
-
-/// Returns the destination as a URL. A bucket that is missing or read-only fails the call, because
-/// the copy would keep retrying until its timeout.
-async fn check_destination(call: &Call, destination: &str) -> Result<String, Status> {
-    let invalid = |cause: String| refused(Refusal::Invalid(format!("destination: {cause}")));
-    if !destination.contains("://") && !destination.starts_with('/') {
-        return Err(invalid(
-            "expected an s3:// URL or an absolute path".to_owned(),
-        ));
-    }
-    let store = Store::open(destination, &call.leader.s3).map_err(|it| invalid(it.to_string()))?;
-    if store.local_folder().is_some() {
-        call.caller.check_unlimited("export to a local directory")?;
-        job_paths::check_snapshot(&call.leader, destination).await?;
-    }
-    match tokio::time::timeout(PROBE_TIMEOUT, store.check_writable()).await {
-        Ok(Ok(())) => Ok(store.url().to_owned()),
-        Ok(Err(error)) => Err(invalid(error.to_string())),
-        Err(_) => Err(Status::unavailable(format!(
-            "destination: a write to {} timed out after {} s",
-            store.url(),
-            PROBE_TIMEOUT.as_secs()
-        ))),
-    }
-}
-
 pub async fn update_metadata(
     call: &Call,
     request: v1::UpdateMetadataRequest,
@@ -190,7 +150,7 @@ pub async fn update_metadata(
     send(call, &record, command).await.map(drop)
 }
 
-pub fn list_standalone(
+pub async fn list_standalone(
     leader: &Leadership,
     caller: &Principal,
     name: &str,
@@ -202,22 +162,38 @@ pub fn list_standalone(
         .application_records()
         .cloned()
         .collect();
-    let mut snapshots = Vec::new();
+    let mut listed = Vec::new();
     for record in records
         .iter()
         .filter(|it| caller.may_access(it.application_name()))
     {
         let standalone = record.snapshots.iter().filter(|it| it.standalone);
         let wanted = standalone.filter(|it| name.is_empty() || it.name == name);
-        snapshots.extend(wanted.map(|snapshot| v1::StandaloneSnapshot {
-            snapshot: Some(snapshot.clone()),
-            application: record.application_name().to_owned(),
-            application_created_ms: record.state().created_ms,
-            application_deleted: record.is_remainder(),
-        }));
+        listed.extend(wanted.map(|snapshot| describe(leader, record, snapshot)));
     }
+    leader.applications.exports.retain(&records);
+    let mut snapshots: Vec<_> = stream::iter(listed)
+        .buffered(PARALLEL_READS)
+        .collect()
+        .await;
     snapshots.sort_by_key(|it| it.snapshot.as_ref().map(|it| it.created_ms));
     v1::ListStandaloneSnapshotsResponse { snapshots }
+}
+
+async fn describe(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    snapshot: &v1::ApplicationSnapshot,
+) -> v1::StandaloneSnapshot {
+    let (exports, mut snapshot) = (&leader.applications.exports, snapshot.clone());
+    exports.add_progress(&mut snapshot);
+    v1::StandaloneSnapshot {
+        has_flink_state: exports.has_flink_state(&leader.s3, record, &snapshot).await,
+        snapshot: Some(snapshot),
+        application: record.application_name().to_owned(),
+        application_created_ms: record.state().created_ms,
+        application_deleted: record.is_remainder(),
+    }
 }
 
 /// Checks a request's choice of state, and looks up a standalone snapshot.
@@ -251,21 +227,34 @@ pub async fn resolve(call: &Call, restore: Option<v1::Restore>) -> Result<v1::Re
 
 /// Fails if deleting the application would leave one record too many behind.
 pub fn check_room_for_remainder(leader: &Leadership, name: &str) -> Result<(), Status> {
-    let view = leader.raft.view().read();
-    let record = view.application(name);
+    let record = leader.raft.view().read().application(name);
     let leaves_one = record.is_some_and(|it| it.snapshots.iter().any(|it| it.standalone));
+    if leaves_one {
+        check_room(leader)
+    } else {
+        Ok(())
+    }
+}
+
+/// Fails if there is no room for another record without an application.
+pub(super) fn check_room(leader: &Leadership) -> Result<(), Status> {
+    let view = leader.raft.view().read();
     let remainders = view.application_records().filter(|it| it.is_remainder());
-    if leaves_one && remainders.count() >= REMAINDERS_MAX {
+    if remainders.count() >= REMAINDERS_MAX {
         return Err(refused(Refusal::Limit(format!(
-            "{REMAINDERS_MAX} deleted applications still have standalone snapshots; delete those of \
-             one of them, or those of application '{name}'"
+            "{REMAINDERS_MAX} deleted applications and imports still have standalone snapshots; \
+             delete those of one of them"
         ))));
     }
     Ok(())
 }
 
 /// The name of the record that has the snapshot.
-fn record_name(call: &Call, snapshot: &str, is_standalone: bool) -> Result<String, Status> {
+pub(super) fn record_name(
+    call: &Call,
+    snapshot: &str,
+    is_standalone: bool,
+) -> Result<String, Status> {
     check_snapshot_name(snapshot)?;
     match is_standalone {
         // Access to the application that the call names has been checked.
@@ -285,6 +274,6 @@ fn holder(
     allowed.ok_or_else(|| refused(Refusal::NoSnapshot(snapshot.to_owned())))
 }
 
-async fn send(call: &Call, record: &str, command: Command) -> Result<Accepted, Status> {
+pub(super) async fn send(call: &Call, record: &str, command: Command) -> Result<Accepted, Status> {
     Ok(application::submit(&call.leader, record, call.request(command), None).await?)
 }

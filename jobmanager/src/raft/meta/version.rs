@@ -195,9 +195,12 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
                 .iter()
                 .any(|progress| progress.backfill.is_some() || progress.replaced_plan.is_some())
     };
+    let snapshots = change.iter().flat_map(|change| &change.snapshots);
+    let mut transfers = snapshots.flat_map(|snapshot| &snapshot.operations);
     if change
         .and_then(|change| change.state.as_ref())
         .is_some_and(has_new_fields)
+        || transfers.any(|operation| operation.canonical || !operation.source.is_empty())
     {
         CLUSTER_VERSION_3
     } else {

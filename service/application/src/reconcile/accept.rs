@@ -81,6 +81,7 @@ fn subject(
     let name = match &request.command {
         Command::Snapshot(_) => &operation?.snapshot,
         Command::DeleteSnapshot { name, .. } | Command::ExportSnapshot { name, .. } => name,
+        Command::ImportSnapshot { snapshot, .. } => &snapshot.name,
         _ => return None,
     };
     snapshots.iter().find(|it| it.name == *name).cloned()
@@ -129,7 +130,8 @@ impl Intake<'_> {
     fn answer(&mut self) -> Result<Answer, Refusal> {
         let (name, command) = (self.record.name.clone(), &self.request.command);
         let creates = matches!(command, Command::Deploy(it) if it.version.is_some());
-        if self.record.revision == 0 && !creates {
+        let imports = matches!(command, Command::ImportSnapshot { .. });
+        if self.record.revision == 0 && !creates && !imports {
             return Err(Refusal::NoApplication(name));
         }
         if self.record.revision != 0 && matches!(command, Command::Deploy(it) if it.create_only) {
@@ -162,7 +164,12 @@ impl Intake<'_> {
                 created_ms,
                 standalone,
             } => self.delete_snapshot(name, *created_ms, *standalone),
-            Command::ExportSnapshot { name, destination } => self.export(name, destination),
+            Command::ExportSnapshot {
+                name,
+                destination,
+                is_canonical,
+            } => self.export(name, destination, *is_canonical),
+            Command::ImportSnapshot { snapshot, source } => self.import(snapshot, source),
             Command::UpdateMetadata(change) => {
                 self.draft.change_metadata(change).map(|()| Answer::Nothing)
             }

@@ -1,4 +1,4 @@
-//! The record that keeps the standalone snapshots of a deleted application.
+//! The record that keeps the standalone snapshots of a deleted application, or an imported one.
 //!
 //! It has no versions, operations or job, and is removed with its last snapshot.
 
@@ -31,6 +31,7 @@ impl Pass<'_> {
     }
 
     pub(super) fn step_remainder(mut self, record: &v1::ApplicationRecord) -> Decision {
+        self.advance_imports();
         self.remove_snapshots();
         if self.draft.snapshots.is_empty() && record.snapshots.is_empty() {
             let path = self.draft.state.directory.clone();

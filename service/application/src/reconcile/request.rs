@@ -53,6 +53,12 @@ pub enum Command {
     ExportSnapshot {
         name: String,
         destination: String,
+        is_canonical: bool,
+    },
+    /// For a new record that holds only this snapshot, which has the fields that a user chooses and its size.
+    ImportSnapshot {
+        snapshot: Box<v1::ApplicationSnapshot>,
+        source: String,
     },
     UpdateMetadata(Box<MetadataChange>),
     /// Operation 0 is the backfill in progress.

@@ -71,6 +71,11 @@ pub enum Effect {
         from: String,
         to: String,
     },
+    /// Writes a snapshot as a savepoint in Flink's canonical format.
+    Convert {
+        from: String,
+        to: String,
+    },
     /// Deletes a directory, once no other application or job can start from it.
     Remove {
         path: String,

@@ -60,5 +60,6 @@ pub fn export(name: &str) -> Command {
     Command::ExportSnapshot {
         name: name.to_owned(),
         destination: "/exports/".to_owned(),
+        is_canonical: false,
     }
 }

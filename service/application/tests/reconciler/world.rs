@@ -323,10 +323,12 @@ impl World {
             Effect::BeginRound(round) => return self.begin_round(round),
             Effect::Reserve { slots, .. } if *slots > self.slots => return pending,
             Effect::Reserve { .. } => {}
-            Effect::Copy { from, to } => match self.outside.files.get(from) {
-                Some(position) => drop(self.outside.files.insert(to.clone(), *position)),
-                None => return Outcome::failed(format!("{from} is gone")),
-            },
+            Effect::Copy { from, to } | Effect::Convert { from, to } => {
+                match self.outside.files.get(from) {
+                    Some(position) => drop(self.outside.files.insert(to.clone(), *position)),
+                    None => return Outcome::failed(format!("{from} is gone")),
+                }
+            }
             Effect::Remove { path } if self.borrowed.contains(path) => return pending,
             Effect::Remove { path } => self.outside.remove(path),
             Effect::Suspend { job_id }

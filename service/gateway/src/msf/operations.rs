@@ -91,6 +91,7 @@ impl Call {
             "CreateSnapshot" => run!(enhanced_snapshots::create),
             "DescribeSnapshot" => run!(enhanced_snapshots::describe),
             "ListSnapshots" => run!(enhanced_snapshots::list, in_two_parts),
+            "ImportSnapshot" => run!(enhanced_snapshots::import),
             "ExportSnapshot" => run!(enhanced_snapshots::export),
             "DeleteSnapshot" => run!(enhanced_snapshots::delete),
             "DescribeSnapshotOperation" => run!(enhanced_snapshots::describe_operation),
@@ -173,15 +174,11 @@ async fn parse<T: DeserializeOwned + Send + 'static>(body: Bytes) -> Result<T, E
 }
 
 fn unsupported(operation: &str) -> Error {
-    let advice = match operation {
-        "ImportSnapshot" => "start from a savepoint with `weir app deploy --from-savepoint`",
-        _ if SQL_OPERATIONS.contains(&operation) => {
-            "it is for the runtime SQL-1_0, so declare the table in a Flink SQL script instead"
-        }
-        _ => {
-            let message = format!("kinesisanalyticsv2 has no operation '{operation}'");
-            return Exception::UnknownOperation.with(message);
-        }
-    };
+    if !SQL_OPERATIONS.contains(&operation) {
+        let message = format!("kinesisanalyticsv2 has no operation '{operation}'");
+        return Exception::UnknownOperation.with(message);
+    }
+    let advice =
+        "it is for the runtime SQL-1_0, so declare the table in a Flink SQL script instead";
     Exception::UnsupportedOperation.with(format!("{operation} is not supported; {advice}"))
 }

@@ -67,6 +67,7 @@ pub struct Enhanced {
     pub snapshot: v1::ApplicationSnapshot,
     /// The application that took it, which may be gone.
     pub application: String,
+    pub has_flink_state: bool,
     application_created_ms: i64,
     shared: Shared,
     arn_prefix: ArnPrefix,
@@ -80,6 +81,7 @@ impl Enhanced {
         Self {
             arn_prefix: (shared.arn_prefix.clone()).unwrap_or_else(|| ArnPrefix::new(region, None)),
             application: listed.application,
+            has_flink_state: listed.has_flink_state,
             application_created_ms: listed.application_created_ms,
             snapshot,
             shared,
@@ -103,9 +105,26 @@ impl Enhanced {
 
     pub fn initiator_operation(&self) -> SnapshotOperation {
         match self.initiator() {
+            _ if self.import_source().is_some() => SnapshotOperation::Import,
             Initiator::User => SnapshotOperation::Create,
             Initiator::System => SnapshotOperation::SystemCreate,
         }
+    }
+
+    fn import_source(&self) -> Option<&str> {
+        let creation = self.snapshot.operations.first()?;
+        Some(creation.source.as_str()).filter(|source| !source.is_empty())
+    }
+
+    /// `None` for an imported snapshot.
+    pub fn source_application(&self) -> Option<&str> {
+        self.import_source().is_none().then_some(&self.application)
+    }
+
+    /// `S3PrefixLocation`
+    fn source_location(&self) -> Option<Value> {
+        let (bucket, prefix) = split_s3_url(self.import_source()?)?;
+        Some(json!({"BucketARN": self.arn_prefix.bucket(bucket), "KeyPrefix": prefix}))
     }
 
     pub fn operation_name(&self, operation: &v1::SnapshotOperation) -> SnapshotOperation {
@@ -139,14 +158,15 @@ impl Enhanced {
             "SnapshotCreationTimestamp": creation_time(self.snapshot.created_ms),
             "SnapshotInitiator": self.initiator(),
             "SnapshotInitiatorOperation": self.initiator_operation(),
-            "SnapshotFormat": "CANONICAL",
+            // What an export writes. The service model has no value for the state of native SQL.
+            "SnapshotFormat": if self.has_flink_state { "CANONICAL" } else { "WEIR" },
         })
     }
 
     /// `SnapshotInfo`
     pub fn info(&self) -> Value {
         let mut info = self.common();
-        info["SourceApplicationName"] = json!(self.application);
+        info["SourceApplicationName"] = json!(self.source_application());
         info
     }
 
@@ -161,11 +181,14 @@ impl Enhanced {
             SnapshotStatus::Creating | SnapshotStatus::Failed => 0,
         });
         details["SnapshotEncryptionConfigurationDescription"] = json!(self.shared.encryption);
-        details["SnapshotSourceDescription"] = json!({"SourceApplicationDescription": {
-            "ApplicationName": self.application,
-            "ApplicationCreationTimestamp": creation_time(self.application_created_ms),
-            "ApplicationVersionId": snapshot.version,
-        }});
+        details["SnapshotSourceDescription"] = match self.source_application() {
+            Some(application) => json!({"SourceApplicationDescription": {
+                "ApplicationName": application,
+                "ApplicationCreationTimestamp": creation_time(self.application_created_ms),
+                "ApplicationVersionId": snapshot.version,
+            }}),
+            None => json!({"S3PrefixLocation": self.source_location()}),
+        };
         details
     }
 
@@ -186,6 +209,13 @@ impl Enhanced {
         details["SnapshotArn"] = json!(self.arn());
         details["SnapshotDestinationLocationDescription"] = json!(self.destination(operation));
         details["SnapshotOperationFailureDetails"] = json!(error_info(&operation.error));
+        if let Some(location) = self
+            .source_location()
+            .filter(|_| !operation.source.is_empty())
+        {
+            details["SnapshotSourceLocationDescription"] =
+                json!({"LocationType": "S3", "S3PrefixLocation": location});
+        }
         if operation.application_operation > 0 {
             details["ApplicationOperationDescription"] = json!({
                 "ApplicationName": self.application,

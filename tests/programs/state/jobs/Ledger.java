@@ -34,7 +34,8 @@ import org.apache.flink.util.Collector;
  * Keeps the numbers below 20,000 in each kind of state, and prints it all at the end of the input.
  *
  * <p>With the arguments {@code stop DIRECTORY FORMAT}, it runs slowly and stops with a savepoint.
- * With {@code without-sessions}, it lacks an operator.
+ * With {@code slow DIRECTORY}, it only runs slowly. With {@code without-sessions}, it lacks an
+ * operator.
  */
 public class Ledger {
   private static final MapStateDescriptor<String, Integer> RULES =
@@ -42,7 +43,7 @@ public class Ledger {
 
   public static void main(String[] args) throws Exception {
     String mode = args.length > 0 ? args[0] : "";
-    String marker = mode.equals("stop") ? args[1] + "/started" : null;
+    String marker = mode.equals("stop") || mode.equals("slow") ? args[1] + "/started" : null;
     double rate = marker == null ? 1e6 : 200;
     StreamExecutionEnvironment env = StreamExecutionEnvironment.getExecutionEnvironment();
     env.enableCheckpointing(500);
@@ -73,7 +74,7 @@ public class Ledger {
           .map(sum -> "session," + sum)
           .print();
     }
-    if (marker == null) {
+    if (!mode.equals("stop")) {
       env.execute();
       return;
     }
@@ -108,6 +109,9 @@ public class Ledger {
       state =
           context.getOperatorStateStore().getListState(new ListStateDescriptor<>("n", Types.LONG));
       state.get().forEach(part -> count += part);
+      if (count > 0) {
+        System.out.println("resumed," + count);
+      }
     }
 
     @Override

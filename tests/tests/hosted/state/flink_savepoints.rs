@@ -24,7 +24,7 @@ const CONFIGURATION: &str = "rest.bind-address: 127.0.0.1\nrest.address: 127.0.0
     execution.checkpointing.snapshot-compression: true\n";
 
 /// `flink run` with a local Flink cluster, which keeps its files in `directory`.
-fn flink_run(line: &str, directory: &Path) -> Command {
+pub(super) fn flink_run(line: &str, directory: &Path) -> Command {
     let version = hosted::flink_version(line);
     let mut jars = hosted::class_path(line);
     let rpc = format!("org.apache.flink:flink-rpc-akka-loader:{version}");
@@ -73,13 +73,18 @@ pub fn assert_accounts_are_exact(output: &str) {
 
 #[track_caller]
 fn assert_exact(said: &Said) {
-    assert_accounts_are_exact(said.fine());
+    assert_rows_are_exact(said.fine());
+}
+
+#[track_caller]
+pub(super) fn assert_rows_are_exact(output: &str) {
+    assert_accounts_are_exact(output);
     let mut sessions = HashMap::<_, u64>::new();
     for number in (0..NUMBERS).filter(|number| number % 1000 < 900) {
         *sessions.entry((number / 1000, number % 3)).or_default() += number;
     }
     let sessions = sorted(sessions.values().map(u64::to_string));
-    assert_eq!(rows(said.fine(), "session"), sessions);
+    assert_eq!(rows(output, "session"), sessions);
 }
 
 fn continues_at_another_parallelism(line: &str, parallelism: u32) {
@@ -146,7 +151,7 @@ fn a_savepoint_that_does_not_fit_is_refused() {
 }
 
 /// `KafkaTotals` with its topics. An account stays in one of the two partitions.
-struct Totals {
+pub(super) struct Totals {
     brokers: String,
     input: String,
     output: String,
@@ -155,7 +160,7 @@ struct Totals {
 impl Totals {
     const ACCOUNTS: u64 = 20;
 
-    fn create(brokers: String, line: &str) -> Self {
+    pub fn create(brokers: String, line: &str) -> Self {
         let topic = |kind| format!("migration-{kind}-{line}-{}", std::process::id());
         let (input, output) = (topic("input"), topic("output"));
         for topic in [&input, &output] {
@@ -168,19 +173,40 @@ impl Totals {
         }
     }
 
-    fn arguments(&self) -> [&str; 3] {
+    pub fn arguments(&self) -> [&str; 3] {
         [&self.brokers, &self.input, &self.output]
     }
 
-    fn pay(&self, amounts: Range<u64>) {
+    pub fn pay(&self, amounts: Range<u64>) {
         let records = amounts.map(|amount| format!("a{},{amount}", amount % Self::ACCOUNTS));
         kafka::produce(&self.brokers, &self.input, 2, records).unwrap();
     }
 
+    /// Pays the amounts below 4000, and stops Flink with a savepoint in `directory`.
+    pub fn run_on_flink_and_stop(&self, line: &str, jar: &Path, directory: &Path) {
+        let scratch = tempfile::tempdir().unwrap();
+        let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr();
+        let port = free.unwrap().port();
+        self.pay(0..2000);
+        let mut command = flink_run(line, scratch.path());
+        command.arg(format!("-Drest.bind-port={port}"));
+        command.arg(jar).args(self.arguments());
+        let mut flink = Process::start(&mut command, &scratch.path().join("flink.log")).unwrap();
+        self.assert_exact(2000, &mut flink);
+        self.pay(2000..4000);
+        stop_with_savepoint(port, directory);
+        let exit = eventually("Flink stops", WAIT, || flink.exit_code()).unwrap();
+        assert_eq!(exit, 0, "{}", flink.log_text());
+    }
+
+    pub fn assert_exact(&self, payments: u64, job: &mut Process) {
+        self.wait_until_exact(payments, || assert!(job.is_running(), "{}", job.log_text()));
+    }
+
     /// Waits for the totals of the amounts below `payments`, and checks that there are no others.
-    fn assert_exact(&self, payments: u64, job: &mut Process) {
+    pub fn wait_until_exact(&self, payments: u64, mut check_job: impl FnMut()) {
         let committed = eventually("the totals are committed", WAIT, || {
-            assert!(job.is_running(), "{}", job.log_text());
+            check_job();
             let read =
                 kafka::read_committed(&self.brokers, &self.output, 2, Duration::from_secs(5));
             read.ok().filter(|rows| rows.len() as u64 >= payments)
@@ -190,8 +216,7 @@ impl Totals {
             let total: u64 = (account..=amount).step_by(Self::ACCOUNTS as usize).sum();
             format!("a{account},{},{total}", amount / Self::ACCOUNTS + 1)
         });
-        let committed = committed.unwrap_or_else(|error| panic!("{error}: {}", job.log_text()));
-        assert_eq!(sorted(committed.into_iter()), sorted(expected));
+        assert_eq!(sorted(committed.unwrap().into_iter()), sorted(expected));
     }
 }
 
@@ -215,19 +240,7 @@ fn kafka_job_continues(line: &str) {
     let totals = Totals::create(kafka.address(), line);
     let jar = hosted::jar("tests/programs/kafka-totals", line);
     let (scratch, savepoints) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr();
-    let port = free.unwrap().port();
-
-    totals.pay(0..2000);
-    let mut command = flink_run(line, scratch.path());
-    command.arg(format!("-Drest.bind-port={port}"));
-    command.arg(&jar).args(totals.arguments());
-    let mut flink = Process::start(&mut command, &scratch.path().join("flink.log")).unwrap();
-    totals.assert_exact(2000, &mut flink);
-    totals.pay(2000..4000);
-    stop_with_savepoint(port, savepoints.path());
-    let exit = eventually("Flink stops", WAIT, || flink.exit_code()).unwrap();
-    assert_eq!(exit, 0, "{}", flink.log_text());
+    totals.run_on_flink_and_stop(line, &jar, savepoints.path());
 
     totals.pay(4000..6000);
     let mut command = hosted::local(&jar, line);

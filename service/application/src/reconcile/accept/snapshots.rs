@@ -1,4 +1,4 @@
-//! Requests to create, export and delete snapshots.
+//! Requests to create, import, export and delete snapshots.
 
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
@@ -60,6 +60,39 @@ impl Intake<'_> {
         Ok(Answer::Queue(progress))
     }
 
+    pub(super) fn import(
+        &mut self,
+        new: &v1::ApplicationSnapshot,
+        source: &str,
+    ) -> Result<Answer, Refusal> {
+        assert!(self.record.is_remainder() && self.record.revision == 0);
+        let snapshot = v1::ApplicationSnapshot {
+            trigger: Trigger::User.into(),
+            created_ms: self.now_ms,
+            standalone: true,
+            keep_on_failure: true,
+            ..new.clone()
+        };
+        check_fields(&snapshot)?;
+        if source.len() > DESTINATION_BYTES_MAX {
+            return Err(Refusal::Invalid(format!(
+                "source: must not be longer than {DESTINATION_BYTES_MAX} bytes"
+            )));
+        }
+        self.draft.state.created_ms = self.now_ms;
+        self.draft.add_snapshot(snapshot, 0, self.now_ms);
+        for creation in self
+            .draft
+            .snapshots
+            .iter_mut()
+            .flat_map(|snapshot| &mut snapshot.operations)
+        {
+            source.clone_into(&mut creation.source);
+            creation.request_id.clone_from(&self.request.request_id);
+        }
+        Ok(Answer::Nothing)
+    }
+
     fn check_room(&self, new: &v1::ApplicationSnapshot) -> Result<(), Refusal> {
         if self.draft.has_snapshot_name(&new.name) {
             return Err(Refusal::SnapshotExists(new.name.clone()));
@@ -106,7 +139,12 @@ impl Intake<'_> {
         Ok(Answer::Queue(progress))
     }
 
-    pub(super) fn export(&mut self, name: &str, destination: &str) -> Result<Answer, Refusal> {
+    pub(super) fn export(
+        &mut self,
+        name: &str,
+        destination: &str,
+        is_canonical: bool,
+    ) -> Result<Answer, Refusal> {
         let Some(snapshot) = self.record.snapshot(name) else {
             return Err(Refusal::NoSnapshot(name.to_owned()));
         };
@@ -119,6 +157,7 @@ impl Intake<'_> {
         let mut export = self.draft.new_snapshot_operation(Export, self.now_ms);
         export.path = format!("{}/{}", destination.trim_end_matches('/'), export.id);
         export.request_id.clone_from(request_id);
+        export.canonical = is_canonical;
         if let Some(snapshot) = self.draft.snapshot_mut(name) {
             let operations = &mut snapshot.operations;
             let is_export = |it: &v1::SnapshotOperation| it.kind() == Export;

@@ -69,15 +69,7 @@ pub struct Create {
 
 pub async fn create(call: &Call, input: Create) -> Answer {
     let name = input.application_name.0;
-    let description = input
-        .snapshot_description
-        .map(|it| it.0)
-        .unwrap_or_default();
-    if description.contains(|it: char| it.is_ascii_control()) {
-        return Err(Error::invalid(
-            "SnapshotDescription: must not contain control characters",
-        ));
-    }
+    let description = description(input.snapshot_description)?;
     // The model of this operation has no ResourceNotFoundException.
     let application = call.application(&name).await;
     let application = application
@@ -117,6 +109,56 @@ pub async fn create(call: &Call, input: Create) -> Answer {
     Ok(Enhanced::of(listed, call.caller.region()).accepted(Kind::Create))
 }
 
+fn description(given: Option<Text<0, 1024>>) -> Result<String, Error> {
+    let description = given.map(|text| text.0).unwrap_or_default();
+    if description.contains(|character: char| character.is_ascii_control()) {
+        return Err(Error::invalid(
+            "SnapshotDescription: must not contain control characters",
+        ));
+    }
+    Ok(description)
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Import {
+    snapshot_name: SnapshotName,
+    import_source_configuration: Source,
+    snapshot_description: Option<Text<0, 1024>>,
+    tags: Option<Tags>,
+}
+
+#[derive(Deserialize)]
+struct Source {
+    #[serde(rename = "SourceType")]
+    _type: LocationType,
+    #[serde(rename = "ImportRoleArn")]
+    _role: Arn,
+    #[serde(rename = "SourceS3PrefixLocation")]
+    location: PrefixLocation,
+}
+
+pub async fn import(call: &Call, input: Import) -> Answer {
+    let request = v1::ImportSnapshotRequest {
+        request_id: call.request_id.clone(),
+        snapshot: input.snapshot_name.0,
+        source: input.import_source_configuration.location.url()?,
+        description: description(input.snapshot_description)?,
+        tags: tags::to_map(input.tags)?,
+    };
+    let imported = call
+        .caller
+        .client
+        .applications()
+        .import_snapshot(request)
+        .await?;
+    let listed = v1::StandaloneSnapshot {
+        snapshot: imported.into_inner().snapshot,
+        ..Default::default()
+    };
+    Ok(Enhanced::of(listed, call.caller.region()).accepted(Kind::Create))
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Describe {
@@ -149,7 +191,7 @@ pub async fn list(call: &Call, input: List, paging: Paging) -> Answer {
     snapshots.retain(|snapshot| {
         application
             .as_ref()
-            .is_none_or(|it| it.0 == snapshot.application)
+            .is_none_or(|it| Some(it.0.as_str()) == snapshot.source_application())
             && initiator.is_none_or(|it| it == snapshot.initiator())
             && operation.is_none_or(|it| it == snapshot.initiator_operation())
             && status.is_none_or(|it| it == snapshot.status())
@@ -171,7 +213,7 @@ pub struct Export {
 #[derive(Deserialize)]
 struct Destination {
     #[serde(rename = "DestinationType")]
-    _type: DestinationType,
+    _type: LocationType,
     #[serde(rename = "ExportRoleArn")]
     _role: Arn,
     #[serde(rename = "DestinationS3PrefixLocation")]
@@ -179,7 +221,7 @@ struct Destination {
 }
 
 #[derive(Deserialize)]
-enum DestinationType {
+enum LocationType {
     S3,
 }
 
@@ -191,12 +233,14 @@ struct PrefixLocation {
     key_prefix: Text<1, 200>,
 }
 
+impl PrefixLocation {
+    fn url(&self) -> Result<String, Error> {
+        s3_url(&self.bucket_arn, self.key_prefix.0.trim_matches('/'))
+    }
+}
+
 pub async fn export(call: &Call, input: Export) -> Answer {
-    let location = input.export_destination_configuration.location;
-    let destination = s3_url(
-        &location.bucket_arn,
-        location.key_prefix.0.trim_matches('/'),
-    )?;
+    let destination = input.export_destination_configuration.location.url()?;
     let found = find(call, &input.snapshot_name.0).await?;
     let request = v1::ExportSnapshotRequest {
         name: found.application,
@@ -204,6 +248,7 @@ pub async fn export(call: &Call, input: Export) -> Answer {
         snapshot: found.snapshot.name,
         standalone: true,
         destination,
+        canonical: found.has_flink_state,
     };
     let response = call
         .caller

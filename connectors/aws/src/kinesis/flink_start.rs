@@ -1,0 +1,47 @@
+//! The positions of a snapshot as options of Flink's Kinesis connector, which cannot start at sequence numbers.
+
+use bytes::Bytes;
+use chrono::{DateTime, SecondsFormat};
+use weir_dataflow::Result;
+use weir_proto::v1;
+
+use super::frontier::{Position, Slice};
+use super::state;
+
+const NOTE: &str = "Flink starts all shards at one time, so it reads some records again.";
+
+pub(crate) fn starts(positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {
+    let slices = state::slices(positions)?;
+    // `None` is the least time.
+    let Some(earliest) = slices.iter().map(read_until_ms).min() else {
+        return Ok(Vec::new());
+    };
+    let options = match earliest.and_then(DateTime::from_timestamp_millis) {
+        Some(time) => vec![
+            ("source.init.position", "AT_TIMESTAMP".to_owned()),
+            (
+                "source.init.timestamp",
+                time.to_rfc3339_opts(SecondsFormat::Millis, false),
+            ),
+        ],
+        None => vec![("source.init.position", "TRIM_HORIZON".to_owned())],
+    };
+    let options = options
+        .into_iter()
+        .map(|(key, value)| (key.to_owned(), value));
+    Ok(vec![v1::SourceStart {
+        options: options.collect(),
+        note: NOTE.to_owned(),
+        ..Default::default()
+    }])
+}
+
+/// All records that arrived before this time were read or are not wanted.
+fn read_until_ms(slice: &Slice) -> Option<i64> {
+    match (&slice.position, slice.progress) {
+        (Position::Time(time_ms) | Position::Latest { since_ms: time_ms }, _) => Some(*time_ms),
+        (Position::Beginning | Position::After(_), progress) => {
+            progress.map(|progress| progress.read_until_ms)
+        }
+    }
+}

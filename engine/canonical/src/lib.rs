@@ -1,0 +1,43 @@
+//! Writes the snapshot of a Flink program as a savepoint in Flink's canonical format.
+//!
+//! Owns: the framing of Flink's `_metadata` and keyed state files.
+//! Must never know: serializers, applications, who calls.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
+mod blob;
+mod data;
+mod export;
+mod keyed;
+mod metadata;
+mod output;
+
+pub use export::{Progress, export};
+
+/// Why a snapshot cannot be exported.
+#[derive(Debug, thiserror::Error)]
+pub enum ExportError {
+    #[error("the snapshot has the state of Weir's native SQL operators, which Flink cannot use")]
+    Native,
+    #[error("the stored state is truncated or corrupt")]
+    Corrupt,
+    #[error("the stored state has format version {0}, which this release of Weir cannot export")]
+    Version(i32),
+    #[error(
+        "the state '{0}' is stored with different serializers in one subtask, which Flink's format \
+         cannot hold; run the program until it has used that state, and take a new snapshot"
+    )]
+    MixedSerializers(String),
+    #[error("{0} is too large for Flink's format")]
+    TooLarge(&'static str),
+    #[error("operator '{name}': {cause}")]
+    Operator { name: String, cause: Box<Self> },
+    #[error("the export was cancelled")]
+    Cancelled,
+    #[error(transparent)]
+    Store(#[from] weir_snapshot::SnapshotError),
+    #[error(transparent)]
+    State(#[from] weir_dataflow::Error),
+}
+
+type Result<T> = std::result::Result<T, ExportError>;
