@@ -119,19 +119,21 @@ fn a_loss_by_time_out_ends_the_job_and_is_named() {
         &cluster,
         &brokers,
         "timeout",
-        ", 'properties.transaction.timeout.ms' = '2000'",
+        ", 'properties.transaction.timeout.ms' = '8000'",
     );
     let (tables, insert) = script.split_once("INSERT").unwrap();
+    // The first barrier must come after the records, and before their transaction times out.
     let script = format!(
         "{tables}
+         SET 'execution.checkpointing.interval' = '5 s';
          CREATE TABLE fast (id BIGINT) WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1',
            'fields.id.end' = '1000000');
-         CREATE TABLE slow (n BIGINT) WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '3');
+         CREATE TABLE slow (n BIGINT) WITH ('connector' = 'blackhole', 'sink.rows-per-second' = '2');
          EXECUTE STATEMENT SET BEGIN INSERT {insert} INSERT INTO slow SELECT COUNT(*) FROM fast GROUP BY id; END;"
     );
     let job = cluster.submit(&script, &["--parallelism", "1"]).unwrap();
     let error = cluster
-        .wait_for_state(&job, "FINISHED", TIMEOUT)
+        .wait_for_state(&job, "FINISHED", 2 * TIMEOUT)
         .unwrap_err()
         .to_string();
     for part in [
