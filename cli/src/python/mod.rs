@@ -78,6 +78,7 @@ impl Packer {
             "command": "pack",
             "output": output.path().to_string_lossy(),
             "files": settings.files.iter().map(find).collect::<Vec<_>>(),
+            "archives": Vec::from_iter(archives(settings).map(|(path, name)| (find(&path), name))),
             "requirements": settings.requirements.as_ref().map(find),
             "requirements_cache": settings.requirements_cache.as_ref().map(find),
             "notebook": self.notebook,
@@ -110,6 +111,14 @@ impl Packer {
         let found = candidates().find(|it| it.exists());
         found.or_else(|| candidates().next()).unwrap_or_default()
     }
+}
+
+/// The path of each of 'python.archives', and the name of its directory or an empty string.
+fn archives(settings: &PythonSettings) -> impl Iterator<Item = (String, &str)> {
+    settings.archives.iter().map(|entry| {
+        let (path, name) = entry.split_once('#').unwrap_or((entry, ""));
+        (path.to_owned(), name)
+    })
 }
 
 fn artifact(packed: &Value) -> anyhow::Result<v1::Artifact> {

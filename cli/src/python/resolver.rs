@@ -50,6 +50,7 @@ impl Resolver {
         settings.hash(&mut hasher);
         let roots = settings.files.iter().chain(&settings.requirements);
         let mut pending: Vec<_> = roots.map(|path| self.packer.find(path)).collect();
+        pending.extend(super::archives(settings).map(|(path, _)| self.packer.find(&path)));
         for _ in 0..FILES_MAX {
             let Some(path) = pending.pop() else { break };
             let Ok(metadata) = path.metadata() else {
@@ -99,7 +100,10 @@ impl PythonResolver for Resolver {
         _: &[&v1::PythonFunction],
         settings: &PythonSettings,
     ) -> weir_sql::Result<v1::PythonEnvironment> {
-        if settings.files.is_empty() && settings.requirements.is_none() {
+        if settings.files.is_empty()
+            && settings.archives.is_empty()
+            && settings.requirements.is_none()
+        {
             return Ok(v1::PythonEnvironment::default());
         }
         Ok(self.pack(&[], settings)?.environment.unwrap_or_default())

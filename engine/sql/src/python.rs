@@ -25,6 +25,8 @@ pub use needs::{ScriptNeeds, script_needs};
 pub struct PythonSettings {
     /// 'python.files'
     pub files: Vec<String>,
+    /// 'python.archives': each is a path, optionally followed by `#` and a directory name.
+    pub archives: Vec<String>,
     /// 'python.requirements', up to the `#`.
     pub requirements: Option<String>,
     /// 'python.requirements', after the `#`: a directory of packages.
@@ -44,6 +46,7 @@ impl PythonSettings {
         let (requirements, cache) = requirements.split_once('#').unwrap_or((requirements, ""));
         Self {
             files: get("python.files").split(',').filter_map(text).collect(),
+            archives: get("python.archives").split(',').filter_map(text).collect(),
             requirements: text(requirements),
             requirements_cache: text(cache),
             executable: text(get("python.executable")),

@@ -16,6 +16,7 @@ const KEYS: &[(&str, Kind)] = &[
     ("pipeline.classpaths", Kind::Jars),
     ("table.exec.planner", OneOf(&["auto", "flink"])),
     ("python.files", Text),
+    ("python.archives", Text),
     ("python.requirements", Text),
     ("python.executable", Text),
     ("python.client.executable", Text),

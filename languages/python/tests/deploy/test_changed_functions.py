@@ -36,7 +36,8 @@ def test_only_a_changed_function_with_updating_input_is_refused(service, tmp_pat
             assert refused.returncode == 1
             for part in ("Python function 'bucket'", "operator 'GroupAggregate", f"`{ALLOW}: true`"):
                 assert part in refused.stderr
-        accepted = deploy("--dry-run", keys=4, other="UNRELATED = 1")
+        assert "Python function 'bucket'" in deploy("--dry-run", keys=4).stderr
+        accepted = deploy("--dry-run", other="# A comment.")
         assert accepted.returncode == 0, accepted.stderr
         allowed = deploy(f"--set={ALLOW}=true", width=5)
         assert allowed.returncode == 0, allowed.stderr

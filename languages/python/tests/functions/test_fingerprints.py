@@ -1,4 +1,4 @@
-"""A fingerprint changes with the code that a function depends on, and with nothing else."""
+"""A fingerprint changes with the code that a function depends on, and with the files that are shipped with it."""
 
 import linecache
 import shutil
@@ -9,7 +9,7 @@ import pytest
 
 from weir.deploy import runtime
 from weir.functions import fingerprint
-from weir.functions.fingerprint import imported
+from weir.functions.fingerprint import imported, shipped
 
 FILES = {
     "mine.py": '''
@@ -124,17 +124,17 @@ def f(x):
         ("registry.py", "* 2", "* 3", True),
         ("plugins.py", "5", "7", True),
         ("data/r.json", "1", "2", True),
-        ("mine.py", "unrelated", "other", False),
-        ("plugins.py", "6", "7", False),
+        ("plugins.py", "6", "7", True),
+        ("plugins.py", "6", "6  # A comment.", False),
         ("job.sql", "1", "2", False),
     ],
 )
-def test_import_time_code_and_data_files_count(tmp_path, file, old, new, changes):
+def test_every_shipped_file_counts(tmp_path, file, old, new, changes):
     def indirect(directory, edited):
         for name, source in INDIRECT.items():
             (directory / name).parent.mkdir(parents=True, exist_ok=True)
             (directory / name).write_text(source.replace(old, new) if name == edited else source)
-        return imported.indirect_texts("mine", "f", [str(directory)])
+        return shipped.texts([directory])
 
     assert (indirect(tmp_path / "before", None) != indirect(tmp_path / "after", file)) == changes
 
@@ -181,7 +181,7 @@ def test_stored_fingerprints_stay_valid_in_other_processes(tmp_path, monkeypatch
     for seed in ("1", "2"):
         monkeypatch.setenv("PYTHONHASHSEED", seed)
         described = subprocess.check_output([sys.executable, "-m", "weir.functions", "describe", "--path", tmp_path, "mine.f"], text=True)
-        assert '"fec92836a39113bf28c05ad03cb5c895+ec614e61c7832e666ccbd078c67513a2/source:873e97d16b3ecc0ac7b66b236e6b279a"' in described
+        assert '"fec92836a39113bf28c05ad03cb5c895+e6708f43c676f34d17bd826d3d29461b/source:873e97d16b3ecc0ac7b66b236e6b279a"' in described
         assert (
             subprocess.check_output([sys.executable, tmp_path / "cell.py"], text=True)
             == "f8e8bbf7205c013d66045ec0205f71a3/values:2c3be0862de5c31f9fee69f37262cdad\n"

@@ -1,15 +1,18 @@
-"""Packs 'python.files' into archives whose hash depends only on the files' names and content."""
+"""Packs 'python.files' and 'python.archives' into archives whose hash depends only on the files' names and content."""
 
 import hashlib
 import os
 import shutil
 import stat
+import tarfile
 import zipfile
+import zlib
 from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
+from ..functions.loading import ARCHIVES_DIRECTORY
 from . import DeployError
-from .install import FILES_MAX, UNPACKED_BYTES_MAX
+from .install import FILES_MAX, UNPACKED_BYTES_MAX, unpack
 
 # A request to the job manager carries all artifacts, and is limited to 64 MiB.
 PACKED_BYTES_MAX = 48 << 20
@@ -35,6 +38,40 @@ def pack_files(paths: Sequence[Path], output: Path) -> list[Path]:
             if not single.setdefault(path.name, path).samefile(path):
                 raise DeployError(f"'python.files': {single[path.name]} and {path} have the same name; list their directory instead")
     return [entry if isinstance(entry, Path) else _write(entry, output / f"files-{number}.zip") for number, entry in enumerate(entries, 1)]
+
+
+def pack_archives(archives: Sequence[tuple[Path, str]], output: Path) -> list[Path]:
+    """Each archive comes with the directory to which it is extracted, by default its own name. Returns at most one file."""
+    root = output / ARCHIVES_DIRECTORY
+    for archive, name in archives:
+        target = root / (name or archive.name)
+        if not archive.is_file():
+            raise DeployError(f"'python.archives': {archive} does not exist; paths are relative to the script or the application file")
+        if target.parent != root or name == ".." or target.exists():
+            raise DeployError(f"'python.archives': {archive} needs a directory name of its own, as in {archive.name}#NAME")
+        target.mkdir(parents=True)
+        (_untar if tarfile.is_tarfile(archive) and not zipfile.is_zipfile(archive) else unpack)(archive, target)
+    members = {path.relative_to(output).as_posix(): path for path in root.rglob("*") if path.is_file()}
+    return [_write(members, output / "archives.zip")] if members else []
+
+
+def _untar(archive: Path, target: Path) -> None:
+    size = 0
+    try:
+        with tarfile.open(archive) as source:
+            for count, member in enumerate(source, 1):
+                name, size = PurePosixPath(member.name), size + member.size
+                if count > FILES_MAX or size > UNPACKED_BYTES_MAX:
+                    raise ValueError(f"it has more than {FILES_MAX} files or {UNPACKED_BYTES_MAX >> 30} GiB of content")
+                if name.is_absolute() or ".." in name.parts or not (member.isfile() or member.isdir()):
+                    raise ValueError(f"the entry {member.name!r} is a link, or points outside the archive")
+                if content := source.extractfile(member):
+                    (target / name).parent.mkdir(parents=True, exist_ok=True)
+                    with (target / name).open("wb") as file:
+                        shutil.copyfileobj(content, file)
+                    (target / name).chmod(0o755 if member.mode & stat.S_IXUSR else 0o644)
+    except (OSError, ValueError, EOFError, tarfile.TarError, zlib.error) as error:
+        raise DeployError(f"cannot unpack {archive.name}: {error}") from None
 
 
 def _walk(root: Path, prefix: str) -> Iterator[tuple[str, Path]]:

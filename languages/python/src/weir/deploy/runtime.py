@@ -6,12 +6,14 @@ import ast
 import base64
 import linecache
 import os
+import time
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 MODULE = "weir_notebook"
-# The variable of the module that has the fingerprint of each pickled function.
+# The variables of the module that have the fingerprint of each pickled function, and the shipped environment variables.
 FINGERPRINTS = "__fingerprints__"
+ENVIRONMENT = "__environment__"
 
 
 def module_source(cells: Sequence[tuple[int, str]]) -> str:
@@ -57,5 +59,7 @@ def load_pickles(namespace: dict[str, Any], functions: Sequence[tuple[str, bytes
     from weir.functions import deserialize
 
     os.environ.update(environment)
+    time.tzset()
+    namespace[ENVIRONMENT] = environment
     namespace.update({variable: deserialize(base64.b64decode(content)) for variable, content, _ in functions})
     namespace[FINGERPRINTS] = {variable: fingerprint for variable, _, fingerprint in functions}

@@ -10,7 +10,7 @@ from ..errors import Error
 from . import DeployError
 from .describe import describe
 from .install import unpack
-from .pack import artifact, check_size, pack_files
+from .pack import artifact, check_size, pack_archives, pack_files
 from .requirements import Requirements, read_requirements
 from .runtime import MODULE
 
@@ -26,7 +26,8 @@ def _pack(request: dict[str, Any]) -> dict[str, Any]:
     if request["requirements"]:
         cache = request["requirements_cache"] and _local(request["requirements_cache"], "python.requirements")
         requirements = read_requirements(_local(request["requirements"], "python.requirements"), cache)
-    archives, packages = pack_files(paths, output), list(requirements.packages.values())
+    data = [(_local(path, "python.archives"), name) for path, name in request.get("archives", [])]
+    archives, packages = pack_files(paths, output) + pack_archives(data, output), list(requirements.packages.values())
     check_size([*archives, *packages])
     # Unpacking finds a bad archive before a task manager does.
     search_path = [output / f"path-{number}" for number in range(len(archives))]

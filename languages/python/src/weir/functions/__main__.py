@@ -7,7 +7,7 @@ import sys
 
 from . import fingerprint
 from .errors import FunctionError, explain
-from .loading import load
+from .loading import enter_archives, load
 
 
 def main() -> int:
@@ -18,6 +18,7 @@ def main() -> int:
     arguments = parser.parse_args()
     # A worker cannot import from the client's working directory either.
     sys.path[:] = arguments.path + (sys.path[1:] if sys.path[0] in ("", os.getcwd()) else sys.path)
+    enter_archives(arguments.path)
     with os.fdopen(os.dup(1), "w") as output:
         # What the modules print must not mix with the JSON.
         os.dup2(2, 1)

@@ -33,6 +33,8 @@ class Function:
     deterministic: bool = True
     concurrency: int = DEFAULT_CONCURRENCY
     timeout: float | None = DEFAULT_TIMEOUT
+    is_flink: bool = False
+    """It was defined with PyFlink's decorators, so its arguments and results are converted as in PyFlink."""
 
     def __call__(self, *arguments: Any, **keywords: Any) -> Any:
         return entry_point(self.target)(*arguments, **keywords)

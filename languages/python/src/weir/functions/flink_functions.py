@@ -1,5 +1,6 @@
 """Converts what PyFlink's `udf` and `udtf` return, without a JVM."""
 
+from dataclasses import replace
 from typing import Any
 
 from . import sql_types
@@ -34,7 +35,10 @@ def define_as_flink(target: Any, input_types: Any, result_type: Any, determinist
         # PyFlink drops the field names of a `DataTypes.ROW`.
         result_type = result_type.children
     mode = _MODES[func_type]
-    return define(target, name=name, input_types=input_types, result_type=result_type, mode=mode, deterministic=deterministic, is_table=is_table, infer=False)
+    function = define(
+        target, name=name, input_types=input_types, result_type=result_type, mode=mode, deterministic=deterministic, is_table=is_table, infer=False
+    )
+    return replace(function, is_flink=True)
 
 
 def unsupported_aggregate(name: str) -> FunctionError:

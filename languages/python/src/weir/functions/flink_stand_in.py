@@ -11,8 +11,8 @@ from typing import Any
 from . import sql_types
 from .definition import FunctionContext
 from .flink_functions import define_as_flink, unsupported_aggregate
+from .flink_row import FlinkRow, RowKind, create_row
 from .sql_types import SqlType
-from .values import Row
 
 
 class UserDefinedFunction:
@@ -126,11 +126,12 @@ class DataTypes:
 
 
 _CLASSES = {cls.__name__: cls for cls in (UserDefinedFunction, ScalarFunction, AsyncScalarFunction, TableFunction, AggregateFunction, FunctionContext)}
-_TYPES = {"DataTypes": DataTypes, "DataType": SqlType, "Row": Row}
+_TYPES = {"DataTypes": DataTypes, "DataType": SqlType, "Row": FlinkRow}
+_ROWS = {"Row": FlinkRow, "RowKind": RowKind}
 _MODULES: dict[str, dict[str, Any]] = {
     "pyflink": {},
-    "pyflink.common": {"Row": Row},
-    "pyflink.common.types": {"Row": Row},
+    "pyflink.common": _ROWS,
+    "pyflink.common.types": {**_ROWS, "_create_row": create_row},
     "pyflink.table": {**_CLASSES, **_TYPES, "TableAggregateFunction": AggregateFunction},
     "pyflink.table.types": _TYPES,
     "pyflink.table.udf": {**_CLASSES, "TableAggregateFunction": AggregateFunction, "udf": udf, "udtf": udtf, "udaf": udaf, "udtaf": udaf},

@@ -2,10 +2,11 @@
 
 import contextlib
 import importlib
+import os
 import pickle
 import sys
 import sysconfig
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -16,11 +17,13 @@ from .flink_stand_in import UnsupportedAggregate, provide_pyflink
 
 _VERSION = f"{sys.version_info.major}.{sys.version_info.minor}"
 _HEADER = b"weir function for Python "
+# The directory among a job's files that has the content of 'python.archives'.
+ARCHIVES_DIRECTORY = "weir-archives"
 
 
 def is_function(source: Any) -> bool:
     """Whether `source` was returned by one of Weir's or PyFlink's decorators."""
-    return isinstance(source, (Function, UnsupportedAggregate)) or is_flink_function(source)
+    return issubclass(type(source), (Function, UnsupportedAggregate)) or is_flink_function(source)
 
 
 def as_function(source: Any) -> Function:
@@ -33,6 +36,13 @@ def as_function(source: Any) -> Function:
         return from_wrapper(source)
     name = getattr(source, "__name__", type(source).__name__)
     raise FunctionError(f"{name!r} is not a SQL function; decorate it with @weir.udf or @weir.udtf, or with PyFlink's udf or udtf")
+
+
+def enter_archives(search_path: Iterable[str]) -> None:
+    """As in PyFlink, functions find the content of archives in their working directory."""
+    for entry in search_path:
+        if (directory := Path(entry, ARCHIVES_DIRECTORY)).is_dir():
+            os.chdir(directory)
 
 
 def load(import_path: str) -> Function:

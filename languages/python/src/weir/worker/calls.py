@@ -4,15 +4,17 @@ import contextlib
 import dataclasses
 import importlib
 from collections.abc import Iterable, Iterator, Mapping
+from datetime import tzinfo
 from itertools import islice, repeat, starmap
 from typing import Any
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ..functions import Function, FunctionError, sql_types
+from ..functions import Function, FunctionContext, FunctionError, sql_types
 from ..functions.definition import entry_point
 from ..functions.errors import explain
+from . import flink_values
 from .channel import Disconnected
 from .columns import InvalidResult, arrow_type, numbers, scatter
 from .from_arrow import as_column, from_arrow
@@ -49,12 +51,12 @@ def blame(name: str) -> Iterator[None]:
 class Call:
     """A function with the columns and types that the plan has given it."""
 
-    def __init__(self, function: Function, spec: dict[str, Any], progress: Progress) -> None:
+    def __init__(self, function: Function, spec: dict[str, Any], progress: Progress, context: FunctionContext) -> None:
         if function.kind != spec["kind"]:
             raise FunctionError(f"it was planned as a function of kind {spec['kind']!r}, but its code now has the kind {function.kind!r}; submit the job again")
         if function.kind == "pandas":
             try:
-                self._series = importlib.import_module(".series", __package__)
+                self._series = importlib.import_module(".flink_series" if function.is_flink else ".series", __package__)
             except ModuleNotFoundError as error:
                 raise FunctionError(f"{error}; install pandas on the task managers, or add it to 'python.requirements'") from error
         self.function = function
@@ -65,6 +67,15 @@ class Call:
         self._types = [sql_types.parse(text) for _, text in spec["arguments"]]
         self._condition: int | None = spec["condition"]
         self._result = sql_types.parse(spec["result_type"])
+        self._zone: tuple[tzinfo, ...] = ()
+        self._to_arguments: list[flink_values.Conversion | None] = [None] * len(self._types)
+        self._to_result: flink_values.Conversion | None = None
+        if function.is_flink:
+            uses_zone = any("TIMESTAMP_LTZ" in str(sql) for sql in [*self._types, self._result])
+            zone = flink_values.session_zone(context.settings.get("table.local-time-zone", "UTC") if uses_zone else "UTC")
+            self._zone, self._result = (zone,), flink_values.unchecked(self._result)
+            self._to_arguments = [flink_values.argument_conversion(sql, zone) for sql in self._types]
+            self._to_result = flink_values.result_conversion(self._result)
 
     def select(self, batch: pa.RecordBatch) -> tuple[list[pa.Array], int, pa.Array | None]:
         """The arguments and number of the rows that meet the condition, and their mask unless all do."""
@@ -76,7 +87,7 @@ class Call:
 
     def values(self, columns: list[pa.Array]) -> list[list[Any]]:
         try:
-            return list(map(to_python, columns, self._types))
+            return list(map(_converted, map(to_python, columns, self._types), self._to_arguments))
         except (OverflowError, ValueError) as error:
             raise FunctionError(f"an argument is outside of the range of its Python class ({error}); use mode='arrow'") from error
 
@@ -84,7 +95,7 @@ class Call:
         return zip(*self.values(columns), strict=True) if columns else repeat((), count)
 
     def column(self, results: list[Any], mask: pa.Array | None) -> pa.Array:
-        column = from_python(results, self._result)
+        column = from_python(_converted(results, self._to_result), self._result)
         return column if mask is None else scatter(column, mask)
 
     def scalar(self, batch: pa.RecordBatch) -> pa.Array:
@@ -112,7 +123,8 @@ class Call:
     def _vectorized(self, columns: list[pa.Array]) -> pa.Array:
         self.progress.watch(())
         if self.function.kind == "pandas":
-            return self._series.from_series(self.evaluate(*map(self._series.to_series, columns, self._types)), self._result)
+            arguments = (self._series.to_series(column, sql, *self._zone) for column, sql in zip(columns, self._types, strict=True))
+            return self._series.from_series(self.evaluate(*arguments), self._result, *self._zone)
         result = self.evaluate(*columns)
         return from_python(result, self._result) if isinstance(result, list) else from_arrow(as_column(result), self._result)
 
@@ -139,11 +151,18 @@ class Call:
 
     def _part(self, origins: list[int], results: list[Any]) -> list[pa.Array]:
         row = self._result
-        if len(row.names) == 1 and set(map(type, results)) <= {str, int, float}:
+        if self.function.is_flink:
+            rows = [flink_values.table_row(it, row) for it in results]
+            columns = field_columns(_converted([_single_column(it, row) for it in rows] if len(row.names) == 1 else rows, self._to_result), row)
+        elif len(row.names) == 1 and set(map(type, results)) <= {str, int, float}:
             columns = [from_python(results, row.children[0])]
         else:
             columns = field_columns([_single_column(it, row) for it in results] if len(row.names) == 1 else results, row)
         return [pa.array(origins, pa.uint32()), *columns]
+
+
+def _converted(values: list[Any], convert: flink_values.Conversion | None) -> list[Any]:
+    return values if convert is None else list(map(convert, values))
 
 
 def _result_rows(result: Any) -> Iterator[Any]:

@@ -11,6 +11,7 @@ from typing import Any
 
 import pyarrow as pa
 
+from ..functions.flink_row import FlinkRow
 from ..functions.sql_types import DAY_TIME, SqlType
 from .columns import BINARIES, FLOATS, INTEGERS, STRINGS, TIMESTAMPS, InvalidResult, arrow_type, entry_types, scatter, stored_digits
 from .from_arrow import check_nulls, field_order, from_arrow, misfit
@@ -139,7 +140,7 @@ def field_columns(rows: Sequence[Any], sql: SqlType) -> list[pa.Array]:
 
 
 def is_flink_row(value: Any) -> bool:
-    return type(value).__module__ == "pyflink.common.types" and type(value).__name__ == "Row"
+    return isinstance(value, FlinkRow) or (type(value).__module__ == "pyflink.common.types" and type(value).__name__ == "Row")
 
 
 def _fields(row: Any, sql: SqlType) -> Sequence[Any]:

@@ -12,6 +12,7 @@ from typing import Any, NoReturn
 import pyarrow as pa
 
 from ..functions import FunctionContext, deserialize, load
+from ..functions.loading import enter_archives
 from . import process
 from .asynchronous import AsyncServer
 from .calls import Call, Failure, blame
@@ -66,8 +67,7 @@ class Worker:
     def run(self) -> None:
         try:
             setup = json.loads(self._channel.receive(SETUP))
-            self._load(setup)
-            self._open(FunctionContext(**setup["context"]))
+            self._open(self._load(setup))
             _prepare_pyarrow(is_vectorized=any(call.function.kind in ("arrow", "pandas") for call in self._calls))
             self._channel.send(READY)
             self._serve()
@@ -78,15 +78,18 @@ class Worker:
         finally:
             self._close()
 
-    def _load(self, setup: dict[str, Any]) -> None:
+    def _load(self, setup: dict[str, Any]) -> FunctionContext:
         if setup["protocol"] != VERSION:
             raise Failure(f"the weir package of {sys.executable} does not match the task manager; install the wheel of the same release", is_fatal=True)
         sys.path[:0] = setup["paths"]
+        enter_archives(setup["paths"])
+        context = FunctionContext(**setup["context"])
         progress = process.Progress(self._channel)
         for spec in setup["calls"]:
             with blame(spec["name"]):
                 function = load(spec["import_path"]) if spec["import_path"] else deserialize(self._channel.receive(PICKLE))
-                self._calls.append(Call(function, spec, progress))
+                self._calls.append(Call(function, spec, progress, context))
+        return context
 
     def _open(self, context: FunctionContext) -> None:
         for call in self._calls:

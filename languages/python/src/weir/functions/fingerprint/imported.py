@@ -4,12 +4,10 @@ Statements are compared instead of values, because a value such as `time.time()`
 """
 
 import ast
-import contextlib
 import hashlib
 import importlib.util
 import os
 import symtable
-import zipfile
 from collections.abc import Iterator
 from dataclasses import dataclass
 from importlib.machinery import PathFinder
@@ -20,9 +18,6 @@ from ...deploy import runtime
 from .syntax import node_text
 
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
-# A worker runs in another directory, so code finds the shipped files through these names.
-_FILE_FINDERS = frozenset({"__file__", "__path__", "__spec__", "files", "get_data", "resources"})
-_CODE_SUFFIXES = (".py", ".pyc", ".sql", ".ipynb", ".log")
 
 
 @dataclass(frozen=True)
@@ -34,49 +29,20 @@ class _Module:
 
 def texts(module: str, name: str, search_path: list[str]) -> list[str]:
     """The statements that define a global of a module, and those that they refer to in turn."""
-    return sorted(_Search(search_path, {}).of_global(module, name).texts)
-
-
-def indirect_texts(module: str, name: str, search_path: list[str]) -> list[str]:
-    """What can change a global without being referred to: import-time code that reaches the same variables, and data files."""
-    modules: dict[str, _Module | None] = {}
-    own = _Search(search_path, modules).of_global(module, name)
-    found: set[str] = set()
-    reads_files = own.reads_files
-    for module_name, imported in _imported_modules(module, search_path).items():
-        for statement in imported.statements:
-            calls = [node for node in _at_top_level(statement) if isinstance(node, ast.Call)]
-            triggers = statement.decorator_list if isinstance(statement, _DEFINITIONS) else calls
-            reached = _Search(search_path, modules).of_statements(module_name, imported, [ast.Expr(trigger) for trigger in triggers])
-            if reached.variables & own.variables:
-                reached.of_statements(module_name, imported, [statement])
-                found |= {node_text(statement), *reached.texts}
-                reads_files |= reached.reads_files
-    return sorted(found) + (sorted(_data_digests(search_path)) if reads_files else [])
+    return sorted(_Search(search_path).of_global(module, name).texts)
 
 
 class _Search:
-    def __init__(self, search_path: list[str], modules: dict[str, _Module | None]) -> None:
+    def __init__(self, search_path: list[str]) -> None:
         self._search_path = search_path
         self.texts: set[str] = set()
         # A module, one of its globals, and the attributes that may be read from that global.
         self.pending: list[tuple[str, str, frozenset[str]]] = []
         self._seen: set[tuple[str, str, frozenset[str]]] = set()
-        self._modules = modules
-        # The modules and names of the reached globals that are not functions.
-        self.variables: set[tuple[str, str]] = set()
-        self.reads_files = False
+        self._modules: dict[str, _Module | None] = {}
 
     def of_global(self, module_name: str, name: str) -> "_Search":
         self.pending.append((module_name, name, frozenset()))
-        return self._finish()
-
-    def of_statements(self, module_name: str, module: _Module, statements: list[ast.stmt]) -> "_Search":
-        for statement in statements:
-            self._follow_statement(module_name, module, statement, frozenset())
-        return self._finish()
-
-    def _finish(self) -> "_Search":
         while self.pending:
             self.visit(*self.pending.pop())
         return self
@@ -92,8 +58,6 @@ class _Search:
                 self._follow_import(module, node, name, attributes)
             if _defines(statement, name):
                 defining.append(node_text(statement))
-                if not isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef):
-                    self.variables.add((module_name, name))
                 self._follow_statement(module_name, module, statement, attributes)
         if defining:
             self.texts.add("\n".join(defining))
@@ -104,7 +68,6 @@ class _Search:
         # An assignment may give a module another name.
         attributes |= outer if isinstance(statement, ast.Assign) and isinstance(statement.value, ast.Name) else frozenset()
         names = set(_globals(statement))
-        self.reads_files |= not _FILE_FINDERS.isdisjoint(names | attributes)
         self.pending.extend((module_name, name, attributes) for name in names)
         for node in nodes:
             self._follow_import(module, node, None, attributes)
@@ -169,40 +132,6 @@ def _read_module(name: str, search_path: list[str]) -> _Module | None:
         return None
     package = name if locations else name.rpartition(".")[0]
     return _Module(package, Path(spec.origin or "").parent, [it for it in statements if not _is_main_guard(it)])
-
-
-def _imported_modules(root: str, search_path: list[str]) -> dict[str, _Module]:
-    """The user's modules that run when `root` is imported."""
-    found: dict[str, _Module] = {}
-    pending, seen = [root], {""}
-    while pending:
-        name = pending.pop()
-        if name in seen:
-            continue
-        seen.add(name)
-        pending.append(name.rpartition(".")[0])
-        if (module := _read_module(name, search_path)) is None:
-            continue
-        found[name] = module
-        for node in (node for statement in module.statements for node in _at_top_level(statement)):
-            if isinstance(node, ast.Import):
-                pending.extend(alias.name for alias in node.names)
-            elif isinstance(node, ast.ImportFrom):
-                with contextlib.suppress(ImportError):
-                    origin = importlib.util.resolve_name("." * node.level + (node.module or ""), module.package)
-                    pending.extend(f"{origin}.{alias.name}" for alias in node.names)
-    return found
-
-
-def _data_digests(search_path: list[str]) -> Iterator[str]:
-    for root in map(Path, search_path):
-        if zipfile.is_zipfile(root):
-            with zipfile.ZipFile(root) as archive:
-                names = [name for name in archive.namelist() if not name.endswith(("/", *_CODE_SUFFIXES))]
-                yield from (f"{name} {hashlib.sha256(archive.read(name)).hexdigest()}" for name in names)
-        else:
-            paths = [path for path in root.rglob("*") if path.is_file() and not path.name.endswith(_CODE_SUFFIXES)]
-            yield from (f"{path.relative_to(root).as_posix()} {hashlib.sha256(path.read_bytes()).hexdigest()}" for path in paths)
 
 
 def _is_main_guard(statement: ast.stmt) -> bool:
