@@ -82,6 +82,11 @@ pub async fn export(config: &Config, args: ExportSnapshotArgs) -> anyhow::Result
     let Some(mut export) = response.operation.take() else {
         return print_starts(&name, &args.snapshot, &response, cluster.format);
     };
+    anyhow::ensure!(
+        export.canonical || args.kind != Some(SavepointType::Canonical),
+        "the job managers are too old for --type canonical, and write Weir's format to {}; upgrade them",
+        export.path
+    );
     let mut progress = Progress::new();
     while export.status() == Status::InProgress {
         if let Some(percent) = (100 * export.done_bytes).checked_div(export.total_bytes) {

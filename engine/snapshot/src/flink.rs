@@ -9,6 +9,8 @@ use crate::{Result, SnapshotError, Store, locate, paths};
 pub const MAGIC: [u8; 4] = [0x49, 0x60, 0x67, 0x2d];
 /// The magic number, the format version (u32) and the checkpoint ID (i64), all big-endian.
 const HEADER_BYTES: usize = 16;
+/// More than the serialized `CheckpointProperties`.
+const PROPERTIES_BYTES: u64 = 2048;
 
 /// The checkpoint ID of the snapshot at `path`. `None` if there is none or Flink did not write it.
 pub async fn checkpoint_id(path: &str, s3: &S3Config) -> Result<Option<u64>> {
@@ -32,6 +34,27 @@ pub async fn checkpoint_id(path: &str, s3: &S3Config) -> Result<Option<u64>> {
         url: store.url_of(paths::METADATA),
         reason: "it has no valid checkpoint ID".to_owned(),
     })
+}
+
+/// Fails for a checkpoint or a native savepoint, whose properties are the end of `_metadata` since Flink 1.16.
+pub async fn check_canonical(directory: &Store) -> Result<()> {
+    let size_bytes = directory
+        .head(paths::METADATA)
+        .await?
+        .map_or(0, |file| file.size_bytes);
+    let pieces = directory.read_from(paths::METADATA, size_bytes.saturating_sub(PROPERTIES_BYTES));
+    let end = pieces.await?.try_collect::<Vec<_>>().await?.concat();
+    let has = |text: &[u8]| end.windows(text.len()).any(|window| window == text);
+    if has(b"runtime.checkpoint.CheckpointType")
+        || (has(b"SavepointFormatType") && has(b"\x06NATIVE"))
+    {
+        return Err(SnapshotError::Damaged {
+            url: directory.url().to_owned(),
+            reason: "it is not a canonical savepoint; take one with `flink stop --type canonical`"
+                .to_owned(),
+        });
+    }
+    Ok(())
 }
 
 #[cfg(test)]

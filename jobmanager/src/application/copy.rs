@@ -6,12 +6,14 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use weir_common::config::S3Config;
 use weir_proto::v1;
 use weir_snapshot::{
-    Located, ManifestError, Publication, SnapshotError, Store, commit, manifest, paths,
+    Listed, Located, ManifestError, Publication, SnapshotError, Store, commit, manifest, paths,
 };
 
 use crate::checkpoint::storage::open_savepoint;
 
 const PARALLEL_COPIES: usize = 4;
+/// The limit of S3's CopyObject. Flink writes one file with all keyed state of a subtask.
+const COPY_OBJECT_BYTES_MAX: u64 = 5 << 30;
 
 /// Safe to repeat: the result is the same, and the manifest is written last.
 pub(super) async fn to_savepoint(s3: &S3Config, from: &str, to: &str) -> Result<(), SnapshotError> {
@@ -56,10 +58,27 @@ pub(super) async fn to_savepoint(s3: &S3Config, from: &str, to: &str) -> Result<
 async fn copy_flink_savepoint(source: &Store, target: &Store) -> Result<(), SnapshotError> {
     let files = source.list("").await?;
     let files = files.iter().filter(|file| file.path != paths::METADATA);
-    let copies = Vec::from_iter(files.map(|file| source.copy_to(&file.path, target)));
+    let copies = Vec::from_iter(files.map(|file| copy_flink_file(source, target, file)));
     let copies = stream::iter(copies).buffer_unordered(PARALLEL_COPIES);
     copies.try_collect::<()>().await?;
     source.copy_to(paths::METADATA, target).await
+}
+
+async fn copy_flink_file(
+    source: &Store,
+    target: &Store,
+    file: &Listed,
+) -> Result<(), SnapshotError> {
+    let copy = target.head(&file.path).await?;
+    if copy.is_some_and(|copy| copy.size_bytes == file.size_bytes) {
+        return Ok(());
+    }
+    if file.size_bytes <= COPY_OBJECT_BYTES_MAX {
+        return source.copy_to(&file.path, target).await;
+    }
+    target
+        .put_stream(&file.path, source.read_from(&file.path, 0).await?)
+        .await
 }
 
 /// For a directory that only this copy writes to. After a recovery from an earlier backup, the copy can be complete and its source deleted.

@@ -29,6 +29,14 @@ impl Progress {
     pub(super) fn is_at_record(self) -> bool {
         self.record_read_ms.is_some()
     }
+
+    /// For a position inside a response, before a record that arrived at this time.
+    pub(super) fn before(self, arrival_ms: i64) -> Self {
+        Self {
+            read_until_ms: self.read_until_ms.min(arrival_ms),
+            ..self
+        }
+    }
 }
 
 /// Follows the responses for one shard.

@@ -5,6 +5,7 @@ use chrono::{DateTime, SecondsFormat};
 use weir_dataflow::Result;
 use weir_proto::v1;
 
+use super::expiry::MARGIN_MS;
 use super::frontier::{Position, Slice};
 use super::state;
 
@@ -38,10 +39,10 @@ pub(crate) fn starts(positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {
 
 /// All records that arrived before this time were read or are not wanted.
 fn read_until_ms(slice: &Slice) -> Option<i64> {
-    match (&slice.position, slice.progress) {
-        (Position::Time(time_ms) | Position::Latest { since_ms: time_ms }, _) => Some(*time_ms),
+    match (slice.position.begun(), slice.progress) {
+        (Position::Time(time_ms) | Position::Latest { since_ms: time_ms }, _) => Some(time_ms),
         (Position::Beginning | Position::After(_), progress) => {
-            progress.map(|progress| progress.read_until_ms)
+            progress.map(|progress| progress.read_until_ms - MARGIN_MS)
         }
     }
 }

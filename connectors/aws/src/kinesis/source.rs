@@ -323,12 +323,17 @@ impl KinesisSource {
             None => remainder.read.clone(),
         };
         let (stream, id) = self.split(number)?;
+        let next = cut_after.and_then(|index| records.get(index + 1));
         if let Some(frontier) = self.frontiers.get_mut(stream) {
-            frontier.advance(&id, &read, remainder.progress);
+            let unread_since_ms = next.map_or(i64::MAX, |record| record.arrival_ms);
+            let progress = remainder
+                .progress
+                .map(|progress| progress.before(unread_since_ms));
+            frontier.advance(&id, &read, progress);
         }
         let split = self.splits.get(number as usize);
         if let Some(lag) = split.and_then(|split| split.behind.as_ref()) {
-            match cut_after.and_then(|index| records.get(index + 1)) {
+            match next {
                 Some(next) => lag.continues_at(next.arrival_ms),
                 None => lag.dequeued(),
             }

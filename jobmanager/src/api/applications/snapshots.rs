@@ -19,6 +19,7 @@ use crate::backup::borrowers;
 use crate::cluster::leadership::Leadership;
 use crate::job::job_paths;
 use crate::raft::meta::references::Reference;
+use crate::raft::meta::version::CLUSTER_VERSION_3;
 
 /// Bounds the records that deleted applications leave behind.
 const REMAINDERS_MAX: usize = 1000;
@@ -187,8 +188,15 @@ async fn describe(
 ) -> v1::StandaloneSnapshot {
     let (exports, mut snapshot) = (&leader.applications.exports, snapshot.clone());
     exports.add_progress(&mut snapshot);
+    let can_convert = leader
+        .raft
+        .view()
+        .read()
+        .require_version(CLUSTER_VERSION_3)
+        .is_ok();
     v1::StandaloneSnapshot {
-        has_flink_state: exports.has_flink_state(&leader.s3, record, &snapshot).await,
+        has_flink_state: can_convert
+            && exports.has_flink_state(&leader.s3, record, &snapshot).await,
         snapshot: Some(snapshot),
         application: record.application_name().to_owned(),
         application_created_ms: record.state().created_ms,

@@ -72,6 +72,16 @@ fn positions(
     manifest: &v1::Manifest,
     connectors: ConnectorRegistry,
 ) -> Result<v1::ExportSnapshotResponse, Status> {
+    if manifest
+        .operators
+        .iter()
+        .any(|part| part.in_flight.is_some())
+    {
+        return Err(Status::failed_precondition(
+            "the snapshot is an unaligned checkpoint, so its positions lie after rows that were not \
+             processed; start the application, stop it without --force, and export that snapshot",
+        ));
+    }
     let mut response = v1::ExportSnapshotResponse::default();
     for description in &manifest.descriptions {
         let parts = rescale::parts(manifest, &description.operator_uid);
@@ -133,7 +143,9 @@ pub async fn import(
     )
     .await?;
     let size = async {
-        Content::read(&call.leader.s3, source.url()).await?;
+        if let Content::FlinkSavepoint = Content::read(&call.leader.s3, source.url()).await? {
+            weir_snapshot::flink::check_canonical(&source).await?;
+        }
         let files = source.list("").await?;
         Ok::<_, SnapshotError>(files.iter().map(|file| file.size_bytes).sum())
     };

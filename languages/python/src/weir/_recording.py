@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import re
+import sys
 import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
-
-from ._platform import initial_environment
 
 # An application cannot be larger, and a session that is never deployed must not grow without limit.
 BYTES_MAX = 64 << 20
@@ -27,8 +25,44 @@ class CellRun:
     replaced: bool = False
 
 
-# Set by the `%%sql` extension.
 current_cell = CellRun()
+# The latest run of each cell. None until `follow_cells` has found a shell.
+_runs: dict[str, CellRun] | None = None
+
+
+def follow_cells() -> None:
+    """In IPython, keeps `current_cell` up to date, starting with the cell that is running."""
+    global _runs
+    shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
+    if shell is None or _runs is not None or getattr(shell, "numbers_its_cells", False):
+        return
+    runs = _runs = {}
+
+    def begin(cell: str, number: int) -> None:
+        global current_cell
+        for ended in (cell, *deleted_cells(shell)):
+            if ended in runs:
+                runs.pop(ended).replaced = True
+        runs[cell] = current_cell = CellRun(number)
+
+    # Versions of IPython raise `execution_count` at different times. The history starts with an empty entry, and gets a cell after the event.
+    history = shell.history_manager.input_hist_raw
+    begin(_request_metadata(shell).get("cellId") or history[-1], len(history) - 1)
+    shell.events.register("pre_run_cell", lambda info: begin(cell_key(info), len(history)))
+
+
+def cell_key(info: Any) -> str:
+    """Clients other than JupyterLab may send no cell ID."""
+    return str(getattr(info, "cell_id", None) or info.raw_cell)
+
+
+def deleted_cells(shell: Any) -> list[str]:
+    return list(_request_metadata(shell).get("deletedCells", []))
+
+
+def _request_metadata(shell: Any) -> Any:
+    kernel = getattr(shell, "kernel", None)
+    return kernel.get_parent().get("metadata", {}) if kernel else {}
 
 
 @dataclass(frozen=True)
@@ -64,7 +98,7 @@ class Entry:
 
 
 class Recording:
-    """`settings` are the session's defaults, and `environment` has the variables that its workers got from Python code."""
+    """`settings` are the session's defaults, and `environment` has the variables that its workers got from this process."""
 
     def __init__(self, settings: Mapping[str, str], environment: Mapping[str, str]) -> None:
         self.settings = settings
@@ -106,9 +140,3 @@ def dropped_function(statement: str) -> str | None:
     """The upper-case name of the registered function that the statement would drop."""
     found = _DROP_FUNCTION.match(statement)
     return found[1].upper() if found else None
-
-
-def environment_changes() -> dict[str, str]:
-    """The environment variables that this process has set itself, as `%env` does."""
-    initial = initial_environment()
-    return {} if initial is None else {name: value for name, value in os.environ.items() if f"{name}={value}" not in initial}

@@ -16,7 +16,7 @@ from typing import Any
 
 from . import _parameters
 from ._parameters import Parameters
-from ._recording import Frame, PickledFunction, Recording, environment_changes
+from ._recording import Frame, PickledFunction, Recording, follow_cells
 from ._sidecar import Message, Sidecar
 from ._target import Setting, StrPath, Target, Tls, flags, setting_text
 from .applications import Applications
@@ -52,7 +52,8 @@ def connect(
         raise ArgumentError("token and tls need the address of a service")
     defaults = {**({} if parallelism is None else {"parallelism.default": parallelism}), **(settings or {})}
     # Only the workers of an embedded cluster inherit this process's environment.
-    recording = Recording({key: setting_text(value) for key, value in defaults.items()}, environment_changes() if address is None else {})
+    recording = Recording({key: setting_text(value) for key, value in defaults.items()}, dict(os.environ) if address is None else {})
+    follow_cells()
     if substitute is not None:
         return substitute(recording)
     environment = {"WEIR_PYTHON__EXECUTABLE": sys.executable, **os.environ}

@@ -125,6 +125,12 @@ def test_statements_are_split_and_skipped_with_their_position(tmp_path):
     assert converted["functions"] is None
 
 
+def test_a_final_hint_and_a_table_from_a_query_are_deployed(tmp_path):
+    statements = ["INSERT INTO t SELECT * FROM s /*+ OPTIONS('a' = 'b') */", "CREATE TABLE u WITH ('connector' = 'print') AS (SELECT 1)"]
+    converted = convert(write_notebook(tmp_path / "n.ipynb", *(f"%%sql\n{statement}" for statement in statements)))
+    assert converted["script"].splitlines() == [f"{statement};" for statement in statements]
+
+
 def test_a_notebook_of_format_3_is_upgraded(tmp_path):
     cell = {"cell_type": "code", "language": "python", "input": INSERT, "outputs": [], "metadata": {}}
     (tmp_path / "n.ipynb").write_text(json.dumps({"nbformat": 3, "nbformat_minor": 0, "metadata": {}, "worksheets": [{"cells": [cell]}]}))

@@ -60,6 +60,7 @@ def test_the_application_gives_the_rows_of_the_notebook(service, tmp_path):
     [
         (["%%sql --into frame\nSELECT 1", "try:\n    K = len(frame)\nexcept Exception:\n    K = 0"], "cell 2 uses the result of the query in cell 1"),
         (["%%sql --into K\nSELECT 1", function("K"), INSERT], "cell 3 uses the result of the query in cell 1"),
+        (["%%sql --into frame\nSELECT 1", "isinstance(frame, dict)"], "cell 2 uses the result of the query in cell 1"),
         (["import weir", "weir.connect().sql('SELECT 1').to_pandas()"], "cell 2 uses the result of a query"),
         (["files = !ls", "files[0]"], "cell 2 uses the output of the shell command in cell 1"),
         (["1", "pass\n1 // 0"], "cell 2 failed; fix it, or tag it 'weir-skip':\n  File \"cell 2\", line 2"),
@@ -71,6 +72,12 @@ def test_the_application_gives_the_rows_of_the_notebook(service, tmp_path):
 )
 def test_a_notebook_is_refused_with_its_cell(tmp_path, cells, message):
     assert message in execute(tmp_path, *cells)["error"]
+
+
+def test_only_the_variables_that_a_function_names_are_stored(tmp_path):
+    answer = execute(tmp_path, "import os\n%env NAMED=1\n%env OTHER=hidden\n%env TZ=Asia/Tokyo", function("int(os.environ['NAMED'])"), INSERT)
+    assert [warning.rpartition(": ")[2] for warning in answer["warnings"]] == ["NAMED, TZ", "OTHER"]
+    assert "hidden" not in answer["functions"]["source"]
 
 
 def test_reset_returns_to_the_settings_of_the_connection(tmp_path):

@@ -67,7 +67,7 @@ pub struct Enhanced {
     pub snapshot: v1::ApplicationSnapshot,
     /// The application that took it, which may be gone.
     pub application: String,
-    pub has_flink_state: bool,
+    has_flink_state: bool,
     application_created_ms: i64,
     shared: Shared,
     arn_prefix: ArnPrefix,

@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use weir_common::config::S3Config;
+use weir_snapshot::Store;
+use weir_snapshot::flink::check_canonical;
 use weir_tests::eventually::eventually;
 use weir_tests::hosted::{self, JVM_OPTIONS, LINES, succeed};
 use weir_tests::kafka;
@@ -135,10 +138,17 @@ fn a_savepoint_that_does_not_fit_is_refused() {
     let line = "2.3";
     let (native, canonical) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let savepoint = stop_ledger_on_flink(line, "NATIVE", native.path());
+    let is_importable = |savepoint: &Path| {
+        let directory = Store::open(savepoint.to_str().unwrap(), &S3Config::default()).unwrap();
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        runtime.block_on(check_canonical(&directory)).is_ok()
+    };
+    assert!(!is_importable(&savepoint));
     let said = hosted::finish(&mut ledger_from(line, savepoint, 1));
     said.refuses(&["native format", "--type canonical"]);
 
     let savepoint = stop_ledger_on_flink(line, "CANONICAL", canonical.path());
+    assert!(is_importable(&savepoint));
     let run = |arguments: &[&str]| hosted::finish(ledger_from(line, &savepoint, 1).args(arguments));
     run(&["--set", "pipeline.max-parallelism=64"]).refuses(&["maximum parallelism of 200"]);
     run(&["--", "without-sessions"]).refuses(&["uid sessions", "--allow-non-restored-state"]);

@@ -43,21 +43,16 @@ class _Compiler(CachingCompiler):  # type: ignore[misc]
 
 
 class _Magic(SqlMagic):
-    def _cell_number(self) -> int:
-        return int(self._shell.cell.number)
-
-    def _before_cell(self, info: Any) -> None:
-        """The shell announces the cells. Those of a notebook that %run runs belong to the calling cell."""
-
     def _show(self, result: Result, options: Options) -> None:
         pass
 
     def _store(self, result: Result, options: Options) -> None:
-        self._shell.user_ns[options.into] = Unavailable(f"the result of the query in cell {self._cell_number()}", self._shell.refuse)
+        self._shell.user_ns[options.into] = Unavailable(f"the result of the query in cell {self._shell.cell.number}", self._shell.refuse)
 
 
 class _Shell(InteractiveShell):  # type: ignore[misc]
     sql_magic = _Magic
+    numbers_its_cells = True
     draft: Draft
     cell: Cell
     # The first value that a cell has used although it was not computed. The cell may have caught the exception.

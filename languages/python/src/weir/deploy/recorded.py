@@ -3,14 +3,15 @@
 import json
 import os
 import pickletools
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 from .. import _parameters
+from .._platform import initial_environment
 from .._recording import BYTES_MAX, Entry, PickledFunction, Recording, dropped_function
 from ..errors import Error
-from ..functions import fingerprint
 from . import DeployError, sql_text
 from .draft import Draft, create_function
 from .local_modules import local_modules, source_files
@@ -20,6 +21,8 @@ from .sql_text import SqlStatement
 # The only key of the file through which a live session reaches `weir app deploy`.
 SAVED_KEY = "weir_recording"
 _MODULE_NAME_MAX = 200
+# Weir and Jupyter set these environment variables for themselves.
+_OF_TOOLS = re.compile(r"(WEIR|JPY|PYDEVD)_.*|TERM|CLICOLOR(_FORCE)?|FORCE_COLOR|(GIT_)?PAGER|MPLBACKEND|LC_CTYPE|_")
 # Writes encoded parameters into a text.
 Inline = Callable[[str, Any], str]
 
@@ -56,12 +59,8 @@ def convert(recording: Recording, inline: Inline, directory: Path, draft: Draft)
         return draft.answer(script, None, [])
     strings = {text for function in functions.values() for text in _strings(function)}
     modules = local_modules({name for text in strings if (name := text.partition(".")[0]).isidentifier() and len(name) < _MODULE_NAME_MAX}, directory)
-    environment = _used_variables(recording.environment, strings, modules)
-    if environment:
-        draft.warnings.append(f"the application stores the values of the environment variables that its functions read: {', '.join(environment)}")
-    pickles = [
-        (variables[name], function.content, fingerprint.with_surroundings(function.fingerprint, modules, environment)) for name, function in functions.items()
-    ]
+    environment = _shipped_variables(recording.environment, strings, modules, draft)
+    pickles = [(variables[name], function.content, function.fingerprint) for name, function in functions.items()]
     return draft.answer(script, pickles_source(sorted(pickles), environment), list(map(str, modules)))
 
 
@@ -135,11 +134,19 @@ def _strings(function: PickledFunction) -> Iterator[str]:
     return (argument for _, argument, _ in pickletools.genops(function.content.partition(b"\n")[2]) if isinstance(argument, str))
 
 
-def _used_variables(environment: Mapping[str, str], strings: set[str], modules: Iterable[Path]) -> dict[str, str]:
-    """The others may be credentials, which must not be stored with the application."""
+def _shipped_variables(environment: Mapping[str, str], strings: set[str], modules: Iterable[Path], draft: Draft) -> dict[str, str]:
+    """Those that the notebook has set and its functions name. Others may be credentials, which must not be stored with the application."""
     sources = [file.read_bytes() for module in modules for file in source_files(module)]
+    initial = initial_environment() or set()
 
     def is_named(name: str) -> bool:
         return name in strings or any(os.fsencode(f"{quote}{name}{quote}") in source for quote in "'\"" for source in sources)
 
-    return {name: value for name, value in sorted(environment.items()) if is_named(name) and not name.startswith("WEIR_")}
+    variables = {name for name in environment if not _OF_TOOLS.fullmatch(name)}
+    changed = {name for name in variables if f"{name}={environment[name]}" not in initial}
+    named = {name for name in variables if is_named(name) or (name == "TZ" and name in changed)}
+    if shipped := sorted(changed & named):
+        draft.warnings.append(f"the application stores the values of the environment variables that its functions read: {', '.join(shipped)}")
+    if others := sorted(changed ^ named):
+        draft.warnings.append(f"these environment variables are not deployed; if a function needs one, set it on the task managers: {', '.join(others)}")
+    return {name: environment[name] for name in shipped}

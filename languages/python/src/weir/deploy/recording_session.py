@@ -32,6 +32,11 @@ class Unavailable:
         refuse: Refuse = vars(self)["_refuse"]
         refuse(vars(self)["_what"])
 
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        """`isinstance` asks for it."""
+        self._use()
+
     def __repr__(self) -> str:
         return f"<{vars(self)['_what']}, which is not computed with --execute>"
 

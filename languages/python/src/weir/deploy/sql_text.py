@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import accumulate
 
 from . import DeployError
 
@@ -28,7 +29,8 @@ class SqlStatement:
         """It adds to the application's job."""
         start = self.tokens[:5]
         if start[0] in ("CREATE", "REPLACE") and "TABLE" in start and "VIEW" not in start:
-            return any(first == "AS" and second in _QUERIES[:3] for first, second in zip(self.tokens, self.tokens[1:], strict=False))
+            depths = accumulate((token == "(") - (token == ")") for token in self.tokens)
+            return ("AS", 0) in zip(self.tokens, depths, strict=True)
         return start[0] == "INSERT" or (start[0] in ("EXECUTE", "BEGIN") and "INSERT" in self.tokens)
 
     @property
@@ -62,6 +64,8 @@ def split(text: str, cell: int, first_line: int) -> Iterator[SqlStatement]:
             if tokens:
                 yield statement()
             tokens = []
+        elif tokens and token[0].startswith("/*+"):
+            end = token.end()
         elif token.lastgroup != "space":
             start, end = start if tokens else token.start(), token.end()
             tokens.append("" if token.lastgroup == "text" else token[0].strip("`").upper())

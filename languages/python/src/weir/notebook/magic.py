@@ -41,7 +41,6 @@ class SqlMagic:
         self._session = session
         self._cell = ""
         self._panels: dict[str, list[Panel]] = {}
-        self._runs: dict[str, _recording.CellRun] = {}
 
     def install(self) -> None:
         self._shell.register_magic_function(self.sql, "cell", "sql")
@@ -70,20 +69,10 @@ class SqlMagic:
 
     def _before_cell(self, info: Any) -> None:
         """Stops the jobs of the cell's previous run, and those of deleted cells."""
-        # Clients other than JupyterLab may send no cell ID.
-        self._cell = getattr(info, "cell_id", None) or info.raw_cell
-        kernel = getattr(self._shell, "kernel", None)
-        deleted = kernel.get_parent().get("metadata", {}).get("deletedCells", []) if kernel else []
-        for cell in (self._cell, *deleted):
+        self._cell = _recording.cell_key(info)
+        for cell in (self._cell, *_recording.deleted_cells(self._shell)):
             for panel in self._panels.pop(cell, []):
                 panel.close()
-            if cell in self._runs:
-                self._runs.pop(cell).replaced = True
-        self._runs[self._cell] = _recording.current_cell = _recording.CellRun(self._cell_number())
-
-    def _cell_number(self) -> int:
-        # Versions of IPython raise `execution_count` at different times. The history starts with an empty entry.
-        return len(self._shell.history_manager.input_hist_raw)
 
     def _run(self, options: Options, text: str) -> None:
         session = self._session()

@@ -248,15 +248,27 @@ pub async fn export(call: &Call, input: Export) -> Answer {
         snapshot: found.snapshot.name,
         standalone: true,
         destination,
-        canonical: found.has_flink_state,
+        canonical: true,
     };
-    let response = call
-        .caller
-        .client
-        .applications()
-        .export_snapshot(request)
-        .await?;
-    let operation = response.into_inner().operation.unwrap_or_default();
+    let mut service = call.caller.client.applications();
+    let converted = match service.export_snapshot(request.clone()).await {
+        Ok(response) => response.into_inner().operation,
+        // Such as during an upgrade, before the cluster version has risen.
+        Err(status) if status.code() == tonic::Code::FailedPrecondition => None,
+        Err(status) => return Err(status.into()),
+    };
+    // Native SQL has no canonical form.
+    let operation = match converted {
+        Some(operation) => operation,
+        None => {
+            let copy = v1::ExportSnapshotRequest {
+                canonical: false,
+                ..request
+            };
+            let response = service.export_snapshot(copy).await?;
+            response.into_inner().operation.unwrap_or_default()
+        }
+    };
     Ok(json!({
         "SnapshotOperationId": operation.id,
         "SnapshotOperationStatus": OperationStatus::from(operation.status()),
