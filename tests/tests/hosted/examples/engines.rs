@@ -17,6 +17,9 @@ use weir_tests::process::isolate;
 const TIMEOUT: Duration = Duration::from_secs(600);
 const FLINK_CONFIGURATION: &str = "rest.bind-address: 127.0.0.1\nrest.address: 127.0.0.1\n\
     jobmanager.bind-host: 127.0.0.1\ntaskmanager.bind-host: 127.0.0.1\n";
+/// `AsyncIOExample` fails one request in a thousand with this message.
+const INJECTED_FAILURE: &str = "wahahahaha";
+const TRIES: usize = 8;
 const PARENT_FIRST: &str = "classloader.resolve-order=parent-first";
 /// What `flink run` itself prints on standard output.
 const OF_THE_CLIENT: [&str; 5] = [
@@ -103,7 +106,7 @@ impl Example {
     }
 
     pub fn on_weir(&self, line: &str) -> Vec<String> {
-        self.output(self.weir_command(line))
+        self.output(|| self.weir_command(line))
     }
 
     /// The output of `flink run` with a local Flink cluster. It is computed once.
@@ -119,24 +122,27 @@ impl Example {
                     "org.apache.flink:flink-rpc-akka-loader:{version}"
                 )));
                 let temporary = tempfile::tempdir().unwrap();
-                let mut command = Command::new("java");
-                isolate(&mut command)
-                    .env("FLINK_CONF_DIR", directory)
-                    .args(self.jvm_options().split(' '));
-                for package in ["lang", "util", "util.concurrent", "time"] {
-                    command.arg(format!("--add-opens=java.base/java.{package}=ALL-UNNAMED"));
-                }
-                command.arg(format!("-Djava.io.tmpdir={}", temporary.path().display()));
-                command.args(self.resources(line));
-                command.arg("-cp").arg(std::env::join_paths(jars).unwrap());
-                command.args([
-                    "org.apache.flink.client.cli.CliFrontend",
-                    "run",
-                    "--target",
-                    "local",
-                ]);
-                command.args(self.unpacked.then(|| format!("-D{PARENT_FIRST}")));
-                command.args(self.options()).arg(self.jar(line));
+                let command = || {
+                    let mut command = Command::new("java");
+                    isolate(&mut command)
+                        .env("FLINK_CONF_DIR", directory)
+                        .args(self.jvm_options().split(' '));
+                    for package in ["lang", "util", "util.concurrent", "time"] {
+                        command.arg(format!("--add-opens=java.base/java.{package}=ALL-UNNAMED"));
+                    }
+                    command.arg(format!("-Djava.io.tmpdir={}", temporary.path().display()));
+                    command.args(self.resources(line));
+                    command.arg("-cp").arg(std::env::join_paths(&jars).unwrap());
+                    command.args([
+                        "org.apache.flink.client.cli.CliFrontend",
+                        "run",
+                        "--target",
+                        "local",
+                    ]);
+                    command.args(self.unpacked.then(|| format!("-D{PARENT_FIRST}")));
+                    command.args(self.options()).arg(self.jar(line));
+                    command
+                };
                 fs::write(directory.join("output"), self.output(command).join("\n")).unwrap();
             },
         );
@@ -144,7 +150,13 @@ impl Example {
         output.lines().map(str::to_owned).collect()
     }
 
-    fn output(&self, mut command: Command) -> Vec<String> {
+    fn output(&self, command: impl Fn() -> Command) -> Vec<String> {
+        let mut tries = (0..TRIES).filter_map(|_| self.try_once(command()));
+        tries.next().expect("one run has no injected failure")
+    }
+
+    /// `None` if the program has failed on purpose.
+    fn try_once(&self, mut command: Command) -> Option<Vec<String>> {
         let dir = tempfile::tempdir().unwrap();
         let (out, err) = (dir.path().join("out"), dir.path().join("err"));
         command
@@ -187,13 +199,16 @@ impl Example {
         child.wait().unwrap();
         let mut lines = program_lines(&out);
         let errors = fs::read_to_string(err).unwrap();
+        if errors.contains(INJECTED_FAILURE) {
+            return None;
+        }
         assert!(
             succeeded.unwrap_or(false),
             "{command:?} failed:\n{}\n{errors}",
             lines.join("\n")
         );
         lines.truncate(self.lines.unwrap_or(usize::MAX));
-        lines
+        Some(lines)
     }
 }
 
