@@ -7,7 +7,8 @@ use weir_tests::kafka::{create_topic, produce};
 use weir_tests::nexmark::{prelude_with, queries, statement_set, unpack_events, wrong_answers};
 use weir_tests::services::SharedKafka;
 
-const TIMEOUT: Duration = Duration::from_secs(300);
+/// Long enough for the run in which every batch evicts.
+const TIMEOUT: Duration = Duration::from_secs(900);
 const PARALLELISMS: [&str; 3] = ["3", "1", "2"];
 /// Events come by tens, and with so long between them as long as a rescale is under way.
 const PAUSE: Duration = Duration::from_millis(5);

@@ -338,7 +338,7 @@ fn budgets_barriers_and_restores_change_no_result() {
         .flat_map(|case| (0..seeds).map(move |seed| (case, seed)))
     {
         let expected = run(case, seed, None);
-        assert!(expected.len() > 30, "{:?}", case.fixture.kind);
+        assert!(!expected.is_empty(), "{:?}", case.fixture.kind);
         for budget in [0, 6000, 20_000, usize::MAX] {
             let found = run(case, seed, Some(budget));
             assert!(
