@@ -14,7 +14,6 @@ pub(crate) use layer::capture;
 use weir_proto::v1;
 
 use crate::clock::Clock;
-use crate::ids::JobId;
 use crate::secrets;
 
 /// The level of a print sink's rows.
@@ -61,7 +60,7 @@ impl Line {
 }
 
 /// A span that attributes the events within it to a job.
-pub fn span(job: &JobId) -> tracing::Span {
+pub fn span(job: &(impl std::fmt::Display + ?Sized)) -> tracing::Span {
     // The highest level, so that every filter that passes an event also passes its span.
     tracing::error_span!("task", %job)
 }

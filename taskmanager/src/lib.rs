@@ -40,6 +40,7 @@ mod service;
 mod slot;
 mod subtask;
 mod tell;
+mod user_code;
 mod worker;
 
 pub use deploy::open::Connectors;

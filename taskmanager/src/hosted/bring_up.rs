@@ -11,7 +11,6 @@ use weir_dataflow::{Error, Result};
 use weir_jvm::Exported;
 use weir_proto::v1;
 
-use super::artifacts;
 use super::attempt::{HostedAttempt, Opened};
 use super::blobs::RestoredBlobs;
 use super::channels::{Barriers, ChannelContext, SubtaskChannels};
@@ -28,6 +27,7 @@ use crate::deploy::wiring::{Places, Wiring, vertex};
 use crate::input::InputChannel;
 use crate::node::Node;
 use crate::output::ChannelSender;
+use crate::user_code::artifacts;
 
 pub struct BringUp {
     pub node: Arc<Node>,

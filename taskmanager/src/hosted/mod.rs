@@ -4,7 +4,6 @@
 //! outputs and the keyed state directly, and everything else is a message (see [`protocol`]).
 //! Wiring, the exchange, snapshot uploads and reports are shared with native jobs.
 
-pub mod artifacts;
 mod attempt;
 mod blobs;
 mod bring_up;

@@ -6,14 +6,13 @@ mod tool;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
-use weir_snapshot::{SnapshotError, Store};
 
 use super::interpreter::Interpreter;
 use crate::deploy::open::Site;
+use crate::user_code::artifacts;
 use cache::Cache;
 
 const ARCHIVES: [&str; 3] = ["zip", "whl", "egg"];
@@ -39,8 +38,7 @@ pub fn localize(
     let mut local = LocalCode::default();
     for file in &environment.files {
         let key = key([file.name.as_str(), file.sha256.as_str()]);
-        let build =
-            |scratch: &Path, target: &Path| unpack(site, file, interpreter, scratch, target);
+        let build = |_: &Path, target: &Path| unpack(site, file, interpreter, target);
         local.paths.push(cache.get(&key, build)?);
     }
     if !environment.requirements.is_empty() {
@@ -64,7 +62,14 @@ pub fn localize(
 
 /// The content of a pickled function. Blocks.
 pub fn pickle(site: &Site, artifact: &v1::Artifact) -> Result<Vec<u8>> {
-    Ok(read(site, artifact)?.into())
+    // The name of a function need not be a file name.
+    let named = v1::Artifact {
+        name: "function.pickle".to_owned(),
+        ..artifact.clone()
+    };
+    let path = fetch(site, &named)?;
+    std::fs::read(&path)
+        .map_err(|error| Error::io(format!("cannot read {}", path.display()), error))
 }
 
 fn key<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
@@ -80,15 +85,13 @@ fn unpack(
     site: &Site,
     file: &v1::Artifact,
     interpreter: &Interpreter,
-    scratch: &Path,
     target: &Path,
 ) -> Result<()> {
     let extension = Path::new(&file.name).extension().unwrap_or_default();
     if !ARCHIVES.iter().any(|it| extension.eq_ignore_ascii_case(it)) {
-        return write(&target.join(&file.name), &read(site, file)?);
+        return copy(site, file, target);
     }
-    let archive = scratch.join(&file.name);
-    write(&archive, &read(site, file)?)?;
+    let archive = fetch(site, file)?;
     let unpacked = tool::run(interpreter, "unpack", &archive, target, UNPACK_TIMEOUT)?;
     unpacked.map_err(Error::Config)
 }
@@ -101,7 +104,7 @@ fn install(
     target: &Path,
 ) -> Result<()> {
     for package in &environment.packages {
-        write(&scratch.join(&package.name), &read(site, package)?)?;
+        copy(site, package, scratch)?;
     }
     let requirements = scratch.join("requirements.txt");
     write(&requirements, environment.requirements.as_bytes())?;
@@ -128,48 +131,20 @@ fn write(path: &Path, content: &[u8]) -> Result<()> {
         .map_err(|error| Error::io(format!("cannot write {}", path.display()), error))
 }
 
-/// The verified content of an artifact.
-fn read(site: &Site, artifact: &v1::Artifact) -> Result<Bytes> {
-    let name = &artifact.name;
-    let location = site.graph.python.as_ref().map_or("", |it| &it.location);
-    let content = if location.is_empty() {
-        Bytes::from(artifact.content.clone())
-    } else {
-        let found = site
-            .runtime
-            .block_on(download(site, location, &artifact.sha256));
-        let found = found.map_err(|error| Error::External {
-            system: "artifact storage",
-            message: format!("cannot read Python artifact '{name}': {error}"),
-        })?;
-        found.ok_or_else(|| {
-            Error::Config(format!(
-                "Python artifact '{name}' is not in {location}; all task managers must have \
-                 access to 'applications.storage'"
-            ))
-        })?
-    };
-    if hex::encode(Sha256::digest(&content)) != artifact.sha256 {
-        return Err(Error::Config(format!(
-            "Python artifact '{name}' in {location} is corrupt: its content does not match its \
-             SHA-256, {}",
-            artifact.sha256
-        )));
-    }
-    Ok(content)
+/// A verified local copy, which lasts as long as the failover region.
+fn fetch(site: &Site, artifact: &v1::Artifact) -> Result<PathBuf> {
+    let location = site
+        .graph
+        .python
+        .as_ref()
+        .map_or("", |python| &python.location);
+    let cache = site.folder.join("artifacts");
+    site.runtime
+        .block_on(artifacts::fetch(artifact, location, &cache, &site.s3))
 }
 
-/// Takes the newest copy. An application's job can outlive the version that it was started from.
-async fn download(
-    site: &Site,
-    location: &str,
-    sha256: &str,
-) -> std::result::Result<Option<Bytes>, SnapshotError> {
-    let store = Store::open(location, &site.s3)?;
-    let objects = store.list("").await?.into_iter();
-    let copies = objects.filter(|it| it.path.rsplit('/').next() == Some(sha256));
-    match copies.max_by_key(|it| it.modified_ms) {
-        Some(copy) => store.get(&copy.path).await.map(Some),
-        None => Ok(None),
-    }
+fn copy(site: &Site, artifact: &v1::Artifact, directory: &Path) -> Result<()> {
+    let (source, target) = (fetch(site, artifact)?, directory.join(&artifact.name));
+    let copied = std::fs::copy(source, &target).map(drop);
+    copied.map_err(|error| Error::io(format!("cannot write {}", target.display()), error))
 }

@@ -1,14 +1,13 @@
-//! Chooses the Python interpreter for a job, and keeps Weir's credentials out of its environment.
+//! Chooses the Python interpreter for a job.
 
-use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use weir_common::config::Config;
 use weir_dataflow::{Error, Result};
 
-/// Variables with these prefixes configure Weir and can hold its tokens.
-const OWN_PREFIXES: [&str; 2] = ["WEIR_", "PROVISIONED_WEIR_"];
+use crate::user_code::Environment;
+
 /// A job scales through its parallelism, so native libraries get one thread per worker by default.
 const THREAD_VARIABLES: [&str; 3] = ["OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"];
 /// The depth of the binary in a virtual environment, as in `lib/python3.12/site-packages/weir/bin/weir`.
@@ -34,7 +33,7 @@ main()
 #[derive(Debug, Clone, Default)]
 pub struct PythonOptions {
     executable: Option<PathBuf>,
-    secret_prefix: Option<String>,
+    environment: Environment,
 }
 
 /// The interpreter of one job.
@@ -44,7 +43,7 @@ pub struct Interpreter {
     pub executable: PathBuf,
     /// Why this one was chosen.
     origin: &'static str,
-    secret_prefix: Option<String>,
+    environment: Environment,
 }
 
 impl PythonOptions {
@@ -52,7 +51,7 @@ impl PythonOptions {
     pub fn new(config: &Config) -> Self {
         Self {
             executable: config.python.executable.clone(),
-            secret_prefix: config.secrets.env_prefix.clone(),
+            environment: Environment::new(config),
         }
     }
 
@@ -71,7 +70,7 @@ impl PythonOptions {
         Interpreter {
             executable,
             origin,
-            secret_prefix: self.secret_prefix.clone(),
+            environment: self.environment.clone(),
         }
     }
 }
@@ -89,20 +88,7 @@ fn installed_with(binary: &Path) -> Option<PathBuf> {
 impl Interpreter {
     /// A command without arguments, whose environment has neither Weir's settings nor secrets.
     pub fn command(&self) -> Command {
-        let mut command = Command::new(&self.executable);
-        for (name, _) in std::env::vars_os().filter(|(name, _)| self.is_private(name)) {
-            command.env_remove(name);
-        }
-        command
-    }
-
-    fn is_private(&self, variable: &OsStr) -> bool {
-        // Configuration variables are not case-sensitive.
-        let variable = variable.to_string_lossy().to_uppercase();
-        let mut prefixes = OWN_PREFIXES
-            .into_iter()
-            .chain(self.secret_prefix.as_deref());
-        prefixes.any(|prefix| variable.starts_with(&prefix.to_uppercase()))
+        self.environment.command(&self.executable)
     }
 
     /// Packages in `requirements` take precedence over the interpreter's own.
@@ -162,23 +148,5 @@ mod tests {
         std::fs::write(&python, "").unwrap();
         std::fs::write(root.path().join("pyvenv.cfg"), "").unwrap();
         assert_eq!(installed_with(&binary), Some(python));
-    }
-
-    #[test]
-    fn settings_and_secrets_are_private() {
-        let options = PythonOptions {
-            executable: None,
-            secret_prefix: Some("APP_SECRET_".to_owned()),
-        };
-        let is_private = |name: &str| options.interpreter("").is_private(OsStr::new(name));
-        for name in [
-            "WEIR_TOKEN",
-            "weir_auth__x",
-            "PROVISIONED_WEIR_CONFIG",
-            "APP_SECRET_DB",
-        ] {
-            assert!(is_private(name), "{name}");
-        }
-        assert!(!is_private("AWS_REGION"));
     }
 }

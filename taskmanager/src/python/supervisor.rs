@@ -2,19 +2,17 @@
 
 use std::cell::Cell;
 use std::future::pending;
-use std::io::{self, ErrorKind};
-use std::os::fd::OwnedFd;
-use std::process::{Command, ExitStatus, Stdio};
+use std::io::ErrorKind;
+use std::process::{Command, ExitStatus};
 use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant};
 
 use arrow::array::RecordBatch;
-use nix::sys::signal::{Signal, kill, killpg};
+use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use tokio::io::{BufReader, BufWriter};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::process::Child;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -24,6 +22,7 @@ use weir_operators::python::Response;
 use super::interpreter::{EXIT_UNUSABLE, Interpreter};
 use super::output::Output;
 use super::{MEMORY_LIMIT, TIMEOUT, protocol};
+use crate::user_code::Process;
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 /// For the `close` methods of the functions.
@@ -32,7 +31,6 @@ const CLOSE_TIME: Duration = Duration::from_secs(5);
 const SHORT_GRACE: Duration = Duration::from_millis(500);
 /// A short timeout is meant for calls, so imports and `open` methods get at least this long.
 const MIN_LOAD_TIME: Duration = Duration::from_secs(60);
-const REAP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `None` turns a limit off.
 #[derive(Debug, Clone, Copy)]
@@ -81,9 +79,10 @@ struct Debt {
 
 /// Returns when the process and its process group have ended. `Ok` if it was told to stop.
 pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
-    let (mut child, socket, pid) = spawn(launch.command, &launch.interpreter)?;
+    let output = Output::default();
+    let (mut process, socket) = spawn(launch.command, &launch.interpreter, output.clone())?;
+    let pid = process.id();
     tracing::info!(%pid, functions = launch.functions, "started a Python worker");
-    let output = Output::capture(&mut child);
     let (reader, writer) = socket.into_split();
     let debt = Debt {
         requests: Cell::new(1),
@@ -98,7 +97,7 @@ pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
         end = receive(reader, &link.responses, &link.ready, &link.waker, &debt) => end,
         end = watch(pid, launch.limits, &debt) => end,
         // A forked child can keep the socket open. The delay lets a last error message through.
-        () = async { drop(child.wait().await); sleep(CLOSE_TIME).await } => End::Exited,
+        () = async { process.exited().await; sleep(CLOSE_TIME).await } => End::Exited,
     };
     let grace = match end {
         End::Stopped if debt.requests.get() > 0 => SHORT_GRACE,
@@ -106,12 +105,13 @@ pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
         End::OutOfMemory { .. } => Duration::ZERO,
         End::Hung(_) => {
             // The worker prints its stack on this signal.
-            let _ = kill(pid, Signal::SIGUSR1);
+            process.signal(Signal::SIGUSR1);
             SHORT_GRACE
         }
     };
-    let status = reap(&mut child, pid, grace).await;
-    let tail = output.finish().await;
+    let status = timeout(grace, process.exited()).await.ok().flatten();
+    process.finish().await;
+    let tail = output.tail();
     let code = status.and_then(|status| status.code());
     match end {
         End::Exited if code == Some(EXIT_UNUSABLE) => Err(launch.interpreter.unusable(&tail)),
@@ -119,31 +119,18 @@ pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
     }
 }
 
-/// The socket is the worker's standard input, so nothing that it prints can reach it.
-fn spawn(command: Command, interpreter: &Interpreter) -> Result<(Child, UnixStream, Pid)> {
-    let pair = || -> io::Result<_> {
-        let (own, other) = std::os::unix::net::UnixStream::pair()?;
-        own.set_nonblocking(true)?;
-        Ok((UnixStream::from_std(own)?, OwnedFd::from(other)))
-    };
-    let failed = |error| Error::io("cannot start a Python worker", error);
-    let (socket, input) = pair().map_err(failed)?;
-    let child = tokio::process::Command::from(command)
-        .stdin(input)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .process_group(0)
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(|error| match error.kind() {
-            ErrorKind::NotFound | ErrorKind::PermissionDenied => {
-                interpreter.unusable(&error.to_string())
-            }
-            _ => failed(error),
-        })?;
-    let pid = child.id().and_then(|id| i32::try_from(id).ok());
-    let pid = pid.ok_or_else(|| Error::Internal("a new process has no ID".to_owned()))?;
-    Ok((child, socket, Pid::from_raw(pid)))
+fn spawn(
+    command: Command,
+    interpreter: &Interpreter,
+    output: Output,
+) -> Result<(Process, UnixStream)> {
+    let started = Process::start(command, |stdout, stderr| output.copy(stdout, stderr));
+    started.map_err(|error| match error.kind() {
+        ErrorKind::NotFound | ErrorKind::PermissionDenied => {
+            interpreter.unusable(&error.to_string())
+        }
+        _ => Error::io("cannot start a Python worker", error),
+    })
 }
 
 async fn send(
@@ -245,15 +232,6 @@ async fn watch(pid: Pid, limits: Limits, debt: &Debt) -> End {
 /// Resident memory without mapped files. Address space limits would break the allocators of Arrow and NumPy.
 fn private_bytes(pid: Pid) -> Option<u64> {
     weir_common::platform::process_memory::status_bytes(&pid.to_string(), "RssAnon:")
-}
-
-/// The exit status, if the worker ends by itself within `grace`.
-async fn reap(child: &mut Child, pid: Pid, grace: Duration) -> Option<ExitStatus> {
-    let status = timeout(grace, child.wait()).await;
-    // The group also has the processes that the functions have started.
-    let _ = killpg(pid, Signal::SIGKILL);
-    drop(timeout(REAP_TIMEOUT, child.wait()).await);
-    status.ok()?.ok()
 }
 
 fn explain(end: End, functions: &str, status: Option<ExitStatus>, tail: &str) -> Result<()> {

@@ -5,23 +5,17 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use serde_json::{Map, Value};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
+use tokio::io::{AsyncRead, AsyncWriteExt, BufWriter};
+use tokio::process::{ChildStderr, ChildStdout};
 use tokio::sync::watch;
+use tracing::Instrument as _;
 use weir_common::job_logs;
 
 use super::cause::Cause;
+use crate::user_code::output::{Allowance, Lines, parts};
 
-/// A longer line is split.
-const LINE_BYTES: u64 = 256 << 10;
-/// The job's log truncates entries at 4 KiB, so a stack trace is logged in parts.
-const ENTRY_BYTES: usize = 3900;
-const WINDOW: Duration = Duration::from_secs(10);
-const BYTES_PER_WINDOW: usize = 4 << 20;
-/// Approximate size of a line's time, level and job ID.
-const LINE_OVERHEAD_BYTES: usize = 100;
 const STANDARD_FIELDS: [&str; 7] = [
     "timestamp",
     "level",
@@ -43,42 +37,38 @@ pub struct Output {
 }
 
 impl Output {
-    pub async fn copy_stdout(self, pipe: impl AsyncRead + Unpin) {
-        let mut pipe = BufReader::with_capacity(64 << 10, pipe);
+    pub async fn copy(self, stdout: ChildStdout, stderr: ChildStderr) {
+        let span = job_logs::span(&*self.job);
+        tokio::join!(
+            self.copy_stdout(stdout),
+            self.log_stderr(stderr).instrument(span)
+        );
+    }
+
+    async fn copy_stdout(&self, pipe: impl AsyncRead + Unpin) {
+        let mut lines = Lines::new(pipe);
         let mut own = BufWriter::with_capacity(64 << 10, tokio::io::stdout());
-        let mut line = Vec::new();
-        while read_line(&mut pipe, &mut line).await {
-            let text = String::from_utf8_lossy(&line);
+        while let Some(line) = lines.next().await {
+            let text = String::from_utf8_lossy(line);
             self.note(Cause::of_jvm_output(text.trim_end(), self.heap_bytes));
             job_logs::record_rows(&self.job, 1, |_| text.trim_end().to_owned());
             // A closed standard output must not block the worker.
-            let _ = own.write_all(&line).await;
-            if !pipe.buffer().contains(&b'\n') {
+            let _ = own.write_all(line).await;
+            if !lines.has_next() {
                 let _ = own.flush().await;
             }
         }
     }
 
-    pub async fn log_stderr(self, pipe: impl AsyncRead + Unpin) {
-        let mut pipe = BufReader::new(pipe);
-        let mut allowance = Allowance::new(Instant::now());
-        let mut line = Vec::new();
-        while read_line(&mut pipe, &mut line).await {
-            let text = String::from_utf8_lossy(&line);
-            let entry = match Entry::parse(text.trim_end(), self.heap_bytes) {
-                Parsed::Entry(entry) => entry,
-                Parsed::Cause(cause) => {
-                    self.note(Some(cause));
-                    continue;
-                }
-            };
-            let admitted = allowance.admit(entry.text.len(), Instant::now());
-            if let Some(dropped) = admitted {
-                self.log_dropped(dropped);
-                self.log(&entry);
+    async fn log_stderr(&self, pipe: impl AsyncRead + Unpin) {
+        let (mut lines, mut allowance) = (Lines::new(pipe), Allowance::default());
+        while let Some(line) = lines.next().await {
+            match Entry::parse(String::from_utf8_lossy(line).trim_end(), self.heap_bytes) {
+                Parsed::Entry(entry) if allowance.admit(&entry.text) => self.log(&entry),
+                Parsed::Entry(_) => {}
+                Parsed::Cause(cause) => self.note(Some(cause)),
             }
         }
-        self.log_dropped(allowance.dropped);
     }
 
     fn note(&self, cause: Option<Cause>) {
@@ -86,12 +76,6 @@ impl Output {
             self.last_words.send_modify(|first| {
                 first.get_or_insert(cause);
             });
-        }
-    }
-
-    fn log_dropped(&self, lines: u64) {
-        if lines > 0 {
-            tracing::warn!(job = %self.job, "dropped {lines} log lines, because the program logs too much");
         }
     }
 
@@ -105,14 +89,6 @@ impl Output {
             }
         }
     }
-}
-
-/// Returns false at the end of the stream.
-async fn read_line(pipe: &mut BufReader<impl AsyncRead + Unpin>, line: &mut Vec<u8>) -> bool {
-    line.clear();
-    let mut limited = pipe.take(LINE_BYTES);
-    let read = limited.read_until(b'\n', line).await;
-    read.is_ok_and(|bytes| bytes > 0)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -175,54 +151,6 @@ impl Entry {
     }
 }
 
-/// Splits a long text, between lines if possible.
-pub fn parts(text: &str) -> impl Iterator<Item = &str> {
-    let mut rest = text;
-    std::iter::from_fn(move || {
-        let end = match rest.len() {
-            0 => return None,
-            length if length <= ENTRY_BYTES => length,
-            _ => {
-                let limit = (0..=ENTRY_BYTES).rfind(|at| rest.is_char_boundary(*at))?;
-                rest[..limit].rfind('\n').map_or(limit, |at| at + 1)
-            }
-        };
-        let (part, remainder) = rest.split_at(end);
-        rest = remainder;
-        Some(part.trim_end())
-    })
-}
-
-/// Limits how much a worker can log, so that it cannot fill the task manager's disk.
-struct Allowance {
-    window_start: Instant,
-    used_bytes: usize,
-    dropped: u64,
-}
-
-impl Allowance {
-    fn new(now: Instant) -> Self {
-        Self {
-            window_start: now,
-            used_bytes: 0,
-            dropped: 0,
-        }
-    }
-
-    /// For an admitted line, returns how many were dropped before it.
-    fn admit(&mut self, bytes: usize, now: Instant) -> Option<u64> {
-        if now.duration_since(self.window_start) >= WINDOW {
-            (self.window_start, self.used_bytes) = (now, 0);
-        }
-        if self.used_bytes >= BYTES_PER_WINDOW {
-            self.dropped += 1;
-            return None;
-        }
-        self.used_bytes += bytes + LINE_OVERHEAD_BYTES;
-        Some(std::mem::take(&mut self.dropped))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -251,24 +179,5 @@ mod tests {
         for (line, expected) in cases {
             assert_eq!(Entry::parse(line, 0), expected);
         }
-    }
-
-    #[test]
-    fn long_entries_are_split_without_loss() {
-        let trace = vec!["\tat é.Frame.method(Frame.java:1)"; 500].join("\n");
-        assert!(parts(&trace).all(|part| part.len() <= ENTRY_BYTES));
-        assert_eq!(parts(&trace).collect::<Vec<_>>().join("\n"), trace);
-        let unbroken = format!("x{}", "é".repeat(5000));
-        assert_eq!(parts(&unbroken).collect::<String>(), unbroken);
-    }
-
-    #[test]
-    fn a_flood_is_dropped_and_counted() {
-        let start = Instant::now();
-        let mut allowance = Allowance::new(start);
-        assert_eq!(allowance.admit(BYTES_PER_WINDOW, start), Some(0));
-        assert_eq!(allowance.admit(1, start), None);
-        assert_eq!(allowance.admit(1, start + WINDOW / 2), None);
-        assert_eq!(allowance.admit(1, start + WINDOW), Some(2));
     }
 }

@@ -121,7 +121,8 @@ async fn fetch(
     let mut paths = Vec::new();
     for artifact in program.code.iter().chain(&program.jars) {
         let s3 = &node.options.s3;
-        let path = crate::hosted::artifacts::fetch(artifact, &program.location, &cache, s3).await;
+        let path =
+            crate::user_code::artifacts::fetch(artifact, &program.location, &cache, s3).await;
         let path = path.map_err(|error| Status::internal(error.to_string()))?;
         paths.push((artifact.sha256.clone(), path));
     }
@@ -163,7 +164,7 @@ async fn read(path: &Path, limit: usize) -> io::Result<Vec<u8>> {
 /// An error of the program, which another task manager would also get.
 fn refusal(log_id: &JobId, message: &str) -> Status {
     let message = message.trim_end();
-    for part in super::output::parts(message) {
+    for part in crate::user_code::output::parts(message) {
         tracing::warn!(job = %log_id, "{part}");
     }
     Status::invalid_argument(fit_in_status(message))

@@ -1,19 +1,15 @@
 //! A running `weir worker`, with the processes that it has started and its directory.
 
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
 use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
-use tokio::process::{Child, Command};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use weir_common::config::Config;
 
@@ -23,12 +19,13 @@ use super::output::Output;
 use super::protocol::{Assignment, WorkerSpec};
 use super::sizing::{self, Memory, TEMPORARY};
 use crate::node::Node;
+use crate::user_code::{self, Environment};
 
 /// How long a process may take to exit after it has announced that, such as for shutdown hooks.
 const EXIT_GRACE: Duration = Duration::from_secs(5);
-/// A process that has left the worker's process group can keep the pipes open.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 const START_TIMEOUT: Duration = Duration::from_secs(20);
+/// A worker finds Flink's runtime library and the Java host through these.
+const LIBRARY_VARIABLES: [&str; 2] = ["WEIR_CACHE", "WEIR_JAVA_HOST"];
 
 /// A worker's own directory. It is removed when this is dropped.
 pub struct Directory {
@@ -68,10 +65,7 @@ pub struct Launch<'a> {
 
 /// Dropping it kills the process group.
 pub struct Process {
-    child: Child,
-    /// Absent once the group has been killed, because its ID may then be reused.
-    group: Option<Pid>,
-    copying: JoinSet<()>,
+    process: user_code::Process,
     last_words: watch::Receiver<Option<Cause>>,
 }
 
@@ -81,42 +75,28 @@ impl Process {
         launch: &Launch<'_>,
         assignment: Assignment,
     ) -> io::Result<(Self, UnixStream)> {
-        let (mut socket, other) = UnixStream::pair()?;
-        let other = other.into_std()?;
-        other.set_nonblocking(false)?;
-        let child = command(launch)?.stdin(OwnedFd::from(other)).spawn()?;
-        let process = Self::watch(child, launch);
-        let mut line = serde_json::to_vec(&spec(launch, assignment))?;
-        line.push(b'\n');
-        timeout(START_TIMEOUT, socket.write_all(&line)).await??;
-        Ok((process, socket))
-    }
-
-    fn watch(mut child: Child, launch: &Launch<'_>) -> Self {
         let (sender, last_words) = watch::channel(None);
         let output = Output {
             job: launch.job.into(),
             heap_bytes: launch.memory.heap_bytes,
             last_words: sender,
         };
-        let mut copying = JoinSet::new();
-        if let Some(pipe) = child.stdout.take() {
-            copying.spawn(output.clone().copy_stdout(pipe));
-        }
-        if let Some(pipe) = child.stderr.take() {
-            copying.spawn(output.log_stderr(pipe));
-        }
-        let id = child.id().and_then(|id| i32::try_from(id).ok());
-        Self {
-            child,
-            group: id.map(Pid::from_raw),
-            copying,
-            last_words,
-        }
+        let copy = |stdout, stderr| output.copy(stdout, stderr);
+        let (process, mut socket) = user_code::Process::start(command(launch), copy)?;
+        let mut line = serde_json::to_vec(&spec(launch, assignment))?;
+        line.push(b'\n');
+        timeout(START_TIMEOUT, socket.write_all(&line)).await??;
+        Ok((
+            Self {
+                process,
+                last_words,
+            },
+            socket,
+        ))
     }
 
-    pub fn id(&self) -> Option<u32> {
-        self.child.id()
+    pub fn id(&self) -> i32 {
+        self.process.id().as_raw()
     }
 
     /// Waits until the process has exited, or should have. To be followed by [`Self::finish`].
@@ -130,35 +110,16 @@ impl Process {
             sleep(EXIT_GRACE).await;
         };
         tokio::select! {
-            _ = self.child.wait() => {}
+            _ = self.process.exited() => {}
             () = overdue => {}
         }
     }
 
     /// Kills whatever is left, and logs the remaining output.
-    pub async fn finish(mut self) -> Ended {
-        self.kill();
-        let status = timeout(START_TIMEOUT, self.child.wait()).await;
-        let drained = async { while self.copying.join_next().await.is_some() {} };
-        let _ = timeout(DRAIN_TIMEOUT, drained).await;
+    pub async fn finish(self) -> Ended {
+        let status = self.process.finish().await;
         let last_words = self.last_words.borrow().clone();
-        Ended {
-            status: status.ok().and_then(Result::ok),
-            last_words,
-        }
-    }
-
-    fn kill(&mut self) {
-        if let Some(group) = self.group.take() {
-            // This fails only if the whole group has already exited.
-            let _ = killpg(group, Signal::SIGKILL);
-        }
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.kill();
+        Ended { status, last_words }
     }
 }
 
@@ -191,19 +152,14 @@ fn spec(launch: &Launch<'_>, assignment: Assignment) -> WorkerSpec {
     }
 }
 
-fn command(launch: &Launch<'_>) -> io::Result<Command> {
-    let mut command = Command::new(weir_common::platform::own_executable());
-    for (name, _) in std::env::vars_os() {
-        if !sizing::is_inherited(&name.to_string_lossy(), launch.parent) {
-            command.env_remove(name);
-        }
-    }
+fn command(launch: &Launch<'_>) -> Command {
+    let executable = weir_common::platform::own_executable();
+    let mut command = Environment::new(launch.parent).command(executable);
+    let inherited = |name| Some((name, std::env::var_os(name)?));
     command
         .arg0("weir")
         .args(["worker", launch.job])
-        .env("TMPDIR", launch.directory.join(TEMPORARY))
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .process_group(0);
-    Ok(command)
+        .envs(LIBRARY_VARIABLES.into_iter().filter_map(inherited))
+        .env("TMPDIR", launch.directory.join(TEMPORARY));
+    command
 }

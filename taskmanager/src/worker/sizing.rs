@@ -100,14 +100,6 @@ pub fn jvm_options(memory: Memory, directory: &Path, data_directory: &Path) -> V
     ]
 }
 
-/// Whether a worker inherits this environment variable. Weir's own can hold credentials.
-pub fn is_inherited(name: &str, parent: &Config) -> bool {
-    let prefix = parent.secrets.env_prefix.as_deref();
-    let is_secret = prefix.is_some_and(|prefix| name.starts_with(prefix));
-    let is_own = name.to_ascii_uppercase().starts_with("WEIR_");
-    !is_secret && (!is_own || matches!(name, "WEIR_CACHE" | "WEIR_JAVA_HOST"))
-}
-
 #[cfg(test)]
 mod tests {
     use weir_common::config::TlsConfig;
@@ -146,15 +138,10 @@ mod tests {
             key: Some("/private/key".into()),
             server_name: None,
         });
-        parent.secrets.env_prefix = Some("VAULT_".to_owned());
         let memory = Memory::for_planning(&parent.worker);
         let config = worker_config(&parent, Path::new("/data/worker"), 1, memory);
         let sent = serde_json::to_string(&config).unwrap();
         assert!(!sent.contains("/private"), "{sent}");
         serde_json::from_str::<Config>(&sent).unwrap();
-
-        let names = ["WEIR_TOKEN", "WEIR_TLS__KEY", "VAULT_DB", "AWS_REGION"];
-        let inherited = names.map(|name| is_inherited(name, &parent));
-        assert_eq!(inherited, [false, false, false, true]);
     }
 }

@@ -1,4 +1,4 @@
-//! Local copies of a hosted job's plan, jars and files, downloaded and verified once per hash.
+//! Local copies of a job's code and files, downloaded and verified once per hash.
 
 use std::path::{Path, PathBuf};
 
@@ -26,7 +26,8 @@ pub async fn fetch(
     if is_present(&target, artifact).await {
         return Ok(target);
     }
-    if !artifact.content.is_empty() || artifact.size_bytes == 0 || location.is_empty() {
+    let is_empty = artifact.sha256 == hex::encode(Sha256::digest([]));
+    if !artifact.content.is_empty() || is_empty || location.is_empty() {
         let content = futures::stream::iter([Ok(Bytes::copy_from_slice(&artifact.content))]);
         return save(artifact, content, &target).await.map(|()| target);
     }
