@@ -41,7 +41,8 @@ format() {
 shopt -s nullglob
 # Each of these is compiled separately, because class names may repeat.
 programs=("$root"/tests/programs/*/ "$root"/examples/*/ "$root"/tests/bench/hosted*/)
-mapfile -t sources < <(find "$root/languages/java" "$root/tools" "${programs[@]}" -name target -prune -o -name '*.java' -print)
+# Messages.java is generated.
+mapfile -t sources < <(find "$root/languages/java" "$root/tools" "${programs[@]}" -name target -prune -o -name '*.java' ! -name Messages.java -print)
 
 if [ "${1:-}" = format ]; then
   shift

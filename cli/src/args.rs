@@ -413,6 +413,9 @@ pub struct StopCommand {
     /// Parent directory of the savepoint. Default: 'execution.checkpointing.savepoint-dir'.
     #[arg(long, value_name = "DIR", value_hint = FilePath)]
     pub savepoint: Option<String>,
+    /// Fire all open windows and event-time timers first. Use it to end a job permanently.
+    #[arg(long)]
+    pub drain: bool,
     #[command(flatten)]
     pub cluster: ClusterCommand,
 }

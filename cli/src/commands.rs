@@ -88,7 +88,7 @@ pub async fn stop(config: &Config, command: StopCommand) -> anyhow::Result<()> {
     let client = connect(config, &command.cluster.jobmanager)?;
     let directory = absolute(command.savepoint)?;
     let id = client.resolve(&command.job).await?;
-    let path = client.stop(id, directory).await?;
+    let path = client.stop(id, directory, command.drain).await?;
     print_path(command.cluster.format, &path)?;
     Ok(())
 }

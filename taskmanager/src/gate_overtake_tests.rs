@@ -8,6 +8,7 @@ fn overtaking(id: u64, from_ms: i64) -> Element {
         timestamp_ms: 0,
         target: SnapshotTarget::Checkpoint,
         stop_sources: false,
+        drain: false,
         role: Default::default(),
         overtakes_from_ms: Some(from_ms),
     })

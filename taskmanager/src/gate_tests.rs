@@ -14,6 +14,7 @@ fn barrier(id: u64) -> Element {
         timestamp_ms: 0,
         target: SnapshotTarget::Checkpoint,
         stop_sources: false,
+        drain: false,
         role: Default::default(),
         overtakes_from_ms: None,
     })

@@ -302,6 +302,7 @@ mod tests {
                 timestamp_ms: 0,
                 target: SnapshotTarget::Checkpoint,
                 stop_sources: false,
+                drain: false,
                 role: Default::default(),
                 overtakes_from_ms: None,
             })

@@ -266,6 +266,7 @@ impl TaskManagerControl for Service {
             timestamp_ms: request.timestamp_ms,
             target,
             stop_sources: request.stop_sources,
+            drain: request.drain,
             role: match request.begins_journals {
                 true => BarrierRole::Journal,
                 false => BarrierRole::Snapshot,
@@ -279,7 +280,9 @@ impl TaskManagerControl for Service {
             }),
         };
         self.trigger(&key, barrier).await?;
-        Ok(Response::new(v1::TriggerCheckpointResponse {}))
+        Ok(Response::new(v1::TriggerCheckpointResponse {
+            drain: request.drain,
+        }))
     }
 
     async fn notify_checkpoint(

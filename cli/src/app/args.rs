@@ -241,6 +241,9 @@ pub struct StopArgs {
     /// Take no snapshot, and cancel the operation in progress. The latest checkpoint is kept.
     #[arg(long)]
     pub force: bool,
+    /// Fire all open windows and event-time timers first. Use it to end a job permanently.
+    #[arg(long, conflicts_with = "force")]
+    pub drain: bool,
     #[command(flatten)]
     pub wait: WaitArgs,
 }

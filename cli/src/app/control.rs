@@ -36,6 +36,7 @@ pub async fn stop(config: &Config, args: StopArgs) -> anyhow::Result<()> {
         name: command.name.clone(),
         request_id: request_id(),
         force: args.force,
+        drain: args.drain,
         precondition: None,
     };
     let response = command.api.stop_application(request).await?;

@@ -101,9 +101,13 @@ impl<'a> Cluster<'a> {
                 let directory = absolute(Some(directory).filter(|it| !it.is_empty()))?;
                 json!({"path": client.savepoint(job_id, directory).await?})
             }
-            Request::Stop { job_id, directory } => {
+            Request::Stop {
+                job_id,
+                directory,
+                drain,
+            } => {
                 let directory = absolute(Some(directory).filter(|it| !it.is_empty()))?;
-                json!({"path": client.stop(job_id, directory).await?})
+                json!({"path": client.stop(job_id, directory, drain).await?})
             }
             Request::Launch | Request::Ended { .. } | Request::Exit { .. } => {
                 bail!("unexpected request from the JVM: {request:?}")

@@ -46,6 +46,7 @@ pub enum Request {
     Stop {
         job_id: String,
         directory: String,
+        drain: bool,
     },
     /// Passes the payload to the job's coordinators. Reply: one payload.
     Call {

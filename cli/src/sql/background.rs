@@ -148,7 +148,11 @@ async fn stop(runner: &mut JobRunner, job: &Job, directory: &str) -> anyhow::Res
             }
             tokio::time::sleep(POLL_MAX).await;
         }
-        anyhow::Ok(client.stop(job.id.clone(), directory.to_owned()).await?)
+        anyhow::Ok(
+            client
+                .stop(job.id.clone(), directory.to_owned(), false)
+                .await?,
+        )
     };
     tokio::select! {
         path = stopped => path,

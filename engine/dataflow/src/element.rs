@@ -35,6 +35,8 @@ pub struct Barrier {
     pub target: SnapshotTarget,
     /// Sources read nothing more after this barrier; end of data follows it.
     pub stop_sources: bool,
+    /// Sources end their data before this barrier, as if they were bounded.
+    pub drain: bool,
     /// From this time on (`Clock::steady_ms`) the barrier does not wait in line: it overtakes the rows in front of it, and these go into
     /// the snapshot (an unaligned checkpoint). `None`: it always waits.
     pub overtakes_from_ms: Option<i64>,
@@ -49,6 +51,7 @@ impl Barrier {
         timestamp_ms: 0,
         target: SnapshotTarget::Checkpoint,
         stop_sources: false,
+        drain: false,
         overtakes_from_ms: None,
         role: BarrierRole::Handover,
     };

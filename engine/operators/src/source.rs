@@ -352,6 +352,11 @@ impl SourceOperator {
         self.stopped = true;
     }
 
+    /// Reads nothing more, as if the input had ended.
+    pub fn end(&mut self) {
+        self.ended = true;
+    }
+
     /// The positions of the splits and the watermark at the cut.
     pub fn snapshot(&mut self, checkpoint_id: u64) -> Result<SnapshotPart> {
         let splits = |items| {

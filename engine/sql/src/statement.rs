@@ -497,6 +497,8 @@ pub enum JobStatement {
         id: String,
         /// WITH SAVEPOINT
         savepoint: bool,
+        /// WITH DRAIN
+        drain: bool,
     },
 }
 

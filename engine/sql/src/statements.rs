@@ -222,8 +222,10 @@ pub const FORMS: &[Form] = &[
     works("SHOW [FULL] MODULES, JARS, MODELS", "SHOW FULL MODULES"),
     works("SHOW JOBS", "SHOW JOBS"),
     not_yet("SHOW PROCEDURES, MATERIALIZED TABLES", "SHOW PROCEDURES"),
-    works("STOP JOB [WITH SAVEPOINT]", "STOP JOB 'x' WITH SAVEPOINT"),
-    not_yet("STOP JOB WITH DRAIN", "STOP JOB 'x' WITH DRAIN"),
+    works(
+        "STOP JOB [WITH SAVEPOINT [WITH DRAIN]]",
+        "STOP JOB 'x' WITH SAVEPOINT WITH DRAIN",
+    ),
     works("SET, RESET", "SET 'parallelism.default' = '2'"),
     works(
         "ADD JAR, REMOVE JAR (built-in connectors and formats)",

@@ -175,8 +175,16 @@ impl ApplicationService for ApplicationApi {
             .call(caller, &request.name, &request.request_id)
             .await?;
         let call = call.requiring(request.precondition.clone());
-        let force = request.force;
-        let operation = call.send(Command::Stop { force }).await?;
+        let command = match (request.drain, request.force) {
+            (true, true) => {
+                return Err(Status::invalid_argument(
+                    "a forced stop cannot drain the job; set only one of force and drain",
+                ));
+            }
+            (true, false) => Command::Drain,
+            (false, force) => Command::Stop { force },
+        };
+        let operation = call.send(command).await?;
         Ok(Response::new(v1::StopApplicationResponse { operation }))
     }
 

@@ -17,6 +17,7 @@ use crate::backup::borrowers;
 use crate::backup::guard::{self, Check};
 use crate::cluster::leadership::Leadership;
 use crate::cluster::provisioning::{self, Reservation};
+use crate::job::action::Stop;
 use crate::job::driver::{Message, Reply};
 use crate::job::parallelism::Rescale;
 
@@ -165,12 +166,17 @@ impl Site {
             Effect::Reserve {
                 slots, dedicated, ..
             } => *reservation = Some(self.reserve(*slots as usize, *dedicated).await?),
-            Effect::Suspend { job_id } if !self.is_batch(job_id) => {
+            Effect::Suspend { job_id, drain } if !self.is_batch(job_id) => {
                 // Without a directory, the job stops at a checkpoint.
-                let stop = |reply| Message::Stop(String::new(), self.name.clone(), reply);
+                let request = Stop {
+                    base: String::new(),
+                    request_id: self.name.clone(),
+                    drain: *drain,
+                };
+                let stop = |reply| Message::Stop(request, reply);
                 self.ask(job_id, stop).await?.map_err(Setback::Transient)?;
             }
-            Effect::Cancel { job_id } | Effect::Suspend { job_id } => {
+            Effect::Cancel { job_id } | Effect::Suspend { job_id, .. } => {
                 let answer = self.ask(job_id, Message::Cancel).await?;
                 answer.map_err(Setback::Transient)?;
             }

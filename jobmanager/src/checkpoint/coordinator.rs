@@ -111,6 +111,12 @@ impl Coordinator {
         may_be_dropped.then_some(pending.id)
     }
 
+    /// Whether the snapshot of a drained job is on its way into the log.
+    pub fn records_drain(&self) -> bool {
+        let pending = self.pending.as_ref();
+        pending.is_some_and(|pending| pending.purpose.drains() && pending.phase == Phase::Recording)
+    }
+
     /// The attempt ends. Returns the error for each savepoint request that is still open.
     pub fn abandon(&mut self, why: &str) -> Vec<(Ticket, String)> {
         let current = self.pending.take().map(|pending| match pending.purpose {
@@ -216,6 +222,7 @@ impl Coordinator {
                     kind: pending.purpose.kind(),
                     savepoint_base: pending.purpose.savepoint_base().to_owned(),
                     stop_sources: pending.purpose.stops_sources(),
+                    drain: pending.purpose.drains(),
                     unaligned_after_ms: self.settings.unaligned_after_ms.filter(|_| may_overtake),
                     begins_journals: matches!(
                         pending.purpose,
@@ -421,7 +428,7 @@ impl Coordinator {
                 out.push(Request::Answer(ticket, Err(reason)));
                 None
             }
-            Purpose::Stop { base } if base.is_empty() => {
+            Purpose::Stop { base, .. } if base.is_empty() => {
                 Some(format!("the final checkpoint failed: {reason}"))
             }
             Purpose::Stop { .. } => Some(format!("stop with savepoint failed: {reason}")),

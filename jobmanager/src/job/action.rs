@@ -13,6 +13,17 @@ use crate::cluster::members::{Resources, Wanted};
 use crate::cluster::scheduler::place::Shortage;
 use crate::job::parallelism::Rescale;
 
+/// A request to end the job behind a snapshot.
+#[derive(Debug, Clone, Default)]
+pub struct Stop {
+    /// The savepoint's own directory. If empty, the job stops at a checkpoint.
+    pub base: String,
+    /// Identifies a repeated request.
+    pub request_id: String,
+    /// The data ends before the snapshot.
+    pub drain: bool,
+}
+
 /// What has happened.
 #[derive(Debug, Clone)]
 #[allow(
@@ -78,12 +89,7 @@ pub enum Input {
     /// A user wants another parallelism.
     Rescale(Rescale),
     /// A user wants the job to end behind a savepoint.
-    Stop {
-        /// The savepoint's own folder.
-        base: String,
-        /// The user's request.
-        request_id: String,
-    },
+    Stop(Stop),
 }
 
 /// What an attempt starts from, and the newest restore point at the time of choosing.

@@ -48,8 +48,8 @@ pub enum Message {
     Said(u64, Input),
     /// A savepoint into this folder; the reply has the folder.
     Savepoint(String, Reply<String>),
-    /// Stop behind a savepoint: its folder, the request's id.
-    Stop(String, String, Reply<String>),
+    /// Stop behind a savepoint; the reply has its directory.
+    Stop(super::action::Stop, Reply<String>),
     /// Run at this parallelism; the reply comes when all subtasks run, see [`Output::Rescaled`].
     Rescale(Rescale, Reply<String>),
     /// Cancel; the reply comes at the end.
@@ -319,9 +319,9 @@ impl Driver {
                 self.savepoints.insert(ticket, reply);
                 Input::Savepoint(ticket, base)
             }
-            Message::Stop(base, request_id, reply) => {
+            Message::Stop(stop, reply) => {
                 self.stops.push(reply);
-                Input::Stop { base, request_id }
+                Input::Stop(stop)
             }
             Message::Rescale(rescale, reply) => {
                 self.rescales.push(reply);

@@ -209,8 +209,14 @@ pub async fn trigger(
             let request = request.clone();
             async move {
                 let mut client = pool.client(address)?;
+                let drain = request.drain;
                 let triggered = client.trigger_checkpoint(request);
-                call("TriggerCheckpoint", CONTROL_CALL_TIMEOUT, triggered).await?;
+                let answer = call("TriggerCheckpoint", CONTROL_CALL_TIMEOUT, triggered).await?;
+                if drain && !answer.drain {
+                    return Err(Status::failed_precondition(
+                        "its release cannot drain a job; upgrade it, or stop without draining",
+                    ));
+                }
                 Ok(())
             }
         })

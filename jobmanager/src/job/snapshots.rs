@@ -47,6 +47,7 @@ pub async fn carry_out(
             kind,
             savepoint_base,
             stop_sources,
+            drain,
             unaligned_after_ms,
             begins_journals,
         } => {
@@ -57,6 +58,7 @@ pub async fn carry_out(
                 timestamp_ms: leader.clock.now_ms(),
                 savepoint_base,
                 stop_sources,
+                drain,
                 unaligned_after_ms,
                 begins_journals: begins_journals && graph.hosted.is_none(),
             };

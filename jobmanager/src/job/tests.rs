@@ -5,6 +5,7 @@ use super::*;
 use crate::checkpoint::coordinator::{Event, Request, Ticket};
 use crate::checkpoint::storage::Restore;
 use crate::cluster::scheduler::place::Shortage;
+use crate::job::action::Stop;
 use crate::job::execution::subtasks_of;
 use crate::job::validate::tests::two_vertices;
 use crate::testing::CONNECTORS;
@@ -414,9 +415,12 @@ fn cancelling_is_recorded_first_and_comes_from_any_state() {
 #[test]
 fn stop_takes_a_savepoint_and_waits_for_the_end_of_data() {
     let mut course = Course::running(true);
-    let stop = || Input::Stop {
-        base: "s".to_owned(),
-        request_id: "r".to_owned(),
+    let stop = || {
+        Input::Stop(Stop {
+            base: "s".to_owned(),
+            request_id: "r".to_owned(),
+            drain: false,
+        })
     };
     course.does(stop(), "record STOPPING");
     course.does(stop(), "");
@@ -435,13 +439,44 @@ fn stop_takes_a_savepoint_and_waits_for_the_end_of_data() {
 #[test]
 fn a_failure_on_the_way_to_a_stop_restarts_the_job_and_tells_who_waits() {
     let mut course = Course::running(true);
-    let stop = Input::Stop {
+    let stop = Input::Stop(Stop {
         base: "s".to_owned(),
         request_id: "r".to_owned(),
-    };
+        drain: false,
+    });
     course.does(stop, "record STOPPING");
     course.does(recorded(v1::JobState::Stopping), "checkpoint");
     course.does(failure("boom", false), "stopped false, record RESTARTING");
+}
+
+#[test]
+fn a_job_is_not_restarted_from_a_drained_snapshot() {
+    let draining = || {
+        let mut course = Course::running(true);
+        let stop = Stop {
+            base: "s".to_owned(),
+            request_id: "r".to_owned(),
+            drain: true,
+        };
+        course.does(Input::Stop(stop), "record STOPPING");
+        course.does(recorded(v1::JobState::Stopping), "checkpoint");
+        course
+    };
+    draining().does(failure("boom", false), "stopped false, record RESTARTING");
+    let mut course = draining();
+    course.snapshot(1, "trigger 1 stop");
+    course.does(failure("boom", false), "stopped false, record FAILED");
+
+    let mut old = record(v1::JobState::Stopping, 1, true);
+    old.stop_drains = true;
+    let mut course = Course::open(&old);
+    course.asked();
+    course.does(failure("boom", false), "stopped false, record FAILED");
+    old.stop_directory = "s".to_owned();
+    old.checkpoints.clear();
+    let mut course = Course::open(&old);
+    course.asked();
+    course.does(failure("boom", false), "record RESTARTING");
 }
 
 #[test]

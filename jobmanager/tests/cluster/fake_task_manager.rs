@@ -316,7 +316,7 @@ impl TaskManagerControl for Node {
         self.lose_call()?;
         let node = self.clone();
         tokio::spawn(async move { node.acknowledge(request.into_inner()).await });
-        Ok(Response::new(v1::TriggerCheckpointResponse {}))
+        Ok(Response::new(v1::TriggerCheckpointResponse::default()))
     }
 
     async fn notify_checkpoint(

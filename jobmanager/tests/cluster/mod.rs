@@ -360,6 +360,7 @@ async fn a_job_stops_at_a_savepoint_and_another_starts_from_it() {
     let repeated = client.trigger_savepoint(savepoint).await.unwrap();
     assert_eq!(repeated.get_ref().path, taken.get_ref().path);
     let stop = v1::StopJobRequest {
+        drain: false,
         job_id: job_id.clone(),
         request_id: "stop".to_owned(),
         ..Default::default()

@@ -142,8 +142,14 @@ impl Cluster {
     }
 
     /// Stops a job with a savepoint in `savepoint_directory` (empty: the default), and returns its path.
-    pub async fn stop(&self, job_id: String, savepoint_directory: String) -> Result<String> {
+    pub async fn stop(
+        &self,
+        job_id: String,
+        savepoint_directory: String,
+        drain: bool,
+    ) -> Result<String> {
         let request = v1::StopJobRequest {
+            drain,
             job_id,
             savepoint_directory,
             request_id: uuid::Uuid::new_v4().to_string(),

@@ -148,10 +148,14 @@ async fn about_jobs(
             let id = cluster.resolve(&wanted).await?;
             listing(Vec::from_iter(cluster.get_job(&id).await?.job))
         }
-        JobStatement::Stop { id, savepoint } => {
+        JobStatement::Stop {
+            id,
+            savepoint,
+            drain,
+        } => {
             let id = cluster.resolve(&id).await?;
             if savepoint {
-                let path = cluster.stop(id, savepoint_directory).await?;
+                let path = cluster.stop(id, savepoint_directory, drain).await?;
                 (&["savepoint path"], vec![vec![Some(path)]])
             } else {
                 cluster.cancel(&id).await?;

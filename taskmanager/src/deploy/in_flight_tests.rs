@@ -68,6 +68,7 @@ fn manifest(graph: &v1::JobGraph, rows: &Batch) -> v1::Manifest {
                 timestamp_ms: 0,
                 target: SnapshotTarget::Checkpoint,
                 stop_sources: false,
+                drain: false,
                 role: Default::default(),
                 overtakes_from_ms: Some(0),
             },

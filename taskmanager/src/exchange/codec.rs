@@ -115,6 +115,7 @@ fn encode_barrier(barrier: &Barrier) -> v1::BarrierData {
         savepoint: savepoint_base.is_some(),
         savepoint_base: savepoint_base.unwrap_or_default(),
         stop_sources: barrier.stop_sources,
+        drain: barrier.drain,
         overtakes_from_ms: deadline.from_ms,
         overtakes_in_ms: deadline.in_ms,
     }
@@ -137,6 +138,7 @@ fn decode_barrier(barrier: v1::BarrierData) -> Barrier {
         target,
         role,
         stop_sources: barrier.stop_sources,
+        drain: barrier.drain,
         overtakes_from_ms: deadline.local(&Clock::System),
     }
 }
@@ -183,6 +185,7 @@ mod tests {
                 timestamp_ms: 99,
                 target,
                 stop_sources: true,
+                drain: true,
                 role: v1::BarrierRole::Journal,
                 overtakes_from_ms: Some(-3),
             };

@@ -147,6 +147,7 @@ fn barrier(overtakes_from_ms: Option<i64>) -> Element {
         timestamp_ms: 0,
         target: SnapshotTarget::Checkpoint,
         stop_sources: false,
+        drain: false,
         role: Default::default(),
         overtakes_from_ms,
     })

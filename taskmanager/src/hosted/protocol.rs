@@ -5,8 +5,11 @@
 //! is the name of its variant in snake case, and the variant's fields are beside it. Absent values
 //! are null. Unless a message says otherwise, it has no payloads and its reply is `{}`.
 //!
-//! Both sides are built from the same source tree and nothing here is stored, so the messages have
-//! no version.
+//! These types are the schema: a test generates `Messages.java` from them. Both sides are built from
+//! the same source tree and nothing here is stored, so the messages have no version.
+
+#[cfg(test)]
+mod java;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,6 +22,7 @@ pub const RUNTIME_CLASS: &str = "weir.host.runtime.HostedRuntime";
 
 /// From Rust, on the process endpoint.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum ToRuntime {
     /// Starts an attempt. Java reports errors on the attempt's endpoint.
@@ -27,6 +31,7 @@ pub enum ToRuntime {
 
 /// The part of an attempt that runs in this JVM. Keyed state is already restored.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OpenAttempt {
     /// Handle of the attempt's `Endpoint`.
     pub endpoint: i64,
@@ -72,6 +77,7 @@ pub struct OpenAttempt {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LocalFile {
     /// `Artifact.name`.
     pub name: String,
@@ -80,6 +86,7 @@ pub struct LocalFile {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FlinkSavepoint {
     pub path: String,
     pub allow_non_restored_state: bool,
@@ -87,6 +94,7 @@ pub struct FlinkSavepoint {
 
 /// Weir's `s3` configuration. Absent values come from the AWS environment.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct S3 {
     /// Implies path-style requests.
     pub endpoint: Option<String>,
@@ -102,6 +110,7 @@ impl std::fmt::Debug for S3 {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Vertex {
     /// Weir's vertex ID.
     pub id: u32,
@@ -113,6 +122,7 @@ pub struct Vertex {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Operator {
     /// The `OperatorID` in hexadecimal.
     pub id: String,
@@ -125,6 +135,7 @@ pub struct Operator {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Subtask {
     /// Weir's vertex ID.
     pub vertex: u32,
@@ -143,6 +154,7 @@ pub struct Subtask {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct InputChannel {
     /// `Edge.target_input`: the position among the vertex's input edges.
     pub input: u32,
@@ -152,6 +164,7 @@ pub struct InputChannel {
 
 /// What kind of snapshot a barrier stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Checkpoint {
     pub checkpoint: u64,
     pub timestamp_ms: i64,
@@ -160,6 +173,8 @@ pub struct Checkpoint {
     /// data, this is a stop without draining: no maximum watermark, `endInput` or `finish`. If the
     /// checkpoint fails, the attempt is cancelled, unless all data has ended.
     pub stop: bool,
+    /// With `stop`: the sources end their data first, and the snapshot follows the end.
+    pub drain: bool,
 }
 
 impl From<&Barrier> for Checkpoint {
@@ -169,12 +184,14 @@ impl From<&Barrier> for Checkpoint {
             timestamp_ms: barrier.timestamp_ms,
             savepoint: matches!(barrier.target, SnapshotTarget::Savepoint(_)),
             stop: barrier.stop_sources,
+            drain: barrier.drain,
         }
     }
 }
 
 /// From Rust, on an attempt's endpoint.
 #[derive(Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum ToAttempt {
     /// Only where slot 0 is: the coordinators take their snapshots.
@@ -195,6 +212,7 @@ pub enum ToAttempt {
 
 /// From Java, on an attempt's endpoint.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum FromAttempt {
     /// One payload for a JVM of the attempt, which may be this one. Messages from one JVM to
@@ -213,6 +231,7 @@ pub enum FromAttempt {
 }
 
 #[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Failure {
     /// For the user: the cause in the first line, then the stack trace.
     pub error: String,
@@ -225,6 +244,7 @@ pub struct Failure {
 
 /// From Rust, on a subtask's endpoint.
 #[derive(Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum ToSubtask {
     /// Only to subtasks without input channels. The others get a barrier from `Channels.poll`.
@@ -251,6 +271,7 @@ pub enum ToSubtask {
 
 /// From Java, on a subtask's endpoint.
 #[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum FromSubtask {
     /// The operators are restored and open.
@@ -300,6 +321,7 @@ pub enum FromSubtask {
 
 /// Counters are totals since the subtask started. Rust counts the bytes itself.
 #[derive(Debug, Clone, Default, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Metrics {
     /// For a source, the records that it has read.

@@ -474,6 +474,9 @@ impl Subtask {
             return Ok(());
         }
         self.emit_all(self.clock.now_ms())?;
+        if barrier.drain {
+            self.drain_source(self.clock.now_ms())?;
+        }
         let stop = barrier.stop_sources;
         self.cut(barrier, 0, false)?;
         if let (Input::Source { source, .. }, true) = (&mut self.input, stop) {

@@ -21,6 +21,15 @@ impl Subtask {
         }
     }
 
+    /// Ends the input at the current position, and emits what the operators hold.
+    pub(super) fn drain_source(&mut self, now_ms: i64) -> Result<()> {
+        if let Input::Source { source, .. } = &mut self.input {
+            source.end();
+        }
+        self.poll_source_once(now_ms)?;
+        self.emit_all(now_ms)
+    }
+
     /// Watermark alignment: whether the source is too far ahead of others in its group. One that is idle or stopped reads on: there may be rows again, or the end.
     fn has_to_wait(&self) -> bool {
         let Input::Source {

@@ -276,6 +276,7 @@ impl Worker {
             timestamp_ms: Clock::System.now_ms(),
             savepoint_base: target.unwrap_or_default().to_owned(),
             stop_sources: stop,
+            drain: false,
             begins_journals: false,
             unaligned_after_ms,
         };

@@ -13,6 +13,8 @@ fn subtasks_exchange_end_and_restore_exactly() {
     let expected = [
         format!("ended: failed=true rows=[{}, {}]", sum(1000), sum(100)),
         format!("batch restart: failed=true rows=[{}]", sum(10)),
+        "drained: [end, commit, close, restored, end, commit, close]".to_owned(),
+        "initialized: failed=true calls=1".to_owned(),
         format!("selected: [{0} {0} early=0]", sum(500_000)),
         "flushed: [7]".to_owned(),
         format!("batch: {by_remainder:?}"),

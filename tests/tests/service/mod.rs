@@ -6,6 +6,7 @@ mod backfill;
 pub mod backups;
 mod catalog;
 mod disaster;
+mod drained_stop;
 mod failover;
 mod files;
 mod health;

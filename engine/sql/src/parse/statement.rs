@@ -83,17 +83,22 @@ pub(crate) fn parse(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statemen
     }
 }
 
-/// STOP JOB 'id' [WITH SAVEPOINT]
+/// STOP JOB 'id' [WITH SAVEPOINT [WITH DRAIN]]
 fn stop_job(parser: &mut Parser) -> Parsed<Statement> {
     words::expect(parser, "STOP JOB")?;
     let id = words::string(parser, "a job ID in single quotes")?;
     let savepoint = accept(parser, "WITH SAVEPOINT");
     let place = parser.peek_token_ref().span.start;
-    if accept(parser, "WITH DRAIN") {
-        let error = SqlError::unsupported("STOP JOB ... WITH DRAIN");
+    let drain = accept(parser, "WITH DRAIN");
+    if drain && !savepoint {
+        let error = SqlError::unsupported("WITH DRAIN without WITH SAVEPOINT");
         return errors::refuse(error.at_location(place));
     }
-    Ok(Statement::Jobs(JobStatement::Stop { id, savepoint }))
+    Ok(Statement::Jobs(JobStatement::Stop {
+        id,
+        savepoint,
+        drain,
+    }))
 }
 
 /// ADD JAR 'path', REMOVE JAR 'path'

@@ -166,8 +166,8 @@ const REFUSED: &[(&str, &str)] = &[
         "MERGE INTO",
     ),
     (
-        "STOP JOB 'x' WITH SAVEPOINT WITH DRAIN",
-        "STOP JOB ... WITH DRAIN",
+        "STOP JOB 'x' WITH DRAIN",
+        "WITH DRAIN without WITH SAVEPOINT",
     ),
     ("LOAD MODULE hive", "LOAD MODULE"),
     ("ANALYZE TABLE t COMPUTE STATISTICS", "ANALYZE TABLE"),

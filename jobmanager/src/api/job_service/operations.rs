@@ -11,8 +11,9 @@ use weir_proto::v1::job_operation::{Kind, Status as OperationStatus};
 use super::lookup::{active, ask, check_plain, ended, record, running, savepoint_folder};
 use crate::checkpoint::coordinator::Settings;
 use crate::cluster::leadership::Leadership;
-use crate::job::action::Input;
+use crate::job::action::{Input, Stop};
 use crate::job::driver::{JobHandle, Message};
+use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::raft::meta::view::{has_ended, state_name};
 
 const MAX_TRIGGER_ID_CHARS: usize = 128;
@@ -39,6 +40,7 @@ pub async fn trigger(
     if has_ended(job.state()) {
         return Err(ended(&job));
     }
+    check_drain(leader, request.drain)?;
     let folder = match operation.kind() {
         Kind::Checkpoint => check_periodic(&job).map(|()| String::new())?,
         _ => savepoint_folder(leader, &job, &request.savepoint_directory).await?,
@@ -60,6 +62,7 @@ pub async fn trigger(
         handle,
         operation.clone(),
         folder,
+        request.drain,
     ));
     Ok(operation)
 }
@@ -92,13 +95,16 @@ pub async fn stop(
         if has_ended(job.state()) {
             return Err(ended(job));
         }
-        let folder = savepoint_folder(leader, job, &request.savepoint_directory).await?;
+        check_drain(leader, request.drain)?;
+        let base = savepoint_folder(leader, job, &request.savepoint_directory).await?;
         let handle = running(leader, job)?;
         handle.attached().await;
-        ask(&handle, |reply| {
-            Message::Stop(folder, request_id.clone(), reply)
-        })
-        .await
+        let stop = Stop {
+            base,
+            request_id: request_id.clone(),
+            drain: request.drain,
+        };
+        ask(&handle, |reply| Message::Stop(stop, reply)).await
     };
     let refusal = match attempt.await {
         Err(status) if status.code() == Code::FailedPrecondition => status,
@@ -117,11 +123,23 @@ pub async fn stop(
     Err(refusal)
 }
 
+/// A stop that the log refuses would restart the job.
+fn check_drain(leader: &Leadership, drain: bool) -> Result<(), Status> {
+    if !drain {
+        return Ok(());
+    }
+    let supported = leader.raft.view().read().require_version(CLUSTER_VERSION_3);
+    supported.map_err(|error| Status::failed_precondition(error.to_string()))
+}
+
 fn new_operation(request: &v1::TriggerJobOperationRequest) -> Result<v1::JobOperation, Status> {
     if request.kind() == Kind::Unspecified {
         return Err(Status::invalid_argument(
             "kind must be KIND_SAVEPOINT, KIND_STOP or KIND_CHECKPOINT",
         ));
+    }
+    if request.drain && request.kind() != Kind::Stop {
+        return Err(Status::invalid_argument("drain requires KIND_STOP"));
     }
     if request.trigger_id.chars().count() > MAX_TRIGGER_ID_CHARS {
         return Err(Status::invalid_argument(format!(
@@ -195,6 +213,7 @@ async fn run(
     handle: JobHandle,
     mut operation: v1::JobOperation,
     folder: String,
+    drain: bool,
 ) {
     handle.attached().await;
     let trigger_id = operation.trigger_id.clone();
@@ -203,7 +222,14 @@ async fn run(
             operation.checkpoint_id = it.checkpoint_id;
             it.path
         }),
-        Kind::Stop => ask(&handle, |reply| Message::Stop(folder, trigger_id, reply)).await,
+        Kind::Stop => {
+            let stop = Stop {
+                base: folder,
+                request_id: trigger_id,
+                drain,
+            };
+            ask(&handle, |reply| Message::Stop(stop, reply)).await
+        }
         _ => ask(&handle, |reply| Message::Savepoint(folder, reply)).await,
     };
     match outcome {

@@ -36,13 +36,15 @@ pub enum Purpose {
     Stop {
         /// The savepoint's own folder. Empty: the job ends behind a checkpoint.
         base: String,
+        /// The data ends before the snapshot.
+        drain: bool,
     },
 }
 
 impl Purpose {
     pub(super) fn savepoint_base(&self) -> &str {
         match self {
-            Self::Savepoint { base, .. } | Self::Stop { base } => base,
+            Self::Savepoint { base, .. } | Self::Stop { base, .. } => base,
             Self::Periodic
             | Self::Final
             | Self::Rescale
@@ -61,6 +63,10 @@ impl Purpose {
 
     pub(super) fn stops_sources(&self) -> bool {
         matches!(self, Self::Final | Self::Stop { .. })
+    }
+
+    pub(super) fn drains(&self) -> bool {
+        matches!(self, Self::Stop { drain: true, .. })
     }
 }
 
@@ -129,6 +135,8 @@ pub enum Request {
         savepoint_base: String,
         /// The sources stop behind it.
         stop_sources: bool,
+        /// The sources end their data before it.
+        drain: bool,
         /// Its barriers overtake rows when it is older than this; `None`: never.
         unaligned_after_ms: Option<u64>,
         /// A handover to the next attempt follows.

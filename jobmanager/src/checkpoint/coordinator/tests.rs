@@ -343,6 +343,7 @@ fn the_last_snapshot_settles_the_job_only_when_it_is_committed() {
     let mut coordinator = coordinator(0);
     coordinator.stop_periodic();
     let stop = Purpose::Stop {
+        drain: false,
         base: "s".to_owned(),
     };
     run(

@@ -4,7 +4,7 @@ use weir_common::ids::SubtaskId;
 use weir_proto::v1;
 
 use super::cancelling::Cancelling;
-use super::{Action, Context, Failure, Hit, Input, Output, State, fail_at_end};
+use super::{Action, Context, Failure, Hit, Input, Output, State, fail_after_drain, fail_at_end};
 use crate::job::execution::vertex_name;
 use crate::raft::meta::command;
 
@@ -18,21 +18,39 @@ pub struct Finished {
     savepoint: Option<String>,
     /// All output is committed, so it does not matter how the subtasks end.
     settled: bool,
+    is_drained: bool,
     /// Since when a user wants the job to end in any case.
     cancelled_ms: Option<i64>,
 }
 
 impl Finished {
     pub(super) fn enter(context: &mut Context, savepoint: Option<String>, settled: bool) -> State {
+        let reached_end = savepoint.is_none();
+        State::Finished(Self::begin(context, savepoint, settled, reached_end))
+    }
+
+    pub(super) fn drained(context: &mut Context, savepoint: String) -> State {
+        State::Finished(Self {
+            is_drained: true,
+            ..Self::begin(context, Some(savepoint), true, true)
+        })
+    }
+
+    fn begin(
+        context: &mut Context,
+        savepoint: Option<String>,
+        settled: bool,
+        reached_end: bool,
+    ) -> Self {
         context.waiting.clear();
         context.ask(Action::Finish);
-        // At the end of their input, Flink's output formats still write in close() and finalizeGlobal().
-        let settled = settled && (savepoint.is_some() || !context.is_hosted());
-        State::Finished(Self {
+        Self {
             savepoint,
-            settled,
+            // At the end of their input, Flink's output formats still write in close() and finalizeGlobal().
+            settled: settled && !(reached_end && context.is_hosted()),
+            is_drained: false,
             cancelled_ms: None,
-        })
+        }
     }
 
     fn is_overdue(&self, now_ms: i64) -> bool {
@@ -57,7 +75,12 @@ impl Finished {
             Input::Finished(attempt, Err(reason))
                 if attempt == context.attempt && !self.settled =>
             {
-                fail_at_end(
+                let fail = if self.is_drained {
+                    fail_after_drain
+                } else {
+                    fail_at_end
+                };
+                fail(
                     context,
                     Failure {
                         reason: format!("failed to finish the subtasks: {reason}"),

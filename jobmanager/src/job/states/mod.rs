@@ -78,7 +78,7 @@ impl State {
             Input::Cancel if self.can_be_cancelled() => return self.cancel(context),
             Input::Savepoint(ticket, base) => return self.savepoint(context, ticket, base),
             Input::Rescale(rescale) => return self.rescale(context, rescale),
-            Input::Stop { base, request_id } => return self.stop(context, base, request_id),
+            Input::Stop(stop) => return self.stop(context, stop),
             input => input,
         };
         match self {
@@ -182,7 +182,7 @@ impl State {
         self.keep()
     }
 
-    fn stop(mut self, context: &mut Context, base: String, request_id: String) -> Self {
+    fn stop(mut self, context: &mut Context, stop: super::action::Stop) -> Self {
         if is_batch(&context.graph) {
             let refusal = NO_SNAPSHOTS_IN_BATCH.to_owned();
             context.ask(Action::Answer(Output::StopRefused(refusal)));
@@ -193,10 +193,11 @@ impl State {
                 context.ask(Action::Answer(Output::StopRefused(busy)));
                 return Self::Running(state);
             }
-            return stopping::Stopping::enter(context, state, base, request_id);
+            return stopping::Stopping::enter(context, state, stop);
         }
         // A repeated request waits for the first one's end.
-        let repeated = matches!(&self, Self::Stopping(state) if state.request_id == request_id);
+        let repeated =
+            matches!(&self, Self::Stopping(state) if state.stop.request_id == stop.request_id);
         if !repeated {
             let refusal = format!("the job is {}; try again when it is running", self.name());
             context.ask(Action::Answer(Output::StopRefused(refusal)));
@@ -270,6 +271,17 @@ fn fail_at_end(context: &mut Context, mut failure: Failure) -> State {
             "; some output may be committed, and a restart without checkpoints would repeat it",
         );
     }
+    fail(context, failure)
+}
+
+/// A restart from a drained snapshot would read on, and emit its windows a second time.
+fn fail_after_drain(context: &mut Context, mut failure: Failure) -> State {
+    failure.fatal = true;
+    failure.reason.push_str(
+        "; the job is not restarted, because it may already be drained. To commit the rest of its \
+         output, start it from its latest savepoint or checkpoint and drain it again",
+    );
+    stop_failed(context, &failure.reason);
     fail(context, failure)
 }
 

@@ -9,9 +9,12 @@ use super::deploying::Deploying;
 use super::restarting::Restarting;
 use super::running::Running;
 use super::stopping::Stopping;
-use super::{Action, Context, Execution, Failure, Hit, Input, State, fail, fail_at_end};
+use super::{
+    Action, Context, Execution, Failure, Hit, Input, State, fail, fail_after_drain, fail_at_end,
+};
 use crate::checkpoint::coordinator::Request;
 use crate::checkpoint::takeover::announcements;
+use crate::job::action::Stop;
 use crate::job::execution::SILENT_HEARTBEATS;
 use crate::raft::meta::command;
 
@@ -22,13 +25,23 @@ pub struct Reattaching {
     recorded: v1::JobState,
     /// Task managers that have subtasks of the attempt, be it that these do not run yet.
     reached: BTreeSet<String>,
-    stop: (String, String),
+    stop: Stop,
+    /// The log may have the snapshot of a drain.
+    may_be_drained: bool,
     /// Without anything new the job is restarted.
     patience_ms: i64,
     deadline_ms: i64,
     /// About the snapshots of the attempt, once all of it is there.
     announcements: Vec<Request>,
     last_allocated_id: u64,
+}
+
+/// An application's job stops at a checkpoint, which the log does not tell from the others.
+fn may_be_drained(record: &v1::JobRecord) -> bool {
+    let has_savepoint = record.checkpoints.last().is_some_and(|last| last.savepoint);
+    record.state() == v1::JobState::Stopping
+        && record.stop_drains
+        && (has_savepoint || record.stop_directory.is_empty())
 }
 
 impl Reattaching {
@@ -44,10 +57,12 @@ impl Reattaching {
             execution: Execution::new(&context.graph),
             recorded,
             reached: BTreeSet::new(),
-            stop: (
-                record.stop_directory.clone(),
-                record.stop_request_id.clone(),
-            ),
+            stop: Stop {
+                base: record.stop_directory.clone(),
+                request_id: record.stop_request_id.clone(),
+                drain: record.stop_drains,
+            },
+            may_be_drained: may_be_drained(record),
             patience_ms,
             deadline_ms: context.now_ms + patience_ms,
             announcements: announcements(record),
@@ -86,6 +101,7 @@ impl Reattaching {
             Err(failure) if starting && !failure.fatal => {
                 return Restarting::start_over(context, &failure.reason);
             }
+            Err(failure) if self.may_be_drained => return fail_after_drain(context, failure),
             // The old leader may have told the subtasks to finish.
             Err(failure) if context.graph.bounded => return fail_at_end(context, failure),
             Err(failure) => return fail(context, failure),
@@ -116,13 +132,11 @@ impl Reattaching {
         }
         let running = Running::resume(context, self.execution);
         if self.recorded == v1::JobState::Stopping {
-            let (base, request_id) = self.stop;
             // The old leader may have written a manifest into its folder: this one takes another.
-            let base = match base.is_empty() {
-                true => base,
-                false => format!("{base}-{}", self.last_allocated_id + 1),
-            };
-            return Stopping::resume(context, running, base, request_id);
+            if !self.stop.base.is_empty() {
+                self.stop.base = format!("{}-{}", self.stop.base, self.last_allocated_id + 1);
+            }
+            return Stopping::resume(context, running, self.stop, self.may_be_drained);
         }
         running.after_report(context)
     }

@@ -7,9 +7,11 @@
 use super::finished::Finished;
 use super::running::{Course, Running, carry_out};
 use super::{
-    Action, Context, Execution, Failure, Hit, Input, State, fail, give_up_snapshots, stop_failed,
+    Action, Context, Execution, Failure, Hit, Input, State, fail, fail_after_drain, fail_at_end,
+    give_up_snapshots, stop_failed,
 };
 use crate::checkpoint::coordinator::{Coordinator, Event, Purpose};
+use crate::job::action::Stop;
 use crate::job::execution::SILENT_HEARTBEATS;
 use crate::raft::meta::command;
 use weir_proto::v1;
@@ -22,49 +24,47 @@ const END_TIMEOUT_MS: i64 = 10_000;
 pub struct Stopping {
     pub(super) execution: Execution,
     pub(super) coordinator: Coordinator,
-    pub(super) request_id: String,
-    base: String,
+    pub(super) stop: Stop,
+    /// The log may have a snapshot from behind the end of the data.
+    may_be_drained: bool,
     /// The savepoint's folder, and since when it is complete and committed.
     settled: Option<(String, i64)>,
 }
 
 impl Stopping {
-    pub(super) fn enter(
-        context: &mut Context,
-        running: Running,
-        base: String,
-        request_id: String,
-    ) -> State {
-        let entry = command::stopping(&context.job_id, &base, &request_id);
+    pub(super) fn enter(context: &mut Context, running: Running, stop: Stop) -> State {
+        let entry = command::stopping(&context.job_id, &stop.base, &stop.request_id, stop.drain);
         context.ask(Action::Record(v1::JobState::Stopping, Box::new(entry)));
-        State::Stopping(Self::from(running, base, request_id))
+        State::Stopping(Self::from(running, stop))
     }
 
     /// An earlier leader had the request; its savepoint, if there is one, is not known to be complete.
     pub(super) fn resume(
         context: &mut Context,
         running: Running,
-        base: String,
-        request_id: String,
+        stop: Stop,
+        may_be_drained: bool,
     ) -> State {
-        Self::from(running, base, request_id).begin(context)
+        let mut state = Self::from(running, stop);
+        state.may_be_drained = may_be_drained;
+        state.begin(context)
     }
 
-    fn from(running: Running, base: String, request_id: String) -> Self {
+    fn from(running: Running, stop: Stop) -> Self {
         let mut coordinator = running.coordinator;
         coordinator.stop_periodic();
         Self {
             execution: running.execution,
             coordinator,
-            request_id,
-            base,
+            stop,
+            may_be_drained: false,
             settled: None,
         }
     }
 
     fn begin(mut self, context: &mut Context) -> State {
-        let base = self.base.clone();
-        if base.is_empty() {
+        let (base, drain) = (self.stop.base.clone(), self.stop.drain);
+        if base.is_empty() && !self.may_be_drained {
             // The sources still run during this one, and it leaves little for the final checkpoint.
             let ahead = Event::Wanted(Purpose::Periodic);
             let requests = self.coordinator.step(context.now_ms, ahead);
@@ -72,7 +72,7 @@ impl Stopping {
                 return self.failed(context, failure);
             }
         }
-        self.coordinate(context, Event::Wanted(Purpose::Stop { base }))
+        self.coordinate(context, Event::Wanted(Purpose::Stop { base, drain }))
     }
 
     pub(super) fn on(mut self, context: &mut Context, input: Input) -> State {
@@ -97,6 +97,7 @@ impl Stopping {
 
     fn coordinate(mut self, context: &mut Context, event: Event) -> State {
         let requests = self.coordinator.step(context.now_ms, event);
+        self.may_be_drained |= self.coordinator.records_drain();
         match carry_out(context, requests) {
             Course::On | Course::NotMoved(_) => self.when_settled(context),
             Course::Settled(path) => {
@@ -118,6 +119,9 @@ impl Stopping {
         }
         let path = path.clone();
         give_up_snapshots(context, self.coordinator, "the job has stopped");
+        if self.stop.drain {
+            return Finished::drained(context, path);
+        }
         Finished::enter(context, Some(path), true)
     }
 
@@ -127,7 +131,14 @@ impl Stopping {
             return Finished::enter(context, Some(path), true);
         }
         give_up_snapshots(context, self.coordinator, &failure.reason);
+        if self.may_be_drained {
+            return fail_after_drain(context, failure);
+        }
         stop_failed(context, &failure.reason);
+        // Without checkpoints, Flink's sinks commit as soon as their input ends.
+        if self.stop.drain && context.is_hosted() {
+            return fail_at_end(context, failure);
+        }
         fail(context, failure)
     }
 }

@@ -55,6 +55,7 @@ impl Suspending {
                 self.is_recorded = true;
                 let stop = Purpose::Stop {
                     base: String::new(),
+                    drain: false,
                 };
                 match self.failure.take() {
                     Some(failure) => self.failed(context, failure),

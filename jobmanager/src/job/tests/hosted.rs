@@ -1,6 +1,7 @@
 //! Jobs that run Flink's operators.
 
 use super::*;
+use crate::job::action::Stop;
 use crate::job::hosted::tests::program;
 use crate::job::parallelism::Rescale;
 
@@ -113,6 +114,24 @@ fn a_program_without_checkpoints_takes_no_final_one() {
 }
 
 #[test]
+fn a_drain_fails_if_the_operators_cannot_close() {
+    let mut course = running(|_| ());
+    let stop = Stop {
+        base: "s".to_owned(),
+        request_id: "r".to_owned(),
+        drain: true,
+    };
+    course.does(Input::Stop(stop), "record STOPPING");
+    course.does(recorded(v1::JobState::Stopping), "checkpoint");
+    course.snapshot(1, "trigger 1 stop");
+    course.does(committed(1), "finish");
+    course.does(
+        Input::Finished(1, Err("close() failed".to_owned())),
+        "stopped false, record FAILED",
+    );
+}
+
+#[test]
 fn a_batch_job_takes_no_snapshots() {
     let mut course = running(|graph| graph.hosted.as_mut().unwrap().batch = true);
     course.at(60_000).does(Input::Tick, "");
@@ -121,7 +140,14 @@ fn a_batch_job_takes_no_snapshots() {
         "savepoint false",
     );
     let (base, request_id) = ("/s".to_owned(), "r".to_owned());
-    course.does(Input::Stop { base, request_id }, "no stop");
+    course.does(
+        Input::Stop(Stop {
+            base,
+            request_id,
+            drain: false,
+        }),
+        "no stop",
+    );
     course.does(Input::Rescale(Rescale::whole(3)), "told false");
     course.all_report(v1::SubtaskState::EndOfData);
     assert_eq!(course.asked(), "finish");

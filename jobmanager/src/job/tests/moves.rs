@@ -1,5 +1,6 @@
 //! Rescaling, leaving a task manager, following the slots there are.
 
+use crate::job::action::Stop;
 use weir_proto::v1::HandoverStep::{self, CatchUp, Release, Switch};
 use weir_proto::v1::meta_command::Command;
 
@@ -182,10 +183,11 @@ fn a_job_that_is_about_to_end_is_neither_stopped_nor_rescaled() {
     course.all_report(v1::SubtaskState::EndOfData);
     assert_eq!(course.asked(), "checkpoint");
     course.does(to(3), "told false");
-    let stop = Input::Stop {
+    let stop = Input::Stop(Stop {
         base: "s".to_owned(),
         request_id: "r".to_owned(),
-    };
+        drain: false,
+    });
     // Its last checkpoint is no savepoint, and is deleted with the job.
     course.does(stop, "no stop");
     course.snapshot(1, "trigger 1 stop");
@@ -209,10 +211,11 @@ fn a_job_moves_off_a_task_manager_that_drains_and_counts_no_restart() {
     course.does(resources(2, &["b"]), "");
     course.does(Input::Tick, "checkpoint");
     course.does(to(3), "told false");
-    let stop = Input::Stop {
+    let stop = Input::Stop(Stop {
         base: "s".to_owned(),
         request_id: "r".to_owned(),
-    };
+        drain: false,
+    });
     course.does(stop, "no stop");
     course.snapshot(1, "trigger 1");
     course.does(committed(1), "allocate successors");
@@ -375,10 +378,11 @@ fn a_rescale_whose_checkpoint_fails_changes_nothing() {
     course.does(to(3), "prepare 3");
     course.does(Input::Prepared(1), "checkpoint");
     course.does(
-        Input::Stop {
+        Input::Stop(Stop {
             base: "file:///s".to_owned(),
             request_id: "r".to_owned(),
-        },
+            drain: false,
+        }),
         "no stop",
     );
     let declined = Event::Allocated(Err("no".to_owned()));

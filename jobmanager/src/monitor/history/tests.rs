@@ -11,6 +11,7 @@ fn trigger(history: &mut Checkpoints, id: u64) {
         kind: v1::SnapshotKind::Checkpoint,
         savepoint_base: String::new(),
         stop_sources: false,
+        drain: false,
         unaligned_after_ms: None,
         begins_journals: false,
     };

@@ -43,10 +43,11 @@ pub fn restarting(job_id: &str, error: &str) -> Command {
 }
 
 /// The job is to stop behind a savepoint.
-pub fn stopping(job_id: &str, directory: &str, request_id: &str) -> Command {
+pub fn stopping(job_id: &str, directory: &str, request_id: &str, drain: bool) -> Command {
     Command::SetJobState(v1::SetJobStateCommand {
         job_id: job_id.to_owned(),
         state: v1::JobState::Stopping.into(),
+        stop_drains: drain,
         stop_directory: directory.to_owned(),
         stop_request_id: request_id.to_owned(),
         ..Default::default()

@@ -18,7 +18,7 @@ pub const FIRST_CLUSTER_VERSION: u32 = 1;
 /// Adds job graph format 2 with Flink programs, request digests, `JobRecord.restored_from`,
 /// fallbacks, applications and the shared catalog.
 pub const CLUSTER_VERSION_2: u32 = 2;
-/// Adds job graph format 3, backfills, and backups with their owners.
+/// Adds job graph format 3, backfills, drained stops, and backups with their owners.
 pub const CLUSTER_VERSION_3: u32 = 3;
 /// The newest cluster version that this build supports.
 pub const MAX_CLUSTER_VERSION: u32 = CLUSTER_VERSION_3;
@@ -138,8 +138,15 @@ pub fn required_version(command: &Command) -> u32 {
             restart: _,
             stop_directory: _,
             stop_request_id: _,
-        })
-        | Command::BeginCheckpoint(v1::BeginCheckpointCommand {
+            stop_drains,
+        }) => {
+            if *stop_drains {
+                CLUSTER_VERSION_3
+            } else {
+                FIRST_CLUSTER_VERSION
+            }
+        }
+        Command::BeginCheckpoint(v1::BeginCheckpointCommand {
             job_id: _,
             attempt: _,
         })
@@ -190,10 +197,9 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
             || state.replaced.is_some()
             || !state.taken_by.is_empty()
             || state.sink_contents() != v1::SinkContents::Unknown
-            || state
-                .queue
-                .iter()
-                .any(|progress| progress.backfill.is_some() || progress.replaced_plan.is_some())
+            || state.queue.iter().any(|progress| {
+                progress.backfill.is_some() || progress.replaced_plan.is_some() || progress.drain
+            })
     };
     let snapshots = change.iter().flat_map(|change| &change.snapshots);
     let mut transfers = snapshots.flat_map(|snapshot| &snapshot.operations);

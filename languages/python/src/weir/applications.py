@@ -168,9 +168,9 @@ class Application:
         restore = {"from_snapshot": from_snapshot, "from_savepoint": from_savepoint, "no_state": no_state}
         return self._operate("start", wait=wait, timeout=timeout, allow_non_restored_state=allow_non_restored_state, **restore)
 
-    def stop(self, *, force: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
-        """Takes a snapshot, unless `force` is set, and stops the application."""
-        return self._operate("stop", force=force, wait=wait, timeout=timeout)
+    def stop(self, *, force: bool = False, drain: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
+        """Takes a snapshot, unless `force` is set, and stops the application. With `drain`, open windows fire first."""
+        return self._operate("stop", force=force, drain=drain, wait=wait, timeout=timeout)
 
     def rollback(self, to: int | None = None, *, allow_repeated_output: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
         """Returns to an earlier version, by default the last different code that worked."""

@@ -69,9 +69,9 @@ class Job:
         """Takes a savepoint and returns its path."""
         return str(self._session._run(["savepoint"], self.id, directory)[0]["path"])
 
-    def stop(self, directory: StrPath | None = None) -> str:
-        """Stops the job with a savepoint, which commits its output, and returns the savepoint's path."""
-        return str(self._session._run(["stop"], self.id, savepoint=directory)[0]["path"])
+    def stop(self, directory: StrPath | None = None, *, drain: bool = False) -> str:
+        """Stops the job with a savepoint, which commits its output, and returns the savepoint's path. With `drain`, open windows fire first."""
+        return str(self._session._run(["stop"], self.id, savepoint=directory, drain=drain)[0]["path"])
 
     def rescale(self, parallelism: int) -> None:
         self._session._run(["rescale"], self.id, parallelism=parallelism)

@@ -11,7 +11,7 @@ use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::draft::{Draft, shortened};
-use super::record::{changes_job, is_latest};
+use super::record::{changes_job, continues, is_latest};
 use super::{Command, RecordExt as _, Refusal, Request, VersionExt as _, check_owned};
 pub use backfill::check_no_backfill;
 pub use precondition::check_precondition;
@@ -107,7 +107,7 @@ fn repeated<'a>(
         (Command::Isolate, Kind::Update)
         | (Command::Deploy(_), Kind::Create | Kind::Update | Kind::Rescale | Kind::Start)
         | (Command::Start(_), Kind::Start)
-        | (Command::Stop { .. }, Kind::Stop)
+        | (Command::Stop { .. } | Command::Drain, Kind::Stop)
         | (Command::Rollback { .. }, Kind::Rollback)
         | (Command::Delete { .. }, Kind::Delete)
         | (Command::Rescale(_) | Command::SetParallelism(_), Kind::Rescale) => true,
@@ -152,6 +152,7 @@ impl Intake<'_> {
             Command::Deploy(deploy) => self.deploy(deploy),
             Command::Start(restore) => self.start(restore),
             Command::Stop { force } => Ok(self.stop(*force)),
+            Command::Drain => self.drain(),
             Command::Rollback {
                 to_version,
                 restore,
@@ -209,6 +210,12 @@ impl Intake<'_> {
         restore: &v1::Restore,
     ) -> Result<Box<v1::OperationProgress>, Refusal> {
         self.record.restore_point(restore, None)?;
+        if restore.stored_plan && !continues(self.record.state(), restore) {
+            return Err(Refusal::Invalid(
+                "the stored plan can only continue from the latest state, because it would otherwise \
+                 overwrite files that it has written; leave out --stored-plan".to_owned(),
+            ));
+        }
         let mut progress = progress(kind);
         progress.restore = Some(restore.clone());
         Ok(progress)
@@ -245,6 +252,21 @@ impl Intake<'_> {
         let mut progress = progress(Kind::Stop);
         progress.force = force;
         Answer::Queue(progress)
+    }
+
+    fn drain(&mut self) -> Result<Answer, Refusal> {
+        let last = self.last_change();
+        if last.is_some_and(|last| last.kind() == Kind::Stop && !last.drain) {
+            return Err(Refusal::Invalid(
+                "the application is already stopping without a drain; start it again to drain it"
+                    .to_owned(),
+            ));
+        }
+        let mut answer = self.stop(false);
+        if let Answer::Queue(progress) = &mut answer {
+            progress.drain = true;
+        }
+        Ok(answer)
     }
 
     fn delete(&mut self, keep_snapshots: bool) -> Answer {

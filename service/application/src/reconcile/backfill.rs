@@ -297,7 +297,10 @@ impl<'a> Pass<'a> {
             );
         }
         let job_id = self.job_id();
-        self.want(Effect::Suspend { job_id });
+        self.want(Effect::Suspend {
+            job_id,
+            drain: false,
+        });
     }
 
     fn enter_write(

@@ -284,16 +284,26 @@ pub(super) fn latest(
     own.or_else(|| state.resume.clone())
 }
 
+/// Whether a job with this restore continues where the last one has ended.
+pub(super) fn continues(state: &v1::ApplicationState, requested: &v1::Restore) -> bool {
+    let starts_over = !state.job_id.is_empty() && !state.job_active && state.resume.is_none();
+    is_latest(chosen(state, requested)) && !starts_over
+}
+
+fn chosen<'a>(state: &'a v1::ApplicationState, requested: &'a v1::Restore) -> &'a v1::Restore {
+    match (requested.kind(), &state.pending_restore) {
+        (RestoreKind::Unspecified, Some(pending)) => pending,
+        _ => requested,
+    }
+}
+
 pub(super) fn resolve(
     state: &v1::ApplicationState,
     snapshots: &[v1::ApplicationSnapshot],
     requested: &v1::Restore,
     job: Option<&v1::JobRecord>,
 ) -> Result<Option<v1::RestorePoint>, Refusal> {
-    let restore = match (requested.kind(), &state.pending_restore) {
-        (RestoreKind::Unspecified, Some(pending)) => pending,
-        _ => requested,
-    };
+    let restore = chosen(state, requested);
     let mut point = match restore.kind() {
         RestoreKind::Unspecified | RestoreKind::Latest => latest(state, job),
         RestoreKind::None => None,

@@ -31,6 +31,8 @@ pub enum Command {
     Stop {
         force: bool,
     },
+    /// A stop that ends the job's data first.
+    Drain,
     /// For version 0, see [`super::rollback_default`].
     Rollback {
         to_version: u64,

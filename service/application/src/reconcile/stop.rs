@@ -53,7 +53,10 @@ impl Pass<'_> {
             "its final checkpoint timed out ('applications.stop_timeout_ms')"
         } else {
             let job_id = self.job_id();
-            self.want(Effect::Suspend { job_id });
+            self.want(Effect::Suspend {
+                job_id,
+                drain: progress.drain,
+            });
             return;
         };
         let description = format!("cancelling the job at its last checkpoint, because {why}");
@@ -70,6 +73,12 @@ impl Pass<'_> {
     }
 
     fn after_stop(&mut self, progress: &mut v1::OperationProgress) {
+        if progress.drain && self.draft.state.ending() != Ending::Finished {
+            let error = failure(
+                "the job has ended without completing the drain; the application is stopped at its latest checkpoint",
+            );
+            self.draft.add_error(progress.operation_id, &error);
+        }
         let state = &mut self.draft.state;
         state.set_ending(Ending::Stopped);
         state.error.clear();

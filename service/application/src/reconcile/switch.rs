@@ -96,6 +96,10 @@ impl Pass<'_> {
     }
 
     fn offer_stored_plan(&self, progress: &v1::OperationProgress, error: Problem) -> Problem {
+        let restore = progress.restore.clone().unwrap_or_default();
+        if !super::record::continues(&self.draft.state, &restore) {
+            return error;
+        }
         let command = match progress.kind() {
             Kind::Rollback => "rollback",
             _ if self.draft.state.job_active || progress.version != self.draft.state.version => {

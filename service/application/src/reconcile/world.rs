@@ -52,6 +52,7 @@ pub enum Effect {
     /// Stops a job at a final checkpoint. The job's record shows the result.
     Suspend {
         job_id: String,
+        drain: bool,
     },
     /// Cancels a job. The job's record shows the result.
     Cancel {

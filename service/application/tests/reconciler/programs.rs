@@ -70,6 +70,39 @@ fn main_runs_for_each_job_that_a_user_starts_from_an_earlier_plan() {
 }
 
 #[test]
+fn the_stored_plan_cannot_start_from_other_state() {
+    let mut world = World::new(1);
+    world.complete(program(Code::Good, |_| ()));
+    world.complete(STOP);
+    let start = Command::Start(v1::Restore {
+        kind: Kind::None.into(),
+        stored_plan: true,
+        ..Default::default()
+    });
+    let refusal = world.request(start).unwrap_err().to_string();
+    assert!(refusal.contains("--stored-plan"), "{refusal}");
+}
+
+#[test]
+fn a_stop_fails_if_its_drain_does_not_complete() {
+    for is_running in [true, false] {
+        let mut world = World::new(1);
+        world.complete(program(Code::Good, |_| ()));
+        if !is_running {
+            world
+                .jobs
+                .last_mut()
+                .unwrap()
+                .record
+                .set_state(v1::JobState::Failed);
+        }
+        let stop = world.complete(Command::Drain);
+        assert_eq!(stop.error.is_empty(), is_running, "{stop:?}");
+        assert!(!world.state().job_active);
+    }
+}
+
+#[test]
 fn a_new_plan_replaces_the_stored_one_only_if_its_job_runs() {
     let other_state = || {
         program(Code::Good, |deploy| {

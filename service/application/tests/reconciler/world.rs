@@ -331,7 +331,7 @@ impl World {
             }
             Effect::Remove { path } if self.borrowed.contains(path) => return pending,
             Effect::Remove { path } => self.outside.remove(path),
-            Effect::Suspend { job_id }
+            Effect::Suspend { job_id, .. }
             | Effect::Cancel { job_id }
             | Effect::Rescale { job_id, .. }
             | Effect::Savepoint { job_id, .. } => return self.ask_job(job_id, effect),

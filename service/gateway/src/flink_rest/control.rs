@@ -92,22 +92,20 @@ pub async fn savepoint(caller: Caller, Path(id): Path<String>, body: Bytes) -> A
         kind,
         request.trigger_id,
         request.target_directory,
+        false,
     )
     .await
 }
 
 pub async fn stop(caller: Caller, Path(id): Path<String>, body: Bytes) -> Accepted {
     let request: StopRequest = parse_body(&body)?;
-    if request.drain == Some(true) {
-        let alternative = "stop it without `drain`, which keeps open windows in the savepoint";
-        return Err(RestError::unsupported("draining a job", alternative));
-    }
     trigger(
         &caller,
         &id,
         Kind::Stop,
         request.trigger_id,
         request.target_directory,
+        request.drain == Some(true),
     )
     .await
 }
@@ -118,7 +116,15 @@ pub async fn checkpoint(caller: Caller, Path(id): Path<String>, body: Bytes) -> 
         let alternative = "use the type CONFIGURED, or take a savepoint";
         return Err(RestError::unsupported("full checkpoints", alternative));
     }
-    trigger(&caller, &id, Kind::Checkpoint, request.trigger_id, None).await
+    trigger(
+        &caller,
+        &id,
+        Kind::Checkpoint,
+        request.trigger_id,
+        None,
+        false,
+    )
+    .await
 }
 
 async fn trigger(
@@ -127,6 +133,7 @@ async fn trigger(
     kind: Kind,
     trigger_id: Option<String>,
     directory: Option<String>,
+    drain: bool,
 ) -> Accepted {
     let trigger_id = trigger_id.map(|it| parse_id("trigger", &it)).transpose()?;
     let request = v1::TriggerJobOperationRequest {
@@ -134,6 +141,7 @@ async fn trigger(
         kind: kind.into(),
         trigger_id: trigger_id.unwrap_or_default(),
         savepoint_directory: directory.unwrap_or_default(),
+        drain,
     };
     let response = caller.client.jobs().trigger_job_operation(request).await?;
     let operation = response.into_inner().operation.unwrap_or_default();

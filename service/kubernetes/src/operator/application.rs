@@ -169,6 +169,7 @@ impl<'a> Pass<'a> {
             Call::Stop { force } => {
                 let name = self.name.clone();
                 let request = v1::StopApplicationRequest {
+                    drain: false,
                     name,
                     request_id,
                     force,

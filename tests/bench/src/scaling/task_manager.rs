@@ -321,7 +321,7 @@ impl TaskManagerControl for FakeTaskManager {
         let (own, request) = (self.clone(), request.into_inner());
         self.seen.triggered(request.checkpoint_id);
         tokio::spawn(async move { own.acknowledge(request).await });
-        Ok(Response::new(v1::TriggerCheckpointResponse {}))
+        Ok(Response::new(v1::TriggerCheckpointResponse::default()))
     }
 
     async fn notify_checkpoint(

@@ -9,6 +9,8 @@ public final class Checks {
   public static void main(String[] arguments) throws Exception {
     System.out.println("ended: " + RestoreAfterEnd.streaming(Path.of(arguments[0], "streaming")));
     System.out.println("batch restart: " + RestoreAfterEnd.batch(Path.of(arguments[0], "batch")));
+    System.out.println("drained: " + Drain.withoutCheckpoints(Path.of(arguments[0], "drained")));
+    System.out.println("initialized: " + RestoreAfterEnd.initializations());
     System.out.println("selected: " + Edges.selectInputs());
     System.out.println("flushed: " + Edges.flushWhileBlocked());
     System.out.println("batch: " + Edges.batch());

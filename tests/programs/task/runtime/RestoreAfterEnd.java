@@ -8,6 +8,8 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
 import org.apache.flink.api.common.RuntimeExecutionMode;
+import org.apache.flink.api.common.io.InitializeOnMaster;
+import org.apache.flink.api.common.io.OutputFormat;
 import org.apache.flink.api.common.serialization.SimpleStringEncoder;
 import org.apache.flink.api.common.typeinfo.Types;
 import org.apache.flink.configuration.Configuration;
@@ -59,6 +61,41 @@ final class RestoreAfterEnd {
         .print();
     env.execute("restart a batch job");
     return "failed=" + FAILED + " rows=" + rows(output);
+  }
+
+  /** Counts the initializations of an output format in a job that restarts from a checkpoint. */
+  @SuppressWarnings("deprecation")
+  static String initializations() throws Exception {
+    ENDED.set(2);
+    FAILED.set(false);
+    StreamExecutionEnvironment env = restartingOnce().enableCheckpointing(50);
+    env.fromSequence(1, 1)
+        .transform("saboteur", Types.LONG, new Saboteur())
+        .writeUsingOutputFormat(new Initialized());
+    env.execute("initialize once");
+    return "failed=" + FAILED + " calls=" + Initialized.CALLS;
+  }
+
+  private static final class Initialized implements OutputFormat<Long>, InitializeOnMaster {
+    private static final long serialVersionUID = 1L;
+    static final AtomicInteger CALLS = new AtomicInteger();
+
+    @Override
+    public void initializeGlobal(int parallelism) {
+      CALLS.incrementAndGet();
+    }
+
+    @Override
+    public void configure(Configuration parameters) {}
+
+    @Override
+    public void open(InitializationContext context) {}
+
+    @Override
+    public void writeRecord(Long record) {}
+
+    @Override
+    public void close() {}
   }
 
   private static StreamExecutionEnvironment restartingOnce() {

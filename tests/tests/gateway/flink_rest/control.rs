@@ -159,13 +159,6 @@ fn bad_and_unauthorized_requests_leave_the_jobs_alone() {
         ),
         (
             "POST",
-            format!("{path}/stop"),
-            r#"{"drain": true}"#,
-            501,
-            "draining",
-        ),
-        (
-            "POST",
             format!("{path}/checkpoints"),
             r#"{"checkpointType": "FULL"}"#,
             501,

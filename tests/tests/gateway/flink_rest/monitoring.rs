@@ -150,6 +150,7 @@ fn any_job_manager_knows_the_outcome_of_a_stop_and_the_memory_of_all() {
     .unwrap();
 
     let stop = v1::TriggerJobOperationRequest {
+        drain: false,
         job_id: job_id.clone(),
         kind: Kind::Stop.into(),
         trigger_id: "release 7".to_owned(),

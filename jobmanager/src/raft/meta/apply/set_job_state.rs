@@ -36,6 +36,7 @@ pub(super) fn apply(
     if wanted == v1::JobState::Stopping {
         job.stop_directory = command.stop_directory.clone();
         job.stop_request_id = command.stop_request_id.clone();
+        job.stop_drains = command.stop_drains;
     }
     Ok(Outcome::Done)
 }

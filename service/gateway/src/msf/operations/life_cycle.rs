@@ -106,6 +106,7 @@ pub struct Stop {
 pub async fn stop(call: &Call, input: Stop) -> Answer {
     let force = input.force.unwrap_or(false);
     let request = v1::StopApplicationRequest {
+        drain: false,
         name: input.application_name.0,
         request_id: call.request_id.clone(),
         force,

@@ -68,17 +68,12 @@ public abstract class AbstractJobClient implements JobClient {
   @Override
   public CompletableFuture<String> stopWithSavepoint(
       boolean advanceToEndOfEventTime, String directory, SavepointFormatType format) {
-    if (advanceToEndOfEventTime) {
-      return CompletableFuture.failedFuture(
-          new WeirException(
-              "stopWithSavepoint() with advanceToEndOfEventTime is not supported; pass false"));
-    }
-    return savepoint("stop", directory);
+    return savepoint(request("stop").put("drain", advanceToEndOfEventTime), directory);
   }
 
   @Override
   public CompletableFuture<String> triggerSavepoint(String directory, SavepointFormatType format) {
-    return savepoint("savepoint", directory);
+    return savepoint(request("savepoint"), directory);
   }
 
   @Override
@@ -153,8 +148,8 @@ public abstract class AbstractJobClient implements JobClient {
         getJobID(), runtimeMs, ProgramCalls.accumulators(reply.payloads(), userCode));
   }
 
-  private CompletableFuture<String> savepoint(String type, String directory) {
-    ObjectNode request = request(type).put("directory", Objects.toString(directory, ""));
+  private CompletableFuture<String> savepoint(ObjectNode request, String directory) {
+    request.put("directory", Objects.toString(directory, ""));
     return async(() -> session.call(request).header().path("path").asText());
   }
 

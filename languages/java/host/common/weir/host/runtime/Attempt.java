@@ -8,7 +8,6 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.util.InstantiationUtil;
 import org.apache.flink.util.function.FunctionUtils;
 import org.slf4j.Logger;
@@ -23,7 +22,8 @@ import weir.host.runtime.job.Job;
 import weir.host.runtime.job.Threads;
 import weir.host.runtime.job.UserLoader;
 import weir.host.runtime.protocol.AttemptSpec;
-import weir.host.runtime.protocol.Checkpoint;
+import weir.host.runtime.protocol.Messages.FromAttempt;
+import weir.host.runtime.protocol.Messages.ToAttempt;
 import weir.host.runtime.protocol.Reports;
 import weir.host.runtime.task.Subtask;
 
@@ -58,10 +58,11 @@ final class Attempt implements Runnable {
     boolean open = open();
     for (Frame frame = endpoint.next(); frame != null; frame = endpoint.next()) {
       try {
-        if (frame.type().equals("close")) {
-          startClosing(frame.header().get("finished").asBoolean());
+        ToAttempt message = ToAttempt.of(frame.header());
+        if (message instanceof ToAttempt.Close close) {
+          startClosing(close.finished());
         } else if (open) {
-          handle(frame);
+          handle(message, frame.payloads());
         }
       } catch (Throwable cause) {
         fail(cause);
@@ -104,15 +105,19 @@ final class Attempt implements Runnable {
     }
   }
 
-  private void handle(Frame frame) throws Exception {
-    switch (frame.type()) {
-      case "trigger" -> master.checkpoint(Checkpoint.idOf(frame));
-      case "completed" -> master.completed(Checkpoint.idOf(frame));
-      case "aborted" -> master.aborted(Checkpoint.idOf(frame));
-      case "message" ->
-          receive(frame.header().get("from").asInt(), peers.decode(frame.payloads().get(0)));
-      case "request" -> answerClient(frame.header().get("id").asLong(), frame.payloads().get(0));
-      default -> throw new IllegalStateException("Unknown message " + frame.type());
+  private void handle(ToAttempt message, List<byte[]> payloads) throws Exception {
+    if (message instanceof ToAttempt.Trigger trigger) {
+      master.checkpoint(trigger.checkpoint());
+    } else if (message instanceof ToAttempt.Completed completed) {
+      master.completed(completed.checkpoint());
+    } else if (message instanceof ToAttempt.Aborted aborted) {
+      master.aborted(aborted.checkpoint());
+    } else if (message instanceof ToAttempt.Message sent) {
+      receive(sent.from(), peers.decode(payloads.get(0)));
+    } else if (message instanceof ToAttempt.Request request) {
+      answerClient(request.id(), payloads.get(0));
+    } else {
+      throw new IllegalStateException("Unexpected message " + message);
     }
   }
 
@@ -148,11 +153,11 @@ final class Attempt implements Runnable {
         .thenApply(FunctionUtils.uncheckedFunction(InstantiationUtil::serializeObject))
         .whenComplete(
             (bytes, cause) -> {
-              ObjectNode reply = Frame.header("reply").put("id", id);
+              FromAttempt.Reply reply = new FromAttempt.Reply(id);
               if (cause == null) {
                 Reports.send(endpoint, reply, bytes);
               } else {
-                Reports.send(endpoint, reply.put("error", Reports.summary(cause)));
+                Reports.send(endpoint, reply.error(Reports.summary(cause)));
               }
             });
   }
@@ -184,7 +189,7 @@ final class Attempt implements Runnable {
       Reports.failure(endpoint, cause, false);
     }
     release(finished);
-    Reports.send(endpoint, Frame.header("closed"));
+    Reports.send(endpoint, new FromAttempt.Closed());
   }
 
   private void release(boolean finished) {

@@ -1,10 +1,10 @@
 package weir.host.runtime;
 
-import org.apache.flink.util.Preconditions;
 import weir.host.bridge.Endpoint;
 import weir.host.bridge.Frame;
 import weir.host.runtime.job.Threads;
 import weir.host.runtime.protocol.AttemptSpec;
+import weir.host.runtime.protocol.Messages.ToRuntime;
 
 /** The entry point that a task manager calls to run Flink's operators in this JVM. */
 public final class HostedRuntime {
@@ -15,8 +15,7 @@ public final class HostedRuntime {
     Endpoint process = new Endpoint(endpoint);
     UserLoaders loaders = new UserLoaders();
     for (Frame frame = process.next(); frame != null; frame = process.next()) {
-      Preconditions.checkState(frame.type().equals("open"), "Unknown message %s", frame.type());
-      AttemptSpec spec = new AttemptSpec(frame.header());
+      AttemptSpec spec = new AttemptSpec((ToRuntime.Open) ToRuntime.of(frame.header()));
       Threads.start("Weir " + spec, new Attempt(spec, loaders));
     }
   }

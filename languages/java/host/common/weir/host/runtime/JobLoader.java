@@ -81,10 +81,10 @@ final class JobLoader {
 
   /** The library applies Weir's S3 settings unless the program has its own. */
   private static void initializeFileSystems(AttemptSpec spec, Configuration program) {
-    spec.s3("endpoint").ifPresent(value -> System.setProperty("weir.s3.endpoint", value));
-    spec.s3("region").ifPresent(value -> System.setProperty("weir.s3.endpoint.region", value));
-    spec.s3("access_key_id").ifPresent(value -> System.setProperty("weir.s3.access-key", value));
-    spec.s3("secret_access_key").ifPresent(key -> System.setProperty("weir.s3.secret-key", key));
+    spec.s3().endpoint().ifPresent(value -> System.setProperty("weir.s3.endpoint", value));
+    spec.s3().region().ifPresent(value -> System.setProperty("weir.s3.endpoint.region", value));
+    spec.s3().accessKeyId().ifPresent(value -> System.setProperty("weir.s3.access-key", value));
+    spec.s3().secretAccessKey().ifPresent(key -> System.setProperty("weir.s3.secret-key", key));
     RuntimeLibrary.initializeFileSystems(program);
   }
 }

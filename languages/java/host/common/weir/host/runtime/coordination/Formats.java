@@ -4,10 +4,13 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import org.apache.flink.api.common.io.InputFormat;
 import org.apache.flink.core.io.InputSplit;
 import org.apache.flink.core.io.InputSplitAssigner;
 import org.apache.flink.core.io.InputSplitSource;
+import org.apache.flink.runtime.jobgraph.InputOutputFormatContainer;
 import org.apache.flink.runtime.jobgraph.JobVertex;
+import org.apache.flink.runtime.operators.util.TaskConfig;
 import weir.host.runtime.job.Job;
 import weir.host.runtime.job.Vertex;
 
@@ -35,12 +38,31 @@ final class Formats {
       if (job.restore().isFinished(vertex)) {
         continue;
       }
-      vertex.plan().initializeOnMaster(new Context(job, vertex));
-      InputSplitSource<?> splits = vertex.plan().getInputSplitSource();
+      // Flink initializes output formats once. Only a job that starts over needs it again.
+      boolean resumes =
+          job.spec().attemptNumber() > 0 && job.restore().checkpointOf(vertex).isPresent();
+      if (!resumes) {
+        vertex.plan().initializeOnMaster(new Context(job, vertex));
+      }
+      InputSplitSource<?> splits =
+          resumes ? inputFormat(vertex) : vertex.plan().getInputSplitSource();
       if (splits != null) {
         assigners.put(vertex.id(), assigner(splits, vertex.parallelism()));
       }
     }
+  }
+
+  /** Returns null if the vertex has none. */
+  private InputFormat<?, ?> inputFormat(Vertex vertex) {
+    InputOutputFormatContainer formats =
+        new InputOutputFormatContainer(
+            new TaskConfig(vertex.plan().getConfiguration()), job.loader());
+    for (var entry : formats.getInputFormats().entrySet()) {
+      InputFormat<?, ?> format = entry.getValue().getUserCodeObject();
+      format.configure(formats.getParameters(entry.getKey()));
+      return format;
+    }
+    return null;
   }
 
   InputSplit nextSplit(int vertex, int subtask) {

@@ -35,6 +35,7 @@ public final class EdgeInput implements StreamTaskInput<Object> {
   private final StreamElementSerializer<Object> serializer;
   private final CanEmitBatchOfRecordsChecker canContinue;
   private final Prefetch prefetch;
+  private final Runnable onCutShort;
   private final ChunkQueue queue;
   private final StatusWatermarkValve valve;
   private final RecordAttributesCombiner attributes;
@@ -55,17 +56,20 @@ public final class EdgeInput implements StreamTaskInput<Object> {
    * Creates an input of the task's main operator.
    *
    * @param canContinue whether {@link #emitNext} may emit another element before it returns
+   * @param onCutShort is told that a drain has ended a channel
    */
   public EdgeInput(
       StreamTask<?, ?> task,
       int index,
       int channels,
       CanEmitBatchOfRecordsChecker canContinue,
-      Prefetch prefetch) {
+      Prefetch prefetch,
+      Runnable onCutShort) {
     ClassLoader loader = task.getUserCodeClassLoader();
     this.index = index;
     this.canContinue = canContinue;
     this.prefetch = prefetch;
+    this.onCutShort = onCutShort;
     serializer =
         new StreamElementSerializer<>(task.getConfiguration().getTypeSerializerIn(index, loader));
     queue =
@@ -167,7 +171,11 @@ public final class EdgeInput implements StreamTaskInput<Object> {
       watermarkEvents.read(view, channel, output);
       position = view.getPosition();
     } else {
-      Preconditions.checkState(tag == Framing.END_OF_DATA, "Unknown frame %s", tag);
+      if (tag == Framing.CUT_SHORT) {
+        onCutShort.run();
+      } else {
+        Preconditions.checkState(tag == Framing.END_OF_DATA, "Unknown frame %s", tag);
+      }
       if (--openChannels == 0) {
         // As in Flink, what is sent after the end of the data is discarded.
         close();

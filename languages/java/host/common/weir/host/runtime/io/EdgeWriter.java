@@ -65,7 +65,8 @@ final class EdgeWriter implements ResultPartitionWriter {
   @Override
   public void notifyEndOfData(StopMode mode) throws IOException {
     if (mode == StopMode.DRAIN) {
-      broadcastRecord(ByteBuffer.allocate(Integer.BYTES).putInt(0, Framing.END_OF_DATA));
+      int tag = outputs.isCutShort() ? Framing.CUT_SHORT : Framing.END_OF_DATA;
+      broadcastRecord(ByteBuffer.allocate(Integer.BYTES).putInt(0, tag));
     }
     flushAll();
   }

@@ -11,5 +11,8 @@ final class Framing {
   /** The tag is followed by a WatermarkEvent of Flink 2. */
   static final int WATERMARK_EVENT = -2;
 
+  /** Like {@link #END_OF_DATA}, but a drain has ended the input. Its barrier follows. */
+  static final int CUT_SHORT = -3;
+
   private Framing() {}
 }

@@ -28,6 +28,7 @@ public final class Outputs implements AvailabilityProvider {
   private volatile long overdraft;
   private volatile long largestOverdrawn;
   private volatile boolean cancelled;
+  private volatile boolean cutShort;
 
   /**
    * One of Flink's outputs. In a batch graph it may have several consumers of equal parallelism,
@@ -68,6 +69,15 @@ public final class Outputs implements AvailabilityProvider {
       largestOverdrawn = 0;
       waiting.complete(null);
     }
+  }
+
+  /** A drain ends the subtask's data, of which there is more if the job is restored. */
+  public void cutShort() {
+    cutShort = true;
+  }
+
+  public boolean isCutShort() {
+    return cutShort;
   }
 
   /** Releases a blocked writer and makes later writes fail. */

@@ -10,9 +10,9 @@ import org.apache.flink.runtime.jobgraph.OperatorID;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.util.StateMigrationException;
 import weir.host.bridge.Endpoint;
-import weir.host.bridge.Frame;
 import weir.host.library.RuntimeLibrary;
 import weir.host.runtime.protocol.AttemptSpec;
+import weir.host.runtime.protocol.Messages.FromAttempt;
 import weir.host.state.FlinkSavepoint;
 import weir.host.state.RestoredOperator;
 import weir.host.state.SavepointException;
@@ -173,10 +173,7 @@ public final class Restore {
   }
 
   private byte[] blob(OperatorID operator, int subtask) {
-    ObjectNode request =
-        Frame.header("restored_state")
-            .put("operator", operator.toHexString())
-            .put("subtask", subtask);
+    ObjectNode request = new FromAttempt.RestoredState(operator.toHexString(), subtask).json();
     List<byte[]> payloads = endpoint.call(request).payloads();
     return payloads.isEmpty() ? null : payloads.get(0);
   }

@@ -7,21 +7,15 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import java.util.function.Function;
-import java.util.stream.StreamSupport;
 import org.apache.flink.runtime.jobgraph.JobVertexID;
 import org.apache.flink.runtime.jobgraph.OperatorID;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import weir.host.bridge.Channels;
 import weir.host.bridge.Endpoint;
 import weir.host.bridge.KeyValueStore;
 import weir.host.bridge.NativeStore;
 
-/**
- * The part of an attempt that runs in this JVM. See {@code OpenAttempt} in the task manager's
- * {@code hosted/protocol.rs}, which defines all messages of this package.
- */
-public record AttemptSpec(JsonNode json) {
+/** The part of an attempt that runs in this JVM. */
+public record AttemptSpec(Messages.ToRuntime.Open open) {
   /** A vertex at the parallelism of this attempt, which may differ from that of the plan. */
   public record Vertex(
       int id, JobVertexID flinkId, int parallelism, int maxParallelism, List<Operator> operators) {}
@@ -49,105 +43,104 @@ public record AttemptSpec(JsonNode json) {
       List<Integer> outputs) {}
 
   public Endpoint endpoint() {
-    return new Endpoint(json.get("endpoint").asLong());
+    return new Endpoint(open.endpoint());
   }
 
   public String jobId() {
-    return json.get("job_id").asText();
+    return open.jobId();
   }
 
   public String jobName() {
-    return json.get("job_name").asText();
+    return open.jobName();
   }
 
   /** Counts from 0, as in Flink. */
   public int attemptNumber() {
-    return json.get("attempt").asInt() - 1;
+    return Math.toIntExact(open.attempt() - 1);
   }
 
   public Path plan() {
-    return Path.of(json.get("plan").asText());
+    return Path.of(open.plan());
   }
 
   public List<Path> jars() {
-    return list(json.get("jars"), jar -> Path.of(jar.asText()));
+    return open.jars().stream().map(Path::of).toList();
   }
 
   /** The job's other artifacts, by their SHA-256 hashes. */
   public Map<String, Path> files() {
     Map<String, Path> files = new HashMap<>();
-    for (JsonNode file : json.get("files")) {
-      files.put(file.get("sha256").asText(), Path.of(file.get("path").asText()));
+    for (Messages.LocalFile file : open.files()) {
+      files.put(file.sha256(), Path.of(file.path()));
     }
     return files;
   }
 
   public String propertiesJson() {
-    return json.get("properties_json").asText();
+    return open.propertiesJson();
   }
 
   public Optional<String> pythonExecutable() {
-    return text(json.path("python_executable"));
+    return open.pythonExecutable();
   }
 
   /** Whether a final checkpoint follows the end of the data. */
   public boolean checkpointing() {
-    return json.get("checkpointing").asBoolean();
+    return open.checkpointing();
   }
 
   public boolean periodicCheckpoints() {
-    return json.get("periodic_checkpoints").asBoolean();
+    return open.periodicCheckpoints();
   }
 
   public Optional<Long> restoredCheckpoint() {
-    return text(json.path("restored_checkpoint")).map(Long::valueOf);
+    return open.restoredCheckpoint();
   }
 
   public Optional<String> restoredFlinkVersion() {
-    return text(json.path("restored_flink_version"));
+    return open.restoredFlinkVersion();
   }
 
   public Optional<String> flinkSavepoint() {
-    return text(json.path("flink_savepoint").path("path"));
+    return open.flinkSavepoint().map(Messages.FlinkSavepoint::path);
   }
 
   public boolean allowNonRestoredState() {
-    return json.path("flink_savepoint").path("allow_non_restored_state").asBoolean();
+    return open.flinkSavepoint().map(Messages.FlinkSavepoint::allowNonRestoredState).orElse(false);
   }
 
   /** This JVM's index among those of the attempt. */
   public int jvm() {
-    return json.get("task_manager").asInt();
+    return open.taskManager();
   }
 
   /** For each subtask index, the JVM that runs it. */
   public List<Integer> slots() {
-    return list(json.get("slots"), JsonNode::asInt);
+    return open.slots();
   }
 
-  /** One of Weir's {@code s3} settings. */
-  public Optional<String> s3(String key) {
-    return text(json.path("s3").path(key));
+  public Messages.S3 s3() {
+    return open.s3();
   }
 
   public long stateCacheBytes() {
-    return json.get("state_cache_bytes").asLong();
+    return open.stateCacheBytes();
   }
 
   public long operatorMemoryBytes() {
-    return json.get("operator_memory_bytes").asLong();
+    return open.operatorMemoryBytes();
   }
 
   public Path tempDir() {
-    return Path.of(json.get("temp_dir").asText());
+    return Path.of(open.tempDir());
   }
 
   public List<Vertex> vertices() {
-    return list(json.get("vertices"), AttemptSpec::vertex);
+    return open.vertices().stream().map(AttemptSpec::vertex).toList();
   }
 
   public List<Subtask> subtasks() {
-    return list(json.get("subtasks"), AttemptSpec::subtask);
+    return open.subtasks().stream().map(AttemptSpec::subtask).toList();
   }
 
   /** Leaves out the credentials. */
@@ -156,49 +149,37 @@ public record AttemptSpec(JsonNode json) {
     return "attempt " + attemptNumber() + " of job " + jobId();
   }
 
-  private static Vertex vertex(JsonNode vertex) {
+  private static Vertex vertex(Messages.Vertex vertex) {
     return new Vertex(
-        vertex.get("id").asInt(),
-        JobVertexID.fromHexString(vertex.get("flink_id").asText()),
-        vertex.get("parallelism").asInt(),
-        vertex.get("max_parallelism").asInt(),
-        list(vertex.get("operators"), AttemptSpec::operator));
+        vertex.id(),
+        JobVertexID.fromHexString(vertex.flinkId()),
+        vertex.parallelism(),
+        vertex.maxParallelism(),
+        vertex.operators().stream().map(AttemptSpec::operator).toList());
   }
 
-  private static Operator operator(JsonNode operator) {
+  private static Operator operator(Messages.Operator operator) {
     return new Operator(
-        operatorId(operator.get("id").asText()),
-        operator.get("restored_parallelism").asInt(),
-        Set.copyOf(list(operator.get("restored_finished"), JsonNode::asInt)),
-        Set.copyOf(list(operator.get("restored_closed"), JsonNode::asInt)));
+        operatorId(operator.id()),
+        operator.restoredParallelism(),
+        Set.copyOf(operator.restoredFinished()),
+        Set.copyOf(operator.restoredClosed()));
   }
 
-  private static Subtask subtask(JsonNode subtask) {
+  private static Subtask subtask(Messages.Subtask subtask) {
     Map<OperatorID, KeyValueStore> stores = new HashMap<>();
-    JsonNode handles = subtask.get("stores");
-    handles
-        .fieldNames()
-        .forEachRemaining(
-            id -> stores.put(operatorId(id), new NativeStore(handles.get(id).asLong())));
+    subtask.stores().forEach((id, handle) -> stores.put(operatorId(id), new NativeStore(handle)));
     return new Subtask(
-        subtask.get("vertex").asInt(),
-        subtask.get("index").asInt(),
-        new Endpoint(subtask.get("endpoint").asLong()),
-        new Channels(subtask.get("channels").asLong()),
+        subtask.vertex(),
+        subtask.index(),
+        new Endpoint(subtask.endpoint()),
+        new Channels(subtask.channels()),
         stores,
-        list(subtask.get("inputs"), channel -> channel.get("input").asInt()),
-        list(subtask.get("outputs"), JsonNode::asInt));
+        subtask.inputs().stream().map(Messages.InputChannel::input).toList(),
+        subtask.outputs());
   }
 
   private static OperatorID operatorId(String hex) {
     return new OperatorID(HexFormat.of().parseHex(hex));
-  }
-
-  private static Optional<String> text(JsonNode value) {
-    return value.isNull() || value.isMissingNode() ? Optional.empty() : Optional.of(value.asText());
-  }
-
-  private static <T> List<T> list(JsonNode array, Function<JsonNode, T> element) {
-    return StreamSupport.stream(array.spliterator(), false).map(element).toList();
   }
 }

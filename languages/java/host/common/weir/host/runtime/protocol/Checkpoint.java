@@ -7,24 +7,23 @@ import org.apache.flink.runtime.checkpoint.CheckpointType;
 import org.apache.flink.runtime.checkpoint.SavepointType;
 import org.apache.flink.runtime.checkpoint.SnapshotType;
 import org.apache.flink.runtime.state.CheckpointStorageLocationReference;
-import weir.host.bridge.Frame;
+import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 
 /**
  * A checkpoint or savepoint that Weir has triggered.
  *
- * @param stop the job stops at this checkpoint, without draining
+ * @param stop the job stops at this checkpoint
+ * @param drain the data ends before it
  */
-public record Checkpoint(long id, long timestamp, boolean savepoint, boolean stop) {
-  public static Checkpoint of(Frame frame) {
+public record Checkpoint(long id, long timestamp, boolean savepoint, boolean stop, boolean drain) {
+  public static Checkpoint of(JsonNode json) {
+    Messages.Checkpoint message = new Messages.Checkpoint(json);
     return new Checkpoint(
-        idOf(frame),
-        frame.header().get("timestamp_ms").asLong(),
-        frame.header().get("savepoint").asBoolean(),
-        frame.header().get("stop").asBoolean());
-  }
-
-  public static long idOf(Frame frame) {
-    return frame.header().get("checkpoint").asLong();
+        message.checkpoint(),
+        message.timestampMs(),
+        message.savepoint(),
+        message.stop(),
+        message.drain());
   }
 
   public CheckpointOptions options() {
@@ -34,9 +33,12 @@ public record Checkpoint(long id, long timestamp, boolean savepoint, boolean sto
             : CheckpointType.CHECKPOINT);
   }
 
-  /** Options that make Flink stop a SourceFunction, without draining, before the snapshot. */
-  public CheckpointOptions suspendingOptions() {
-    return options(SavepointType.suspend(SavepointFormatType.NATIVE));
+  /** Options that make Flink stop a SourceFunction before the snapshot. */
+  public CheckpointOptions stoppingOptions() {
+    return options(
+        drain
+            ? SavepointType.terminate(SavepointFormatType.NATIVE)
+            : SavepointType.suspend(SavepointFormatType.NATIVE));
   }
 
   private static CheckpointOptions options(SnapshotType type) {

@@ -4,15 +4,14 @@ import java.io.InvalidClassException;
 import java.util.List;
 import org.apache.flink.runtime.throwable.ThrowableClassifier;
 import org.apache.flink.runtime.throwable.ThrowableType;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.util.ExceptionUtils;
 import org.apache.flink.util.StateMigrationException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import weir.host.bridge.BridgeException;
 import weir.host.bridge.Endpoint;
-import weir.host.bridge.Frame;
 import weir.host.python.PythonError;
+import weir.host.runtime.protocol.Messages.FromAttempt;
 
 /** Messages to Weir that attempts and subtasks have in common. */
 public final class Reports {
@@ -26,18 +25,16 @@ public final class Reports {
   private Reports() {}
 
   /** Sends a message that no longer matters once Weir has closed the endpoint. */
-  public static void send(Endpoint endpoint, ObjectNode header, byte[]... payloads) {
+  public static void send(Endpoint endpoint, Messages.Outgoing message, byte[]... payloads) {
     try {
-      endpoint.call(header, payloads);
+      endpoint.call(message.json(), payloads);
     } catch (BridgeException closed) {
-      LOG.debug("Weir did not accept the message {}", header.get("type"), closed);
+      LOG.debug("Weir did not accept the message {}", message.json().get("type"), closed);
     }
   }
 
   public static void decline(Endpoint endpoint, long checkpoint, Throwable cause) {
-    send(
-        endpoint,
-        Frame.header("decline").put("checkpoint", checkpoint).put("reason", summary(cause)));
+    send(endpoint, new FromAttempt.Decline(checkpoint, summary(cause)));
   }
 
   /**
@@ -49,9 +46,7 @@ public final class Reports {
     String trace = truncate(ExceptionUtils.stringifyException(cause), MAX_TRACE_CHARS);
     boolean isPlain = cause.getCause() == null && LinkErrors.advice(cause).isEmpty();
     String error = isPlain ? trace : summary(cause) + "\n" + trace;
-    send(
-        endpoint,
-        Frame.header("failed").put("error", error).put("fatal", isFatal(cause, starting)));
+    send(endpoint, new FromAttempt.Failed(error).fatal(isFatal(cause, starting)));
   }
 
   /** The root cause, on one line. */

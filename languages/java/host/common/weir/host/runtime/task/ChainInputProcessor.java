@@ -61,7 +61,7 @@ final class ChainInputProcessor implements StreamInputProcessor {
   public DataInputStatus processInput() throws Exception {
     if (gate.isDrained()) {
       poll();
-      if (due != null) {
+      if (due != null && !awaitsEnd()) {
         return snapshot();
       }
     }
@@ -71,6 +71,10 @@ final class ChainInputProcessor implements StreamInputProcessor {
       return DataInputStatus.MORE_AVAILABLE;
     }
     return status == DataInputStatus.NOTHING_AVAILABLE ? idle() : status;
+  }
+
+  private boolean awaitsEnd() {
+    return due.checkpoint().drain() && !end.reached().isDone();
   }
 
   /** The operator has nothing to read, at least on the inputs that it selects. */

@@ -8,6 +8,7 @@ import org.apache.flink.api.connector.source.ExternallyInducedSourceReader;
 import org.apache.flink.metrics.Counter;
 import org.apache.flink.metrics.Gauge;
 import org.apache.flink.metrics.groups.OperatorMetricGroup;
+import org.apache.flink.runtime.io.network.api.StopMode;
 import org.apache.flink.runtime.metrics.MetricNames;
 import org.apache.flink.runtime.metrics.groups.TaskMetricGroup;
 import org.apache.flink.streaming.api.graph.StreamConfig;
@@ -53,6 +54,7 @@ final class ChainInputs {
   private final List<StreamTaskInput<Object>> inputs = new ArrayList<>();
   private final List<DataOutput<Object>> outputs = new ArrayList<>();
   private final List<DataOutput<Object>> sourceOutputs = new ArrayList<>();
+  private final List<SourceOperator<?, ?>> sources = new ArrayList<>();
   private final List<WatermarkGauge> watermarks = new ArrayList<>();
   private final List<Gate.Route> routes = new ArrayList<>();
   private final boolean sorts;
@@ -105,6 +107,14 @@ final class ChainInputs {
     }
   }
 
+  /** Makes the sources report the end of their data. */
+  void drainSources() {
+    if (!sources.isEmpty() && !chain.isTaskDeployedAsFinished()) {
+      context.outputs().cutShort();
+      sources.forEach(source -> source.stop(StopMode.DRAIN));
+    }
+  }
+
   StreamInputProcessor processor() {
     BoundedMultiInput ends = input -> context.end().endInput(chain, input);
     StreamOneInputProcessor<?>[] processors = new StreamOneInputProcessor<?>[inputs.size()];
@@ -141,6 +151,7 @@ final class ChainInputs {
     inputs.add((StreamTaskInput<Object>) input);
     outputs.add(adapter);
     sourceOutputs.add(adapter);
+    sources.add(input.getOperator());
     watermarks.add(watermark);
   }
 
@@ -162,7 +173,8 @@ final class ChainInputs {
                 : context.backends().prefetch(index, loader);
         int channels = Collections.frequency(inputOfChannel, index);
         WatermarkGauge watermark = new WatermarkGauge();
-        inputs.add(new EdgeInput(task, index, channels, batches, prefetch));
+        inputs.add(
+            new EdgeInput(task, index, channels, batches, prefetch, context.outputs()::cutShort));
         outputs.add(operatorInput(index, watermark));
         watermarks.add(watermark);
       }

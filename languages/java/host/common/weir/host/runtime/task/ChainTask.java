@@ -5,7 +5,6 @@ import java.util.concurrent.CompletableFuture;
 import org.apache.flink.runtime.checkpoint.SubTaskInitializationMetricsBuilder;
 import org.apache.flink.runtime.execution.Environment;
 import org.apache.flink.runtime.io.network.api.StopMode;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.streaming.api.graph.StreamConfig;
 import org.apache.flink.streaming.api.operators.StreamOperator;
 import org.apache.flink.streaming.api.operators.StreamTaskStateInitializer;
@@ -15,6 +14,7 @@ import org.apache.flink.streaming.runtime.tasks.StreamTask.CanEmitBatchOfRecords
 import weir.host.bridge.Frame;
 import weir.host.runtime.io.Gate;
 import weir.host.runtime.protocol.Checkpoint;
+import weir.host.runtime.protocol.Messages.FromSubtask;
 
 /**
  * A chain that reads edges, sources of the Source interface, or both. It is Flink's mailbox and
@@ -65,12 +65,16 @@ final class ChainTask extends StreamTask<Object, StreamOperator<Object>> impleme
   }
 
   private void onBarrier(long checkpoint) throws Exception {
-    ObjectNode request = Frame.header("describe_checkpoint").put("checkpoint", checkpoint);
-    context.checkpoints().request(Checkpoint.of(context.spec().endpoint().call(request)));
+    Frame reply =
+        context.spec().endpoint().call(new FromSubtask.DescribeCheckpoint(checkpoint).json());
+    context.checkpoints().request(Checkpoint.of(reply.header()));
   }
 
   @Override
   public CompletableFuture<Boolean> snapshot(Checkpoint checkpoint) {
+    if (checkpoint.drain() && !context.end().reached().isDone()) {
+      inputs.drainSources();
+    }
     return processor.requestSnapshot(checkpoint);
   }
 

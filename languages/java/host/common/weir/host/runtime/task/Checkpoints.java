@@ -117,7 +117,7 @@ final class Checkpoints {
   }
 
   private void begin(Checkpoint checkpoint) throws Exception {
-    closing.beforeSnapshot(task, checkpoint.id());
+    closing.beforeSnapshot(task, checkpoint);
     Map<OperatorID, byte[]> states = new HashMap<>();
     heldMarkers().forEach(marker -> states.put(marker.operator(), marker.state()));
     CompletableFuture<Boolean> ended = new CompletableFuture<>();
@@ -136,7 +136,7 @@ final class Checkpoints {
   private void resume(Checkpoint checkpoint, boolean ended) throws Exception {
     snapshotting = false;
     // The final checkpoint of a job whose data has ended may be repeated.
-    stopped |= checkpoint.stop() && !ended;
+    stopped |= checkpoint.stop() && !checkpoint.drain() && !ended;
     settled = Math.max(settled, checkpoint.id());
     proceed();
   }

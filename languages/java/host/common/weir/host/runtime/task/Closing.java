@@ -6,6 +6,7 @@ import java.util.List;
 import org.apache.flink.streaming.runtime.tasks.StreamOperatorWrapper;
 import org.apache.flink.streaming.runtime.tasks.StreamTask;
 import org.apache.flink.util.IOUtils;
+import weir.host.runtime.protocol.Checkpoint;
 
 /**
  * Closes a subtask's operators when Flink does: once a checkpoint that follows their end is
@@ -30,14 +31,15 @@ final class Closing {
   }
 
   /** Checkpoints do not overlap, so the previous snapshot no longer needs the operators. */
-  void beforeSnapshot(HostedTask task, long checkpoint) throws Exception {
+  void beforeSnapshot(HostedTask task, Checkpoint checkpoint) throws Exception {
     if (due) {
       close(task);
     }
-    if (end.isDrained()) {
-      firstAfterEnd = Math.min(firstAfterEnd, checkpoint);
+    // A new leader repeats a drain, and that snapshot needs the state too.
+    if (end.isDrained() && !checkpoint.drain()) {
+      firstAfterEnd = Math.min(firstAfterEnd, checkpoint.id());
     }
-    lastBegun = checkpoint;
+    lastBegun = checkpoint.id();
   }
 
   /** Called after the operators have been notified. */

@@ -3,6 +3,7 @@ package weir.host.runtime.task;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.BooleanSupplier;
 import org.apache.flink.metrics.groups.OperatorIOMetricGroup;
 import org.apache.flink.runtime.io.network.api.StopMode;
 import org.apache.flink.runtime.io.network.api.writer.ResultPartitionWriter;
@@ -27,6 +28,7 @@ final class EndOfInput {
   }
 
   private final boolean endedBeforeRestore;
+  private final BooleanSupplier isCutShort;
   private final RunnableWithException beforeEnd;
   private final RunnableWithException onDrained;
   private final List<Integer> postponedInputs = new ArrayList<>();
@@ -35,8 +37,10 @@ final class EndOfInput {
 
   EndOfInput(
       boolean endedBeforeRestore,
+      BooleanSupplier isCutShort,
       RunnableWithException beforeEnd,
       RunnableWithException onDrained) {
+    this.isCutShort = isCutShort;
     this.beforeEnd = beforeEnd;
     this.endedBeforeRestore = endedBeforeRestore;
     this.onDrained = onDrained;
@@ -54,7 +58,7 @@ final class EndOfInput {
 
   /** Whether the operators have emitted their final output, in this attempt or an earlier one. */
   boolean isDone(OperatorChain<?, ?> chain) {
-    return drained || isRepeated(chain);
+    return !isCutShort.getAsBoolean() && (drained || isRepeated(chain));
   }
 
   void endInput(OperatorChain<?, ?> chain, int input) throws Exception {

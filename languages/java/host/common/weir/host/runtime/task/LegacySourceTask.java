@@ -78,8 +78,11 @@ final class LegacySourceTask extends SourceStreamTask implements HostedTask {
   @Override
   public CompletableFuture<Boolean> snapshot(Checkpoint checkpoint) {
     boolean running = !end.reached().isDone() && runsFunction;
+    if (checkpoint.drain() && running) {
+      context.outputs().cutShort();
+    }
     CheckpointOptions options =
-        checkpoint.stop() && running ? checkpoint.suspendingOptions() : checkpoint.options();
+        checkpoint.stop() && running ? checkpoint.stoppingOptions() : checkpoint.options();
     CompletableFuture<Boolean> taken = triggerCheckpointAsync(checkpoint.metaData(), options);
     return taken.thenApply(success -> end.isDone(chain()));
   }

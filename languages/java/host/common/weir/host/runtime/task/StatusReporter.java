@@ -7,15 +7,14 @@ import java.util.concurrent.TimeUnit;
 import org.apache.flink.metrics.groups.OperatorIOMetricGroup;
 import org.apache.flink.runtime.metrics.TimerGauge;
 import org.apache.flink.runtime.metrics.groups.TaskIOMetricGroup;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.streaming.api.operators.MultipleInputStreamOperator;
 import org.apache.flink.streaming.api.operators.StreamOperator;
 import org.apache.flink.streaming.runtime.tasks.StreamOperatorWrapper;
-import weir.host.bridge.Frame;
 import weir.host.observe.SourceFigures;
 import weir.host.observe.TaskMetrics;
 import weir.host.runtime.job.Threads;
 import weir.host.runtime.protocol.AttemptSpec;
+import weir.host.runtime.protocol.Messages.FromSubtask;
 import weir.host.runtime.protocol.Reports;
 
 /** Tells Weir the figures of a running subtask, for the job's status and the autoscaler. */
@@ -56,18 +55,18 @@ final class StatusReporter {
                 || !spec.inputs().isEmpty()
             ? head.getNumRecordsInCounter().getCount()
             : head.getNumRecordsOutCounter().getCount();
-    ObjectNode report = Frame.header("metrics").put("records_in", in);
-    report.put("records_out", spec.outputs().isEmpty() ? writtenBySinks() : sent());
+    FromSubtask.Metrics report = new FromSubtask.Metrics().recordsIn(in);
+    report.recordsOut(spec.outputs().isEmpty() ? writtenBySinks() : sent());
     putTimes(report);
-    report.put("memory_bytes", backends.cachedBytes(spec.stores().keySet()));
+    report.memoryBytes(backends.cachedBytes(spec.stores().keySet()));
     long watermark = task.watermark();
     if (watermark != Long.MIN_VALUE) {
-      report.put("watermark_ms", watermark);
+      report.watermarkMs(watermark);
     }
     SourceFigures source = metrics.source();
-    source.pendingRecords().ifPresent(records -> report.put("pending_records", records));
-    source.behindMs().ifPresent(millis -> report.put("behind_ms", millis));
-    source.splits().ifPresent(splits -> report.put("splits", splits));
+    source.pendingRecords().ifPresent(report::pendingRecords);
+    source.behindMs().ifPresent(report::behindMs);
+    source.splits().ifPresent(report::splits);
     Reports.send(spec.endpoint(), report);
   }
 
@@ -87,7 +86,7 @@ final class StatusReporter {
     return records;
   }
 
-  private void putTimes(ObjectNode report) {
+  private void putTimes(FromSubtask.Metrics report) {
     long blocked = backpressured.millis();
     long waited = idle.millis();
     long rest =
@@ -95,9 +94,9 @@ final class StatusReporter {
             0, TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - startedAt) - blocked - waited);
     // A SourceFunction does not tell when it waits, so its load is unknown.
     boolean measured = task instanceof ChainTask;
-    report.put("backpressured_ms", blocked);
-    report.put("busy_ms", measured ? rest : 0);
-    report.put("idle_ms", measured ? waited : waited + rest);
+    report.backpressuredMs(blocked);
+    report.busyMs(measured ? rest : 0);
+    report.idleMs(measured ? waited : waited + rest);
   }
 
   /** Unlike Flink's gauges, this includes the period that is still going on. */

@@ -16,7 +16,6 @@ import org.apache.flink.runtime.execution.Environment;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.apache.flink.runtime.executiongraph.ExecutionAttemptID;
 import org.apache.flink.runtime.jobgraph.IntermediateDataSet;
-import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.streaming.runtime.tasks.StreamTask;
 import org.apache.flink.util.InstantiationUtil;
 import org.apache.flink.util.WrappingRuntimeException;
@@ -34,6 +33,9 @@ import weir.host.runtime.job.Threads;
 import weir.host.runtime.job.Vertex;
 import weir.host.runtime.protocol.AttemptSpec;
 import weir.host.runtime.protocol.Checkpoint;
+import weir.host.runtime.protocol.Messages;
+import weir.host.runtime.protocol.Messages.FromSubtask;
+import weir.host.runtime.protocol.Messages.ToSubtask;
 import weir.host.runtime.protocol.Reports;
 import weir.host.runtime.protocol.UnsupportedFeatureException;
 
@@ -149,7 +151,7 @@ public final class Subtask {
   private void readMessages() {
     for (Frame frame = spec.endpoint().next(); frame != null; frame = spec.endpoint().next()) {
       try {
-        handle(frame);
+        handle(ToSubtask.of(frame.header()));
       } catch (RuntimeException cause) {
         failExternally(cause);
       }
@@ -157,16 +159,23 @@ public final class Subtask {
     cancel();
   }
 
-  private void handle(Frame frame) {
-    switch (frame.type()) {
-      case "input_available" -> wakeup.signal();
-      case "output_available" -> outputs.checkForRoom();
-      case "trigger" -> mail.post(() -> context.checkpoints().request(Checkpoint.of(frame)));
-      case "completed" -> mail.post(() -> complete(Checkpoint.idOf(frame)));
-      case "aborted" -> mail.post(() -> abort(Checkpoint.idOf(frame)));
-      case "finish" -> mail.post(() -> task.finish());
-      case "cancel" -> cancel();
-      default -> throw new IllegalStateException("Unknown message " + frame.type());
+  private void handle(ToSubtask message) {
+    if (message instanceof ToSubtask.InputAvailable) {
+      wakeup.signal();
+    } else if (message instanceof ToSubtask.OutputAvailable) {
+      outputs.checkForRoom();
+    } else if (message instanceof ToSubtask.Trigger trigger) {
+      mail.post(() -> context.checkpoints().request(Checkpoint.of(trigger.json())));
+    } else if (message instanceof ToSubtask.Completed completed) {
+      mail.post(() -> complete(completed.checkpoint()));
+    } else if (message instanceof ToSubtask.Aborted aborted) {
+      mail.post(() -> abort(aborted.checkpoint()));
+    } else if (message instanceof ToSubtask.Finish) {
+      mail.post(() -> task.finish());
+    } else if (message instanceof ToSubtask.Cancel) {
+      cancel();
+    } else {
+      throw new IllegalStateException("Unexpected message " + message);
     }
   }
 
@@ -176,7 +185,7 @@ public final class Subtask {
     // This mail follows the notification, and never runs if that fails.
     mail.post(
         () -> {
-          report(Frame.header("committed").put("checkpoint", checkpoint));
+          report(new FromSubtask.Committed(checkpoint));
           context.closing().completed(task, checkpoint);
         });
   }
@@ -206,7 +215,7 @@ public final class Subtask {
         FileSystemSafetyNet.closeSafetyNetAndGuardedResourcesForThread();
         metrics.close();
       } finally {
-        Reports.send(spec.endpoint(), Frame.header("closed"), results);
+        Reports.send(spec.endpoint(), new FromSubtask.Closed(), results);
         closed.complete(null);
       }
     }
@@ -222,7 +231,7 @@ public final class Subtask {
     // As in Flink, a SourceFunction runs again in all subtasks unless it had returned in all.
     boolean runsFunction = vertex.hasSourceFunction() && !job.restore().hasHeadEnded(vertex);
     boolean ended = !runsFunction && job.restore().hasEnded(vertex, spec.index());
-    EndOfInput end = new EndOfInput(ended, this::beforeEnd, this::drained);
+    EndOfInput end = new EndOfInput(ended, outputs::isCutShort, this::beforeEnd, this::drained);
     Closing closing = new Closing(end, finished);
     Checkpoints checkpoints = new Checkpoints(coordinators, wakeup::signal, closing);
     Backends backends = new Backends(job, vertex, spec);
@@ -248,10 +257,10 @@ public final class Subtask {
   private void drained() throws IOException {
     if (job.isBatch()) {
       master.ended();
-    } else if (closesAtEnd()) {
+    } else if (closesAtEnd() && !outputs.isCutShort()) {
       mail.post(() -> context.closing().request(task));
     }
-    report(Frame.header("end_of_data"));
+    report(new FromSubtask.EndOfData());
   }
 
   /** A parallel SourceFunction waits for a snapshot, from which {@link ClosedState} is taken. */
@@ -274,7 +283,7 @@ public final class Subtask {
       afterCommit = job.isBatch() && !commits && !job.verticesBeforeCommits().contains(vertex.id());
       status = new StatusReporter(task, context, metrics);
       mail.open(flink.getEnvironment().getMainMailboxExecutor());
-      report(Frame.header("running"));
+      report(new FromSubtask.Running());
       flink.invoke();
     } catch (Throwable cause) {
       failure = cause;
@@ -339,7 +348,7 @@ public final class Subtask {
     }
   }
 
-  private void report(ObjectNode header) {
-    Reports.send(spec.endpoint(), header);
+  private void report(Messages.Outgoing message) {
+    Reports.send(spec.endpoint(), message);
   }
 }

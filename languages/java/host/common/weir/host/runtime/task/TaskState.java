@@ -25,12 +25,14 @@ import org.apache.flink.runtime.state.changelog.ChangelogStateHandle;
 import org.apache.flink.runtime.state.changelog.StateChangelogStorage;
 import org.apache.flink.runtime.state.changelog.StateChangelogStorageView;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ArrayNode;
+import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.util.function.FunctionUtils;
 import weir.host.bridge.Frame;
 import weir.host.runtime.job.Restore;
 import weir.host.runtime.job.Vertex;
 import weir.host.runtime.protocol.AttemptSpec;
+import weir.host.runtime.protocol.Messages.FromSubtask;
 import weir.host.runtime.protocol.Reports;
 import weir.host.state.StateBlob;
 
@@ -90,14 +92,8 @@ final class TaskState implements TaskStateManager {
       CheckpointMetrics metrics,
       TaskStateSnapshot snapshot,
       Checkpoints.Begun begun) {
-    ObjectNode header =
-        Frame.header("acknowledge")
-            .put("checkpoint", checkpoint.getCheckpointId())
-            .put("sync_ms", metrics.getSyncDurationMillis())
-            .put("finished", begun.ended().join() || begun.closed())
-            .put("closed", begun.closed());
-    ArrayNode operators = header.putArray("operators");
-    ArrayNode splices = header.putArray("splices");
+    List<String> operators = new ArrayList<>();
+    ArrayNode splices = JsonNodeFactory.instance.arrayNode();
     List<byte[]> blobs = new ArrayList<>();
     ObjIntConsumer<String> files =
         (file, offset) ->
@@ -113,6 +109,14 @@ final class TaskState implements TaskStateManager {
         blobs.add(blob);
       }
     }
+    ObjectNode header =
+        new FromSubtask.Acknowledge(checkpoint.getCheckpointId(), operators)
+            .syncMs(metrics.getSyncDurationMillis())
+            .finished(begun.ended().join() || begun.closed())
+            .closed(begun.closed())
+            .json();
+    // The bridge inserts these files into the payloads.
+    header.set("splices", splices);
     spec.endpoint().call(new Frame(header, blobs));
   }
 
