@@ -11,38 +11,17 @@ use weir_common::config::S3Config;
 use weir_snapshot::Store;
 use weir_snapshot::flink::check_canonical;
 use weir_tests::eventually::eventually;
-use weir_tests::hosted::{self, JVM_OPTIONS, LINES, succeed};
+use weir_tests::hosted::{self, LINES, succeed};
 use weir_tests::kafka;
 use weir_tests::process::{Process, isolate};
 use weir_tests::said::Said;
 use weir_tests::services::{Service, SharedKafka};
 
 use super::{JOBS, job, rows, savepoint_in, sorted, total};
+use crate::hosted::on_flink::{flink_run, stop_with_savepoint};
 
 const NUMBERS: u64 = 20_000;
 const WAIT: Duration = Duration::from_secs(240);
-const CONFIGURATION: &str = "rest.bind-address: 127.0.0.1\nrest.address: 127.0.0.1\n\
-    jobmanager.bind-host: 127.0.0.1\ntaskmanager.bind-host: 127.0.0.1\n\
-    parallelism.default: 2\nstate.backend.type: rocksdb\n\
-    execution.checkpointing.snapshot-compression: true\n";
-
-/// `flink run` with a local Flink cluster, which keeps its files in `directory`.
-pub(super) fn flink_run(line: &str, directory: &Path) -> Command {
-    let version = hosted::flink_version(line);
-    let mut jars = hosted::class_path(line);
-    let rpc = format!("org.apache.flink:flink-rpc-akka-loader:{version}");
-    jars.push(hosted::maven_jar(&rpc));
-    std::fs::write(directory.join("config.yaml"), CONFIGURATION).unwrap();
-    let mut java = Command::new("java");
-    isolate(&mut java).env("FLINK_CONF_DIR", directory);
-    java.args(JVM_OPTIONS.split(' '));
-    java.args(["lang", "util"].map(|it| format!("--add-opens=java.base/java.{it}=ALL-UNNAMED")));
-    java.arg(format!("-Djava.io.tmpdir={}", directory.display()));
-    java.arg("-cp").arg(std::env::join_paths(jars).unwrap());
-    java.arg("org.apache.flink.client.cli.CliFrontend");
-    java.args(["run", "--target", "local"]);
-    java
-}
 
 /// Runs `Ledger` on Flink until it stops with a savepoint in `directory`.
 pub fn stop_ledger_on_flink(line: &str, format: &str, directory: &Path) -> PathBuf {
@@ -204,9 +183,7 @@ impl Totals {
         let mut flink = Process::start(&mut command, &scratch.path().join("flink.log")).unwrap();
         self.assert_exact(2000, &mut flink);
         self.pay(2000..4000);
-        stop_with_savepoint(port, directory);
-        let exit = eventually("Flink stops", WAIT, || flink.exit_code()).unwrap();
-        assert_eq!(exit, 0, "{}", flink.log_text());
+        stop_with_savepoint(&mut flink, port, directory, false);
     }
 
     pub fn assert_exact(&self, payments: u64, job: &mut Process) {
@@ -228,21 +205,6 @@ impl Totals {
         });
         assert_eq!(sorted(committed.unwrap().into_iter()), sorted(expected));
     }
-}
-
-/// Stops the only job of a Flink cluster through its REST API.
-fn stop_with_savepoint(rest_port: u16, directory: &Path) {
-    let call = |path: &str, arguments: &[&str]| {
-        let mut curl = Command::new("curl");
-        isolate(&mut curl)
-            .args(["--silent", "--fail"])
-            .args(arguments);
-        succeed(curl.arg(format!("http://127.0.0.1:{rest_port}{path}")))
-    };
-    let jobs: serde_json::Value = serde_json::from_str(&call("/jobs", &[])).unwrap();
-    let path = format!("/jobs/{}/stop", jobs["jobs"][0]["id"].as_str().unwrap());
-    let request = serde_json::json!({"targetDirectory": directory, "drain": false});
-    call(&path, &["--data", &request.to_string()]);
 }
 
 fn kafka_job_continues(line: &str) {

@@ -9,9 +9,10 @@ use weir_tests::process::Process;
 use weir_tests::service::{Service, TIMEOUT};
 use weir_tests::services::SharedKafka;
 
-use super::flink_savepoints::{Totals, assert_rows_are_exact, flink_run};
+use super::flink_savepoints::{Totals, assert_rows_are_exact};
 use super::{JOBS, savepoint_in};
 use crate::hosted::applications::{app, parsed, serve};
+use crate::hosted::on_flink::flink_run;
 
 /// Stops the application, and exports the snapshot of the stop.
 fn export(service: &Service, name: &str) -> PathBuf {

@@ -21,38 +21,41 @@ import org.apache.flink.util.Collector;
  */
 public class KafkaTotals {
   public static void main(String[] args) throws Exception {
-    KafkaSource<String> source =
-        KafkaSource.<String>builder()
-            .setBootstrapServers(args[0])
-            .setTopics(args[1])
-            .setGroupId(args[2])
-            .setStartingOffsets(OffsetsInitializer.earliest())
-            .setValueOnlyDeserializer(new SimpleStringSchema())
-            .build();
-    KafkaSink<String> sink =
-        KafkaSink.<String>builder()
-            .setBootstrapServers(args[0])
-            .setRecordSerializer(
-                KafkaRecordSerializationSchema.builder()
-                    .setTopic(args[2])
-                    .setValueSerializationSchema(new SimpleStringSchema())
-                    .build())
-            .setDeliveryGuarantee(DeliveryGuarantee.EXACTLY_ONCE)
-            .setTransactionalIdPrefix(args[2])
-            .setProperty("transaction.timeout.ms", "900000")
-            .build();
-
     StreamExecutionEnvironment env = StreamExecutionEnvironment.getExecutionEnvironment();
     env.enableCheckpointing(1000);
-    env.fromSource(source, WatermarkStrategy.noWatermarks(), "payments")
+    env.fromSource(source(args), WatermarkStrategy.noWatermarks(), "payments")
         .uid("payments")
         .keyBy(line -> line.split(",")[0], Types.STRING)
         .process(new Totals(args.length > 3 ? args[3] : ""))
         .name("totals")
         .uid("totals")
-        .sinkTo(sink)
+        .sinkTo(sink(args))
         .uid("output");
     env.execute("kafka-totals");
+  }
+
+  static KafkaSource<String> source(String[] args) {
+    return KafkaSource.<String>builder()
+        .setBootstrapServers(args[0])
+        .setTopics(args[1])
+        .setGroupId(args[2])
+        .setStartingOffsets(OffsetsInitializer.earliest())
+        .setValueOnlyDeserializer(new SimpleStringSchema())
+        .build();
+  }
+
+  static KafkaSink<String> sink(String[] args) {
+    return KafkaSink.<String>builder()
+        .setBootstrapServers(args[0])
+        .setRecordSerializer(
+            KafkaRecordSerializationSchema.builder()
+                .setTopic(args[2])
+                .setValueSerializationSchema(new SimpleStringSchema())
+                .build())
+        .setDeliveryGuarantee(DeliveryGuarantee.EXACTLY_ONCE)
+        .setTransactionalIdPrefix(args[2])
+        .setProperty("transaction.timeout.ms", "900000")
+        .build();
   }
 
   static class Totals extends KeyedProcessFunction<String, String, String> {
