@@ -52,7 +52,8 @@ jobmanager:
   # Time without a heartbeat after which a task manager is considered lost, in milliseconds.
   heartbeatTimeoutMs: 5000
   storage:
-    # Size of the volume for the Raft log and state of each job manager.
+    # Size of the volume for the Raft log and state of each job manager. To raise it later, follow
+    # "Growing the job managers' volumes" in docs/deployment/kubernetes.md.
     size: 4Gi
     # Storage class. Defaults to the cluster's default class.
     storageClassName: ""
@@ -74,8 +75,8 @@ jobmanager:
   tolerations: []
   # Affinity rules.
   affinity: {}
-  # Topology spread constraints. Defaults to one pod per node where possible. A constraint without
-  # a labelSelector selects these pods.
+  # Topology spread constraints. Defaults to different zones and nodes where possible. A constraint
+  # without a labelSelector selects these pods.
   topologySpreadConstraints: []
   # Priority class of the pods.
   priorityClassName: ""
@@ -125,7 +126,7 @@ taskmanager:
   tolerations: []
   # Affinity rules.
   affinity: {}
-  # Topology spread constraints, with the same defaults as for job managers.
+  # Topology spread constraints. Defaults to one pod per node where possible.
   topologySpreadConstraints: []
   # Priority class of the pods.
   priorityClassName: ""
@@ -177,6 +178,11 @@ provisioner:
   spareSlots: 0
   # Time after which an unneeded task manager is removed, in milliseconds.
   idleTimeoutMs: 30000
+  # Applies if taskmanager.podDisruptionBudget is enabled.
+  podDisruptionBudget:
+    # Provisioned pods that node drains must leave running. 0 means minTaskManagers - 1. Drains
+    # wait for as long as no more than this number run.
+    minAvailable: 0
   # The job managers' service account while the provisioner is enabled.
   serviceAccount:
     # Creates the service account.
@@ -218,7 +224,7 @@ operator:
   tolerations: []
   # Affinity rules.
   affinity: {}
-  # Topology spread constraints, with the same defaults as for job managers.
+  # Topology spread constraints. Defaults to one pod per node where possible.
   topologySpreadConstraints: []
   # Priority class of the pods.
   priorityClassName: ""
@@ -282,6 +288,18 @@ metrics:
     labels: {grafana_dashboard: "1"}
     # ConfigMap annotations, such as the sidecar's folder annotation.
     annotations: {}
+
+# Limits who can connect to the pods. Each list holds NetworkPolicy peers, and admits nobody if empty:
+#   - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
+networkPolicy:
+  # Creates the policies. The cluster's network plugin must enforce them.
+  enabled: false
+  # Clients of the job managers' gRPC port, besides the release's own pods.
+  clientsFrom: []
+  # Clients of the dashboard and the HTTP APIs, such as an ingress controller.
+  gatewayFrom: []
+  # Scrapers of the metrics port.
+  metricsFrom: []
 
 # Mutual TLS for all gRPC connections. All processes and clients need certificates from the same CA.
 tls:

@@ -79,6 +79,7 @@ provisioner:
   maxTaskManagers: 40
   spareSlots: 4
   idleTimeoutMs: 6000000
+  podDisruptionBudget: {minAvailable: 5}
   serviceAccount: {create: true, name: streams-leader, annotations: {example.com/team: streams}}
 operator:
   enabled: true
@@ -127,6 +128,11 @@ metrics:
   serviceMonitor: {enabled: true, interval: 30s, scrapeTimeout: 20s, labels: {release: prometheus}}
   prometheusRule: {enabled: true, labels: {release: prometheus}}
   dashboards: {enabled: true, labels: {grafana_dashboard: weir}, annotations: {grafana_folder: Weir}}
+networkPolicy:
+  enabled: true
+  clientsFrom: [{podSelector: {matchLabels: {app: ci}}}]
+  gatewayFrom: [{ipBlock: {cidr: 192.0.2.0/24}}]
+  metricsFrom: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
 tls: {existingSecret: streams-tls, caKey: authority, certificateKey: chain, privateKeyKey: key, serverName: streams.example.com}
 s3: {endpoint: "http://minio.storage:9000", region: eu-central-1, existingSecret: streams-s3, accessKeyIdKey: id, secretAccessKeyKey: secret}
 serviceAccount: {create: true, name: streams-pods, annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::123456789012:role/streams"}}

@@ -61,7 +61,7 @@ server_name: {{ . | quote }}
 {{- end }}
 {{- end -}}
 
-{{/* The configuration file: one for both roles. What differs from pod to pod comes by environment. */}}
+{{/* The job managers' configuration. It also describes the task managers, whose capacity the leader plans. */}}
 {{- define "weir.config" -}}
 {{- $peers := include "weir.jobmanagers" . | fromYamlArray -}}
 {{- $config := dict
@@ -94,6 +94,30 @@ server_name: {{ . | quote }}
 {{- mergeOverwrite $config (deepCopy .Values.config) | toYaml -}}
 {{- end -}}
 
+{{/* The part that task managers read. Any change to it replaces them all. */}}
+{{- define "weir.taskmanagerConfig" -}}
+{{- $all := include "weir.config" . | fromYaml -}}
+{{- $config := omit $all "applications" "auth" "gateway" "job_defaults" "jobmanager" "provisioner" -}}
+{{- /* They need the service's locations only to keep tables out of them. */ -}}
+{{- $_ := set $config "jobmanager" (pick $all.jobmanager "data_dir") -}}
+{{- with ($all.applications).storage }}{{- $_ := set $config "applications" (dict "storage" .) -}}{{- end -}}
+{{- $directories := dict -}}
+{{- range $key, $value := $all.job_defaults -}}
+{{- if or (hasSuffix "dir" $key) (kindIs "map" $value) }}{{- $_ := set $directories $key $value -}}{{- end -}}
+{{- end -}}
+{{- $_ := set $config "job_defaults" $directories -}}
+{{- with $all.auth -}}
+{{- $auth := omit . "access_keys" "certificates" "oidc" "tokens" -}}
+{{- /* The first matching certificate entry applies, so those before a member's must stay. */ -}}
+{{- range $index, $entry := .certificates -}}
+{{- if eq $entry.role "member" }}{{- $_ := set $auth "certificates" (slice $all.auth.certificates 0 (add1 $index)) -}}{{- end -}}
+{{- end -}}
+{{- /* Without a member's identity, leaving out the users would turn authentication off. */ -}}
+{{- $_ := set $config "auth" (ternary . $auth (empty (or $auth.cluster_token_file $auth.certificates))) -}}
+{{- end -}}
+{{- toYaml $config -}}
+{{- end -}}
+
 {{/* Environment of both roles. WEIR_CONFIG and WEIR_JOBMANAGER_ADDRESS let client commands work inside of a pod as they are. */}}
 {{- define "weir.env" -}}
 - name: WEIR_CONFIG
@@ -124,9 +148,6 @@ server_name: {{ . | quote }}
 
 {{/* Volumes of both roles. The root file system is read-only. */}}
 {{- define "weir.volumes" -}}
-- name: config
-  configMap:
-    name: {{ include "weir.fullname" . }}
 - name: tmp
   emptyDir: {sizeLimit: 256Mi}
 {{- if .Values.tls.existingSecret }}
@@ -174,8 +195,17 @@ readinessProbe:
 {{- define "weir.placement" -}}
 {{- $labels := merge (dict "app.kubernetes.io/component" .component) (include "weir.selector" .root | fromYaml) -}}
 {{- $onePerNode := dict "maxSkew" 1 "topologyKey" "kubernetes.io/hostname" "whenUnsatisfiable" "ScheduleAnyway" -}}
+{{- $defaults := list $onePerNode -}}
+{{- $affinity := deepCopy (default dict .values.affinity) -}}
+{{- if and (eq .component "jobmanager") (not .values.topologySpreadConstraints) -}}
+{{- $defaults = append $defaults (merge (dict "topologyKey" "topology.kubernetes.io/zone") $onePerNode) -}}
+{{- /* The scheduler applies neither constraint to nodes without a zone. */ -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $labels) -}}
+{{- $apart := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) -}}
+{{- $affinity = merge $affinity (dict "podAntiAffinity" $apart) -}}
+{{- end -}}
 {{- $constraints := list -}}
-{{- range default (list $onePerNode) .values.topologySpreadConstraints -}}
+{{- range default $defaults .values.topologySpreadConstraints -}}
 {{- $constraints = append $constraints (merge (deepCopy .) (dict "labelSelector" (dict "matchLabels" $labels))) -}}
 {{- end -}}
 topologySpreadConstraints: {{- toYaml $constraints | nindent 2 }}
@@ -185,7 +215,7 @@ nodeSelector: {{- toYaml . | nindent 2 }}
 {{- with .values.tolerations }}
 tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with .values.affinity }}
+{{- with $affinity }}
 affinity: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with .values.priorityClassName }}

@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: {{ $component }}
   annotations:
     {{- with $values.podAnnotations }}{{- toYaml . | nindent 4 }}{{- end }}
-    checksum/config: {{ include "weir.config" . | sha256sum }}
+    checksum/config: {{ include "weir.taskmanagerConfig" . | sha256sum }}
 spec:
   serviceAccountName: {{ include "weir.serviceAccountName" . }}
   automountServiceAccountToken: false
@@ -68,6 +68,7 @@ spec:
         - {name: data, mountPath: /var/lib/weir}
         {{- with $values.extraVolumeMounts }}{{- toYaml . | nindent 8 }}{{- end }}
   volumes:
+    - {name: config, configMap: {name: {{ $name }}}}
     {{- include "weir.volumes" . | nindent 4 }}
     {{- include "weir.authVolume" (dict "root" . "keys" (list (.Values.auth).clusterTokenKey)) | nindent 4 }}
     {{- range $index, $secret := (.Values.secrets).existingSecrets }}

@@ -6,3 +6,13 @@ metadata:
 data:
   weir.yaml: |
     {{- include "weir.config" . | nindent 4 }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "weir.fullname" . }}-taskmanager
+  labels: {{- include "weir.labels" . | nindent 4 }}
+    app.kubernetes.io/component: taskmanager
+data:
+  weir.yaml: |
+    {{- include "weir.taskmanagerConfig" . | nindent 4 }}

@@ -73,6 +73,7 @@ spec:
             {{- end }}
             {{- with $values.extraVolumeMounts }}{{- toYaml . | nindent 12 }}{{- end }}
       volumes:
+        - {name: config, configMap: {name: {{ include "weir.fullname" . }}}}
         {{- include "weir.volumes" . | nindent 8 }}
         {{- include "weir.authVolume" (dict "root" . "keys" (include "weir.jobmanagerAuthKeys" . | fromYamlArray)) | nindent 8 }}
         {{- if $https }}

@@ -26,3 +26,22 @@ spec:
     matchLabels: {{- include "weir.selector" . | nindent 6 }}
       app.kubernetes.io/component: taskmanager
 {{- end }}
+{{- if and (.Values.provisioner).enabled .Values.taskmanager.podDisruptionBudget.enabled }}
+{{- $minimum := int (default (sub (int .Values.provisioner.minTaskManagers) 1) (.Values.provisioner.podDisruptionBudget).minAvailable) }}
+{{- if gt $minimum 0 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $fullname }}-provisioned
+  labels: {{- include "weir.labels" . | nindent 4 }}
+    app.kubernetes.io/component: provisioned
+spec:
+  # Their owner has no replica count, so maxUnavailable or a percentage would block every eviction.
+  minAvailable: {{ $minimum }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {{- include "weir.selector" . | nindent 6 }}
+      app.kubernetes.io/component: provisioned
+{{- end }}
+{{- end }}
