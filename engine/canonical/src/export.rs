@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
-use weir_dataflow::state::{CLOSED_LIST, HOSTED_TABLE};
+use weir_dataflow::state::{CLOSED_LIST, FINISHED_LIST, HOSTED_TABLE};
 use weir_layout::hosted::is_hosted;
 use weir_proto::v1;
 use weir_snapshot::{Store, paths, rescale};
@@ -44,6 +44,7 @@ pub fn export(
     if !is_hosted(manifest) {
         return Err(ExportError::Native);
     }
+    check_closed(&manifest.operators)?;
     let parts = manifest.operators.iter();
     let total_bytes = parts.clone().map(size_of_part).sum();
     progress.total_bytes.store(total_bytes, Relaxed);
@@ -66,6 +67,21 @@ pub fn export(
     let metadata = metadata::encode(manifest.checkpoint_id, &operators, is_flink_1)?;
     runtime.block_on(target.put(paths::METADATA, metadata))?;
     Ok(())
+}
+
+/// Flink's format cannot describe an operator between its end and its closing. As a running one it
+/// would repeat its output, and as a finished one it would lose what it has yet to commit.
+fn check_closed(parts: &[v1::OperatorSnapshot]) -> Result<()> {
+    let unclosed = parts
+        .iter()
+        .find(|part| has_mark(part, FINISHED_LIST) && !has_mark(part, CLOSED_LIST));
+    unclosed.map_or(Ok(()), |part| {
+        Err(ExportError::NotClosed(part.operator_name.clone()))
+    })
+}
+
+fn has_mark(part: &v1::OperatorSnapshot, mark: &str) -> bool {
+    part.states.iter().any(|list| list.name == mark)
 }
 
 fn size_of_part(part: &v1::OperatorSnapshot) -> u64 {
@@ -110,8 +126,7 @@ impl Exporter<'_> {
             if let Some(content) = blob.coordinator.take() {
                 operator.coordinator = Some(inline(format!("{name}-coordinator"), &content));
             }
-            let mut lists = own.iter().flat_map(|part| &part.states);
-            let is_closed = lists.any(|list| list.name == CLOSED_LIST);
+            let is_closed = own.iter().any(|part| has_mark(part, CLOSED_LIST));
             let is_finished = blob.is_finished || is_closed;
             has_finished &= is_finished;
             // A closed subtask keeps the state of a SourceFunction and union state, for as long as others run.
@@ -236,4 +251,34 @@ impl Exporter<'_> {
 fn inline(name: String, content: &[u8]) -> Stream {
     let content = Bytes::copy_from_slice(content);
     Stream::Inline { name, content }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn part(marks: &[&str]) -> v1::OperatorSnapshot {
+        let lists = marks.iter().map(|mark| v1::OperatorState {
+            name: (*mark).to_owned(),
+            ..Default::default()
+        });
+        v1::OperatorSnapshot {
+            states: lists.collect(),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn an_operator_that_has_ended_must_be_closed() {
+        let parts = [
+            part(&[]),
+            part(&[FINISHED_LIST, CLOSED_LIST]),
+            part(&[FINISHED_LIST]),
+        ];
+        check_closed(&parts[..2]).unwrap();
+        assert!(matches!(
+            check_closed(&parts),
+            Err(ExportError::NotClosed(_))
+        ));
+    }
 }

@@ -28,6 +28,12 @@ pub enum ExportError {
          cannot hold; run the program until it has used that state, and take a new snapshot"
     )]
     MixedSerializers(String),
+    #[error(
+        "operator '{0}' had reached the end of its input but was not closed yet, so Flink would \
+         repeat its output; run the application until it completes another checkpoint or snapshot, \
+         then stop it and export the snapshot of that stop"
+    )]
+    NotClosed(String),
     #[error("{0} is too large for Flink's format")]
     TooLarge(&'static str),
     #[error("operator '{name}': {cause}")]

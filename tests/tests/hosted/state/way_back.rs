@@ -50,6 +50,8 @@ fn ledger_continues_on_flink(line: &str, key_groups: u32, backend: &str) {
     .fine();
     let has_state = || service.path("started").exists().then_some(());
     eventually("the accounts have state", TIMEOUT, has_state).unwrap();
+    // The bounded source of the rules is closed after a snapshot.
+    service.app(&["snapshot", "ledger", "closing"]).fine();
     let savepoint = export(&service, "ledger");
     service.app(&["delete", "ledger"]).fine();
 
