@@ -29,6 +29,7 @@ mod retention;
 mod rollback;
 mod schedule;
 mod stop;
+mod stored_plan;
 mod switch;
 mod versions;
 mod world;
@@ -46,6 +47,7 @@ pub use ownership::{check_owned, recovered, relocate};
 pub use record::{RecordExt, VersionExt};
 pub use request::{Command, Deploy, Refusal, Request};
 pub use rollback::{rollback_default, undo_choice_of_state};
+pub use stored_plan::stored_plan_refusal;
 use world::Pass;
 pub use world::{Decision, Effect, Limits, Observation, Outcome, PlannedVersion, Round};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tonic::Status;
 use weir_application::reconcile::{
     Command, RecordExt, VersionExt as _, check_no_backfill, check_owned, rollback_default,
-    undo_choice_of_state,
+    stored_plan_refusal, undo_choice_of_state,
 };
 use weir_application::spec::SpecExt;
 use weir_common::problem::{Action, ErrorCode, Problem};
@@ -160,7 +160,13 @@ async fn check_rollback(
                     .warnings
                     .push(format!("the rollback {}", rewind.consequence));
             }
-            None if request.allow_repeated_output && fits => response.warnings = missing,
+            None if request.allow_repeated_output && fits => {
+                // A sink without its state would count its files from 0 again.
+                if request.stored_plan {
+                    return Err(refused(stored_plan_refusal()));
+                }
+                response.warnings = missing;
+            }
             rewind => return Err(refusal(version.number, &graph, misfit.reasons(), rewind)),
         }
     }

@@ -11,8 +11,10 @@ use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::draft::{Draft, shortened};
-use super::record::{changes_job, continues, is_latest};
-use super::{Command, RecordExt as _, Refusal, Request, VersionExt as _, check_owned};
+use super::record::{changes_job, is_latest, target_number};
+use super::{
+    Command, RecordExt as _, Refusal, Request, VersionExt as _, check_owned, stored_plan_refusal,
+};
 pub use backfill::check_no_backfill;
 pub use precondition::check_precondition;
 
@@ -204,17 +206,16 @@ impl Intake<'_> {
         }
     }
 
+    /// `plan_of` is the version with the stored plan, or 0 if the request brings a new plan.
     fn switch(
         &self,
         kind: Kind,
+        plan_of: u64,
         restore: &v1::Restore,
     ) -> Result<Box<v1::OperationProgress>, Refusal> {
         self.record.restore_point(restore, None)?;
-        if restore.stored_plan && !continues(self.record.state(), restore) {
-            return Err(Refusal::Invalid(
-                "the stored plan can only continue from the latest state, because it would otherwise \
-                 overwrite files that it has written; leave out --stored-plan".to_owned(),
-            ));
+        if restore.stored_plan && !self.draft.allows_stored_plan(plan_of, restore) {
+            return Err(stored_plan_refusal());
         }
         let mut progress = progress(kind);
         progress.restore = Some(restore.clone());
@@ -231,7 +232,10 @@ impl Intake<'_> {
         match (self.will_run(), is_latest(restore)) {
             (true, true) => Ok(self.in_progress()),
             (true, false) => Err(Refusal::AlreadyRunning(self.record.name.clone())),
-            (false, _) => Ok(Answer::Queue(self.switch(Kind::Start, restore)?)),
+            (false, _) => {
+                let version = target_number(self.record.state());
+                Ok(Answer::Queue(self.switch(Kind::Start, version, restore)?))
+            }
         }
     }
 

@@ -125,6 +125,7 @@ impl Pass<'_> {
             allow_non_restored_state: from.allow_non_restored_state,
             claim_mode: v1::ClaimMode::NoClaim.into(),
         };
+        self.draft.track_plans(progress, point.as_ref());
         self.draft.adopt(progress);
         let state = &mut self.draft.state;
         state.job_id.clone_from(&job.job_id);

@@ -11,7 +11,7 @@ use weir_proto::v1::restore::Kind as RestoreKind;
 use super::record::{VersionExt as _, is_latest};
 use super::versions::plan_of;
 use super::world::{GRACE_MS, Pass, slots_of};
-use super::{Effect, Outcome, PlannedVersion};
+use super::{Effect, Outcome, PlannedVersion, stored_plan_refusal};
 use crate::spec::SpecExt as _;
 
 impl Pass<'_> {
@@ -97,7 +97,7 @@ impl Pass<'_> {
 
     fn offer_stored_plan(&self, progress: &v1::OperationProgress, error: Problem) -> Problem {
         let restore = progress.restore.clone().unwrap_or_default();
-        if !super::record::continues(&self.draft.state, &restore) {
+        if !self.draft.allows_stored_plan(progress.version, &restore) {
             return error;
         }
         let command = match progress.kind() {
@@ -129,6 +129,14 @@ impl Pass<'_> {
     /// Starts a job, keeps the running one, or begins to replace or rescale it.
     fn choose_course(&mut self, progress: &mut v1::OperationProgress) {
         let version = progress.version;
+        let restore = progress.restore.clone().unwrap_or_default();
+        // An operation before this one may have chosen other state since the request.
+        if restore.stored_plan
+            && (!self.draft.allows_stored_plan(version, &restore)
+                || self.draft.has_stale_plan(progress.same_plan_as))
+        {
+            return self.fail(progress, &stored_plan_refusal().into());
+        }
         if !progress.background {
             progress.parallelism = self.draft.parallelism_for(version);
         }
@@ -138,7 +146,6 @@ impl Pass<'_> {
         if !self.draft.state.job_active {
             return self.job_has_ended(progress);
         }
-        let restore = progress.restore.clone().unwrap_or_default();
         progress.in_place = is_latest(&restore) && self.keeps_plan(progress);
         if progress.in_place && progress.parallelism == self.draft.state.parallelism {
             return self.keep_job(progress);

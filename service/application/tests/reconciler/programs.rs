@@ -84,6 +84,36 @@ fn the_stored_plan_cannot_start_from_other_state() {
 }
 
 #[test]
+fn the_stored_plan_needs_state_that_descends_from_its_last_run() {
+    let without_state = || program(Code::Good, |deploy| deploy.restore.set_kind(Kind::None));
+    let stored_start = || {
+        Command::Start(v1::Restore {
+            stored_plan: true,
+            ..Default::default()
+        })
+    };
+    let mut world = World::new(1);
+    world.complete(program(Code::Good, |_| ()));
+    world.request(without_state()).unwrap();
+    let queued = world.complete(rollback(true));
+    assert!(queued.error.contains("--stored-plan"), "{queued:?}");
+
+    let mut world = World::new(1);
+    world.complete(program(Code::Good, |_| ()));
+    world.complete(without_state());
+    world.complete(program(Code::Good, |_| ()));
+    let refusal = world.request(rollback(true)).unwrap_err().to_string();
+    assert!(refusal.contains("--stored-plan"), "{refusal}");
+    world.complete(STOP);
+    world.complete(rollback(false));
+    assert!(world.request(stored_start()).is_err());
+
+    world.complete(Command::Start(v1::Restore::default()));
+    world.complete(STOP);
+    assert_eq!(world.complete(stored_start()).error, "");
+}
+
+#[test]
 fn a_stop_fails_if_its_drain_does_not_complete() {
     for is_running in [true, false] {
         let mut world = World::new(1);

@@ -29,7 +29,7 @@ impl Intake<'_> {
         self.draft.state.tags.extend(deploy.tags.clone());
         check_tags(&self.draft.state.tags)?;
         let is_latest = is_latest(&deploy.restore);
-        let mut progress = self.switch(Kind::Update, &deploy.restore)?;
+        let mut progress = self.switch(Kind::Update, deploy.same_plan_as, &deploy.restore)?;
         progress.no_start = deploy.no_start;
         progress.backfill = deploy.backfill;
         if deploy.version.is_some() || deploy.backfill.is_some() || !is_latest {
@@ -53,6 +53,14 @@ impl Intake<'_> {
             && deploy.backfill.is_none()
         {
             progress.same_plan_as = target.number;
+            // With another parallelism, the same plan has another hash.
+            if self.draft.has_stale_plan(target.number) && version.plan_sha256 != target.plan_sha256
+            {
+                self.draft
+                    .state
+                    .stale_plans
+                    .push(version.plan_sha256.clone());
+            }
             if is_latest && self.will_run() && target.parallelism != version.parallelism {
                 progress.set_kind(Kind::Rescale);
             }
@@ -98,7 +106,7 @@ impl Intake<'_> {
         if self.record.version(version).is_none() {
             return Err(Refusal::NoVersion(version));
         }
-        let mut progress = self.switch(Kind::Rollback, restore)?;
+        let mut progress = self.switch(Kind::Rollback, version, restore)?;
         // A failed application is meant to run; a stopped one stays stopped.
         progress.no_start = state.desired_state() != v1::DesiredState::Running;
         if !progress.no_start {
