@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use tonic::{Request, Response, Status};
 use weir_access::Principal;
-use weir_application::reconcile::{self, Command, RecordExt as _, Refusal};
+use weir_application::reconcile::{self, Command, RecordExt as _, Refusal, VersionExt as _};
 use weir_application::spec;
 use weir_application::spec::SpecError;
 use weir_proto::v1;
@@ -25,6 +25,7 @@ use crate::cluster::leader::Leader;
 use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
 use crate::job::programs::Uploads;
+use crate::job::states::check_drainable;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
 
 const MAX_WAIT: Duration = Duration::from_secs(30);
@@ -63,6 +64,23 @@ impl Call {
         }
         let checked = reconcile::check_precondition(record, self.precondition.as_ref());
         checked.map(|()| false).map_err(refused)
+    }
+
+    /// The operation would take the job's own refusal for a transient one, and cancel it in the end.
+    async fn check_drain(&self) -> Result<(), Status> {
+        let record = find(&self.leader, &self.name)?;
+        let is_stopped = !record.state().job_active && record.state().queue.is_empty();
+        if self.is_retry(&record)? || is_stopped {
+            return Ok(());
+        }
+        let Some(version) = record
+            .target_version()
+            .filter(|version| version.is_planned())
+        else {
+            return Ok(());
+        };
+        let graph = application::storage::load_plan(&self.leader.s3, &record, version).await?;
+        check_drainable(&graph).map_err(|refusal| Status::failed_precondition(refusal.to_string()))
     }
 
     fn uploads(&self) -> Result<Uploads, Status> {
@@ -181,7 +199,10 @@ impl ApplicationService for ApplicationApi {
                     "a forced stop cannot drain the job; set only one of force and drain",
                 ));
             }
-            (true, false) => Command::Drain,
+            (true, false) => {
+                call.check_drain().await?;
+                Command::Drain
+            }
             (false, force) => Command::Stop { force },
         };
         let operation = call.send(command).await?;

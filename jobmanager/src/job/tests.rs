@@ -156,7 +156,11 @@ impl Course {
 
     /// From the log's CREATED to RUNNING.
     fn running(checkpoints: bool) -> Self {
-        let mut course = Self::open(&record(v1::JobState::Created, 0, checkpoints));
+        Self::start(&record(v1::JobState::Created, 0, checkpoints))
+    }
+
+    fn start(record: &v1::JobRecord) -> Self {
+        let mut course = Self::open(record);
         assert_eq!(course.asked(), "allocate 2");
         course.does(Input::Slots(Ok(slots())), "choose and read");
         course.does(Input::RestoreChosen(Ok(Choice::default())), "start 1");
@@ -447,6 +451,36 @@ fn a_failure_on_the_way_to_a_stop_restarts_the_job_and_tells_who_waits() {
     course.does(stop, "record STOPPING");
     course.does(recorded(v1::JobState::Stopping), "checkpoint");
     course.does(failure("boom", false), "stopped false, record RESTARTING");
+}
+
+#[test]
+fn a_batch_job_or_an_overwrite_can_be_stopped_but_not_drained() {
+    let stop = |drain| Stop {
+        base: "s".to_owned(),
+        request_id: "r".to_owned(),
+        drain,
+    };
+    for overwrites in [false, true] {
+        let mut job = record(v1::JobState::Created, 0, true);
+        let graph = job.graph.as_mut().unwrap();
+        if overwrites {
+            let option = weir_connectors_api::OVERWRITE_OPTION.to_owned();
+            let sink = v1::Sink {
+                options: [(option, "true".to_owned())].into(),
+                ..Default::default()
+            };
+            graph.vertices[1].chain.push(v1::Operator {
+                kind: Some(v1::operator::Kind::Sink(sink)),
+                ..Default::default()
+            });
+        } else {
+            let mode = "execution.runtime-mode".to_owned();
+            graph.options.insert(mode, "batch".to_owned());
+        }
+        let mut course = Course::start(&job);
+        course.does(Input::Stop(stop(true)), "no stop");
+        course.does(Input::Stop(stop(false)), "record STOPPING");
+    }
 }
 
 #[test]

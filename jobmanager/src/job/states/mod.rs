@@ -13,6 +13,7 @@ mod scheduling;
 mod stopping;
 mod suspending;
 
+use weir_connectors_api::OVERWRITE_OPTION;
 use weir_proto::v1;
 
 use super::execution::{Execution, Failure};
@@ -25,6 +26,30 @@ use crate::job::parallelism::{Rescale, is_same};
 use crate::job::restart_policy::Decision;
 
 const NO_SNAPSHOTS_IN_BATCH: &str = "a job in BATCH mode has no checkpoints or savepoints, so it can only run to its end or be cancelled";
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "a batch job cannot be drained, because it would commit the result of a part of its input; \
+     let it finish, or stop it without a drain"
+)]
+pub struct BatchDrain;
+
+/// Refuses jobs whose output is only right after all of their input.
+pub fn check_drainable(graph: &v1::JobGraph) -> Result<(), BatchDrain> {
+    let mode = graph.options.get("execution.runtime-mode");
+    let is_native_batch =
+        graph.hosted.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case("batch"));
+    // A compiled plan can overwrite a table whatever the mode of the session that runs it.
+    let mut operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+    let overwrites = operators.any(|operator| match &operator.kind {
+        Some(v1::operator::Kind::Sink(sink)) => sink.options.contains_key(OVERWRITE_OPTION),
+        _ => false,
+    });
+    if is_batch(graph) || is_native_batch || overwrites {
+        return Err(BatchDrain);
+    }
+    Ok(())
+}
 
 /// Where a job is.
 #[derive(Debug)]
@@ -186,6 +211,12 @@ impl State {
         if is_batch(&context.graph) {
             let refusal = NO_SNAPSHOTS_IN_BATCH.to_owned();
             context.ask(Action::Answer(Output::StopRefused(refusal)));
+            return self;
+        }
+        if stop.drain
+            && let Err(refusal) = check_drainable(&context.graph)
+        {
+            context.ask(Action::Answer(Output::StopRefused(refusal.to_string())));
             return self;
         }
         if let Self::Running(state) = self {

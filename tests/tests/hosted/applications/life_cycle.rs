@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use weir_tests::eventually::eventually;
 use weir_tests::rows::read_lines;
-use weir_tests::service::TIMEOUT;
+use weir_tests::service::{Service, TIMEOUT};
 
 use super::{Counts, app, assert_exact};
 
@@ -93,4 +93,17 @@ fn the_parallelism_that_a_program_sets_holds() {
     wait_for_widest(2);
     counts.stop();
     assert_exact(counts.committed());
+}
+
+#[test]
+fn a_drain_of_a_batch_application_is_refused_at_once() {
+    let service = Service::start().unwrap();
+    let script = "SET 'execution.runtime-mode' = 'batch';
+        CREATE TABLE numbers (n INT) WITH ('connector' = 'datagen', 'number-of-rows' = '100000', 'rows-per-second' = '10');
+        CREATE TABLE total (n BIGINT) WITH ('connector' = 'blackhole');
+        INSERT INTO total SELECT COUNT(*) FROM numbers;";
+    service.deploy("total", script, "parallelism: 1").fine();
+    let drain = service.app(&["stop", "total", "--drain"]);
+    drain.refuses(&["a batch job cannot be drained"]);
+    assert_eq!(service.status("total")["job"]["state"], "RUNNING");
 }
