@@ -64,6 +64,10 @@ fn printed_rows(text: &str) -> Vec<String> {
 
 /// Starts the program with one slot on each of two task managers. Returns the job's ID.
 fn submit(line: &str, mode: &str, output: &Path) -> (Cluster, String) {
+    submit_class(line, "Recovery", mode, output)
+}
+
+fn submit_class(line: &str, class: &str, mode: &str, output: &Path) -> (Cluster, String) {
     let jar = hosted::jar(PROGRAM, line);
     let cluster = Cluster::start(ClusterOptions {
         job_managers: 1,
@@ -75,7 +79,7 @@ fn submit(line: &str, mode: &str, output: &Path) -> (Cluster, String) {
     let cluster = cluster.unwrap();
     let mut command = cluster.command("run");
     command.envs(hosted::environment()).arg(jar);
-    command.args(["--flink", line, "--parallelism", "2"]);
+    command.args(["--flink", line, "--class", class, "--parallelism", "2"]);
     let submitted = run_to_files(&mut command, mode, output);
     (cluster, submitted.fine().trim().to_owned())
 }
@@ -174,6 +178,22 @@ fn a_batch_job_commits_without_any_checkpoint() {
     let output = tempfile::tempdir().unwrap();
     run_to_files(&mut local("1.20", 2), "BATCH", output.path()).fine();
     assert_exact(read_lines(output.path()).unwrap());
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_batch_job_is_not_restarted_once_it_commits() {
+    for (fault, reason) in [
+        ("HALT", "some output may be committed"),
+        ("THROW", "Injected failure in commit"),
+    ] {
+        let output = tempfile::tempdir().unwrap();
+        let (cluster, job) = submit_class("2.3", "FailingCommit", fault, output.path());
+        let status = cluster.wait_for_state(&job, "FAILED", WAIT).unwrap();
+        assert_eq!(status["restarts"], 0, "{status}");
+        let error = status["error"].as_str().unwrap();
+        assert!(error.contains(reason), "{error}");
+    }
 }
 
 #[test]

@@ -18,6 +18,8 @@ fn subtasks_exchange_end_and_restore_exactly() {
         format!("selected: [{0} {0} early=0]", sum(500_000)),
         "flushed: [7]".to_owned(),
         format!("batch: {by_remainder:?}"),
+        "cached: [[1, 2, 3], [1, 2, 3], refused, [2, 3, 4]]".to_owned(),
+        "keeps parallelism: [false, false, true, true]".to_owned(),
         "queryable: refused".to_owned(),
         "repeatable plans: true".to_owned(),
         "stored plan: [SourceOperator, StreamSink]".to_owned(),
@@ -28,7 +30,7 @@ fn subtasks_exchange_end_and_restore_exactly() {
         let plan = format!("tests/data/hosted-plan/flink-{line}-v1.bin");
         let said = hosted::finish(
             hosted::local(&jar, line)
-                .arg("--")
+                .args(["--set", "parallelism.precedence=program", "--"])
                 .arg(output.path())
                 .arg(hosted::repository().join(plan)),
         );
@@ -56,6 +58,7 @@ fn finished_branches_follow_flinks_rules(line: &str) {
         &format!("without checkpoints: [{calls}]"),
         // Flink also runs the function again, but without its state, so it would repeat 1 and 2.
         "partly ended: [1, 2, 3, 4]",
+        "text file: [a, b, c]",
     ];
     assert_eq!(Vec::from_iter(said.fine().lines()), expected);
 }

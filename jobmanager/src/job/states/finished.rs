@@ -6,6 +6,7 @@ use weir_proto::v1;
 use super::cancelling::Cancelling;
 use super::{Action, Context, Failure, Hit, Input, Output, State, fail_after_drain, fail_at_end};
 use crate::job::execution::vertex_name;
+use crate::job::hosted::is_batch;
 use crate::raft::meta::command;
 
 /// What sinks still hold may take long to write out. Who does not want the job any more waits no longer than this for it.
@@ -59,6 +60,10 @@ impl Finished {
     }
 
     pub(super) fn on(self, context: &mut Context, input: Input) -> State {
+        let input = match commit_failure(context, &input).filter(|_| !self.settled) {
+            Some(reason) => Input::Finished(context.attempt, Err(reason)),
+            None => input,
+        };
         match input {
             Input::Cancel => State::Finished(Self {
                 cancelled_ms: self.cancelled_ms.or(Some(context.now_ms)),
@@ -94,7 +99,10 @@ impl Finished {
                 let subtasks = subtasks_info(context, ended.unwrap_or_default());
                 let entry = command::finished(&context.job_id, subtasks);
                 context.ask(Action::Record(v1::JobState::Finished, Box::new(entry)));
-                State::Finished(self)
+                State::Finished(Self {
+                    settled: true,
+                    ..self
+                })
             }
             Input::Recorded(v1::JobState::Finished, Ok(())) => {
                 if let Some(path) = self.savepoint {
@@ -111,6 +119,23 @@ impl Finished {
             }
             _ => State::Finished(self),
         }
+    }
+}
+
+/// A BATCH program commits in this state. Its task managers wait for each other, so after a failure
+/// the call that finishes them would only end with its timeout.
+fn commit_failure(context: &Context, input: &Input) -> Option<String> {
+    match input {
+        _ if !is_batch(&context.graph) => None,
+        Input::Subtask {
+            state: v1::SubtaskState::Failed,
+            error,
+            ..
+        } => Some(error.clone()),
+        Input::Lost(gone) => context
+            .uses_any(gone)
+            .map(|id| format!("lost task manager {id}")),
+        _ => None,
     }
 }
 

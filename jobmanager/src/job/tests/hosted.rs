@@ -151,4 +151,6 @@ fn a_batch_job_takes_no_snapshots() {
     course.does(Input::Rescale(Rescale::whole(3)), "told false");
     course.all_report(v1::SubtaskState::EndOfData);
     assert_eq!(course.asked(), "finish");
+    // Its sinks commit now.
+    course.does(failure("the worker was lost", false), "record FAILED");
 }

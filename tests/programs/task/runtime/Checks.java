@@ -1,5 +1,9 @@
 import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import org.apache.flink.configuration.Configuration;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
+import org.apache.flink.streaming.api.functions.sink.v2.DiscardingSink;
 import org.apache.flink.util.ExceptionUtils;
 
 /** Arguments: an empty directory and a stored plan. Prints one line for each check. */
@@ -14,9 +18,26 @@ public final class Checks {
     System.out.println("selected: " + Edges.selectInputs());
     System.out.println("flushed: " + Edges.flushWhileBlocked());
     System.out.println("batch: " + Edges.batch());
+    System.out.println("cached: " + Caching.results());
+    System.out.println("keeps parallelism: " + keepsParallelism());
     System.out.println("queryable: " + queryableState());
     System.out.println("repeatable plans: " + Plans.areRepeatable());
     System.out.println("stored plan: " + Plans.read(Path.of(arguments[1])));
+  }
+
+  /** Flink itself sets the parallelism while it configures an environment or expands a sink. */
+  private static List<String> keepsParallelism() {
+    StreamExecutionEnvironment env = StreamExecutionEnvironment.getExecutionEnvironment();
+    Runnable configure = () -> env.configure(new Configuration());
+    Runnable setSame = () -> env.getConfig().setParallelism(env.getParallelism());
+    List<String> marks = new ArrayList<>();
+    for (Runnable step : List.of(configure, configure, setSame, configure)) {
+      step.run();
+      env.fromSequence(1, 1).sinkTo(new DiscardingSink<>());
+      var settings = env.getStreamGraph().getJobConfiguration();
+      marks.add(settings.getString("weir.internal.keeps-parallelism", "false"));
+    }
+    return marks;
   }
 
   @SuppressWarnings("deprecation")

@@ -1,3 +1,4 @@
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Queue;
@@ -52,6 +53,7 @@ public final class FinishedBranches {
     job.cancel().get();
     System.out.println("without checkpoints: " + takeCalls());
     System.out.println("partly ended: " + partlyEnded());
+    System.out.println("text file: " + textAfterRestart(Path.of(arguments[0], "text")));
   }
 
   /** The branch that ends has two vertices, of which the second is keyed. */
@@ -95,6 +97,16 @@ public final class FinishedBranches {
     failOnce();
     job.cancel().get();
     return List.copyOf(QueueSource.EMITTED);
+  }
+
+  private static List<String> textAfterRestart(Path file) throws Exception {
+    StreamExecutionEnvironment env = withRunningBranch(50, null);
+    TextFile.write(env.fromData("a", "b", "c"), file.toString());
+    JobClient job = env.executeAsync();
+    await(() -> file.toFile().length() > 0);
+    failOnce();
+    job.cancel().get();
+    return Files.readAllLines(file);
   }
 
   private static StreamExecutionEnvironment withRunningBranch(long interval, String savepoint) {

@@ -1,6 +1,7 @@
 package weir.host.client;
 
 import java.io.IOException;
+import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.Callable;
@@ -20,6 +21,7 @@ import org.apache.flink.runtime.operators.coordination.CoordinationRequest;
 import org.apache.flink.runtime.operators.coordination.CoordinationResponse;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
+import org.apache.flink.util.OptionalFailure;
 import org.apache.flink.util.concurrent.ExecutorThreadFactory;
 import weir.host.bridge.Frame;
 import weir.host.runtime.LocalJobs;
@@ -36,6 +38,9 @@ public abstract class AbstractJobClient implements JobClient {
   private final LocalJobs.Loan loan;
   private final ClassLoader userCode;
   private CompletableFuture<JobExecutionResult> result;
+
+  /** Kept, because a new leader does not have them. */
+  private volatile Map<String, OptionalFailure<Object>> finalAccumulators;
 
   AbstractJobClient(Session session, String id, LocalJobs.Loan loan) {
     this.session = session;
@@ -112,7 +117,7 @@ public abstract class AbstractJobClient implements JobClient {
     try {
       byte[] response = callJob(ProgramCalls.accumulatorsRequest());
       var current = ProgramCalls.accumulatorsResponse(response, userCode);
-      return new JobExecutionResult(getJobID(), 0, current).getAllAccumulatorResults();
+      return resultForProgram(0, current).getAllAccumulatorResults();
     } catch (WeirException notRunning) {
       return status() == JobStatus.FINISHED ? finished(0).getAllAccumulatorResults() : Map.of();
     }
@@ -143,9 +148,36 @@ public abstract class AbstractJobClient implements JobClient {
   }
 
   private JobExecutionResult finished(long runtimeMs) throws IOException, ClassNotFoundException {
-    Frame reply = session.call(request("accumulators"));
-    return new JobExecutionResult(
-        getJobID(), runtimeMs, ProgramCalls.accumulators(reply.payloads(), userCode));
+    return resultForProgram(runtimeMs, finalAccumulators());
+  }
+
+  private JobExecutionResult resultForProgram(
+      long runtimeMs, Map<String, OptionalFailure<Object>> accumulators) {
+    var visible = new HashMap<>(accumulators);
+    visible.keySet().removeIf(name -> name.startsWith(CachedStreams.ACCUMULATOR_PREFIX));
+    return new JobExecutionResult(getJobID(), runtimeMs, visible);
+  }
+
+  /** Returns null if the job has not finished, or has no such accumulator. */
+  final Object finalAccumulator(String name) throws IOException {
+    if (finalAccumulators == null && status() != JobStatus.FINISHED) {
+      return null;
+    }
+    try {
+      OptionalFailure<Object> value = finalAccumulators().get(name);
+      return value == null ? null : value.getUnchecked();
+    } catch (ClassNotFoundException cause) {
+      throw new IOException(cause);
+    }
+  }
+
+  private Map<String, OptionalFailure<Object>> finalAccumulators()
+      throws IOException, ClassNotFoundException {
+    if (finalAccumulators == null) {
+      Frame reply = session.call(request("accumulators"));
+      finalAccumulators = ProgramCalls.accumulators(reply.payloads(), userCode);
+    }
+    return finalAccumulators;
   }
 
   private CompletableFuture<String> savepoint(ObjectNode request, String directory) {

@@ -18,7 +18,6 @@ import org.apache.flink.configuration.ExecutionOptions;
 import org.apache.flink.configuration.ReadableConfig;
 import org.apache.flink.core.execution.PipelineExecutorServiceLoader;
 import org.apache.flink.datastream.impl.ExecutionContextEnvironment;
-import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 import org.apache.flink.streaming.api.graph.StreamGraph;
 import org.apache.flink.streaming.api.graph.StreamNode;
 import org.apache.flink.streaming.api.operators.InputFormatOperatorFactory;
@@ -49,10 +48,15 @@ public final class WeirEnvironment extends StreamContextEnvironment {
   private static final ConfigOption<String> PRECEDENCE =
       ConfigOptions.key("parallelism.precedence").stringType().defaultValue("application");
 
+  private static final String PARALLELISM_KEY = CoreOptions.DEFAULT_PARALLELISM.key();
+
   private final ClassLoader userCode;
   private final Configuration given;
   private boolean setsParallelism;
   private boolean lastGraphIsBounded;
+
+  /** Compared by identity, to notice the same parallelism set through the ExecutionConfig. */
+  private String watchedParallelism;
 
   /** {@code given} are Weir's settings, and {@code own} those that the program has passed. */
   private WeirEnvironment(
@@ -64,6 +68,7 @@ public final class WeirEnvironment extends StreamContextEnvironment {
     this.userCode = userCode;
     this.given = given;
     setsParallelism = own.contains(CoreOptions.DEFAULT_PARALLELISM);
+    watchParallelism();
     applyDefaultInterval(merged(given, own), configuration);
   }
 
@@ -97,19 +102,30 @@ public final class WeirEnvironment extends StreamContextEnvironment {
         || configuration.get(DEFAULT_OF_V2) && DEFAULT_INTERVAL.equals(interval);
   }
 
-  @Override
-  public StreamExecutionEnvironment setParallelism(int parallelism) {
-    setsParallelism = parallelism != ExecutionConfig.PARALLELISM_DEFAULT;
-    return super.setParallelism(parallelism);
+  /** Stores the value as text, which each of Flink's setters replaces with a number. */
+  private void watchParallelism() {
+    watchedParallelism = configuration.getString(PARALLELISM_KEY, null);
+    if (watchedParallelism != null) {
+      configuration.setString(PARALLELISM_KEY, watchedParallelism);
+    }
+  }
+
+  private void noticeParallelism() {
+    if (configuration.getString(PARALLELISM_KEY, null) != watchedParallelism) {
+      setsParallelism = getParallelism() != ExecutionConfig.PARALLELISM_DEFAULT;
+      watchParallelism();
+    }
   }
 
   /** The Table API passes the program's TableConfig. */
   @Override
   public void configure(ReadableConfig settings, ClassLoader loader) {
+    noticeParallelism();
     setsParallelism |=
         settings != configuration
             && settings.getOptional(CoreOptions.DEFAULT_PARALLELISM).isPresent();
     super.configure(settings, loader);
+    watchParallelism();
   }
 
   @Override
@@ -127,13 +143,13 @@ public final class WeirEnvironment extends StreamContextEnvironment {
   }
 
   private StreamGraph generate(List<Transformation<?>> roots, Supplier<StreamGraph> flink) {
-    boolean byProgram = setsParallelism;
+    noticeParallelism();
     StreamGraph graph = flink.get();
     if (dropDefaultCheckpoints(graph)) {
       graph = flink.get();
     }
     // Flink calls setParallelism() while it expands a sink.
-    setsParallelism = byProgram;
+    watchParallelism();
     markBoundedness(graph, roots);
     markParallelism(graph);
     return graph;
@@ -161,11 +177,8 @@ public final class WeirEnvironment extends StreamContextEnvironment {
     graph.getJobConfiguration().set(BOUNDED, lastGraphIsBounded);
   }
 
-  /** A program can also change the default through its ExecutionConfig. */
   private void markParallelism(StreamGraph graph) {
-    boolean differs =
-        getParallelism() > 0 && getParallelism() != given.get(CoreOptions.DEFAULT_PARALLELISM);
-    if ((setsParallelism || differs) && given.get(PRECEDENCE).equals("program")) {
+    if (setsParallelism && given.get(PRECEDENCE).equals("program")) {
       graph.getJobConfiguration().set(KEEPS_PARALLELISM, true);
     }
   }

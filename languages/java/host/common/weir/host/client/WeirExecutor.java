@@ -6,17 +6,19 @@ import java.nio.file.Path;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import org.apache.flink.api.dag.Pipeline;
 import org.apache.flink.configuration.Configuration;
+import org.apache.flink.core.execution.CacheSupportedPipelineExecutor;
 import org.apache.flink.core.execution.JobClient;
-import org.apache.flink.core.execution.PipelineExecutor;
 import org.apache.flink.runtime.jobgraph.JobGraph;
 import org.apache.flink.runtime.jobgraph.SavepointRestoreSettings;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
 import org.apache.flink.streaming.api.graph.StreamGraph;
 import org.apache.flink.streaming.api.graph.StreamNode;
+import org.apache.flink.util.AbstractID;
 import weir.host.bridge.Frame;
 import weir.host.runtime.LocalJobs;
 import weir.host.runtime.Plan;
@@ -24,9 +26,10 @@ import weir.host.runtime.Unsupported;
 import weir.host.state.FlinkSavepoint;
 
 /** Turns a pipeline into a plan and a description, and has the command submit them. */
-public final class WeirExecutor implements PipelineExecutor {
+public final class WeirExecutor implements CacheSupportedPipelineExecutor {
   private final Session session;
   private final ClassLoader programCode;
+  private final CachedStreams cachedStreams = new CachedStreams();
 
   WeirExecutor(Session session, ClassLoader programCode) {
     this.session = session;
@@ -51,14 +54,30 @@ public final class WeirExecutor implements PipelineExecutor {
     // Some environments, such as that of the DataStream V2 API, pass Flink's own class loader.
     ClassLoader userCode = given == StreamGraph.class.getClassLoader() ? programCode : given;
     List<String> warnings = GraphPreparation.prepare(streamGraph);
+    List<String> cached = cachedStreams.addChecks(streamGraph);
     Map<Integer, StreamNode> nodes = new HashMap<>();
     streamGraph.getStreamNodes().forEach(node -> nodes.put(node.getId(), node));
     JobGraph graph = streamGraph.getJobGraph(userCode, null);
-    return CompletableFuture.completedFuture(
-        submit(graph, nodes, warnings, configuration, userCode));
+    AbstractJobClient job = submit(graph, nodes, warnings, configuration, userCode);
+    cachedStreams.submitted(cached, job);
+    return CompletableFuture.completedFuture(job);
   }
 
-  private JobClient submit(
+  /** No stream is stored, so Flink plans to compute each one again. */
+  @Override
+  public CompletableFuture<Set<AbstractID>> listCompletedClusterDatasetIds(
+      Configuration configuration, ClassLoader userCode) {
+    return CompletableFuture.completedFuture(Set.of());
+  }
+
+  @Override
+  public CompletableFuture<Void> invalidateClusterDataset(
+      AbstractID stream, Configuration configuration, ClassLoader userCode) {
+    cachedStreams.invalidate(stream);
+    return CompletableFuture.completedFuture(null);
+  }
+
+  private AbstractJobClient submit(
       JobGraph graph,
       Map<Integer, StreamNode> nodes,
       List<String> warnings,

@@ -44,7 +44,7 @@ public final class Master {
   private final Consumer<Throwable> onFailure;
   private final ExecutorService thread;
   private final Formats formats;
-  private final BatchCommits commits;
+  private final BatchEnd batchEnd;
   private final Map<OperatorID, Coordinator> coordinators = new LinkedHashMap<>();
   private final Map<String, Object> aggregates = new HashMap<>();
 
@@ -56,7 +56,7 @@ public final class Master {
     this.peers = peers;
     this.onFailure = onFailure;
     formats = new Formats(job);
-    commits = new BatchCommits(job);
+    batchEnd = new BatchEnd(job);
     thread = Executors.newSingleThreadExecutor(this::createThread);
     execute(this::start);
   }
@@ -147,10 +147,10 @@ public final class Master {
     Object answer = null;
     if (query instanceof Query.Coordinate call) {
       return coordinator(call.operator()).answer(call.request());
-    } else if (query instanceof Query.AwaitCommit) {
-      return commits.allowed();
-    } else if (query instanceof Query.Ended ended) {
-      commits.subtaskEnded(ended.vertex());
+    } else if (query instanceof Query.AwaitEnd) {
+      return batchEnd.reached();
+    } else if (query instanceof Query.Ended) {
+      batchEnd.subtaskEnded();
     } else if (query instanceof Query.NextSplit next) {
       answer = formats.nextSplit(next.vertex(), next.subtask());
     } else if (query instanceof Query.UpdateAggregate update) {

@@ -41,11 +41,11 @@ public final class MasterClient
   }
 
   public void ended() throws IOException {
-    await(new Query.Ended(vertex));
+    await(new Query.Ended());
   }
 
-  public void awaitCommit() throws IOException {
-    await(new Query.AwaitCommit());
+  public CompletableFuture<?> allEnded() {
+    return peers.askMaster(new Query.AwaitEnd());
   }
 
   @Override

@@ -14,10 +14,10 @@ public sealed interface Query extends Serializable {
   record FormatClosed(boolean reachedEnd) implements Query {}
 
   /** Tells that a subtask of a BATCH job has processed all its input. */
-  record Ended(int vertex) implements Query {}
+  record Ended() implements Query {}
 
-  /** Answered once the sinks of a BATCH job may commit. */
-  record AwaitCommit() implements Query {}
+  /** Answered once all subtasks of a BATCH job have ended. */
+  record AwaitEnd() implements Query {}
 
   /** Answered with an input split, or with null if none is left. */
   record NextSplit(int vertex, int subtask) implements Query {}

@@ -6,6 +6,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiConsumer;
@@ -13,7 +14,6 @@ import org.apache.flink.core.fs.FileSystemSafetyNet;
 import org.apache.flink.runtime.accumulators.AccumulatorRegistry;
 import org.apache.flink.runtime.execution.CancelTaskException;
 import org.apache.flink.runtime.execution.Environment;
-import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.apache.flink.runtime.executiongraph.ExecutionAttemptID;
 import org.apache.flink.runtime.jobgraph.IntermediateDataSet;
 import org.apache.flink.streaming.runtime.tasks.StreamTask;
@@ -66,8 +66,11 @@ public final class Subtask {
   private volatile HostedTask task;
   private volatile boolean running;
 
-  /** A BATCH job may have committed output, which a restart would duplicate. */
-  private volatile boolean afterCommit;
+  /**
+   * A BATCH job restarts from the beginning, which would duplicate committed output. So it commits
+   * only when the job manager tells it to finish, after which no failure restarts it.
+   */
+  private final CountDownLatch mayCommit = new CountDownLatch(1);
 
   private TaskContext context;
   private boolean commits;
@@ -171,11 +174,21 @@ public final class Subtask {
     } else if (message instanceof ToSubtask.Aborted aborted) {
       mail.post(() -> abort(aborted.checkpoint()));
     } else if (message instanceof ToSubtask.Finish) {
-      mail.post(() -> task.finish());
+      finish();
     } else if (message instanceof ToSubtask.Cancel) {
       cancel();
     } else {
       throw new IllegalStateException("Unexpected message " + message);
+    }
+  }
+
+  private void finish() {
+    Runnable close = () -> mail.post(() -> task.finish());
+    if (job.isBatch()) {
+      mayCommit.countDown();
+      master.allEnded().thenRun(close);
+    } else {
+      close.run();
     }
   }
 
@@ -247,10 +260,9 @@ public final class Subtask {
     checkpoints.attach(task);
   }
 
-  private void beforeEnd() throws IOException {
+  private void beforeEnd() throws InterruptedException {
     if (commits) {
-      master.awaitCommit();
-      afterCommit = true;
+      mayCommit.await();
     }
   }
 
@@ -280,10 +292,13 @@ public final class Subtask {
       }
       flink.restore();
       running = true;
-      afterCommit = job.isBatch() && !commits && !job.verticesBeforeCommits().contains(vertex.id());
       status = new StatusReporter(task, context, metrics);
       mail.open(flink.getEnvironment().getMainMailboxExecutor());
       report(new FromSubtask.Running());
+      if (job.isBatch() && !job.verticesBeforeCommits().contains(vertex.id())) {
+        // This subtask ends after the commits, so the job manager must not wait for it.
+        report(new FromSubtask.EndOfData());
+      }
       flink.invoke();
     } catch (Throwable cause) {
       failure = cause;
@@ -316,8 +331,7 @@ public final class Subtask {
     }
     Throwable cause = thrown instanceof WrappingRuntimeException w ? w.unwrap() : thrown;
     onFailure.accept(thread.getName() + " has failed", cause);
-    Reports.failure(
-        spec.endpoint(), afterCommit ? new SuppressRestartsException(cause) : cause, !running);
+    Reports.failure(spec.endpoint(), cause, !running);
     return true;
   }
 
