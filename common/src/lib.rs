@@ -23,6 +23,7 @@ pub mod problem;
 pub mod regions;
 pub mod secrets;
 pub mod skew;
+pub mod storage_layout;
 pub mod telemetry;
 pub mod text;
 pub mod thresholds;

@@ -1,9 +1,11 @@
-//! Decides which local files and directories a job may use.
+//! Decides which local files and directories a job may use, and keeps tables out of the applications' storage on S3.
 //!
 //! Paths are compared after resolving symbolic links, at the time of each check, because mounted
 //! secrets and certificates are rotated by replacing links.
 
+mod aws;
 mod resolve;
+mod s3;
 #[cfg(test)]
 mod tests;
 
@@ -29,6 +31,8 @@ const SAVEPOINT_SETTINGS: [&str; 2] = [
 /// The default storage of applications, in the checkpoint directory or a data directory.
 const APPLICATIONS: &str = "applications";
 const DATA_DIRECTORY: &str = "a data directory of Weir";
+const AWS_CREDENTIALS: &str = "a location of AWS credentials";
+const STORAGE: &str = "the storage of applications";
 
 /// Why a job cannot use a path.
 #[derive(Debug, thiserror::Error)]
@@ -59,6 +63,12 @@ pub enum PathError {
         /// The allowed directories.
         allowed: String,
     },
+    /// With this endpoint, a table's path would not show which objects it reaches.
+    #[error(
+        "the endpoint is not allowed, because it names the bucket of {STORAGE}; use the endpoint \
+         of the S3 service, and name the bucket in the path"
+    )]
+    Endpoint,
     /// Its target is unknown, for example because of a loop of links.
     #[error("cannot resolve the path {}: {error}", path.display())]
     Unresolved {
@@ -79,6 +89,7 @@ struct Rules {
     protected: Vec<(PathBuf, &'static str)>,
     /// Directories that the administrator has chosen for checkpoints and savepoints.
     snapshots: Vec<PathBuf>,
+    s3: Vec<s3::Storage>,
 }
 
 impl LocalPaths {
@@ -99,17 +110,28 @@ impl LocalPaths {
         protect(&config.secrets.directories, "a directory of secrets");
         let system = SYSTEM_CREDENTIALS.map(PathBuf::from);
         protect(&system, "a system directory with credentials");
+        protect(
+            &aws::credential_paths(|name| std::env::var_os(name)),
+            AWS_CREDENTIALS,
+        );
         let denied = &config.local_paths.denied;
         protect(denied, "a location listed in 'local_paths.denied'");
         let setting = |key: &&str| local(config.job_defaults.get(*key)?);
         let checkpoints: Vec<_> = CHECKPOINT_SETTINGS.iter().filter_map(setting).collect();
         let mut applications: Vec<_> = checkpoints.iter().map(|it| it.join(APPLICATIONS)).collect();
         applications.extend(config.applications.storage.as_deref().and_then(local));
-        protect(&applications, "the storage of applications");
+        protect(&applications, STORAGE);
+        let defaults = CHECKPOINT_SETTINGS
+            .iter()
+            .filter_map(|key| config.job_defaults.get(*key));
+        let urls = defaults
+            .map(|url| format!("{url}/{APPLICATIONS}"))
+            .chain(config.applications.storage.clone());
         let savepoints = SAVEPOINT_SETTINGS.iter().filter_map(setting);
         Self(Some(Arc::new(Rules {
             allowed: config.local_paths.allowed.clone(),
             protected,
+            s3: urls.filter_map(|url| s3::Storage::at(&url)).collect(),
             snapshots: savepoints.chain(checkpoints).chain(applications).collect(),
         })))
     }
@@ -138,6 +160,40 @@ impl LocalPaths {
         self.checker().decide(path, true)
     }
 
+    /// Like [`Self::check`], for a file that only the AWS SDK reads. A table may use the default credential chain.
+    ///
+    /// # Errors
+    /// If the job may not use it.
+    pub fn check_aws_credentials(&self, path: &Path) -> Result<(), PathError> {
+        let mut checker = self.checker();
+        if let Some(rules) = &mut checker.rules {
+            rules
+                .protected
+                .retain(|(_, reason)| *reason != AWS_CREDENTIALS);
+        }
+        checker.check(path)
+    }
+
+    /// Checks the location of a table on S3.
+    ///
+    /// # Errors
+    /// If it belongs to Weir.
+    pub fn check_s3(&self, url: &str) -> Result<(), PathError> {
+        check_s3(self.0.as_deref(), url, false)
+    }
+
+    /// Checks a table's own S3 endpoint.
+    ///
+    /// # Errors
+    /// If it would get around [`Self::check_s3`].
+    pub fn check_s3_endpoint(&self, endpoint: &str) -> Result<(), PathError> {
+        let mut storages = self.0.iter().flat_map(|rules| &rules.s3);
+        if storages.any(|storage| storage.is_named_by(endpoint)) {
+            return Err(PathError::Endpoint);
+        }
+        Ok(())
+    }
+
     /// For checking many paths at once, such as a directory listing. Blocks.
     pub fn checker(&self) -> Checker {
         let real = |path: &PathBuf| resolve(path).unwrap_or_else(|_| path.clone());
@@ -147,6 +203,7 @@ impl LocalPaths {
                 .map(|(path, reason)| (real(path), *reason))
                 .collect(),
             snapshots: rules.snapshots.iter().map(real).collect(),
+            s3: rules.s3.clone(),
         };
         Checker {
             rules: self.0.as_ref().map(resolved),
@@ -169,6 +226,14 @@ impl Checker {
     /// If the job may not use the path.
     pub fn check(&mut self, path: &Path) -> Result<(), PathError> {
         self.decide(path, false)
+    }
+
+    /// Checks an object of an S3 listing.
+    ///
+    /// # Errors
+    /// If it belongs to Weir.
+    pub fn check_object(&self, url: &str) -> Result<(), PathError> {
+        check_s3(self.rules.as_ref(), url, true)
     }
 
     fn decide(&mut self, given: &Path, is_snapshot: bool) -> Result<(), PathError> {
@@ -209,6 +274,18 @@ impl Checker {
             _ => Ok(()),
         }
     }
+}
+
+fn check_s3(rules: Option<&Rules>, url: &str, is_file: bool) -> Result<(), PathError> {
+    let mut storages = rules.into_iter().flat_map(|rules| &rules.s3);
+    if storages.any(|storage| storage.owns(url, is_file)) {
+        return Err(PathError::Protected {
+            path: url.into(),
+            reason: STORAGE,
+            is_inside: true,
+        });
+    }
+    Ok(())
 }
 
 fn is_marked(known: &mut HashMap<PathBuf, bool>, directory: &Path) -> bool {

@@ -17,7 +17,7 @@ fn policy(root: &Path) -> LocalPaths {
 fn verdict(result: Result<(), PathError>) -> &'static str {
     match result {
         Ok(()) => "allowed",
-        Err(PathError::Protected { .. }) => "protected",
+        Err(PathError::Protected { .. } | PathError::Endpoint) => "protected",
         Err(PathError::NotListed { .. }) => "not listed",
         Err(PathError::Unresolved { .. }) => "unresolved",
     }
@@ -76,4 +76,59 @@ fn a_data_directory_is_private_unless_it_holds_other_files() {
     assert_eq!(mode_of(&root.path().join("parent/data")), 0o700);
     fs::set_permissions(root.path(), Permissions::from_mode(0o755)).unwrap();
     assert_eq!(mode_of(root.path()), 0o755);
+}
+
+#[test]
+fn only_weirs_own_directories_on_s3_are_protected() {
+    let mut config = Config::default();
+    config.applications.storage = Some("s3://weir/apps/".to_owned());
+    let paths = LocalPaths::new(&config);
+    for (url, expected) in [
+        ("s3://weir/apps/pay-0123456789ab", "protected"),
+        ("s3a://WEIR//apps/pay-0123456789ab/versions/1/", "protected"),
+        ("s3://./weir/apps/_clusters", "protected"),
+        ("s3://weir/apps", "allowed"),
+        ("s3://weir/apps/orders", "allowed"),
+        ("s3://weir/apps/run-0123456789ab/part-0", "allowed"),
+        ("s3://weir/apps2/uploads", "allowed"),
+        ("s3://other/apps/uploads", "allowed"),
+    ] {
+        assert_eq!(verdict(paths.check_s3(url)), expected, "{url}");
+    }
+    paths
+        .checker()
+        .check_object("s3://weir/apps/part-0123456789ab")
+        .unwrap();
+    for (endpoint, expected) in [
+        ("http://localhost:9000/weir", "protected"),
+        ("http://localhost:9000/%77eir", "protected"),
+        ("http://weir.localhost", "protected"),
+        ("http://weir:9000/s3", "allowed"),
+    ] {
+        assert_eq!(
+            verdict(paths.check_s3_endpoint(endpoint)),
+            expected,
+            "{endpoint}"
+        );
+    }
+}
+
+#[test]
+fn the_aws_credential_chain_can_be_used_but_not_read() {
+    let paths = LocalPaths::new(&Config::default());
+    let token = Path::new("/var/run/secrets/eks.amazonaws.com/serviceaccount/token");
+    assert_eq!(verdict(paths.check(token)), "protected");
+    assert_eq!(verdict(paths.check_aws_credentials(token)), "allowed");
+    assert_eq!(
+        verdict(paths.check_aws_credentials(Path::new("/proc/1"))),
+        "protected"
+    );
+    let found = aws::credential_paths(|name| match name {
+        "HOME" => Some("/home/weir".into()),
+        "AWS_CONFIG_FILE" => Some("~/config".into()),
+        _ => None,
+    });
+    assert!(
+        found.contains(&"/home/weir/config".into()) && found.contains(&"/home/weir/.aws".into())
+    );
 }

@@ -169,6 +169,8 @@ pub enum Partitioning {
 pub enum LocalPath {
     /// The name of a file.
     File(String),
+    /// A file that only the AWS SDK reads.
+    AwsCredentials(String),
     /// A path or URL of data. Only local ones are restricted.
     Data(String),
     /// A path or URL of a savepoint or checkpoint. Only local ones are restricted.

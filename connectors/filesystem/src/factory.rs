@@ -40,7 +40,11 @@ impl ConnectorFactory for FileSystem {
     }
 
     fn secrets(&self) -> Vec<SecretOption> {
-        aws::SECRETS.to_vec()
+        [
+            aws::SECRETS,
+            &[SecretOption::Value(crate::location::ENCRYPTION_KEY)],
+        ]
+        .concat()
     }
 }
 

@@ -111,20 +111,22 @@ impl Files {
     /// # Errors
     /// For a symbolic link that leaves the allowed directories.
     pub(super) fn permitted(&self, listed: Vec<Listed>, paths: &LocalPaths) -> Result<Vec<Listed>> {
-        let Some(root) = self.store.local_folder().filter(|_| !listed.is_empty()) else {
+        if listed.is_empty() {
             return Ok(listed);
-        };
+        }
         let mut checker = paths.checker();
-        let permit = |file: Listed| match checker.check(&root.join(&file.path)) {
-            Ok(()) => Some(Ok(file)),
-            Err(error @ PathError::Protected { .. }) => {
-                tracing::debug!("skipping a file: {error}");
-                None
-            }
-            Err(error) => Some(Err(Error::Config(format!(
-                "connector 'filesystem': {error}"
-            )))),
-        };
+        let permit =
+            |file: Listed| match crate::location::check_file(&mut checker, &self.store, &file.path)
+            {
+                Ok(()) => Some(Ok(file)),
+                Err(error @ PathError::Protected { .. }) => {
+                    tracing::debug!("skipping a file: {error}");
+                    None
+                }
+                Err(error) => Some(Err(Error::Config(format!(
+                    "connector 'filesystem': {error}"
+                )))),
+            };
         listed.into_iter().filter_map(permit).collect()
     }
 

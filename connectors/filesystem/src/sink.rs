@@ -46,7 +46,9 @@ impl FileWriter {
     pub(super) fn open(options: SinkOptions, context: SinkContext) -> Result<Self> {
         let partitioner = Partitioner::new(&context.schema, options.default_partition.clone());
         let portions = Portions::new(&options.format, partitioner.schema())?;
-        let store = options.location.open(&context.s3)?;
+        let store = options
+            .location
+            .open(&context.s3, &context.access.local_paths)?;
         if let Some(file) = store.local_folder().filter(|path| path.is_file()) {
             return Err(Error::Config(format!(
                 "connector 'filesystem': {} is a file, but a sink needs a directory for its part \

@@ -68,7 +68,9 @@ impl FileReader {
                 own_output.extend(limit.own_output.clone());
             }
         }
-        let store = options.location.open(&context.s3)?;
+        let store = options
+            .location
+            .open(&context.s3, &context.access.local_paths)?;
         let scan = Scan::new(options, spec, &context, positions.clone(), replay)?;
         let (runtime, waker) = (context.runtime, context.waker);
         let work = move |outlet: &Outlet<Event>| scan.run(&Files::open(store, runtime)?, outlet);

@@ -30,7 +30,7 @@ pub use local::file_info;
 pub use locate::{Located, locate};
 pub use manifest::ManifestError;
 pub use publish::{Publication, publish, read_manifest};
-pub use s3::{S3Access, S3Credentials};
+pub use s3::{S3Access, S3Credentials, TableEncryption};
 pub use shared::SharedFiles;
 pub use store::{Created, FileInfo, Level, Listed, SimulatedS3, Staged, Store, Unfinished};
 

@@ -152,7 +152,8 @@ fn blank(leader: &Leadership, name: &str) -> Result<v1::ApplicationRecord, Reque
 }
 
 pub fn new_directory_id() -> String {
-    format!("{:012x}", rand::random::<u64>() >> 16)
+    let digits = weir_common::storage_layout::ID_DIGITS;
+    format!("{:0digits$x}", rand::random::<u64>() >> (64 - 4 * digits))
 }
 
 fn blank_at(

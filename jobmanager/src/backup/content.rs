@@ -11,7 +11,11 @@ use crate::raft::meta::view::has_ended;
 
 /// Has a directory for each cluster, with its lease and its catalog.
 pub fn clusters(root: &str) -> String {
-    format!("{}/_clusters", root.trim_end_matches('/'))
+    format!(
+        "{}/{}",
+        root.trim_end_matches('/'),
+        weir_common::storage_layout::CLUSTERS
+    )
 }
 
 pub fn cluster_directory(root: &str, owner_id: &str) -> String {

@@ -1,6 +1,6 @@
 //! JVM options.
 
-use weir_common::config::S3Config;
+use weir_common::config::{S3Config, S3Encryption};
 
 use crate::error::{JavaError, LibraryError};
 use crate::java::Java;
@@ -72,7 +72,20 @@ pub fn defaults(java: &Java, library: &Library) -> Result<Vec<String>, LibraryEr
 
 /// Weir's S3 settings under the names of Flink's S3 file system. `RuntimeLibrary.java` reads them.
 pub fn s3(config: &S3Config) -> Vec<String> {
+    let algorithm = config
+        .encryption_algorithm
+        .map(|algorithm| match algorithm {
+            S3Encryption::Aes256 => "AES256",
+            S3Encryption::Kms => "SSE-KMS",
+            S3Encryption::DualKms => "DSSE-KMS",
+            S3Encryption::Customer => "SSE-C",
+        });
     let settings = [
+        ("encryption.algorithm", algorithm),
+        (
+            "encryption.key",
+            config.encryption_key.as_ref().map(|key| key.0.as_str()),
+        ),
         ("endpoint", config.endpoint.as_deref()),
         ("endpoint.region", config.region.as_deref()),
         ("access-key", config.access_key_id.as_deref()),

@@ -18,6 +18,7 @@ pub struct Call {
     /// How many calls of this operation came before.
     pub number: usize,
     pub path: String,
+    pub headers: HeaderMap,
     pub request: Value,
     /// The request as it was sent, for services that do not use JSON.
     pub body: String,
@@ -100,6 +101,7 @@ impl Scripted {
             let reply = script(Call {
                 operation,
                 number: *count - 1,
+                headers: headers.clone(),
                 path: uri.path().to_owned(),
                 request: serde_json::from_slice(&body).unwrap_or_default(),
                 body: String::from_utf8_lossy(&body).into_owned(),

@@ -12,6 +12,7 @@ use axum::http::{StatusCode, Uri};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tempfile::TempDir;
+use weir_tests::aws::scripted::{Reply, Scripted};
 use weir_tests::hosted::{finish, jar, library, local, maven_jar, succeed, weir};
 use weir_tests::said::Said;
 use weir_tests::services::Service;
@@ -303,5 +304,32 @@ fn a_program_uses_its_own_scala_and_writes_to_s3_with_weirs_settings() {
         said.fine().matches("main 2.13.16 task 2.13.16").count(),
         1,
         "{said:?}"
+    );
+
+    let (sender, keys) = std::sync::mpsc::channel();
+    let recording = Scripted::start(move |call| {
+        let key = call
+            .headers
+            .get("x-amz-server-side-encryption-aws-kms-key-id");
+        sender.send(key.cloned()).unwrap();
+        Reply::status(if key.is_some() { 403 } else { 404 })
+    })
+    .unwrap();
+    let encrypting = [
+        ("WEIR_S3__ENDPOINT", recording.endpoint.as_str()),
+        ("WEIR_S3__ENCRYPTION_ALGORITHM", "SSE-KMS"),
+        ("WEIR_S3__ENCRYPTION_KEY", "own-key"),
+    ];
+    let mut command = local(&program, LINE);
+    command.args([
+        "--set",
+        "restart-strategy.type=none",
+        "--",
+        "s3://weir/versions",
+    ]);
+    let denied = finish(command.envs(settings).envs(encrypting));
+    assert!(
+        keys.try_iter().flatten().any(|key| key == "own-key"),
+        "{denied:?}"
     );
 }

@@ -12,18 +12,17 @@ use super::{Options, references};
 use crate::factory::{ConnectorFactory, LocalPath};
 
 /// The ends of the keys whose value is the name of a file.
-const FILES: &[&str] = &[
-    "profile.path",
-    "ssl.keystore.location",
-    "ssl.truststore.location",
-    "webIdentityToken.file",
-];
+const FILES: &[&str] = &["ssl.keystore.location", "ssl.truststore.location"];
+const AWS_CREDENTIALS: &[&str] = &["profile.path", "webIdentityToken.file"];
 
 impl LocalPath {
     /// The path in an option that several connectors or formats share.
     pub fn conventional(key: &str, value: &str) -> Option<Self> {
         if matches!(key, "path" | "sink.dead-letter-path") {
             return Some(Self::Data(value.to_owned()));
+        }
+        if AWS_CREDENTIALS.iter().any(|end| key.ends_with(end)) {
+            return Some(Self::AwsCredentials(value.to_owned()));
         }
         let is_file = FILES.iter().any(|end| key.ends_with(end));
         is_file.then(|| Self::File(value.to_owned()))
@@ -36,9 +35,12 @@ impl LocalPath {
             store.local_folder().map(Path::to_owned)
         };
         match self {
-            Self::File(file) if file.is_empty() => Ok(()),
+            Self::File(file) | Self::AwsCredentials(file) if file.is_empty() => Ok(()),
+            Self::AwsCredentials(file) => paths.check_aws_credentials(Path::new(file)),
             Self::File(file) => paths.check(Path::new(file)),
-            Self::Data(url) => local(url).map_or(Ok(()), |path| paths.check(&path)),
+            Self::Data(url) => {
+                local(url).map_or_else(|| paths.check_s3(url), |path| paths.check(&path))
+            }
             Self::Snapshot(url) => local(url).map_or(Ok(()), |path| paths.check_snapshot(&path)),
         }
     }

@@ -158,8 +158,8 @@ impl Replacement {
         };
         if let Some(root) = self.store().local_folder() {
             refuse_links(root, &plan.old)?;
-            refuse_protected(root, &plan.old, &self.local_paths)?;
         }
+        refuse_protected(self.store(), &plan.old, &self.local_paths)?;
         let content = split_state::encode(&plan)?;
         self.wait(self.store().create_new(&note(sink, PLAN), content))?;
         self.stored_plan(sink)
@@ -246,15 +246,18 @@ fn old_files(listed: &[Listed], new: &[Committable], partitioner: &Partitioner) 
     old
 }
 
-fn refuse_protected(root: &Path, old: &[OldFile], paths: &LocalPaths) -> Result<()> {
+fn refuse_protected(
+    store: &weir_snapshot::Store,
+    old: &[OldFile],
+    paths: &LocalPaths,
+) -> Result<()> {
     let mut checker = paths.checker();
-    let mut files = old.iter().map(|file| root.join(&file.path));
-    files
-        .try_for_each(|file| checker.check(&file))
+    old.iter()
+        .try_for_each(|file| crate::location::check_file(&mut checker, store, &file.path))
         .map_err(|error| {
             Error::Config(format!(
                 "INSERT OVERWRITE cannot replace the files in {}: {error}",
-                root.display()
+                store.url()
             ))
         })
 }

@@ -10,7 +10,6 @@ use aws_config::sts::AssumeRoleProvider;
 use aws_config::web_identity_token::{StaticConfiguration, WebIdentityTokenCredentialsProvider};
 use aws_credential_types::Credentials as Keys;
 use aws_credential_types::provider::SharedCredentialsProvider;
-use aws_runtime::env_config::file::{EnvConfigFileKind, EnvConfigFiles};
 use weir_common::config::Secret;
 use weir_connectors_api::OptionReader;
 use weir_dataflow::{Error, Result};
@@ -159,13 +158,10 @@ impl Credentials {
                 if let Some(name) = name {
                     builder = builder.profile_name(name);
                 }
-                if let Some(path) = path {
-                    let files = EnvConfigFiles::builder()
-                        .include_default_config_file(true)
-                        .with_file(EnvConfigFileKind::Credentials, path);
-                    builder = builder.profile_files(files.build());
+                match path {
+                    Some(path) => super::profile::provider(builder, path).await,
+                    None => SharedCredentialsProvider::new(builder.build()),
                 }
-                SharedCredentialsProvider::new(builder.build())
             }
             Self::Role {
                 role,

@@ -10,6 +10,7 @@ mod credentials;
 mod endpoint;
 mod failure;
 mod options;
+mod profile;
 
 pub use ask::{ask, ask_if_allowed};
 pub use credentials::Credentials;

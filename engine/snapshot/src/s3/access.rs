@@ -7,6 +7,7 @@ use aws_config::SdkConfig;
 use aws_credential_types::provider::SharedCredentialsProvider;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use weir_common::config::{S3Encryption, Secret};
 
 /// Overrides the `s3.*` configuration of the process for one store.
 #[derive(Debug, Clone, Default)]
@@ -17,6 +18,17 @@ pub struct S3Access {
     pub endpoint: Option<String>,
     /// Replaces the credentials of the process.
     pub credentials: Option<S3Credentials>,
+    /// Replaces the encryption settings of the process.
+    pub encryption: Option<TableEncryption>,
+}
+
+/// A table's own server-side encryption.
+#[derive(Debug, Clone)]
+pub struct TableEncryption {
+    /// `None`: the bucket's default.
+    pub algorithm: Option<S3Encryption>,
+    /// A KMS key, or the Base64-encoded key for SSE-C.
+    pub key: Option<Secret>,
 }
 
 type Load =

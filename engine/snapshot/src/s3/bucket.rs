@@ -21,6 +21,8 @@ use crate::{Result, SnapshotError};
 
 /// About ten seconds in total.
 const RETRIES: u32 = 10;
+/// S3 takes a while to scale a prefix, so throttled requests are retried until the time is up.
+const THROTTLED_RETRIES: u32 = 100;
 const BACKOFF: Backoff = Backoff {
     initial: Duration::from_millis(75),
     max: Duration::from_millis(1500),
@@ -111,10 +113,13 @@ impl Bucket {
                 url: url.clone(),
                 reason,
             })?;
-            let start = Instant::now();
+            let (start, mut failures) = (Instant::now(), 0);
             let attempts = (|| self.attempt(client, &request))
-                .retry(BACKOFF.delays(RETRIES))
-                .when(|failure| failure.is_retried(start.elapsed()))
+                .retry(BACKOFF.delays(THROTTLED_RETRIES))
+                .when(move |failure| {
+                    failures += u32::from(!failure.is_throttled());
+                    failures <= RETRIES && failure.is_retried(start.elapsed())
+                })
                 .notify(|failure, delay| {
                     tracing::debug!("cannot {action} {url}: {failure}; retrying in {delay:?}");
                 });

@@ -122,6 +122,16 @@ impl Failure {
         }
     }
 
+    /// The response to HEAD has no code.
+    pub fn is_throttled(&self) -> bool {
+        matches!(
+            (self.kind, self.code.as_str()),
+            (_, "SlowDown" | "Throttling" | "ThrottlingException")
+                | (Kind::Status(429), _)
+                | (Kind::Status(503), "")
+        )
+    }
+
     /// Whether the request may have gone to the wrong region.
     pub fn is_misdirected(&self) -> bool {
         match self.kind {
@@ -152,6 +162,11 @@ impl Failure {
             }
             (_, "ExpiredToken" | "TokenRefreshRequired") => "; renew the credentials",
             (_, "RequestTimeTooSkewed") => "; check the clock of this host",
+            (Kind::Status(400), _)
+                if self.message.contains("Content-MD5") && self.code != "BadDigest" =>
+            {
+                "; set AWS_CHECKSUM_ALGORITHM=SHA256 for a bucket with Object Lock"
+            }
             (_, "NoSuchBucket") => "; create the bucket or correct its name",
             (Kind::Status(403), _) => "; check that the IAM and bucket policies allow this request",
             (Kind::Status(301 | 307), _) | (_, "AuthorizationHeaderMalformed") => {

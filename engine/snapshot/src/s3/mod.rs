@@ -11,7 +11,7 @@ mod prefix;
 mod settings;
 mod upload;
 
-pub use access::{S3Access, S3Credentials};
+pub use access::{S3Access, S3Credentials, TableEncryption};
 pub(crate) use bucket::Bucket;
 pub(crate) use object::Object;
 pub(crate) use prefix::Prefix;

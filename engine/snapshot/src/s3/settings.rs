@@ -2,8 +2,8 @@
 
 use weir_common::config::{S3Config, S3Encryption, Secret};
 
-use super::S3Access;
 use super::headers::{Encryption, Headers};
+use super::{S3Access, TableEncryption};
 
 /// Reads an environment variable.
 pub(super) type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -53,6 +53,27 @@ impl Settings {
         let endpoints = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
         let endpoint = first(&access.endpoint, &config.endpoint, &endpoints);
         let is_virtual_hosted = flag(&variable, "AWS_VIRTUAL_HOSTED_STYLE_REQUEST")? == Some(true);
+        let trimmed =
+            |endpoint: Option<String>| endpoint.map(|url| url.trim_end_matches('/').to_owned());
+        let is_cluster_endpoint =
+            trimmed(endpoint.clone()) == trimmed(first(&None, &config.endpoint, &endpoints));
+        let encryption = match &access.encryption {
+            Some(TableEncryption { algorithm, key }) => {
+                let own = S3Config {
+                    encryption_algorithm: *algorithm,
+                    encryption_key: key.clone(),
+                    ..S3Config::default()
+                };
+                // Without the environment, which can have the cluster's key.
+                encryption(&own, &|_| None).map_err(
+                    |_| "SSE-C needs a Base64-encoded 256-bit key in 's3.encryption.key'",
+                )?
+            }
+            // The key that encrypts all checkpoints goes to no other server.
+            None => encryption(config, &variable)?.filter(|encryption| {
+                is_cluster_endpoint || !matches!(encryption, Encryption::Customer { .. })
+            }),
+        };
         Ok(Self {
             region: first(&access.region, &config.region, &regions),
             is_virtual_hosted: is_virtual_hosted && endpoint.is_none(),
@@ -60,7 +81,7 @@ impl Settings {
             identity: identity(config, &variable)?,
             sends_checksums: sends_checksums(&variable)?,
             headers: Headers {
-                encryption: encryption(config, &variable)?,
+                encryption,
                 requester_pays: flag(&variable, "AWS_REQUEST_PAYER")? == Some(true),
             },
         })
@@ -292,6 +313,40 @@ mod tests {
         ];
         let inherited = resolve(&S3Config::default(), &variables);
         assert_eq!(inherited.unwrap().headers.encryption, expected);
+    }
+
+    #[test]
+    fn the_customer_key_goes_only_to_the_endpoint_of_the_cluster() {
+        let variables = [
+            ("AWS_ENDPOINT_URL", "http://127.0.0.1:1"),
+            ("AWS_SSE_CUSTOMER_KEY_BASE64", "AAAA"),
+        ];
+        let config = encrypted(Some(S3Encryption::Customer), None);
+        let sent = |endpoint: &str, encryption| {
+            let access = S3Access {
+                endpoint: Some(endpoint.to_owned()),
+                encryption,
+                ..S3Access::default()
+            };
+            resolve_for(&config, &access, &variables).map(|settings| settings.headers.encryption)
+        };
+        let secret = |key: &str| Secret(key.to_owned());
+        let own = |key| {
+            Some(TableEncryption {
+                algorithm: Some(S3Encryption::Customer),
+                key,
+            })
+        };
+        assert_eq!(
+            sent("http://127.0.0.1:1/", None),
+            Ok(Encryption::customer(secret("AAAA")))
+        );
+        assert_eq!(sent("http://127.0.0.1:2", None), Ok(None));
+        assert_eq!(
+            sent("http://127.0.0.1:2", own(Some(secret("BBBB")))),
+            Ok(Encryption::customer(secret("BBBB")))
+        );
+        assert!(sent("http://127.0.0.1:2", own(None)).is_err());
     }
 
     #[test]

@@ -218,6 +218,20 @@ async fn the_host_is_that_of_the_regions_partition() {
 }
 
 #[tokio::test]
+async fn throttling_outlasts_the_retries_of_other_failures() {
+    let responses: [String; 12] = std::array::from_fn(|number| {
+        if number < 11 {
+            error(503, "SlowDown")
+        } else {
+            ok("")
+        }
+    });
+    let server = Server::start(responses).await;
+    server.store().put("a", Bytes::new()).await.unwrap();
+    assert_eq!(server.requests().len(), 12);
+}
+
+#[tokio::test]
 async fn temporary_failures_are_retried_with_the_same_plain_body() {
     let server = Server::start([
         error(400, "RequestTimeout"),
@@ -500,6 +514,7 @@ async fn a_table_has_its_own_region_endpoint_and_credentials() {
         region: Some("eu-north-1".to_owned()),
         endpoint: own.config.endpoint.clone(),
         credentials: Some(S3Credentials::new("the table's role", load)),
+        encryption: None,
     };
     let store = Store::open_with("s3://lake/in", &process.config, &access).unwrap();
     store.get("k").await.unwrap();

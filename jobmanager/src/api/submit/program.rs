@@ -11,7 +11,7 @@ use crate::cluster::leadership::Leadership;
 use crate::job::hosted;
 
 /// No application's directory has this name, because those end with an ID.
-const CHECKPOINTS: &str = "job-checkpoints";
+const CHECKPOINTS: &str = weir_common::storage_layout::JOB_CHECKPOINTS;
 
 /// Programs written for a managed service leave these directories to the cluster.
 pub fn fill_directories(leader: &Leadership, graph: &mut v1::JobGraph) -> Result<(), Status> {

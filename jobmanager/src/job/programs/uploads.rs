@@ -18,7 +18,7 @@ use crate::cluster::leadership::Leadership;
 use crate::job::validate;
 
 /// No application's directory has this name, because those end with an ID.
-const DIRECTORY: &str = "uploads";
+const DIRECTORY: &str = weir_common::storage_layout::UPLOADS;
 const FILE_BYTES_MAX: u64 = 2 << 30;
 const LIFETIME: Duration = Duration::from_secs(3600);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(600);

@@ -12,6 +12,10 @@ final class S3Defaults {
           + "org.apache.hadoop.fs.s3a.SimpleAWSCredentialsProvider,"
           + "com.amazonaws.auth.DefaultAWSCredentialsProviderChain";
 
+  /** Hadoop's names for the values of AWS_SERVER_SIDE_ENCRYPTION. */
+  private static final Map<String, String> ALGORITHMS =
+      Map.of("aws:kms", "SSE-KMS", "aws:kms:dsse", "DSSE-KMS", "sse-c", "SSE-C");
+
   private S3Defaults() {}
 
   /** Adds what the job's own settings leave open. */
@@ -19,6 +23,7 @@ final class S3Defaults {
     add(settings, "aws.credentials.provider", CREDENTIAL_PROVIDERS);
     // The default since Hadoop 3.4. Servers that store objects as files cannot delete the markers.
     add(settings, "directory.marker.retention", "keep");
+    addEncryption(settings);
     // Weir's keys belong to Weir's endpoint.
     if (has(settings, "endpoint")) {
       return;
@@ -32,6 +37,27 @@ final class S3Defaults {
     if (!has(settings, "access.key")) {
       add(settings, "access.key", weir("access-key"));
       add(settings, "secret.key", weir("secret-key"));
+    }
+  }
+
+  private static void addEncryption(Map<String, String> settings) {
+    String given = first(weir("encryption.algorithm"), env("AWS_SERVER_SIDE_ENCRYPTION"));
+    if (given == null
+        || has(settings, "encryption.algorithm")
+        || has(settings, "server.side.encryption.algorithm")) {
+      return;
+    }
+    String algorithm = ALGORITHMS.getOrDefault(given, given);
+    boolean sendsKey = algorithm.equals("SSE-C");
+    // Hadoop also has an endpoint for each bucket.
+    if (sendsKey
+        && settings.keySet().stream().anyMatch(key -> key.matches("(fs\\.)?s3a?\\..*endpoint"))) {
+      return;
+    }
+    add(settings, "encryption.algorithm", algorithm);
+    if (!algorithm.equals("AES256")) {
+      String variable = sendsKey ? "AWS_SSE_CUSTOMER_KEY_BASE64" : "AWS_SSE_KMS_KEY_ID";
+      add(settings, "encryption.key", first(weir("encryption.key"), env(variable)));
     }
   }
 

@@ -1,0 +1,27 @@
+//! The names in the applications' storage. Anything else there is users' data.
+
+/// Leases, catalogs and tombstones.
+pub const CLUSTERS: &str = "_clusters";
+/// Files of Flink programs before they are deployed.
+pub const UPLOADS: &str = "uploads";
+/// Files of plain jobs.
+pub const JOB_ARTIFACTS: &str = "job-artifacts";
+/// Checkpoints of plain Flink programs.
+pub const JOB_CHECKPOINTS: &str = "job-checkpoints";
+/// An application's directory is `NAME-ID`, with this many hexadecimal digits.
+pub const ID_DIGITS: usize = 12;
+const APPLICATION_CONTENT: [&str; 4] = ["backup", "versions", "checkpoints", "snapshots"];
+
+/// Whether a directory or file belongs to Weir. `segments` is its path in the storage.
+pub fn is_reserved(segments: &[&str]) -> bool {
+    let Some((first, rest)) = segments.split_first() else {
+        return false;
+    };
+    let is_id = |id: &str| id.len() == ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    // A UUID also ends like an application's directory, so the content decides.
+    let is_application = first.rsplit_once('-').is_some_and(|(_, id)| is_id(id))
+        && rest
+            .first()
+            .is_none_or(|name| APPLICATION_CONTENT.contains(name));
+    is_application || [CLUSTERS, UPLOADS, JOB_ARTIFACTS, JOB_CHECKPOINTS].contains(first)
+}
