@@ -8,6 +8,7 @@ pub mod v1 {
     tonic::include_proto!("weir.v1");
 }
 
+mod graph;
 pub mod transport;
 
 /// Newest `JobGraph.format_version` that this build writes and runs. Version 0 means 1.

@@ -259,7 +259,7 @@ impl Chain {
     pub fn emit_pipelined(&mut self, now_ms: i64) -> Result<Emitted> {
         self.head(now_ms)
             .run(0, |operator, context| match operator.pipeline() {
-                Some(pipeline) => pipeline.emit_next(context.out),
+                Some(pipeline) => pipeline.emit_next(context),
                 None => Ok(Emitted::Nothing),
             })
     }

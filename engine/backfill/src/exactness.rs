@@ -70,14 +70,9 @@ fn has_ttl(kind: &Kind) -> bool {
 }
 
 fn volatile_functions(kind: &Kind) -> Vec<&str> {
-    let python = match kind {
-        Kind::PythonCalc(spec) => spec.calls.as_slice(),
-        Kind::PythonCorrelate(spec) => spec.call.as_slice(),
-        _ => &[],
-    };
-    let python = python
-        .iter()
-        .flat_map(|call| &call.function)
+    let python = kind
+        .python_functions()
+        .into_iter()
         .filter(|function| function.non_deterministic);
     let nodes = expressions(kind)
         .into_iter()
@@ -104,6 +99,12 @@ fn expressions(kind: &Kind) -> Vec<&v1::Expr> {
             named(&spec.projection)
                 .chain(&spec.filter)
                 .chain(watermark)
+                .chain(
+                    spec.python_steps
+                        .iter()
+                        .flat_map(|step| &step.kind)
+                        .flat_map(expressions),
+                )
                 .collect()
         }
         Kind::Calc(spec) => named(&spec.projection).chain(&spec.filter).collect(),

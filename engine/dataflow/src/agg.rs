@@ -30,6 +30,9 @@ pub const ARRAY_AGG_IGNORE_NULLS: &str = "$ARRAY_AGG_IGNORE_NULLS";
 /// LAST_VALUE of whole rows, for a table with one row a key: what is taken back without being there is passed over.
 pub const LAST_ROW: &str = "$LAST_ROW";
 
+/// See [`v1::AggregateCall::python`].
+pub const PYTHON: &str = "$PYTHON";
+
 /// The function of a `MatchValue` that is the event time at which its match is emitted.
 pub const MATCH_ROWTIME: &str = "MATCH_ROWTIME";
 
@@ -50,6 +53,8 @@ pub enum PrimitiveKind {
     Last,
     /// The sum of the squares of the distances from the mean, by Welford's algorithm in 64-bit floats: what variances are made of.
     SquaredDistances,
+    /// The pickled accumulator of a Python function and its result, as the bytes of a ROW.
+    Python,
     /// All values, in the order in which they came.
     List {
         /// NULLs, too.
@@ -116,6 +121,8 @@ pub enum CallPlan {
     },
     /// [`PrimitiveKind::SquaredDistances`]; NULL if nothing was counted.
     SquaredDistances(usize),
+    /// The result in a [`PrimitiveKind::Python`].
+    Python(usize),
 }
 
 /// The calls of an aggregation, taken apart.
@@ -137,6 +144,7 @@ impl Primitive {
             PrimitiveKind::Max => "max",
             PrimitiveKind::First => "first",
             PrimitiveKind::Last => "last",
+            PrimitiveKind::Python => "python",
             PrimitiveKind::SquaredDistances => "squared_distances",
             PrimitiveKind::List { nulls: false } => "list",
             PrimitiveKind::List { nulls: true } => "list_with_nulls",
@@ -170,6 +178,7 @@ impl Primitive {
                 Some(squared_distances_type())
             }
             (PrimitiveKind::Sum | PrimitiveKind::SquaredDistances, _) => None,
+            (PrimitiveKind::Python, _) => Some(DataType::Binary),
             (PrimitiveKind::List { .. }, _) => Some(list_of(argument.clone())),
             (PrimitiveKind::Bag { .. }, _) => Some(bag_of(argument.clone())),
             (PrimitiveKind::First | PrimitiveKind::Last, nested) if is_nested(nested) => {
@@ -285,6 +294,7 @@ impl Decomposition {
             "MAX" => CallPlan::Value(add(PrimitiveKind::Max, false)),
             "FIRST_VALUE" => CallPlan::Value(add(PrimitiveKind::First, false)),
             "LAST_VALUE" | LAST_ROW => CallPlan::Value(add(PrimitiveKind::Last, false)),
+            PYTHON if call.python.is_some() => CallPlan::Python(add(PrimitiveKind::Python, false)),
             SQUARED_DISTANCES => {
                 CallPlan::SquaredDistances(add(PrimitiveKind::SquaredDistances, call.distinct))
             }

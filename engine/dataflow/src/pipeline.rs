@@ -1,12 +1,12 @@
 //! Operators that have several batches in flight to another process.
 
 use crate::error::Result;
-use crate::operator::Output;
+use crate::operator::Context;
 
 /// An operator whose `process` only submits a batch. It must be the first of a chain without a source.
 ///
 /// The subtask collects the results in input order, keeps each watermark behind the rows that preceded it,
-/// and drains the pipeline before a barrier, idleness or the end of data. A pipeline therefore has no state.
+/// and drains the pipeline before a barrier, idleness or the end of data. Batches in flight are therefore never part of a snapshot.
 pub trait Pipeline {
     /// Whether another batch may be submitted.
     fn has_capacity(&self) -> bool;
@@ -18,7 +18,7 @@ pub trait Pipeline {
     fn check(&mut self) -> Result<()>;
 
     /// Emits the next result of the oldest batch. The arrival of a result wakes the slot.
-    fn emit_next(&mut self, out: &mut dyn Output) -> Result<Emitted>;
+    fn emit_next(&mut self, context: &mut Context<'_>) -> Result<Emitted>;
 }
 
 /// The outcome of [`Pipeline::emit_next`].

@@ -261,6 +261,7 @@ pub(crate) fn stored_calls(
         | CallPlan::Sum { sum: main, .. }
         | CallPlan::Avg { sum: main, .. }
         | CallPlan::List(main)
+        | CallPlan::Python(main)
         | CallPlan::Values(main)
         | CallPlan::Multiset { bag: main, .. }
         | CallPlan::SquaredDistances(main)) = call;
@@ -506,11 +507,11 @@ impl Calls<'_> {
             (Layout::Bytes, _) => StateEncoding::OptionalBytes,
         };
         let name = self.name(primitive, argument)?;
-        let column = match argument.filter(|_| picks) {
+        let column = match argument.filter(|_| picks && primitive.kind != PrimitiveKind::Python) {
             // Keeps what Arrow does not say: CHAR(3).
             Some(argument) => argument.clone().with_name(name).with_nullable(true),
             None => {
-                let nullable = encoding == StateEncoding::DecimalSum;
+                let nullable = picks || encoding == StateEncoding::DecimalSum;
                 Field::new(name, storage, nullable)
             }
         };
@@ -526,6 +527,7 @@ impl Calls<'_> {
             PrimitiveKind::Max => "MAX",
             PrimitiveKind::First => "FIRST_VALUE",
             PrimitiveKind::Last => "LAST_VALUE",
+            PrimitiveKind::Python => "PYTHON",
             PrimitiveKind::SquaredDistances => "SQUARED_DISTANCES",
             PrimitiveKind::List { nulls: true } => "ARRAY_AGG",
             PrimitiveKind::List { nulls: false } => "ARRAY_AGG_IGNORE_NULLS",

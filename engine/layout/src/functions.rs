@@ -1,7 +1,7 @@
 //! Records which Python functions compute the retractions that reach an operator.
 //!
 //! A retraction must equal the row that it removes. After such a function has changed, it no longer
-//! does.
+//! does. Likewise, a changed aggregate function may not understand its stored accumulators.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -20,7 +20,11 @@ pub(crate) fn record(graph: &v1::JobGraph, descriptions: &mut [v1::OperatorDescr
             .edges
             .iter()
             .filter(|it| it.target_vertex == vertex.id);
-        let mut functions = Fingerprints::new();
+        let emits_updates = |head: &&v1::Operator| {
+            (head.kind.as_ref()).is_some_and(|kind| crate::meaning::emits_updates(kind, false))
+        };
+        let head = vertex.chain.first().filter(emits_updates);
+        let mut functions: Fingerprints = head.into_iter().flat_map(fingerprints).collect();
         for edge in inputs {
             functions.extend(
                 by_vertex
@@ -81,12 +85,7 @@ pub(crate) fn differs(was: &str, is: &str) -> bool {
 }
 
 fn fingerprints(operator: &v1::Operator) -> impl Iterator<Item = (String, String)> {
-    let calls = match &operator.kind {
-        Some(Kind::PythonCalc(calc)) => calc.calls.as_slice(),
-        Some(Kind::PythonCorrelate(correlate)) => correlate.call.as_slice(),
-        _ => &[],
-    };
-    let functions = calls.iter().filter_map(|call| call.function.as_ref());
+    let functions = operator.kind.iter().flat_map(Kind::python_functions);
     let known = functions.filter(|it| !it.fingerprint.is_empty());
     known.map(|it| (it.name.clone(), it.fingerprint.clone()))
 }

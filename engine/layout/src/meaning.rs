@@ -102,7 +102,12 @@ fn source_columns(source: &v1::Source, read: &[Definition]) -> Vec<Definition> {
     if source.projection.is_empty() {
         read.to_vec()
     } else {
-        project(read, &source.projection)
+        let steps = source.python_steps.iter().flat_map(|step| &step.kind);
+        let extended = steps.fold(read.to_vec(), |input, kind| match kind {
+            Kind::Calc(_) | Kind::PythonCalc(_) => stateless_output(kind, &input, usize::MAX),
+            _ => input,
+        });
+        project(&extended, &source.projection)
     }
 }
 

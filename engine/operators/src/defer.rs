@@ -133,7 +133,7 @@ pub(crate) fn split_source(
     output: &Schema,
 ) -> Result<Option<(v1::Source, Deferred)>> {
     let needed = watermark_columns(source)?;
-    let read = decode_schema(&source.read_schema)?;
+    let read = decode_schema(source.projection_input())?;
     let Some(mut deferred) = split(&source.projection, &read, output, &needed)? else {
         return Ok(None);
     };

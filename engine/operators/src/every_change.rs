@@ -88,6 +88,41 @@ impl Output for Collected<'_> {
     }
 }
 
+/// Gives `operator` the batch in runs of rows with distinct keys.
+pub(crate) fn process_runs(
+    operator: &mut dyn Operator,
+    encoder: &KeyEncoder,
+    input: usize,
+    batch: &Batch,
+    context: &mut Context<'_>,
+) -> Result<()> {
+    // A collision of hashes only ends a run early.
+    let mut hashes = Vec::new();
+    encoder.hashes(batch.data(), &mut hashes)?;
+    let mut collected = Collected {
+        out: &mut *context.out,
+        batches: Vec::new(),
+        rows: 0,
+        bytes: 0,
+    };
+    let (mut seen, mut start) = (AHashSet::new(), 0);
+    while start < hashes.len() {
+        seen.clear();
+        let run = hashes[start..]
+            .iter()
+            .take_while(|hash| seen.insert(**hash));
+        let length = run.count();
+        let mut context = Context {
+            state: &mut *context.state,
+            out: &mut collected,
+            now_ms: context.now_ms,
+        };
+        operator.process(input, batch.slice(start, length), &mut context)?;
+        start += length;
+    }
+    collected.flush()
+}
+
 impl Operator for EveryChange {
     fn open(&mut self, context: OpenContext, state: &mut dyn KeyedState) -> Result<()> {
         let input = context.input_schemas.first();
@@ -101,32 +136,7 @@ impl Operator for EveryChange {
         let Some(encoder) = &self.encoder else {
             return Err(Error::Internal("an operator was not opened".to_owned()));
         };
-        // A collision of hashes only ends a run early.
-        let mut hashes = Vec::new();
-        encoder.hashes(batch.data(), &mut hashes)?;
-        let mut collected = Collected {
-            out: &mut *context.out,
-            batches: Vec::new(),
-            rows: 0,
-            bytes: 0,
-        };
-        let (mut seen, mut start) = (AHashSet::new(), 0);
-        while start < hashes.len() {
-            seen.clear();
-            let run = hashes[start..]
-                .iter()
-                .take_while(|hash| seen.insert(**hash));
-            let length = run.count();
-            let mut context = Context {
-                state: &mut *context.state,
-                out: &mut collected,
-                now_ms: context.now_ms,
-            };
-            self.inner
-                .process(input, batch.slice(start, length), &mut context)?;
-            start += length;
-        }
-        collected.flush()
+        process_runs(self.inner.as_mut(), encoder, input, &batch, context)
     }
 
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {

@@ -20,6 +20,7 @@ use weir_proto::v1::operator_state::Redistribution;
 use self::first_positions::FirstPositions;
 use self::stored_watermark::StoredWatermark;
 use crate::calc::{SourceFinish, SourceSteps, expression_error};
+use crate::python::SourceCalls;
 use crate::watermark::{EagerWatermarks, SplitWatermarks};
 use crate::window::millis;
 
@@ -38,6 +39,7 @@ pub enum SourceStatus {
 pub struct SourceOperator {
     spec: v1::Source,
     reader: Box<dyn SourceReader>,
+    python: SourceCalls,
     projector: Option<Projector>,
     finish: SourceFinish,
     watermark_expr: Option<Arc<dyn PhysicalExpr>>,
@@ -97,6 +99,7 @@ impl SourceOperator {
             was_idle: false,
             spec,
             reader,
+            python: SourceCalls::default(),
             projector: None,
             finish: SourceFinish::default(),
             watermark_expr: None,
@@ -118,9 +121,21 @@ impl SourceOperator {
         self
     }
 
+    /// Needed if the source has Python steps.
+    #[must_use]
+    pub fn with_python(mut self, python: SourceCalls) -> Self {
+        self.python = python;
+        self
+    }
+
+    /// A batch is with a Python worker. Its position counts as read, so no barrier, watermark or idleness may precede it.
+    pub fn waits_for_python(&self) -> bool {
+        self.python.is_waiting()
+    }
+
     /// Decodes the expressions and restores the watermark.
     pub fn open(&mut self, context: &OpenContext) -> Result<()> {
-        let read = decode_schema(&self.spec.read_schema)?;
+        let read = decode_schema(self.spec.projection_input())?;
         let steps = SourceSteps::new(&self.spec, &read, &context.output_schema)?;
         self.projector = steps.projector;
         self.watermark_expr = steps.watermark;
@@ -144,6 +159,14 @@ impl SourceOperator {
             self.emit_part(rest, out, now_ms)?;
             return Ok(SourceStatus::Emitted);
         }
+        self.python.check()?;
+        if self.python.is_waiting() {
+            let Some((split, batch)) = self.python.try_receive()? else {
+                return Ok(SourceStatus::Pending);
+            };
+            self.emit(split, batch, out, now_ms)?;
+            return Ok(SourceStatus::Emitted);
+        }
         if self.stopped || self.ended {
             return Ok(SourceStatus::EndOfData);
         }
@@ -164,7 +187,9 @@ impl SourceOperator {
             SourceEvent::Batch { split, batch } => {
                 self.read.rows += batch.num_rows() as u64;
                 self.read.bytes += batch.memory_bytes() as u64;
-                self.emit(split, batch, out, now_ms)?;
+                if let Some((split, batch)) = self.python.submit(split, batch)? {
+                    self.emit(split, batch, out, now_ms)?;
+                }
                 Ok(SourceStatus::Emitted)
             }
             SourceEvent::SplitStarted(split) => {
@@ -395,6 +420,7 @@ impl SourceOperator {
     /// Closes the reader.
     pub fn close(&mut self) {
         self.reader.close();
+        self.python.stop();
     }
 
     /// See [`SourceReader::hand_over`].

@@ -15,8 +15,8 @@ use weir_proto::v1::{self, python_function::Code};
 
 use crate::error::{Result, SqlError};
 use crate::options::SessionOptions;
-pub(crate) use description::Signature;
 pub use description::parse_description;
+pub(crate) use description::{Signature, is_aggregate};
 pub use graph::{check_graph, functions_of};
 pub use needs::{ScriptNeeds, script_needs};
 

@@ -22,7 +22,7 @@ use crate::raft::meta::view::has_ended;
 /// Up to this total size, a plain job needs no shared storage for its artifacts.
 const INLINE_BYTES: usize = 256 << 10;
 /// No application's directory has this name, because those end with an ID.
-const DIRECTORY: &str = "job-artifacts";
+const DIRECTORY: &str = weir_common::storage_layout::JOB_ARTIFACTS;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Verifies the artifacts of a graph and removes their content from it. Returns each content once.
@@ -62,12 +62,9 @@ fn verify(graph: &mut v1::JobGraph) -> Result<(), Status> {
 /// Large pickles become artifacts on the way.
 fn artifacts(graph: &mut v1::JobGraph) -> Vec<&mut v1::Artifact> {
     let operators = graph.vertices.iter_mut().flat_map(|it| &mut it.chain);
-    let calls = operators.flat_map(|operator| match &mut operator.kind {
-        Some(Kind::PythonCalc(calc)) => calc.calls.as_mut_slice(),
-        Some(Kind::PythonCorrelate(correlate)) => correlate.call.as_mut_slice(),
-        _ => &mut [],
-    });
-    let pickles = calls.filter_map(|call| pickle(call.function.as_mut()?.code.as_mut()?));
+    let kinds = operators.flat_map(|operator| &mut operator.kind);
+    let functions = kinds.flat_map(Kind::python_functions_mut);
+    let pickles = functions.filter_map(|function| pickle(function.code.as_mut()?));
     let environment = graph.python.iter_mut();
     let files = environment.flat_map(|it| it.files.iter_mut().chain(&mut it.packages));
     files.chain(pickles).collect()

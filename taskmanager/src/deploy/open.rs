@@ -299,10 +299,9 @@ impl Site {
         let mut inputs = input_schemas(&self.graph, vertex.id)?;
         let mut links = Vec::new();
         for spec in &vertex.chain {
-            let must_be_first = matches!(
-                spec.kind,
-                Some(Kind::Source(_) | Kind::PythonCalc(_) | Kind::PythonCorrelate(_))
-            );
+            let must_be_first = spec.kind.as_ref().is_some_and(|kind| {
+                matches!(kind, Kind::Source(_)) || !kind.python_functions().is_empty()
+            });
             if must_be_first && !links.is_empty() {
                 return Err(Error::Config(format!(
                     "'{}' is not the first operator of its chain",
@@ -395,6 +394,7 @@ impl Site {
             buffer_bytes: self.connector_bytes,
             ..SourceContext::new(context, schema, splits, &self.graph, wait, access, runtime)
         };
+        let python = crate::python::open_in_source(self, spec, context)?;
         let reader = self.connectors.open_source(spec, source)?;
         let replay = self
             .graph
@@ -410,7 +410,11 @@ impl Site {
         {
             watermark.idle_timeout_ms = watermark.idle_timeout_ms.saturating_add(millis(wait));
         }
-        let mut operator = Box::new(SourceOperator::new(spec, reader).with_replay(replay));
+        let mut operator = Box::new(
+            SourceOperator::new(spec, reader)
+                .with_python(python)
+                .with_replay(replay),
+        );
         match operator.open(context) {
             Ok(()) => Ok(operator),
             Err(error) => {
@@ -467,8 +471,8 @@ impl Site {
                 let table = self.open_lookup(join, context)?;
                 Box::new(LookupJoinOperator::new(join.clone(), table)?)
             }
-            Some(kind @ (Kind::PythonCalc(_) | Kind::PythonCorrelate(_))) => {
-                Box::new(crate::python::open(self, kind, context)?)
+            Some(kind) if !kind.python_functions().is_empty() => {
+                crate::python::open(self, kind, spec.every_change, context)?
             }
             _ => weir_operators::create(spec)?,
         };

@@ -12,8 +12,11 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use weir_common::units::{parse_bytes, parse_duration_ms};
-use weir_dataflow::{Error, OpenContext, Result};
-use weir_operators::python::{BoundCall, Calls, PythonOperator};
+use weir_dataflow::{Error, OpenContext, Operator, Result};
+use weir_operators::python::{
+    BoundCall, Calls, PythonAggregate, PythonOperator, SourceCalls, Worker,
+};
+use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::python_function::Code;
 
@@ -31,17 +34,52 @@ const START_WAIT: Duration = Duration::from_secs(5);
 /// A successor's worker should be ready when it takes over. Cancellation waits for this.
 const HANDOVER_WAIT: Duration = Duration::from_secs(15);
 
-/// Starts the worker of a `PythonCalc` or `PythonCorrelate`. Blocks.
+/// Creates an operator that calls Python functions, and starts its worker. Blocks.
 ///
 /// # Errors
 /// If the job's code is unavailable, or the worker fails to load it.
-pub(crate) fn open(site: &Site, kind: &Kind, context: &OpenContext) -> Result<PythonOperator> {
+pub(crate) fn open(
+    site: &Site,
+    kind: &Kind,
+    every_change: bool,
+    context: &OpenContext,
+) -> Result<Box<dyn Operator>> {
     let [input] = context.input_schemas.as_slice() else {
         return Err(Error::Config(
             "a Python operator needs exactly one input".to_owned(),
         ));
     };
-    let calls = Calls::new(kind, input, &context.output_schema)?;
+    let (output, start) = (&context.output_schema, |calls: &[BoundCall]| {
+        start_worker(site, calls, context)
+    });
+    if let Kind::GroupAggregate(spec) = kind {
+        return Ok(Box::new(PythonAggregate::new(
+            spec,
+            every_change,
+            input,
+            output,
+            &start,
+        )?));
+    }
+    let calls = Calls::new(kind, input, output)?;
+    let worker = start(calls.bound())?;
+    Ok(Box::new(PythonOperator::new(calls, worker)))
+}
+
+/// As [`open`], for the functions on which a watermark depends.
+pub(crate) fn open_in_source(
+    site: &Site,
+    source: &v1::Source,
+    context: &OpenContext,
+) -> Result<SourceCalls> {
+    SourceCalls::new(source, &|calls| start_worker(site, calls, context))
+}
+
+fn start_worker(
+    site: &Site,
+    calls: &[BoundCall],
+    context: &OpenContext,
+) -> Result<Box<dyn Worker>> {
     let environment = match &site.graph.replay {
         Some(replay) if context.info.uid.starts_with(weir_layout::REPLAY_UID_PREFIX) => {
             &replay.previous_python
@@ -52,7 +90,7 @@ pub(crate) fn open(site: &Site, kind: &Kind, context: &OpenContext) -> Result<Py
     let interpreter = site.python.interpreter(&environment.executable);
     let local = code::localize(site, &environment, &interpreter)?;
     let mut pickles = Vec::new();
-    for call in calls.bound() {
+    for call in calls {
         match &call.function.code {
             Some(Code::Pickled(bytes)) => pickles.push(bytes.to_vec()),
             Some(Code::PickledArtifact(artifact)) => pickles.push(code::pickle(site, artifact)?),
@@ -67,10 +105,10 @@ pub(crate) fn open(site: &Site, kind: &Kind, context: &OpenContext) -> Result<Py
     let setup = json!({
         "protocol": protocol::VERSION,
         "paths": paths,
-        "calls": calls.bound().iter().map(describe_call).collect::<Vec<_>>(),
+        "calls": calls.iter().map(describe_call).collect::<Vec<_>>(),
         "context": describe_context(context),
     });
-    let names = calls.bound().iter().map(|call| call.function.name.as_str());
+    let names = calls.iter().map(|call| call.function.name.as_str());
     let launch = Launch {
         command: interpreter.worker_command(local.requirements.as_deref())?,
         interpreter,
@@ -84,7 +122,7 @@ pub(crate) fn open(site: &Site, kind: &Kind, context: &OpenContext) -> Result<Py
         None => START_WAIT,
     };
     let worker = WorkerProcess::start(launch, context.waker.clone(), wait)?;
-    Ok(PythonOperator::new(calls, Box::new(worker)))
+    Ok(Box::new(worker))
 }
 
 fn describe_call(call: &BoundCall) -> Value {
@@ -101,6 +139,7 @@ fn describe_call(call: &BoundCall) -> Value {
         "import_path": import_path,
         "arguments": arguments.collect::<Vec<_>>(),
         "condition": call.condition,
+        "accumulator": call.accumulator,
         "result_type": call.result.to_string(),
     })
 }

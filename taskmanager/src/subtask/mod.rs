@@ -125,6 +125,8 @@ pub struct Subtask {
     held_watermark: Option<i64>,
     /// The end of the data waits for an operator that has more to emit.
     held_end: bool,
+    /// Were triggered while a batch of the source was with a Python worker.
+    held_barriers: Vec<Barrier>,
     pipelined: Pipelined,
     open_cut: Option<OpenCut>,
     succession: Succession,
@@ -171,6 +173,7 @@ impl Subtask {
             gate_events: Vec::new(),
             held_watermark: None,
             held_end: false,
+            held_barriers: Vec::new(),
             pipelined: Pipelined::default(),
             open_cut: None,
             succession: Succession::default(),
@@ -256,11 +259,16 @@ impl Subtask {
 
     fn turn(&mut self) -> Result<Progress> {
         let (now_ms, steady_ms) = (self.clock.now_ms(), self.clock.steady_ms());
-        if self.was_blocked || self.is_ahead {
+        if self.was_blocked || self.is_ahead || self.source_waits_for_python() {
             self.blocked_ms += steady_ms.saturating_sub(self.turned_ms).max(0);
         }
         self.turned_ms = steady_ms;
         self.tend_pipeline(now_ms)?;
+        // As at other sources, a barrier does not wait for room in the outputs.
+        if !self.held_barriers.is_empty() {
+            self.emit_all(now_ms)?;
+            self.poll_source(now_ms)?;
+        }
         self.overtake(now_ms)?;
         self.chain.release_memory(now_ms)?;
         if !self.chain.outputs.flush(steady_ms)? {
@@ -473,6 +481,10 @@ impl Subtask {
         if barrier.checkpoint <= self.last_checkpoint {
             return Ok(());
         }
+        if self.source_waits_for_python() {
+            self.held_barriers.push(barrier);
+            return Ok(());
+        }
         self.emit_all(self.clock.now_ms())?;
         if barrier.drain {
             self.drain_source(self.clock.now_ms())?;
@@ -592,6 +604,8 @@ impl Subtask {
         if let Input::Channels(input) = &mut self.input {
             input.gate().abort(checkpoint);
         }
+        self.held_barriers
+            .retain(|barrier| barrier.checkpoint != checkpoint);
         self.succession.checkpoint_aborted(checkpoint);
         self.give_up_cut(checkpoint);
         self.chain.checkpoint_aborted(checkpoint);

@@ -117,7 +117,8 @@ impl Subtask {
 
     /// At the end of a turn.
     pub(super) fn note_pipeline_load(&mut self) {
-        self.pipelined.is_busy = self.chain.pipeline().is_some_and(|it| it.is_busy());
+        self.pipelined.is_busy =
+            self.source_waits_for_python() || self.chain.pipeline().is_some_and(|it| it.is_busy());
     }
 
     /// Waiting for the other process is busy time, because more subtasks would shorten it.

@@ -8,7 +8,7 @@ use super::{Input, Subtask};
 impl Subtask {
     /// Reads one batch; true if there may be more at once. No barrier comes between the parts of a batch: the source's position is behind all of it.
     pub(super) fn poll_source(&mut self, now_ms: i64) -> Result<bool> {
-        self.is_ahead = self.has_to_wait();
+        self.is_ahead = !self.source_waits_for_python() && self.has_to_wait();
         if self.is_ahead {
             return Ok(false);
         }
@@ -16,9 +16,20 @@ impl Subtask {
             let again = self.poll_source_once(now_ms)?;
             match &self.input {
                 Input::Source { source, .. } if source.has_rest() => {}
-                _ => return Ok(again),
+                _ => return self.trigger_held().map(|()| again),
             }
         }
+    }
+
+    pub(super) fn source_waits_for_python(&self) -> bool {
+        matches!(&self.input, Input::Source { source, .. } if source.waits_for_python())
+    }
+
+    fn trigger_held(&mut self) -> Result<()> {
+        let barriers = std::mem::take(&mut self.held_barriers);
+        barriers
+            .into_iter()
+            .try_for_each(|barrier| self.trigger(barrier))
     }
 
     /// Ends the input at the current position, and emits what the operators hold.
@@ -64,6 +75,7 @@ impl Subtask {
         let was_at_limit = source.is_at_limit();
         if let Some(limit) = limit
             && !source.has_rest()
+            && !source.waits_for_python()
         {
             source.limit_rows(limit.next_rows(self.clock.steady_ms()));
         }
@@ -75,6 +87,9 @@ impl Subtask {
             limit.emitted(read.rows as usize);
         }
         self.meter.count_in(read.rows, read.bytes);
+        if source.waits_for_python() {
+            return Ok(false);
+        }
         let watermark = source.take_watermark(reading_ms);
         // Behind its last split a source may have ended. Others must not pass it before what waits for its last watermark has come.
         let may_begin = status == SourceStatus::Pending;

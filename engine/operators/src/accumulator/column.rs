@@ -384,7 +384,7 @@ fn replaces<T: PartialOrd>(rule: PrimitiveKind, new: T, old: T) -> bool {
     match rule {
         PrimitiveKind::Min => new < old,
         PrimitiveKind::Max => new > old,
-        _ => rule == PrimitiveKind::Last,
+        _ => matches!(rule, PrimitiveKind::Last | PrimitiveKind::Python),
     }
 }
 

@@ -9,6 +9,7 @@ mod distances;
 mod distinct;
 mod multiset;
 mod plan;
+pub mod python;
 mod result;
 mod scan;
 mod texts;

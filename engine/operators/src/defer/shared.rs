@@ -29,7 +29,7 @@ pub(super) fn guard(
     let mut last = last.clone();
     let (input, filter, needed, projection) = match &mut last.kind {
         Some(Kind::Source(source)) => (
-            decode_schema(&source.read_schema)?,
+            decode_schema(source.projection_input())?,
             source.filter.clone(),
             watermark_columns(source)?,
             &mut source.projection,

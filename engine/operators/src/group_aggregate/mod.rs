@@ -1,6 +1,7 @@
 //! GROUP BY without a window: keeps a result a key for ever and emits how each batch changes it.
 
 pub(crate) mod changelog;
+pub(crate) mod preview;
 
 use std::sync::Arc;
 

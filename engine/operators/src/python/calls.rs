@@ -27,6 +27,8 @@ pub struct BoundCall {
     pub arguments: Vec<(usize, LogicalField)>,
     /// The function is called only for rows where this column is TRUE.
     pub condition: Option<usize>,
+    /// For an incremental aggregate: the column of its pickled accumulators.
+    pub accumulator: Option<usize>,
     /// For a table function, a ROW of its columns.
     pub result: LogicalField,
 }
@@ -124,14 +126,15 @@ fn bind(
         function: call.function.clone().ok_or_else(invalid)?,
         arguments,
         condition: condition.map(|(place, _)| place),
+        accumulator: None,
         result,
     })
 }
 
-fn logical(field: &Field) -> Result<LogicalField> {
+pub(super) fn logical(field: &Field) -> Result<LogicalField> {
     LogicalField::from_field(field).ok_or_else(invalid)
 }
 
-fn invalid() -> Error {
+pub(super) fn invalid() -> Error {
     Error::Config("the job graph has an invalid call of a Python function".to_owned())
 }

@@ -3,8 +3,10 @@
 //! Only the argument columns travel to the worker. The input batch stays here and is joined with the
 //! results, which arrive in order. The task manager starts and supervises the process.
 
+mod aggregate;
 mod calls;
 mod relabel;
+mod source;
 mod window;
 
 use std::collections::VecDeque;
@@ -13,14 +15,16 @@ use std::time::Instant;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array};
 use arrow::datatypes::{SchemaRef, UInt32Type};
 use weir_dataflow::{
-    Batch, Context, Emitted, Error, KeyedState, OpenContext, Operator, Output, Pipeline, Result,
+    Batch, Context, Emitted, Error, KeyedState, OpenContext, Operator, Pipeline, Result,
 };
 
 use crate::join::probe::take_all;
 use crate::state::rows_of;
+pub use aggregate::PythonAggregate;
 use calls::Shape;
 pub use calls::{BoundCall, Calls};
 use relabel::relabel;
+pub use source::SourceCalls;
 use window::{Load, Window};
 
 /// A worker process. Only [`Self::stop`] may block.
@@ -37,6 +41,9 @@ pub trait Worker: Send {
     /// Ends the process and waits for it.
     fn stop(&mut self);
 }
+
+/// Starts the worker for some calls.
+pub type StartWorker<'a> = dyn Fn(&[BoundCall]) -> Result<Box<dyn Worker>> + 'a;
 
 /// Results for the oldest unanswered batch.
 pub struct Response {
@@ -146,14 +153,14 @@ impl Pipeline for PythonOperator {
         self.worker.check()
     }
 
-    fn emit_next(&mut self, out: &mut dyn Output) -> Result<Emitted> {
+    fn emit_next(&mut self, context: &mut Context<'_>) -> Result<Emitted> {
         let Some(response) = self.worker.try_receive() else {
             return Ok(Emitted::Nothing);
         };
         let oldest = self.in_flight.front_mut();
         let oldest = oldest.ok_or_else(|| invalid("there is no request for it"))?;
         let output = &self.calls.output;
-        out.emit(match self.calls.shape {
+        context.out.emit(match self.calls.shape {
             Shape::Scalar if !response.is_last => return Err(invalid("it has several parts")),
             Shape::Scalar => append(&oldest.batch, response.columns.columns(), output)?,
             Shape::Table { outer } => correlate(oldest, &response, outer, output)?,

@@ -162,7 +162,7 @@ impl<O: KeyedOperator> Keyed<O> {
     }
 
     /// As [`Self::call`], and then keeps the operator within its budget.
-    fn run<T>(
+    pub(crate) fn run<T>(
         &mut self,
         runtime: &mut Runtime<'_>,
         call: impl FnOnce(&mut O, &mut Context<'_>) -> Result<T>,

@@ -22,6 +22,9 @@ pub(super) fn rewrite(rel: &RelRef, legacy_over: bool) -> Result<RelRef> {
     let inputs = rel.inputs().into_iter();
     let inputs = inputs.map(|input| rewrite(input, legacy_over));
     let rel = with_inputs(rel, inputs.collect::<Result<_>>()?);
+    if let Some(complete) = super::python::aggregate::with_complete_groups(&rel) {
+        return Ok(complete);
+    }
     match &rel.op {
         RelOp::GroupAggregate {
             keys, aggregates, ..
@@ -63,6 +66,7 @@ fn filtered_over(rel: &Rel, rank: &Rank) -> RelRef {
         arguments: Vec::new(),
         distinct: false,
         filter: None,
+        python: None,
     };
     let over = Over {
         input: rank.input.clone(),

@@ -253,8 +253,24 @@ fn call(analyzer: &mut Analyzer<'_>, function: &Function, whole: &ast::Expr) -> 
     if over::needs_over(&name) {
         return Err(SqlError::new(format!("{name} requires an OVER clause")).at(whole));
     }
+    if let Some(callee) = python::aggregate::find(function)? {
+        return aggregate_call(analyzer, &name, whole, |analyzer| {
+            Ok((
+                vec![python::aggregate::read(analyzer, callee, function)?],
+                None,
+            ))
+        });
+    }
     if let Some(known) = aggregate::find(&name).map_err(|error| error.at(whole))? {
-        return aggregate_call(analyzer, known, function, whole);
+        return aggregate_call(analyzer, known, whole, |analyzer| {
+            if composite::COMPOSITE.contains(&known) {
+                return read_composite(analyzer, known, function, whole);
+            }
+            Ok((
+                vec![read_aggregate(analyzer, known, function, whole)?],
+                None,
+            ))
+        });
     }
     if function.filter.is_some() {
         return Err(SqlError::new(format!(
@@ -327,9 +343,9 @@ pub(super) fn takes_unit(function: &str) -> bool {
 
 fn aggregate_call(
     analyzer: &mut Analyzer<'_>,
-    name: &'static str,
-    function: &Function,
+    name: &str,
     whole: &ast::Expr,
+    read: impl FnOnce(&mut Analyzer<'_>) -> Result<(Vec<AggregateCall>, Option<Composite>)>,
 ) -> Result<Expr> {
     let Some(aggregates) = analyzer.aggregates.take() else {
         return Err(SqlError::new(format!(
@@ -340,10 +356,7 @@ fn aggregate_call(
     };
     // Arguments and filter can't hold an aggregate: the collector is out of the way while they are read.
     let clause = std::mem::replace(&mut analyzer.clause, "another aggregate function");
-    let read = match composite::COMPOSITE.contains(&name) {
-        true => read_composite(analyzer, name, function, whole),
-        false => read_aggregate(analyzer, name, function, whole).map(|call| (vec![call], None)),
-    };
+    let read = read(analyzer);
     analyzer.clause = clause;
     let read = read.map(|(calls, result)| {
         let places = calls.into_iter().map(|mut call| {
@@ -400,12 +413,15 @@ fn read_composite(
     Ok((calls, Some(composite)))
 }
 
-fn is_distinct(function: &Function) -> bool {
+pub(super) fn is_distinct(function: &Function) -> bool {
     matches!(&function.args, FunctionArguments::List(list)
         if list.duplicate_treatment == Some(DuplicateTreatment::Distinct))
 }
 
-fn read_filter(analyzer: &mut Analyzer<'_>, function: &Function) -> Result<Option<Expr>> {
+pub(super) fn read_filter(
+    analyzer: &mut Analyzer<'_>,
+    function: &Function,
+) -> Result<Option<Expr>> {
     let Some(filter) = &function.filter else {
         return Ok(None);
     };
@@ -457,6 +473,7 @@ fn read_aggregate(
         distinct: distinct && !matches!(name, "MIN" | "MAX"),
         filter,
         argument_types,
+        python: None,
     })
 }
 

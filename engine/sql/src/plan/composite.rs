@@ -402,5 +402,6 @@ pub(super) fn grouped_call(
         distinct,
         filter: filter.cloned(),
         argument_types,
+        python: None,
     }
 }

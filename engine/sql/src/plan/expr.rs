@@ -48,6 +48,19 @@ pub(super) struct AggregateCall {
     pub filter: Option<Expr>,
     /// Types of the arguments.
     pub argument_types: Vec<LogicalField>,
+    pub python: Option<python::Callee>,
+}
+
+impl AggregateCall {
+    /// See [`aggregate::result_type`].
+    pub fn result_type(&self, may_be_empty: bool) -> Result<LogicalField> {
+        match &self.python {
+            Some(callee) if self.function == weir_dataflow::agg::PYTHON => {
+                Ok(callee.function.result.clone())
+            }
+            _ => aggregate::result_type(self.function, &self.argument_types, may_be_empty),
+        }
+    }
 }
 
 /// A hash that makes the search for an equal call independent of the size of its expressions.
@@ -292,7 +305,7 @@ impl<'a> Analyzer<'a> {
         }
         let mut row = self.scope.row();
         for call in calls {
-            let field = aggregate::result_type(call.function, &call.argument_types, true)?;
+            let field = call.result_type(true)?;
             row.push(column(call.function, field));
         }
         Ok(coerce(value.clone(), &expr_schema(&row)?)?.1)
@@ -550,10 +563,7 @@ pub(super) fn escape(escape: Option<&ast::ValueWithSpan>) -> Result<Option<char>
 
 /// Writes Flink's implicit casts into an expression over the columns of `schema`; with the type of the result.
 pub(super) fn coerce(expr: Expr, schema: &DFSchema) -> Result<(Expr, LogicalField)> {
-    let coercer = Coercer {
-        time_zone: zone::of_session(),
-        legacy_cast: zone::is_legacy_cast(),
-    };
+    let coercer = coercer();
     spend_on_typing(&expr)?;
     let expr = python::cast_arguments(expr, &coercer, schema)?;
     let coerced = coercer
@@ -561,6 +571,13 @@ pub(super) fn coerce(expr: Expr, schema: &DFSchema) -> Result<(Expr, LogicalFiel
         .map_err(|error| SqlError::new(error.to_string()))?;
     let field = type_of(&coerced, schema)?;
     Ok((fold(coerced, schema), field))
+}
+
+pub(super) fn coercer() -> Coercer {
+    Coercer {
+        time_zone: zone::of_session(),
+        legacy_cast: zone::is_legacy_cast(),
+    }
 }
 
 /// DataFusion prints each node and finds each column by a linear search.

@@ -61,6 +61,14 @@ fn is_first(kind: &Kind) -> bool {
 /// The oldest job graph version that has all that the nodes use.
 pub(super) fn format_version(nodes: &[Node]) -> u32 {
     let needs_version_3 = |node: &Node| match &node.kind {
+        kind if kind
+            .python_functions()
+            .into_iter()
+            .any(crate::python::is_aggregate) =>
+        {
+            true
+        }
+        Kind::Source(spec) if !spec.python_steps.is_empty() => true,
         Kind::Source(spec) => spec
             .watermark
             .as_ref()

@@ -334,6 +334,11 @@ impl Lowering {
                 .iter()
                 .enumerate()
                 .all(|(index, expr)| super::rel::as_input_ref(expr) == Some(index));
+        let (python_steps, projection) = if passes {
+            Default::default()
+        } else {
+            python::source_projection(scan, &read, &rel.columns)?
+        };
         let stored = physical_schema(&scan.table);
         let source = v1::Source {
             table: scan.table.name.clone(),
@@ -342,11 +347,8 @@ impl Lowering {
             read_schema: encode_schema(&read_schema(&scan.read)),
             primary_key: key_places(&scan.table, &stored),
             table_schema: encode_schema(&stored),
-            projection: if passes {
-                Vec::new()
-            } else {
-                encode::projection(&scan.projection, &read, &rel.columns)?
-            },
+            python_steps,
+            projection,
             filter: scan
                 .filter
                 .as_ref()

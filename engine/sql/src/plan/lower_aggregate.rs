@@ -99,7 +99,9 @@ impl Lowering {
         let splits = self.settings.two_phase
             && !aggregates.is_empty()
             && !input.updating
-            && aggregates.iter().all(|call| !call.distinct);
+            && aggregates
+                .iter()
+                .all(|call| !call.distinct && call.function != agg::PYTHON);
         if splits
             && let Ok(schema) =
                 agg::group_local_output_schema(&aggregate, &row_schema(&input.columns))
@@ -165,6 +167,11 @@ fn calls(aggregates: &[Aggregate], out: &[Column]) -> Vec<v1::AggregateCall> {
             distinct: call.distinct,
             filter: call.filter.map(encode::index),
             name: column.name.clone(),
+            python: call
+                .python
+                .as_ref()
+                .filter(|_| call.function == agg::PYTHON)
+                .map(|python| python.function.clone()),
         })
         .collect()
 }

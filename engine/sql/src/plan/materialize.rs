@@ -92,6 +92,7 @@ fn one_a_key(rel: &RelRef, key: &[usize], function: &str) -> Result<RelRef> {
             arguments: vec![key.len()],
             distinct: false,
             filter: None,
+            python: None,
         });
     }
     let mut input = Rel::calc(rel.clone(), None, projection, columns.clone());

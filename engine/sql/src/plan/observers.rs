@@ -69,6 +69,7 @@ impl Lowering {
             PrimitiveKind::Sum => part.argument.is_some_and(is_float),
             PrimitiveKind::First
             | PrimitiveKind::Last
+            | PrimitiveKind::Python
             | PrimitiveKind::SquaredDistances
             | PrimitiveKind::List { .. }
             | PrimitiveKind::Bag { .. } => true,

@@ -17,13 +17,13 @@ use sqlparser::tokenizer::Location;
 use weir_dataflow::types::{LogicalField, LogicalType};
 
 use super::call::{check_count, gives_proctime, scalar};
-use super::composite::{self, COMPOSITE, Composite, Place};
+use super::composite::{self, COMPOSITE, Composite, Part, Place};
 use super::expr::{Analyzer, column, literal_expr};
 use super::over_window::{Window, may_be_empty, read_window, resolve};
 use super::rel::{
     Aggregate, Column, Over, OverCall, Rel, RelOp, RelRef, SortKey, as_input_ref, input_ref,
 };
-use super::{TimeAttribute, aggregate};
+use super::{TimeAttribute, aggregate, python};
 use crate::error::{Result, SqlError};
 
 /// Named windows of a SELECT, and its calls with OVER.
@@ -121,7 +121,9 @@ fn read(
             .find(|known| known.eq_ignore_ascii_case(name))
             .copied()
     };
+    let callee = python::aggregate::find(function)?;
     let function_name = match only(&OVER_ONLY).or_else(|| only(&BATCH_ONLY)) {
+        _ if callee.is_some() => python::aggregate::COLLECTING,
         Some(name) => name,
         None => aggregate::find(name)?.ok_or_else(|| match scalar(name, Vec::new()) {
             Ok(_) => SqlError::new(format!(
@@ -134,6 +136,17 @@ fn read(
         return Err(SqlError::refusing("FILTER is not supported with OVER")
             .at(filter.as_ref())
             .hint("use a CASE expression in the argument instead"));
+    }
+    if let Some(callee) = callee {
+        let argument = python::aggregate::read_collected(analyzer, &callee, function)?;
+        let composite = Composite {
+            parts: vec![Part {
+                function: function_name,
+                argument,
+            }],
+            result: Box::new(move |parts| Ok(callee.clone().call(parts.to_vec()))),
+        };
+        return calls_of(analyzer, function_name, composite, function, spec);
     }
     if let Some(name) = COMPOSITE.iter().find(|name| **name == function_name) {
         return read_composite(analyzer, name, function, spec);
@@ -191,6 +204,16 @@ fn read_composite(
         .map(|expr| analyzer.typed(expr));
     let typed = typed.collect::<Result<Vec<_>>>()?;
     let composite = composite::compose(name, typed, arguments.ignores_nulls, Place::Over)?;
+    calls_of(analyzer, name, composite, function, spec)
+}
+
+fn calls_of(
+    analyzer: &mut Analyzer<'_>,
+    name: &'static str,
+    composite: Composite,
+    function: &Function,
+    spec: &WindowSpec,
+) -> Result<(Vec<Call>, Option<Composite>)> {
     let window = read_window(analyzer, name, 0, spec)?;
     let distinct = matches!(&function.args, FunctionArguments::List(list)
         if list.duplicate_treatment == Some(DuplicateTreatment::Distinct));
@@ -400,6 +423,7 @@ fn type_call(call: &Call, before: &mut Before, typed: &Typed<'_>) -> Result<(Ove
             arguments,
             distinct: call.distinct,
             filter: None,
+            python: None,
         },
         offset: call.offset,
     };

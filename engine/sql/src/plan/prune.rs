@@ -385,6 +385,7 @@ fn moved_call(call: &Aggregate, input: &Pruned) -> Aggregate {
             .map(|index| input.at(*index))
             .collect(),
         distinct: call.distinct,
+        python: call.python.clone(),
         filter: call.filter.map(|index| input.at(index)),
     }
 }

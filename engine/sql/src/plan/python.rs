@@ -4,6 +4,7 @@
 //! attributes and column pruning treat it like a built-in function. It is never constant, and it
 //! can fail. `extract` moves it into an operator of its own when the plan is lowered.
 
+pub(super) mod aggregate;
 mod analyze;
 pub(super) mod computed;
 mod extract;
@@ -34,6 +35,7 @@ use crate::options::SessionOptions;
 use crate::python::{PythonSettings, Signature, functions_of};
 pub(super) use analyze::{cast_arguments, scalar_call};
 pub(super) use extract::extract;
+pub(super) use lower::source_projection;
 pub(crate) use names::is_built_in_function;
 pub(super) use names::{Names, visible_names};
 
@@ -88,7 +90,7 @@ impl Calls {
 
 /// The function of a call in an expression. Its position is not part of its identity, so that
 /// `SELECT f(x)` matches `GROUP BY f(x)`.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Callee {
     pub function: Arc<Signature>,
     /// Prefixed, so that no rule mistakes it for a built-in function of the same name.
@@ -114,7 +116,7 @@ impl Callee {
         }
     }
 
-    fn call(self, arguments: Vec<Expr>) -> Expr {
+    pub fn call(self, arguments: Vec<Expr>) -> Expr {
         ScalarUDF::new_from_impl(self).call(arguments)
     }
 

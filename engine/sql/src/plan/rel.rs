@@ -182,6 +182,8 @@ pub(super) struct Aggregate {
     pub arguments: Vec<usize>,
     pub distinct: bool,
     pub filter: Option<usize>,
+    /// The Python function that the call computes, or for which it collects.
+    pub python: Option<Arc<crate::python::Signature>>,
 }
 
 /// Calls with OVER, all over one window: the input's columns, then the calls' results.

@@ -8,7 +8,7 @@ use weir_dataflow::types::{LogicalField, LogicalType, METADATA_KEY};
 
 use super::expr::{Analyzer, column};
 use super::order_by::is_bounded;
-use super::python::computed::{self, Deferred};
+use super::python::computed::Deferred;
 use super::query::Planner;
 use super::rel::{Column, Rel, RelOp, RelRef, Scan, ScanWatermark, input_ref};
 use super::scope::Scope;
@@ -255,9 +255,6 @@ fn resolve(table: &Table, read: &[(Column, Option<String>)]) -> Result<Resolved>
         }
     }
     let watermark = watermark(table, &mut columns)?;
-    if let Some(watermark) = &watermark {
-        computed::check_watermark(watermark, &projection)?;
-    }
     Ok((columns, projection, watermark))
 }
 

@@ -21,7 +21,7 @@ use super::rel::{
 };
 use super::scope::Scope;
 use super::select_list::{SelectExpr, SelectValue};
-use super::{TimeAttribute, aggregate, python, text};
+use super::{TimeAttribute, python, text};
 use crate::error::{Result, SqlError};
 
 /// The SELECT as an aggregate; `None` if it is none.
@@ -156,7 +156,8 @@ fn raw_items(
 struct Grouped {
     rel: RelRef,
     key_positions: Vec<usize>,
-    call_positions: Vec<usize>,
+    /// The value of each call.
+    results: Vec<Expr>,
 }
 
 /// The aggregate over all grouping sets, with the calls of GROUPING behind it.
@@ -199,11 +200,11 @@ fn group_sets(
     let set = input_ref(grouped.key_positions.last().copied().unwrap_or_default());
     let mut columns = grouped.rel.columns.clone();
     let mut projection: Vec<Expr> = (0..columns.len()).map(input_ref).collect();
-    let mut counted = grouped.call_positions.into_iter();
-    let mut positions = Vec::with_capacity(calls.len());
+    let mut counted = grouped.results.into_iter();
+    let mut results = Vec::with_capacity(calls.len());
     for call in calls {
         if !is_grouping(&call) {
-            positions.push(counted.next().unwrap_or_default());
+            results.push(counted.next().unwrap_or_default());
             continue;
         }
         let mut arguments = Vec::with_capacity(call.arguments.len());
@@ -217,11 +218,11 @@ fn group_sets(
             logical_type: LogicalType::BigInt,
             nullable: false,
         };
-        positions.push(columns.len());
+        results.push(input_ref(columns.len()));
         columns.push(column("GROUPING", field));
         projection.push(grouping_sets::grouping(&arguments, sets, &set));
     }
-    grouped.call_positions = positions;
+    grouped.results = results;
     grouped.rel = Rel::calc(grouped.rel, None, projection, columns);
     Ok((grouped, keys))
 }
@@ -246,10 +247,16 @@ fn group(input: &RelRef, scope: &Scope, keys: &[Key], calls: &[AggregateCall]) -
             key_columns.len() - 1
         }));
     }
+    let calls = calls
+        .iter()
+        .map(|call| python::aggregate::resolve(call, scope, windowed));
+    let calls = &calls.collect::<Result<Vec<_>>>()?;
     let aggregates = aggregates(scope, calls, &mut before)?;
     let out = grouped_columns(&before, &key_columns, &aggregates, calls)?;
-    let call_positions = (0..calls.len())
-        .map(|index| key_columns.len() + index)
+    let results = calls
+        .iter()
+        .zip(key_columns.len()..)
+        .map(|(call, place)| python::aggregate::result(call, input_ref(place)))
         .collect();
     let rel = if windowed {
         window_aggregate(
@@ -284,7 +291,7 @@ fn group(input: &RelRef, scope: &Scope, keys: &[Key], calls: &[AggregateCall]) -
     Ok(Grouped {
         rel,
         key_positions,
-        call_positions,
+        results,
     })
 }
 
@@ -317,6 +324,10 @@ fn aggregates(
             arguments,
             distinct: call.distinct,
             filter,
+            python: call
+                .python
+                .as_ref()
+                .map(|callee| Arc::clone(&callee.function)),
         });
     }
     Ok(aggregates)
@@ -337,7 +348,7 @@ fn grouped_columns(
     }
     for (call, aggregate) in calls.iter().zip(aggregates) {
         let may_be_empty = call.filter.is_some() || (keys.is_empty() && call.function != "COUNT");
-        let field = aggregate::result_type(call.function, &call.argument_types, may_be_empty)?;
+        let field = call.result_type(may_be_empty)?;
         out.push(column(&text::aggregate(aggregate, &before.columns), field));
     }
     Ok(out)
@@ -493,7 +504,7 @@ impl Finish<'_> {
             }
             Ok(match as_input_ref(&node) {
                 Some(index) if index >= width => {
-                    let expr = input_ref(self.grouped.call_positions[index - width]);
+                    let expr = self.grouped.results[index - width].clone();
                     Transformed::new(expr, true, TreeNodeRecursion::Jump)
                 }
                 Some(index) => {

@@ -122,6 +122,7 @@ fn collected(assigned: &Rel, input: &RelRef, window: &Window) -> Result<RelRef> 
                 arguments: vec![keys],
                 distinct: false,
                 filter: None,
+                python: None,
             }],
             properties: PROPERTIES.to_vec(),
         },

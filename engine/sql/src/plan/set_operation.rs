@@ -49,6 +49,7 @@ pub(super) fn plan(
         arguments: vec![at],
         distinct: false,
         filter: None,
+        python: None,
     };
     let counted = Arc::new(Rel {
         columns: columns.clone(),

@@ -168,7 +168,8 @@ fn stays(expr: &ast::Expr) -> bool {
 
 pub(super) fn is_aggregate(expr: &ast::Expr) -> bool {
     matches!(expr, ast::Expr::Function(function) if function.over.is_none()
-        && aggregate::find(&function.name.to_string()).is_ok_and(|found| found.is_some()))
+        && (aggregate::find(&function.name.to_string()).is_ok_and(|found| found.is_some())
+            || super::python::aggregate::find(function).is_ok_and(|found| found.is_some())))
 }
 
 fn is_over(expr: &ast::Expr) -> bool {

@@ -204,7 +204,7 @@ fn joined(kind: JoinKind, (rel, scope): Named, sub: Sub) -> Result<Named> {
 }
 
 /// The relation with computed columns appended.
-fn extended(rel: RelRef, more: Vec<(Expr, Column)>) -> RelRef {
+pub(super) fn extended(rel: RelRef, more: Vec<(Expr, Column)>) -> RelRef {
     let mut projection: Vec<Expr> = (0..rel.columns.len()).map(input_ref).collect();
     let mut columns = rel.columns.clone();
     for (expr, column) in more {
@@ -248,6 +248,7 @@ fn aggregated(rel: &RelRef, keys: &[usize], calls: &[(&str, Option<usize>)]) -> 
         arguments: argument.iter().copied().collect(),
         distinct: false,
         filter: None,
+        python: None,
     });
     Ok(Arc::new(Rel {
         columns,

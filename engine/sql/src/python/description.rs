@@ -8,7 +8,7 @@ use crate::error::{Result, SqlError};
 use crate::parse::types::parse_type_text;
 
 /// A description with its types parsed.
-#[derive(Debug)]
+#[derive(Debug, PartialEq)]
 pub(crate) struct Signature {
     pub function: v1::PythonFunction,
     /// Of the leading arguments; `None` accepts any type.
@@ -42,6 +42,10 @@ impl Signature {
         self.function.kind() == Kind::Table
     }
 
+    pub fn is_aggregate(&self) -> bool {
+        is_aggregate(&self.function)
+    }
+
     pub fn check_argument_count(&self, given: usize) -> Result<()> {
         let min = self.function.min_arguments as usize;
         let max = self.function.max_arguments.map(|max| max as usize);
@@ -57,6 +61,10 @@ impl Signature {
             self.name()
         )))
     }
+}
+
+pub(crate) fn is_aggregate(function: &v1::PythonFunction) -> bool {
+    matches!(function.kind(), Kind::Aggregate | Kind::PandasAggregate)
 }
 
 fn parse_type(role: &str, text: &str) -> Result<LogicalType> {
@@ -78,7 +86,7 @@ fn parse_type(role: &str, text: &str) -> Result<LogicalType> {
 /// Only `kind` and `result_type` are required.
 ///
 /// # Errors
-/// A malformed description, an invalid type, or an aggregate function.
+/// A malformed description or an invalid type.
 pub fn parse_description(json: &Value) -> Result<v1::PythonFunction> {
     let kind = match json["kind"].as_str() {
         Some("scalar") => Kind::Scalar,
@@ -86,7 +94,8 @@ pub fn parse_description(json: &Value) -> Result<v1::PythonFunction> {
         Some("pandas") => Kind::Pandas,
         Some("async") => Kind::Async,
         Some("table") => Kind::Table,
-        Some("aggregate") => return Err(SqlError::unsupported("a Python aggregate function")),
+        Some("aggregate") => Kind::Aggregate,
+        Some("pandas_aggregate") => Kind::PandasAggregate,
         _ => return Err(malformed("kind")),
     };
     let types = |value: &Value| {

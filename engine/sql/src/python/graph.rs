@@ -6,20 +6,12 @@ use crate::error::{Result, SqlError};
 
 /// The function of each call in a job. A function that is called twice occurs twice.
 pub fn functions_of(graph: &JobGraph) -> impl Iterator<Item = &v1::PythonFunction> {
-    let calls = operators(graph).flat_map(calls);
-    calls.filter_map(|call| call.function.as_ref())
+    let kinds = operators(graph).flat_map(|operator| &operator.kind);
+    kinds.flat_map(Kind::python_functions)
 }
 
 fn operators(graph: &JobGraph) -> impl Iterator<Item = &v1::Operator> {
     graph.vertices.iter().flat_map(|vertex| &vertex.chain)
-}
-
-fn calls(operator: &v1::Operator) -> &[v1::PythonCall] {
-    match &operator.kind {
-        Some(Kind::PythonCalc(calc)) => &calc.calls,
-        Some(Kind::PythonCorrelate(correlate)) => correlate.call.as_slice(),
-        _ => &[],
-    }
 }
 
 /// Checks the Python operators and artifact references of a submitted graph.
@@ -28,10 +20,13 @@ fn calls(operator: &v1::Operator) -> &[v1::PythonCall] {
 /// If a task manager could not run them.
 pub fn check_graph(graph: &JobGraph) -> Result<()> {
     for operator in operators(graph) {
-        let is_table = match operator.kind {
-            Some(Kind::PythonCalc(_)) => false,
-            Some(Kind::PythonCorrelate(_)) => true,
-            _ => continue,
+        let Some(kind) = &operator.kind else { continue };
+        let functions = kind.python_functions();
+        let calls = match kind {
+            Kind::PythonCalc(calc) => calc.calls.len(),
+            Kind::PythonCorrelate(_) => 1,
+            _ if functions.is_empty() => continue,
+            _ => functions.len(),
         };
         let invalid = |reason| SqlError::new(format!("operator '{}' {reason}", operator.name));
         if graph.format_version < 2 || graph.python.is_none() {
@@ -39,8 +34,10 @@ pub fn check_graph(graph: &JobGraph) -> Result<()> {
                 "requires job graph format 2 and a Python environment",
             ));
         }
-        let calls = calls(operator);
-        if calls.is_empty() || !calls.iter().all(|call| is_runnable(call, is_table)) {
+        let runnable = functions
+            .iter()
+            .filter(|function| is_runnable(function, kind));
+        if calls == 0 || runnable.count() != calls {
             return Err(invalid(
                 "lacks a function, its code, or a matching function kind",
             ));
@@ -55,12 +52,14 @@ pub fn check_graph(graph: &JobGraph) -> Result<()> {
     files.chain(pickles).try_for_each(check_artifact)
 }
 
-fn is_runnable(call: &v1::PythonCall, is_table: bool) -> bool {
-    call.function.as_ref().is_some_and(|function| {
-        function.code.is_some()
-            && function.kind() != python_function::Kind::Unspecified
-            && (function.kind() == python_function::Kind::Table) == is_table
-    })
+fn is_runnable(function: &v1::PythonFunction, operator: &Kind) -> bool {
+    use python_function::Kind::{Aggregate, Table, Unspecified};
+    function.code.is_some()
+        && match operator {
+            Kind::PythonCorrelate(_) => function.kind() == Table,
+            Kind::GroupAggregate(_) => function.kind() == Aggregate,
+            _ => !matches!(function.kind(), Table | Unspecified),
+        }
 }
 
 /// Task managers use the hash and the name as file names.

@@ -61,6 +61,10 @@ fn with_functions() -> Session {
         unary("g", "BIGINT"),
         unary("ok", "BOOLEAN"),
         described(
+            "total",
+            json!({"kind": "aggregate", "result_type": "BIGINT"}),
+        ),
+        described(
             "dice",
             json!({"kind": "async", "result_type": "BIGINT", "deterministic": false}),
         ),
@@ -215,10 +219,6 @@ fn mistakes_are_reported_with_their_position() {
             "column 82: Python function 'f' in a WATERMARK expression",
         ),
         (
-            "CREATE TABLE w (x INT, ts AS TO_TIMESTAMP_LTZ(f(x), 3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen')",
-            "column 47: Python function 'f' in a computed column that a WATERMARK uses",
-        ),
-        (
             "CREATE FUNCTION h AS 'a.B' LANGUAGE SCALA",
             "CREATE FUNCTION in SCALA is supported only in scripts",
         ),
@@ -254,10 +254,7 @@ fn descriptions_are_checked() {
     assert_eq!((parsed.kind(), parsed.max_arguments), (Kind::Pandas, None));
     assert_eq!(parsed.argument_types, ["", "INT"]);
     for (description, expected) in [
-        (
-            json!({"kind": "aggregate"}),
-            "a Python aggregate function is not supported",
-        ),
+        (json!({"kind": "window"}), "no valid 'kind'"),
         (json!({"kind": "scalar"}), "no valid 'result_type'"),
         (
             json!({"kind": "scalar", "result_type": "STRNG"}),

@@ -13,7 +13,7 @@ use crate::error::{Result, SqlError};
 use crate::plan::expr::{Analyzer, type_of};
 use crate::plan::sink::fits;
 
-/// The call, if its name is that of a Python function.
+/// The call, if its name is that of a scalar Python function.
 pub(in crate::plan) fn scalar_call(
     analyzer: &mut Analyzer<'_>,
     function: &Function,
@@ -30,6 +30,9 @@ pub(in crate::plan) fn scalar_call(
             .at(&function.name));
     }
     check_clause(&callee, analyzer.clause)?;
+    if callee.function.is_aggregate() {
+        return Ok(None);
+    }
     let arguments = plain_arguments(&callee, function)?;
     read_call(analyzer, callee, arguments).map(Some)
 }
@@ -41,7 +44,10 @@ fn check_clause(callee: &Callee, clause: &str) -> Result<()> {
             "MATCH_RECOGNIZE",
             "call it in a subquery or view before or after the pattern",
         ),
-        "WATERMARK" => ("a WATERMARK expression", "use built-in functions"),
+        "WATERMARK" => (
+            "a WATERMARK expression",
+            "call it in a computed column, and use that column",
+        ),
         _ => return Ok(()),
     };
     Err(callee.refusal(place).hint(hint))
@@ -77,6 +83,15 @@ pub(super) fn read_call(
     callee: Callee,
     arguments: &[FunctionArg],
 ) -> Result<Expr> {
+    let values = read_arguments(analyzer, &callee, arguments)?;
+    Ok(callee.call(values))
+}
+
+pub(super) fn read_arguments(
+    analyzer: &mut Analyzer<'_>,
+    callee: &Callee,
+    arguments: &[FunctionArg],
+) -> Result<Vec<Expr>> {
     let at_call = |error: SqlError| error.at_location(callee.site);
     callee
         .function
@@ -93,7 +108,7 @@ pub(super) fn read_call(
         };
         values.push(analyzer.raw(value)?);
     }
-    Ok(callee.call(values))
+    Ok(values)
 }
 
 /// Coerces the arguments of all Python calls in an expression and casts them to the declared types.
@@ -112,6 +127,10 @@ pub(in crate::plan) fn cast_arguments(
         else {
             return Ok(Transformed::no(node));
         };
+        // Its arguments were cast before they were collected.
+        if callee.function.is_aggregate() {
+            return Ok(Transformed::no(node));
+        }
         let numbered = arguments.iter().enumerate();
         let cast = numbered.map(|(at, value)| cast_argument(callee, at, value, coercer, schema));
         match cast.collect::<Result<Vec<_>>>() {
@@ -133,7 +152,7 @@ pub(in crate::plan) fn cast_arguments(
     }
 }
 
-fn cast_argument(
+pub(super) fn cast_argument(
     callee: &Callee,
     at: usize,
     value: &Expr,

@@ -1,12 +1,11 @@
-//! Computed columns that call Python functions or are guarded by one. A source cannot call a
-//! worker, so a projection after the scan computes them.
+//! Computed columns that call Python functions or are guarded by one. A source has only one batch
+//! with a worker at a time, so a projection after the scan computes them, unless the watermark needs them.
 
 use std::collections::BTreeSet;
 
 use datafusion_expr::Expr;
 
-use super::{is_called, refuse};
-use crate::error::Result;
+use super::is_called;
 use crate::plan::guard::can_fail;
 use crate::plan::rel::{
     Column, Rel, RelOp, RelRef, Scan, ScanWatermark, as_input_ref, collect_inputs, input_ref,
@@ -98,15 +97,4 @@ fn inputs_of(watermark: &ScanWatermark) -> BTreeSet<usize> {
     let mut read = BTreeSet::from([watermark.column]);
     collect_inputs(&watermark.expr, &mut read);
     read
-}
-
-/// The source generates watermarks, so they cannot depend on a Python column.
-pub(in crate::plan) fn check_watermark(
-    watermark: &ScanWatermark,
-    projection: &[Expr],
-) -> Result<()> {
-    inputs_of(watermark).into_iter().try_for_each(|at| {
-        refuse(&projection[at], "a computed column that a WATERMARK uses")
-            .map_err(|error| error.hint("compute the event time with built-in functions"))
-    })
 }

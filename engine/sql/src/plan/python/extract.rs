@@ -52,7 +52,7 @@ pub(in crate::plan) fn extract(rel: &Rel) -> Result<Option<RelRef>> {
         .chain(&rest.projection)
         .any(is_called)
     {
-        rest = next_round(rest)?;
+        rest = next_round(rest, 0)?;
     }
     let filter = conjunction(rest.conditions);
     Ok(Some(calc(
@@ -63,7 +63,22 @@ pub(in crate::plan) fn extract(rel: &Rel) -> Result<Option<RelRef>> {
     )))
 }
 
-fn next_round(rest: Remainder) -> Result<Remainder> {
+/// `input` with more columns, and the projection over those without Python calls.
+pub(super) fn append_results(input: RelRef, projection: Vec<Expr>) -> Result<(RelRef, Vec<Expr>)> {
+    let kept = input.columns.len();
+    let mut rest = Remainder {
+        input,
+        conditions: Vec::new(),
+        projection,
+    };
+    while rest.projection.iter().any(is_called) {
+        rest = next_round(rest, kept)?;
+    }
+    Ok((rest.input, rest.projection))
+}
+
+/// The first `kept` columns stay in their places.
+fn next_round(rest: Remainder, kept: usize) -> Result<Remainder> {
     let width = rest.input.columns.len();
     let (early, mut conditions) = split_conditions(rest.conditions);
     let mut projection = rest.projection;
@@ -84,7 +99,7 @@ fn next_round(rest: Remainder) -> Result<Remainder> {
     if round.values.is_empty() {
         return Err(SqlError::new("internal error: no Python call is ready"));
     }
-    let mut used = BTreeSet::new();
+    let mut used: BTreeSet<usize> = (0..kept).collect();
     for expr in conditions.iter().chain(&projection) {
         collect_inputs(expr, &mut used);
     }

@@ -2,10 +2,11 @@
 
 use weir_proto::v1::{self, operator::Kind};
 
+use super::extract::append_results;
 use super::{Calls, ColumnCall, PythonOp};
 use crate::error::Result;
 use crate::plan::lower::{Lowering, Node};
-use crate::plan::rel::{Column, Rel};
+use crate::plan::rel::{Column, Rel, RelOp, RelRef, Scan};
 use crate::plan::{encode, text};
 
 impl Lowering {
@@ -43,6 +44,54 @@ impl Lowering {
         };
         Ok(self.chained(rel, kind, name, detail, &inputs))
     }
+}
+
+/// The `python_steps` and the `projection` of a source, which turn the columns `read` into `output`.
+pub(in crate::plan) fn source_projection(
+    scan: &Scan,
+    read: &[Column],
+    output: &[Column],
+) -> Result<(Vec<v1::Operator>, Vec<v1::NamedExpr>)> {
+    let delivered = RelRef::new(Rel {
+        op: RelOp::Union { inputs: Vec::new() },
+        columns: read.to_vec(),
+        window: None,
+        updating: false,
+    });
+    let (last, projection) = append_results(delivered, scan.projection.clone())?;
+    let (mut steps, mut rel) = (Vec::new(), &last);
+    loop {
+        let (input, kind) = match &rel.op {
+            RelOp::Calc {
+                input, projection, ..
+            } => {
+                let projection = encode::projection(projection, &input.columns, &rel.columns)?;
+                (
+                    input,
+                    Kind::Calc(v1::Calc {
+                        filter: None,
+                        projection,
+                    }),
+                )
+            }
+            RelOp::Python(PythonOp { input, calls }) => {
+                let calls = calls.all().iter().map(ColumnCall::encode).collect();
+                (input, Kind::PythonCalc(v1::PythonCalc { calls }))
+            }
+            _ => break,
+        };
+        steps.push(v1::Operator {
+            output_schema: encode::schema(&rel.columns),
+            kind: Some(kind),
+            ..Default::default()
+        });
+        rel = input;
+    }
+    steps.reverse();
+    Ok((
+        steps,
+        encode::projection(&projection, &last.columns, output)?,
+    ))
 }
 
 impl ColumnCall {

@@ -70,7 +70,7 @@ impl NoRows {
             });
         }
         let schema = expr_schema(&input.columns)?;
-        let first = without_json_aggregates(first, &schema)?;
+        let first = without_collecting_aggregates(first, &schema)?;
         let value = replace_inputs(&first, |index| empty[index].clone());
         Ok(Some(match fold(value, &expr_schema(&outer.columns)?) {
             Expr::Literal(value, _) if value.is_null() => Self::Null,
@@ -116,11 +116,13 @@ impl Sub {
     }
 }
 
-/// The JSON aggregates are functions over collected values. They turn NULL into an empty array or object, but in Flink a missing group is NULL.
-fn without_json_aggregates(expr: &Expr, schema: &DFSchema) -> Result<Expr> {
+/// JSON and Python aggregates are functions over collected values. They have a result for no values, but in Flink a missing group is NULL.
+fn without_collecting_aggregates(expr: &Expr, schema: &DFSchema) -> Result<Expr> {
     let replaced = expr.clone().transform_down(|node| {
         let is_aggregate = matches!(&node, Expr::ScalarFunction(call)
-            if matches!(call.func.name(), "__json_arrayagg" | "__json_objectagg"));
+            if matches!(call.func.name(), "__json_arrayagg" | "__json_objectagg"))
+            || crate::plan::python::as_call(&node)
+                .is_some_and(|(callee, _)| callee.function.is_aggregate());
         let null = || null_of(&column("", type_of(&node, schema).ok()?)).ok();
         Ok(match is_aggregate.then(null).flatten() {
             Some(null) => Transformed::yes(null),

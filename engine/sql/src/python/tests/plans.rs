@@ -182,3 +182,52 @@ fn operator_identities_do_not_depend_on_the_code() {
         lineage("SELECT x, SUM(y), MAX(f(y)) FROM t GROUP BY x")
     );
 }
+
+/// The operators that call Python.
+fn callers(session: &mut Session, query: &str) -> Vec<String> {
+    let graph = graph(session, query);
+    assert_eq!(graph.format_version, 3);
+    check_graph(&graph).unwrap();
+    let calls = |operator: &&v1::Operator| {
+        !operator
+            .kind
+            .as_ref()
+            .unwrap()
+            .python_functions()
+            .is_empty()
+    };
+    operators(&graph)
+        .filter(calls)
+        .map(|operator| operator.name.clone())
+        .collect()
+}
+
+#[test]
+fn only_groups_without_a_window_keep_accumulators() {
+    let session = &mut with_functions();
+    for (query, caller) in [
+        (
+            "SELECT total(y) FILTER (WHERE y > 0), total(), SUM(y) FROM t GROUP BY x",
+            "GroupAggregate",
+        ),
+        ("SELECT total(DISTINCT y) FROM t", "PythonCalc"),
+        (
+            "SELECT total(y) FROM t GROUP BY TUMBLE(ts, INTERVAL '1' SECOND)",
+            "PythonCalc",
+        ),
+        ("SELECT total(y) OVER (ORDER BY ts) FROM t", "PythonCalc"),
+    ] {
+        assert_eq!(callers(session, query), [caller], "{query}");
+    }
+}
+
+#[test]
+fn a_source_calls_only_the_functions_that_its_watermark_needs() {
+    let session = &mut with_functions();
+    let table = "CREATE TABLE w (x INT, other AS ok(x), ts AS TO_TIMESTAMP_LTZ(f(g(x)), 3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen')";
+    run(session, table).unwrap();
+    assert_eq!(
+        callers(session, "SELECT * FROM w"),
+        ["Source: w", "PythonCalc"]
+    );
+}

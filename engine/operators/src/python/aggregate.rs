@@ -1,0 +1,237 @@
+//! A group aggregation with Python aggregate functions.
+//!
+//! The worker keeps no state: a request has the rows and their groups' accumulators, and the response has the new ones. They replace
+//! the calls' argument columns, and the ordinary operator stores them. The next request needs them, so one batch is in flight.
+
+mod steps;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use arrow::array::{
+    Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Int8Array, RecordBatch, UInt32Array,
+};
+use arrow::datatypes::{DataType, Schema};
+use weir_common::ids::CheckpointId;
+use weir_dataflow::key::KeyEncoder;
+use weir_dataflow::{
+    Batch, Context, Emitted, KeyedState, OpenContext, Operator, Pipeline, Result, SnapshotPart,
+};
+use weir_proto::v1;
+
+use super::calls::{self, BoundCall, logical};
+use super::relabel::{relabel, wire_type};
+use super::{StartWorker, Worker, invalid};
+use crate::accumulator::python::{Unpacked, pack};
+use crate::every_change::process_runs;
+use crate::group_aggregate::GroupAggregateOperator;
+use crate::input::indexes;
+use steps::{Start, steps};
+
+/// A request begins with each row's group, its sign, and whether it emits. Each call adds its arguments and its accumulators.
+const SHARED_COLUMNS: usize = 3;
+
+struct Call {
+    argument: usize,
+    result: DataType,
+}
+
+/// See the module.
+pub struct PythonAggregate {
+    inner: GroupAggregateOperator,
+    calls: Vec<Call>,
+    /// Set if the changes of a key must not be merged.
+    run_keys: Option<KeyEncoder>,
+    worker: Box<dyn Worker>,
+    /// The first is in flight. The subtask can deliver several before it asks for capacity.
+    batches: VecDeque<Batch>,
+}
+
+impl PythonAggregate {
+    /// # Errors
+    /// If the calls do not fit the schemas, or the worker does not start.
+    pub fn new(
+        spec: &v1::GroupAggregate,
+        every_change: bool,
+        input: &Schema,
+        output: &Schema,
+        start: &StartWorker<'_>,
+    ) -> Result<Self> {
+        let (mut bound, mut calls) = (Vec::new(), Vec::new());
+        let results = output.fields().iter().skip(spec.key_columns.len());
+        for (call, result) in spec.aggregates.iter().zip(results) {
+            let (Some(function), [argument]) = (&call.python, call.arguments.as_slice()) else {
+                continue;
+            };
+            let (argument, column) = (*argument as usize, SHARED_COLUMNS + 2 * calls.len());
+            bound.push(BoundCall {
+                function: function.clone(),
+                arguments: vec![(
+                    column,
+                    logical(input.fields().get(argument).ok_or_else(calls::invalid)?)?,
+                )],
+                condition: None,
+                accumulator: Some(column + 1),
+                result: logical(result)?,
+            });
+            calls.push(Call {
+                argument,
+                result: result.data_type().clone(),
+            });
+        }
+        let run_keys = every_change.then(|| KeyEncoder::new(input, &indexes(&spec.key_columns)));
+        Ok(Self {
+            inner: GroupAggregateOperator::new(spec)?,
+            calls,
+            run_keys: run_keys.transpose()?,
+            worker: start(&bound)?,
+            batches: VecDeque::new(),
+        })
+    }
+
+    fn submit_first(&mut self, context: &mut Context<'_>) -> Result<()> {
+        let Some(batch) = self.batches.front() else {
+            return Ok(());
+        };
+        let preview = (self.inner).run(context, |operator, context| {
+            operator.preview(batch, &mut context.state)
+        })?;
+        let groups = || preview.groups.iter().map(|group| *group as usize);
+        let rows = groups().zip((0..).map(|row| batch.kind(row)));
+        let steps = steps(rows, preview.row_counts, self.run_keys.is_some());
+        let mut columns: Vec<ArrayRef> = vec![
+            Arc::new(UInt32Array::from(preview.groups.clone())),
+            Arc::new(Int8Array::from_iter_values(
+                steps.iter().map(|step| step.sign),
+            )),
+            Arc::new(BooleanArray::from_iter(
+                steps.iter().map(|step| Some(step.emits)),
+            )),
+        ];
+        for (call, stored) in self.calls.iter().zip(&preview.accumulators) {
+            let (arguments, stored) = (
+                batch.data().column(call.argument),
+                stored.as_binary::<i32>(),
+            );
+            let accumulators = steps
+                .iter()
+                .zip(groups())
+                .map(|(step, group)| match step.start {
+                    Start::Stored if stored.is_valid(group) => Some(stored.value(group)),
+                    Start::Stored | Start::New => Some(&[][..]),
+                    Start::Previous => None,
+                });
+            columns.push(relabel(arguments, &wire_type(arguments.data_type()))?);
+            columns.push(Arc::new(BinaryArray::from_iter(accumulators)));
+        }
+        self.worker.submit(numbered(columns)?);
+        Ok(())
+    }
+
+    /// `response` has the accumulators and the results of each call.
+    fn with_accumulators(&self, batch: &Batch, response: &RecordBatch) -> Result<Batch> {
+        if (response.num_rows(), response.num_columns()) != (batch.num_rows(), 2 * self.calls.len())
+        {
+            return Err(invalid("it has the wrong number of rows or columns"));
+        }
+        let mut columns = batch.data().columns().to_vec();
+        for (call, pair) in self.calls.iter().zip(response.columns().chunks(2)) {
+            columns[call.argument] = pack(Unpacked {
+                accumulators: Arc::clone(&pair[0]),
+                results: relabel(&pair[1], &call.result)?,
+            })?;
+        }
+        batch.with_data(numbered(columns)?)
+    }
+}
+
+fn numbered(columns: Vec<ArrayRef>) -> Result<RecordBatch> {
+    let columns = columns.into_iter().enumerate();
+    let named = columns.map(|(place, column)| (place.to_string(), column, true));
+    Ok(RecordBatch::try_from_iter_with_nullable(named)?)
+}
+
+impl Pipeline for PythonAggregate {
+    fn has_capacity(&self) -> bool {
+        self.batches.is_empty()
+    }
+
+    fn is_busy(&self) -> bool {
+        !self.batches.is_empty()
+    }
+
+    fn check(&mut self) -> Result<()> {
+        self.worker.check()
+    }
+
+    fn emit_next(&mut self, context: &mut Context<'_>) -> Result<Emitted> {
+        let Some(response) = self.worker.try_receive() else {
+            return Ok(Emitted::Nothing);
+        };
+        let batch = self
+            .batches
+            .pop_front()
+            .ok_or_else(|| invalid("there is no request for it"))?;
+        let batch = self.with_accumulators(&batch, &response.columns)?;
+        match &self.run_keys {
+            Some(keys) => process_runs(&mut self.inner, keys, 0, &batch, context)?,
+            None => self.inner.process(0, batch, context)?,
+        }
+        self.submit_first(context)?;
+        Ok(Emitted::Last)
+    }
+}
+
+impl Operator for PythonAggregate {
+    fn open(&mut self, context: OpenContext, state: &mut dyn KeyedState) -> Result<()> {
+        self.inner.open(context, state)
+    }
+
+    fn pipeline(&mut self) -> Option<&mut dyn Pipeline> {
+        Some(self)
+    }
+
+    fn process(&mut self, _: usize, batch: Batch, context: &mut Context<'_>) -> Result<()> {
+        self.batches.push_back(batch);
+        if self.batches.len() == 1 {
+            self.submit_first(context)?;
+        }
+        Ok(())
+    }
+
+    fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {
+        self.inner.watermark(watermark_ms, context)
+    }
+
+    fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.inner.tick(context)
+    }
+
+    fn can_be_cut(&mut self) -> Result<bool> {
+        Ok(self.batches.is_empty())
+    }
+
+    fn snapshot(&mut self, id: CheckpointId, context: &mut Context<'_>) -> Result<SnapshotPart> {
+        self.inner.snapshot(id, context)
+    }
+
+    fn write_frozen(&mut self, context: &mut Context<'_>) -> Result<bool> {
+        self.inner.write_frozen(context)
+    }
+
+    fn release_memory(&mut self, context: &mut Context<'_>) -> Result<()> {
+        self.inner.release_memory(context)
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.inner.memory_bytes() + self.batches.iter().map(Batch::data_bytes).sum::<usize>()
+    }
+
+    fn state_schema(&self) -> String {
+        self.inner.state_schema()
+    }
+
+    fn close(&mut self) {
+        self.worker.stop();
+    }
+}

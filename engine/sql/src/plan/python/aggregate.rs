@@ -1,0 +1,168 @@
+//! Calls of Python aggregate functions.
+//!
+//! A group without a window never ends, so it keeps the function's accumulator. Everywhere else, ARRAY_AGG collects the
+//! arguments and a scalar call aggregates the array, which gives these functions all kinds of window.
+
+use std::sync::Arc;
+
+use datafusion_common::ScalarValue;
+use datafusion_expr::{Case, Expr};
+use sqlparser::ast::{Function, FunctionArguments};
+use weir_dataflow::agg::PYTHON;
+use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_proto::v1::python_function::Kind;
+
+use super::analyze::{cast_argument, read_arguments};
+use super::{Callee, names};
+use crate::error::Result;
+use crate::plan::call::{is_distinct, read_filter, scalar};
+use crate::plan::expr::{AggregateCall, Analyzer, coerce, coercer, column, literal_expr, text};
+use crate::plan::rel::{Rel, RelOp, RelRef, WindowSource, expr_schema};
+use crate::plan::scope::Scope;
+use crate::plan::subquery::extended;
+
+pub(in crate::plan) const COLLECTING: &str = "ARRAY_AGG";
+
+/// The aggregate function that a call names, if any.
+pub(in crate::plan) fn find(function: &Function) -> Result<Option<Callee>> {
+    Ok(names::find(&function.name)?.filter(|callee| callee.function.is_aggregate()))
+}
+
+/// The arguments, with the function's types.
+fn arguments(
+    analyzer: &mut Analyzer<'_>,
+    callee: &Callee,
+    function: &Function,
+) -> Result<Vec<Expr>> {
+    let list = match &function.args {
+        FunctionArguments::List(list)
+            if list.clauses.is_empty()
+                && function.null_treatment.is_none()
+                && function.within_group.is_empty() =>
+        {
+            list
+        }
+        _ => return Err(callee.refusal(&format!("the form {function}"))),
+    };
+    let (schema, coercer) = (expr_schema(&analyzer.scope.row())?, coercer());
+    let values = read_arguments(analyzer, callee, &list.args)?.into_iter();
+    let cast = values.enumerate().map(|(place, value)| {
+        let value = super::cast_arguments(value, &coercer, &schema)?;
+        cast_argument(callee, place, &value, &coercer, &schema)
+    });
+    cast.collect()
+}
+
+/// A call in a grouping. [`resolve`] must follow.
+pub(in crate::plan) fn read(
+    analyzer: &mut Analyzer<'_>,
+    callee: Callee,
+    function: &Function,
+) -> Result<AggregateCall> {
+    Ok(AggregateCall {
+        digest: 0,
+        function: PYTHON,
+        arguments: arguments(analyzer, &callee, function)?,
+        distinct: is_distinct(function),
+        filter: read_filter(analyzer, function)?,
+        argument_types: Vec::new(),
+        python: Some(callee),
+    })
+}
+
+/// What an OVER window collects for a call.
+pub(in crate::plan) fn read_collected(
+    analyzer: &mut Analyzer<'_>,
+    callee: &Callee,
+    function: &Function,
+) -> Result<Expr> {
+    collected_row(&arguments(analyzer, callee, function)?)
+}
+
+/// The first field is there because a ROW needs one.
+fn collected_row(arguments: &[Expr]) -> Result<Expr> {
+    scalar("ROW", [&[literal_expr(true.into())], arguments].concat())
+}
+
+/// The call as an operator computes it.
+pub(in crate::plan) fn resolve(
+    call: &AggregateCall,
+    scope: &Scope,
+    is_windowed: bool,
+) -> Result<AggregateCall> {
+    let mut resolved = call.clone();
+    let Some(Callee { function, .. }) = &call.python else {
+        return Ok(resolved);
+    };
+    let row = if is_windowed || call.distinct || function.function.kind() != Kind::Aggregate {
+        resolved.function = COLLECTING;
+        collected_row(&call.arguments)?
+    } else {
+        // State is matched by the argument, so another function or result type must make it another one.
+        let label = text(&format!("{} {}", function.name(), function.result));
+        let row = scalar("ROW", [&[label], call.arguments.as_slice()].concat())?;
+        match resolved.filter.take() {
+            Some(filter) => Expr::Case(Case::new(
+                None,
+                vec![(Box::new(filter), Box::new(row))],
+                None,
+            )),
+            None => row,
+        }
+    };
+    let (row, field) = coerce(row, &expr_schema(&scope.row())?)?;
+    (resolved.arguments, resolved.argument_types) = (vec![row], vec![field]);
+    Ok(resolved)
+}
+
+/// The value of a resolved call, given its column.
+pub(in crate::plan) fn result(call: &AggregateCall, column: Expr) -> Expr {
+    match &call.python {
+        Some(callee) if call.function == COLLECTING => callee.clone().call(vec![column]),
+        _ => column,
+    }
+}
+
+/// In a batch job, a pandas function must see only complete groups. They become one window that ends with the input.
+pub(in crate::plan) fn with_complete_groups(rel: &Rel) -> Option<RelRef> {
+    let RelOp::GroupAggregate {
+        input,
+        keys,
+        aggregates,
+        ..
+    } = &rel.op
+    else {
+        return None;
+    };
+    if aggregates.iter().all(|call| call.python.is_none())
+        || aggregates.iter().any(|call| call.function == PYTHON)
+    {
+        return None;
+    }
+    let bound = |name, time_ms| {
+        let field = LogicalField {
+            logical_type: LogicalType::Timestamp(3),
+            nullable: false,
+        };
+        (
+            literal_expr(ScalarValue::TimestampMillisecond(Some(time_ms), None)),
+            column(name, field),
+        )
+    };
+    let start = input.columns.len();
+    Some(Arc::new(Rel {
+        op: RelOp::WindowAggregate {
+            input: extended(input.clone(), vec![bound("$start", 0), bound("$end", 1)]),
+            window: WindowSource::Attached {
+                start,
+                end: start + 1,
+            },
+            keys: keys.clone(),
+            aggregates: aggregates.clone(),
+            properties: Vec::new(),
+        },
+        columns: rel.columns.clone(),
+        window: None,
+        updating: false,
+    }))
+}

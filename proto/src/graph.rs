@@ -1,0 +1,46 @@
+//! Accessors for fields that are in several places of a job graph.
+
+use crate::v1::operator::Kind;
+use crate::v1::{PythonFunction, Source};
+
+/// One body for shared and mutable access.
+macro_rules! python_functions {
+    ($kind:expr, $iter:ident, $of_step:path) => {
+        match $kind {
+            Kind::PythonCalc(spec) => (spec.calls.$iter())
+                .flat_map(|call| call.function.$iter())
+                .collect(),
+            Kind::PythonCorrelate(spec) => (spec.call.$iter())
+                .flat_map(|call| call.function.$iter())
+                .collect(),
+            Kind::GroupAggregate(spec) => (spec.aggregates.$iter())
+                .flat_map(|call| call.python.$iter())
+                .collect(),
+            Kind::Source(spec) => (spec.python_steps.$iter())
+                .flat_map(|step| step.kind.$iter())
+                .flat_map($of_step)
+                .collect(),
+            _ => Vec::new(),
+        }
+    };
+}
+
+impl Kind {
+    /// The function of each Python call that the operator makes.
+    pub fn python_functions(&self) -> Vec<&PythonFunction> {
+        python_functions!(self, iter, Kind::python_functions)
+    }
+
+    /// See [`Self::python_functions`].
+    pub fn python_functions_mut(&mut self) -> Vec<&mut PythonFunction> {
+        python_functions!(self, iter_mut, Kind::python_functions_mut)
+    }
+}
+
+impl Source {
+    /// The schema of the rows that `projection` reads.
+    pub fn projection_input(&self) -> &[u8] {
+        let last = self.python_steps.last();
+        last.map_or(&self.read_schema, |step| &step.output_schema)
+    }
+}
