@@ -194,6 +194,7 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
         state.replay.is_some()
             || restores.any(|restore| restore.stored_plan)
             || !state.bad_versions.is_empty()
+            || !state.stale_plans.is_empty()
             || state.replaced.is_some()
             || !state.taken_by.is_empty()
             || state.sink_contents() != v1::SinkContents::Unknown
@@ -274,6 +275,7 @@ impl MetaState {
             && self.cluster_version() < CLUSTER_VERSION_3
         {
             state.bad_versions.clear();
+            state.stale_plans.clear();
             state.replaced = None;
             for progress in &mut state.queue {
                 progress.replaced_plan = None;
