@@ -52,3 +52,8 @@ pub fn own_executable() -> PathBuf {
 pub fn short_path(directory: &File) -> PathBuf {
     format!("/proc/self/fd/{}", directory.as_raw_fd()).into()
 }
+
+/// A path that opens the file again while it is open, even if it is in no directory.
+pub fn path_of_open_file(file: &impl std::os::fd::AsRawFd) -> std::path::PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}

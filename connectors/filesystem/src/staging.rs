@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use tempfile::NamedTempFile;
+use tempfile::{NamedTempFile, TempPath};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use weir_dataflow::{Error, Result};
@@ -21,10 +21,48 @@ const PARALLEL_FILES: usize = 16;
 const UPLOAD_BYTES: u64 = 32 << 20;
 const ALL_UPLOADS_BYTES: u64 = 4 * UPLOAD_BYTES;
 
-/// A part file that is being written: in its directory under a hidden name, or for S3 in a temporary file. Dropping it removes the file.
+/// A part file that is being written. Dropping it removes the file.
 pub(super) struct Draft {
     pub name: PartName,
-    pub file: NamedTempFile,
+    pub file: DraftFile,
+}
+
+pub(super) enum DraftFile {
+    /// In its local directory, under a hidden name.
+    Hidden(NamedTempFile),
+    /// For an upload. It has no name, so a killed process leaves nothing behind.
+    Unlinked(File),
+}
+
+impl DraftFile {
+    fn unlinked() -> io::Result<Self> {
+        tempfile::tempfile().map(Self::Unlinked)
+    }
+
+    pub(super) fn as_file(&self) -> &File {
+        match self {
+            Self::Hidden(file) => file.as_file(),
+            Self::Unlinked(file) => file,
+        }
+    }
+
+    /// An empty file that holds no descriptor, and therefore needs a name.
+    pub(super) fn into_spill_file(self) -> Result<TempPath> {
+        let file = match self {
+            Self::Hidden(file) => Ok(file),
+            Self::Unlinked(_) => NamedTempFile::with_prefix("weir-spill-"),
+        };
+        let file = file.map_err(|error| Error::io("cannot create a temporary file", error))?;
+        Ok(file.into_temp_path())
+    }
+
+    /// Valid until the file is dropped.
+    fn path(&self) -> PathBuf {
+        match self {
+            Self::Hidden(file) => file.path().to_owned(),
+            Self::Unlinked(file) => weir_common::platform::path_of_open_file(file),
+        }
+    }
 }
 
 pub(super) struct Staging {
@@ -64,7 +102,7 @@ impl Staging {
         let name = self.next.clone();
         self.next.number += 1;
         let Some(root) = self.store.local_folder() else {
-            let file = NamedTempFile::with_prefix("weir-part-")
+            let file = DraftFile::unlinked()
                 .map_err(|error| Error::io("cannot create a temporary file", error))?;
             return Ok(Draft { name, file });
         };
@@ -84,6 +122,7 @@ impl Staging {
             let path = folder.join(&hidden);
             Error::io(format!("cannot create {}", path.display()), error)
         })?;
+        let file = DraftFile::Hidden(file);
         Ok(Draft { name, file })
     }
 
@@ -115,7 +154,7 @@ impl Staging {
         {
             staged.extend(self.wait_for_oldest()?);
         }
-        let task = if is_local {
+        let task = if let DraftFile::Hidden(file) = file {
             let hidden = name.hidden(Stage::Pending);
             committable.pending = in_folder(folder, &hidden);
             let keep = move || keep_as(file, &hidden).map(|()| committable);
@@ -123,7 +162,7 @@ impl Staging {
         } else {
             let store = self.store.clone();
             self.runtime.spawn(async move {
-                let uploaded = store.stage(&committable.visible, file.path()).await;
+                let uploaded = store.stage(&committable.visible, &file.path()).await;
                 let uploaded = uploaded.map_err(external)?;
                 let (id, parts) = (uploaded.upload, uploaded.parts);
                 committable.upload = Some(Upload { id, parts });
@@ -191,5 +230,21 @@ pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
     match path.parent() {
         Some(folder) => File::open(folder)?.sync_all(),
         None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::os::unix::fs::MetadataExt;
+
+    use super::*;
+
+    #[test]
+    fn a_draft_for_upload_is_readable_but_in_no_directory() {
+        let draft = DraftFile::unlinked().unwrap();
+        draft.as_file().write_all(b"rows").unwrap();
+        assert_eq!(draft.as_file().metadata().unwrap().nlink(), 0);
+        assert_eq!(std::fs::read(draft.path()).unwrap(), b"rows");
     }
 }
