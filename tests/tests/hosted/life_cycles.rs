@@ -18,6 +18,7 @@ const PARALLELISMS: RangeInclusive<u32> = 1..=3;
 #[derive(Debug, Clone, Copy)]
 enum Step {
     Kill,
+    KillWorker,
     StopAndStart,
     Update,
     Rescale(u32),
@@ -27,11 +28,12 @@ enum Step {
 
 fn random_steps(seed: u64, count: usize) -> Vec<Step> {
     let mut random = StdRng::seed_from_u64(seed);
-    let step = |_| match random.random_range(0..5) {
+    let step = |_| match random.random_range(0..6) {
         0 => Step::Kill,
         1 => Step::StopAndStart,
         2 => Step::Update,
         3 => Step::Rescale(random.random_range(PARALLELISMS)),
+        4 => Step::KillWorker,
         _ => Step::GoBack,
     };
     (0..count).map(step).collect()
@@ -56,6 +58,7 @@ fn live<Runner: Engine>(
         workload.feed();
         match *step {
             Step::Kill => engine.kill_and_recover(),
+            Step::KillWorker => engine.kill_worker(),
             Step::StopAndStart => {
                 engine.stop(false);
                 workload.feed();
@@ -113,8 +116,8 @@ fn compare_random(language: Language, steps: usize) {
 }
 
 #[test]
-fn a_jar_is_killed_rescaled_and_drained() {
-    compare(Language::Java, "1.20", &[Step::Kill, Step::Rescale(3)]);
+fn a_jar_goes_through_a_short_life_cycle() {
+    compare_random(Language::Java, 2);
 }
 
 #[test]

@@ -2,10 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use weir_tests::cluster::free_port;
+use weir_tests::eventually::eventually;
 use weir_tests::hosted;
 use weir_tests::process::Process;
-use weir_tests::service::Service;
+use weir_tests::service::{Service, TIMEOUT};
 
 use super::workload::{Language, Program};
 use crate::hosted::applications::{app, parsed, serve};
@@ -36,6 +39,11 @@ pub trait Engine {
 
     /// Kills all processes, and continues from the latest checkpoint.
     fn kill_and_recover(&mut self);
+
+    /// Kills the process that runs the operators. A local Flink cluster has no other.
+    fn kill_worker(&mut self) {
+        self.kill_and_recover();
+    }
 
     /// Why no more output will come.
     fn problem(&mut self) -> Option<String>;
@@ -89,6 +97,18 @@ impl Engine for Weir {
     fn kill_and_recover(&mut self) {
         self.service.kill_all();
         self.service.restart().unwrap();
+    }
+
+    fn kill_worker(&mut self) {
+        let is_worker = |pid: &u32| {
+            let command = std::fs::read_to_string(format!("/proc/{pid}/cmdline"));
+            command.is_ok_and(|command| command.split('\0').nth(1) == Some("worker"))
+        };
+        let killed = eventually("a worker runs", TIMEOUT, || {
+            let worker = self.service.children().into_iter().rfind(is_worker)?;
+            kill(Pid::from_raw(worker as i32), Signal::SIGKILL).ok()
+        });
+        killed.unwrap();
     }
 
     fn problem(&mut self) -> Option<String> {
