@@ -38,6 +38,15 @@ impl Kind {
 }
 
 impl Source {
+    /// Changes with the code that computes the event time. Empty without Python steps.
+    pub fn python_fingerprint(&self) -> String {
+        let steps = self.python_steps.iter().flat_map(|step| &step.kind);
+        let functions = steps.flat_map(Kind::python_functions);
+        functions
+            .map(|function| function.fingerprint.as_str())
+            .collect()
+    }
+
     /// The schema of the rows that `projection` reads.
     pub fn projection_input(&self) -> &[u8] {
         let last = self.python_steps.last();

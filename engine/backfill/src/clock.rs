@@ -32,7 +32,10 @@ fn time_column(source: Source<'_>) -> Option<String> {
 
 fn definition(source: Source<'_>) -> Option<(&str, String)> {
     let expr = source.spec.watermark.as_ref()?.expr.as_ref()?;
-    Some((&expr.text, time_column(source)?))
+    Some((
+        &expr.text,
+        time_column(source)? + &source.spec.python_fingerprint(),
+    ))
 }
 
 impl<'a> Clock<'a> {

@@ -259,7 +259,7 @@ impl Subtask {
 
     fn turn(&mut self) -> Result<Progress> {
         let (now_ms, steady_ms) = (self.clock.now_ms(), self.clock.steady_ms());
-        if self.was_blocked || self.is_ahead || self.source_waits_for_python() {
+        if self.was_blocked || self.is_ahead {
             self.blocked_ms += steady_ms.saturating_sub(self.turned_ms).max(0);
         }
         self.turned_ms = steady_ms;

@@ -45,6 +45,8 @@ pub struct PythonAggregate {
     worker: Box<dyn Worker>,
     /// The first is in flight. The subtask can deliver several before it asks for capacity.
     batches: VecDeque<Batch>,
+    /// The first batch is applied as of this time, so that none of its groups expires in flight.
+    submitted_ms: i64,
 }
 
 impl PythonAggregate {
@@ -86,6 +88,7 @@ impl PythonAggregate {
             run_keys: run_keys.transpose()?,
             worker: start(&bound)?,
             batches: VecDeque::new(),
+            submitted_ms: 0,
         })
     }
 
@@ -93,6 +96,7 @@ impl PythonAggregate {
         let Some(batch) = self.batches.front() else {
             return Ok(());
         };
+        self.submitted_ms = context.now_ms;
         let preview = (self.inner).run(context, |operator, context| {
             operator.preview(batch, &mut context.state)
         })?;
@@ -173,10 +177,12 @@ impl Pipeline for PythonAggregate {
             .pop_front()
             .ok_or_else(|| invalid("there is no request for it"))?;
         let batch = self.with_accumulators(&batch, &response.columns)?;
+        let now_ms = std::mem::replace(&mut context.now_ms, self.submitted_ms);
         match &self.run_keys {
             Some(keys) => process_runs(&mut self.inner, keys, 0, &batch, context)?,
             None => self.inner.process(0, batch, context)?,
         }
+        context.now_ms = now_ms;
         self.submit_first(context)?;
         Ok(Emitted::Last)
     }
@@ -204,7 +210,16 @@ impl Operator for PythonAggregate {
     }
 
     fn tick(&mut self, context: &mut Context<'_>) -> Result<()> {
-        self.inner.tick(context)
+        let now_ms = if self.batches.is_empty() {
+            context.now_ms
+        } else {
+            self.submitted_ms
+        };
+        self.inner.tick(&mut Context {
+            state: &mut *context.state,
+            out: &mut *context.out,
+            now_ms,
+        })
     }
 
     fn can_be_cut(&mut self) -> Result<bool> {

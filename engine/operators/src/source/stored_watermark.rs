@@ -31,7 +31,8 @@ impl StoredWatermark {
         let column = source.projection.get(watermark.time_column as usize);
         let time = column.and_then(|it| it.expr.as_ref());
         let time = time.map_or("", |it| it.text.as_str());
-        let definition = format!("{}\n{time}", watermark.expr.as_ref()?.text);
+        let code = source.python_fingerprint();
+        let definition = format!("{}\n{time}{code}", watermark.expr.as_ref()?.text);
         Some(Self {
             definition: hash_key(definition.as_bytes()),
         })

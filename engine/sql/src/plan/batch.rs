@@ -22,7 +22,7 @@ pub(super) fn rewrite(rel: &RelRef, legacy_over: bool) -> Result<RelRef> {
     let inputs = rel.inputs().into_iter();
     let inputs = inputs.map(|input| rewrite(input, legacy_over));
     let rel = with_inputs(rel, inputs.collect::<Result<_>>()?);
-    if let Some(complete) = super::python::aggregate::with_complete_groups(&rel) {
+    if let Some(complete) = super::python::aggregate::with_complete_groups(&rel)? {
         return Ok(complete);
     }
     match &rel.op {

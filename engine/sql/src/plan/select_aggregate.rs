@@ -247,10 +247,7 @@ fn group(input: &RelRef, scope: &Scope, keys: &[Key], calls: &[AggregateCall]) -
             key_columns.len() - 1
         }));
     }
-    let calls = calls
-        .iter()
-        .map(|call| python::aggregate::resolve(call, scope, windowed));
-    let calls = &calls.collect::<Result<Vec<_>>>()?;
+    let calls = &python::aggregate::resolve(calls, scope, windowed)?;
     let aggregates = aggregates(scope, calls, &mut before)?;
     let out = grouped_columns(&before, &key_columns, &aggregates, calls)?;
     let results = calls

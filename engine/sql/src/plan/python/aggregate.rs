@@ -20,6 +20,7 @@ use crate::plan::expr::{AggregateCall, Analyzer, coerce, coercer, column, litera
 use crate::plan::rel::{Rel, RelOp, RelRef, WindowSource, expr_schema};
 use crate::plan::scope::Scope;
 use crate::plan::subquery::extended;
+use crate::python::Signature;
 
 pub(in crate::plan) const COLLECTING: &str = "ARRAY_AGG";
 
@@ -84,17 +85,31 @@ fn collected_row(arguments: &[Expr]) -> Result<Expr> {
     scalar("ROW", [&[literal_expr(true.into())], arguments].concat())
 }
 
-/// The call as an operator computes it.
+fn is_pandas(signature: &Signature) -> bool {
+    signature.function.kind() == Kind::PandasAggregate
+}
+
+/// The calls of a grouping as an operator computes them.
 pub(in crate::plan) fn resolve(
-    call: &AggregateCall,
+    calls: &[AggregateCall],
     scope: &Scope,
     is_windowed: bool,
-) -> Result<AggregateCall> {
+) -> Result<Vec<AggregateCall>> {
+    // A pandas function needs all rows anyway, and the others must not keep its groups from becoming a window.
+    let mut callees = calls.iter().flat_map(|call| &call.python);
+    let collects = is_windowed || callees.any(|callee| is_pandas(&callee.function));
+    calls
+        .iter()
+        .map(|call| resolve_call(call, scope, collects))
+        .collect()
+}
+
+fn resolve_call(call: &AggregateCall, scope: &Scope, collects: bool) -> Result<AggregateCall> {
     let mut resolved = call.clone();
     let Some(Callee { function, .. }) = &call.python else {
         return Ok(resolved);
     };
-    let row = if is_windowed || call.distinct || function.function.kind() != Kind::Aggregate {
+    let row = if collects || call.distinct {
         resolved.function = COLLECTING;
         collected_row(&call.arguments)?
     } else {
@@ -124,7 +139,7 @@ pub(in crate::plan) fn result(call: &AggregateCall, column: Expr) -> Expr {
 }
 
 /// In a batch job, a pandas function must see only complete groups. They become one window that ends with the input.
-pub(in crate::plan) fn with_complete_groups(rel: &Rel) -> Option<RelRef> {
+pub(in crate::plan) fn with_complete_groups(rel: &Rel) -> Result<Option<RelRef>> {
     let RelOp::GroupAggregate {
         input,
         keys,
@@ -132,12 +147,12 @@ pub(in crate::plan) fn with_complete_groups(rel: &Rel) -> Option<RelRef> {
         ..
     } = &rel.op
     else {
-        return None;
+        return Ok(None);
     };
     if aggregates.iter().all(|call| call.python.is_none())
         || aggregates.iter().any(|call| call.function == PYTHON)
     {
-        return None;
+        return Ok(None);
     }
     let bound = |name, time_ms| {
         let field = LogicalField {
@@ -150,7 +165,7 @@ pub(in crate::plan) fn with_complete_groups(rel: &Rel) -> Option<RelRef> {
         )
     };
     let start = input.columns.len();
-    Some(Arc::new(Rel {
+    let complete = Arc::new(Rel {
         op: RelOp::WindowAggregate {
             input: extended(input.clone(), vec![bound("$start", 0), bound("$end", 1)]),
             window: WindowSource::Attached {
@@ -164,5 +179,14 @@ pub(in crate::plan) fn with_complete_groups(rel: &Rel) -> Option<RelRef> {
         columns: rel.columns.clone(),
         window: None,
         updating: false,
-    }))
+    });
+    // PyFlink calls no pandas function for an empty input.
+    if keys.is_empty()
+        && !aggregates
+            .iter()
+            .all(|call| call.python.as_deref().is_some_and(is_pandas))
+    {
+        return crate::plan::batch::one_row(&complete, aggregates).map(Some);
+    }
+    Ok(Some(complete))
 }
