@@ -18,10 +18,14 @@ pub fn is_reserved(segments: &[&str]) -> bool {
         return false;
     };
     let is_id = |id: &str| id.len() == ID_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-    // A UUID also ends like an application's directory, so the content decides.
-    let is_application = first.rsplit_once('-').is_some_and(|(_, id)| is_id(id))
-        && rest
-            .first()
-            .is_none_or(|name| APPLICATION_CONTENT.contains(name));
+    let is_application = first.rsplit_once('-').is_some_and(|(_, id)| {
+        // Users' directories can end with a UUID or a timestamp, so only their content decides.
+        let is_ambiguous = id.bytes().all(|byte| byte.is_ascii_digit())
+            || first.rsplit('-').skip(1).take(3).map(str::len).eq([4; 3]);
+        is_id(id)
+            && rest
+                .first()
+                .map_or(!is_ambiguous, |name| APPLICATION_CONTENT.contains(name))
+    });
     is_application || [CLUSTERS, UPLOADS, JOB_ARTIFACTS, JOB_CHECKPOINTS].contains(first)
 }

@@ -88,7 +88,12 @@ fn only_weirs_own_directories_on_s3_are_protected() {
         ("s3a://WEIR//apps/pay-0123456789ab/versions/1/", "protected"),
         ("s3://./weir/apps/_clusters", "protected"),
         ("s3://weir/apps", "allowed"),
-        ("s3://weir/apps/orders", "allowed"),
+        ("s3://weir/apps/export-202401011200", "allowed"),
+        ("s3://weir/apps/export-202401011200/backup", "protected"),
+        (
+            "s3://weir/apps/01234567-89ab-cdef-0123-456789abcdef",
+            "allowed",
+        ),
         ("s3://weir/apps/run-0123456789ab/part-0", "allowed"),
         ("s3://weir/apps2/uploads", "allowed"),
         ("s3://other/apps/uploads", "allowed"),

@@ -58,9 +58,8 @@ impl Location {
 
     /// The table's options take precedence over the cluster's configuration. Does no I/O.
     pub(super) fn open(&self, cluster: &S3Config, paths: &LocalPaths) -> Result<Store> {
-        if let Some(endpoint) = &self.access.endpoint
+        if let Some(endpoint) = &self.access.other_endpoint(cluster)
             && !self.has_own_keys
-            && self.access.endpoint != cluster.endpoint
         {
             let checked = paths.check_s3_endpoint(endpoint);
             checked.map_err(|error| Error::Config(format!("option 'aws.endpoint': {error}")))?;

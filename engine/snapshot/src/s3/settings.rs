@@ -50,13 +50,9 @@ impl Settings {
             configured.or_else(|| names.iter().find_map(|name| variable(name)))
         };
         let regions = ["AWS_REGION", "AWS_DEFAULT_REGION"];
-        let endpoints = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
-        let endpoint = first(&access.endpoint, &config.endpoint, &endpoints);
+        let endpoint = given(&access.endpoint).or_else(|| cluster_endpoint(config, environment));
         let is_virtual_hosted = flag(&variable, "AWS_VIRTUAL_HOSTED_STYLE_REQUEST")? == Some(true);
-        let trimmed =
-            |endpoint: Option<String>| endpoint.map(|url| url.trim_end_matches('/').to_owned());
-        let is_cluster_endpoint =
-            trimmed(endpoint.clone()) == trimmed(first(&None, &config.endpoint, &endpoints));
+        let is_cluster_endpoint = other_endpoint(access, config, environment).is_none();
         let encryption = match &access.encryption {
             Some(TableEncryption { algorithm, key }) => {
                 let own = S3Config {
@@ -100,6 +96,27 @@ impl Identity {
             Self::Chain { .. } => "the default AWS chain".to_owned(),
             Self::Anonymous => "nowhere, because AWS_SKIP_SIGNATURE is set".to_owned(),
         }
+    }
+}
+
+fn cluster_endpoint(config: &S3Config, environment: Environment<'_>) -> Option<String> {
+    let mut names = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"].into_iter();
+    given(&config.endpoint).or_else(|| names.find_map(|name| given(&environment(name))))
+}
+
+fn other_endpoint(
+    access: &S3Access,
+    config: &S3Config,
+    environment: Environment<'_>,
+) -> Option<String> {
+    let cluster = cluster_endpoint(config, environment).unwrap_or_default();
+    given(&access.endpoint).filter(|own| own.trim_end_matches('/') != cluster.trim_end_matches('/'))
+}
+
+impl S3Access {
+    /// The table's endpoint, unless it is that of the cluster.
+    pub fn other_endpoint(&self, config: &S3Config) -> Option<String> {
+        other_endpoint(self, config, &|name| std::env::var(name).ok())
     }
 }
 
