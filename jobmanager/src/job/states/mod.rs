@@ -295,7 +295,7 @@ fn fail(context: &mut Context, failure: Failure) -> State {
 fn fail_at_end(context: &mut Context, mut failure: Failure) -> State {
     if !context.takes_final_checkpoint()
         && context.is_transactional
-        && !allows_fallback(&context.graph, context.is_transactional)
+        && (is_batch(&context.graph) || !allows_fallback(&context.graph, context.is_transactional))
     {
         failure.fatal = true;
         failure.reason.push_str(

@@ -20,6 +20,7 @@ import org.apache.flink.streaming.api.graph.StreamGraph;
 import org.apache.flink.streaming.api.graph.StreamNode;
 import org.apache.flink.util.AbstractID;
 import weir.host.bridge.Frame;
+import weir.host.runtime.CacheCheck;
 import weir.host.runtime.LocalJobs;
 import weir.host.runtime.Plan;
 import weir.host.runtime.Unsupported;
@@ -54,7 +55,9 @@ public final class WeirExecutor implements CacheSupportedPipelineExecutor {
     // Some environments, such as that of the DataStream V2 API, pass Flink's own class loader.
     ClassLoader userCode = given == StreamGraph.class.getClassLoader() ? programCode : given;
     List<String> warnings = GraphPreparation.prepare(streamGraph);
-    List<String> cached = cachedStreams.addChecks(streamGraph);
+    boolean checksCaches =
+        !"false".equalsIgnoreCase(configuration.getString(CacheCheck.SETTING, "true"));
+    List<String> cached = checksCaches ? cachedStreams.addChecks(streamGraph) : List.of();
     Map<Integer, StreamNode> nodes = new HashMap<>();
     streamGraph.getStreamNodes().forEach(node -> nodes.put(node.getId(), node));
     JobGraph graph = streamGraph.getJobGraph(userCode, null);

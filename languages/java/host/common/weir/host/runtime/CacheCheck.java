@@ -19,6 +19,8 @@ import org.apache.flink.streaming.runtime.streamrecord.StreamRecord;
  */
 public final class CacheCheck<T> extends AbstractStreamOperator<T>
     implements OneInputStreamOperator<T, T> {
+  public static final String SETTING = "execution.cache-check.enabled";
+
   private static final long serialVersionUID = 1L;
 
   private final String accumulator;
@@ -65,7 +67,9 @@ public final class CacheCheck<T> extends AbstractStreamOperator<T>
           new IOException(
               "A cached stream has other records than in an earlier job, because Weir computes"
                   + " DataStream.cache() again for each job. Write the stream to files and read"
-                  + " those, or call invalidate() to accept the new records."));
+                  + " those. To accept the new records, call invalidate() or set '"
+                  + SETTING
+                  + "' to false."));
     }
   }
 
