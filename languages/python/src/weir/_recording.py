@@ -70,6 +70,8 @@ class PickledFunction:
     name: str
     content: bytes = field(repr=False)
     fingerprint: str = field(compare=False)
+    # The module that defines it, which the pickle names but does not import.
+    module: str
 
 
 @dataclass(frozen=True)

@@ -17,6 +17,7 @@ from typing import Any
 from . import _parameters
 from ._parameters import Parameters
 from ._recording import Frame, PickledFunction, Recording, follow_cells
+from ._registered import RegisteredFunctions
 from ._sidecar import Message, Sidecar
 from ._target import Setting, StrPath, Target, Tls, flags, setting_text
 from .applications import Applications
@@ -82,6 +83,7 @@ class Session:
         self._sidecar = sidecar
         self._target = target
         self._recording = recording
+        self._functions = RegisteredFunctions(sidecar, recording.settings)
         # Queries whose `Result` is gone. Finalizers must not do I/O, so the next statement reports them.
         self._released: collections.deque[int] = collections.deque()
         self._registering = threading.Lock()
@@ -122,7 +124,7 @@ class Session:
             self._recording.add(_frames.definition(name, columns, "data"), None, [], [], frame=frame)
 
     def register_function(self, function: Any, name: str | None = None) -> None:
-        """Makes a function that is decorated with `@weir.udf` or `@weir.udtf` callable in SQL, replacing one of that name.
+        """Makes a function that is decorated with `@weir.udf`, `@weir.udtf` or one of PyFlink's decorators callable in SQL, replacing one of that name.
 
         The function and the variables that it refers to are copied now. `name` defaults to the function's own.
         """
@@ -135,8 +137,8 @@ class Session:
         name = declared.name if name is None else name
         pickled = functions.serialize(function)
         description = {**declared.describe(), "fingerprint": fingerprint.of_pickle(declared)}
-        self._sidecar.call({"type": "register_function", "name": name, "description": description}, payload=pickled)
-        self._recording.register(PickledFunction(name, pickled, description["fingerprint"]))
+        self._functions.register(name, description, pickled)
+        self._recording.register(PickledFunction(name, pickled, description["fingerprint"], getattr(declared.target, "__module__", None) or ""))
         self._notebook_functions.discard(name.lower())
 
     @property
@@ -170,13 +172,23 @@ class Session:
         if not isinstance(text, str):
             raise ArgumentError(f"the SQL text must be a str, not {type(text).__name__}")
         results: list[Result] = []
+        if self._functions.concern(text):
+            self._cover_files(text, params)
         try:
             self._send(text, params, results)
         finally:
+            self._functions.forget_dropped(result.statement for result in results if result.kind == "ok")
             if any(result.kind in ("ok", "job") for result in results):
                 jobs = [result.job.id for result in results if result.job is not None]
                 self._recording.add(text, _parameters.encode(params), [result.statement for result in results], jobs)
         return results
+
+    def _cover_files(self, text: str, params: Parameters | None) -> None:
+        shown: list[Result] = []
+        # The statement reports its own mistakes.
+        with contextlib.suppress(SqlError):
+            self._send("SET", None, shown)
+            self._functions.cover_files(dict(shown[0]._reply["rows"]), self._inline(text, _parameters.encode(params)))
 
     def _send(self, text: str, params: Parameters | None, results: list[Result]) -> None:
         """Appends to `results`, which keeps those before a statement that fails."""

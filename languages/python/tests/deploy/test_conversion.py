@@ -94,6 +94,57 @@ def test_a_magic_that_cannot_matter_is_skipped(tmp_path):
     assert load(tmp_path, "RATE = 2", FUNCTION, INSERT, "%timeit f(1)")["f"](1) == 2
 
 
+CONFIGURABLE = "K = 2\ndef conf(k):\n    global K\n    K = k\n"
+
+
+@pytest.fixture
+def modules(tmp_path):
+    (tmp_path / "h.py").write_text(CONFIGURABLE)
+    (tmp_path / "outer.py").write_text("import h\ndef set_up():\n    h.conf(3)")
+    (tmp_path / "pure.py").write_text("def twice(x):\n    return 2 * abs(x)")
+    return tmp_path
+
+
+@pytest.mark.parametrize(
+    ("cells", "message"),
+    [
+        (["import h", "h.conf(3)", "RATE = h.K"], "cell 2, line 1: this call of the module 'h'"),
+        (["from h import conf\nold = conf(3)", "from h import K as RATE"], "cell 1, line 2: this call of the module 'h'"),
+        (["import h, outer", "outer.set_up()", "RATE = h.K"], "cell 2, line 1: this call of the module 'outer'"),
+        (["import installed\ninstalled.configure(3)", "RATE = installed.K"], "cell 1, line 2: this call of the module 'installed'"),
+        (["it = iter([1, 3])", "for _ in it: break", "RATE = next(it)"], "cell 2, line 1: this statement can advance the iterator of cell 1"),
+        (["def g():\n    yield 1\nit = g()", "print(list(it))", "RATE = sum(it)"], "cell 2, line 1: this statement can advance"),
+        (["RATE = (n for n in [1])", "1 in RATE"], "cell 2, line 1: this statement can advance"),
+        (["RATE = 1", "%load_ext ext"], "cell 2, line 1: the magic %load_ext"),
+        (["%%writefile h.py\nK = 3", "from h import K as RATE"], "cell 1, line 1: the magic %writefile"),
+    ],
+)
+def test_a_skipped_change_of_hidden_state_is_refused(modules, cells, message):
+    with pytest.raises(DeployError, match=f"{message}.*--execute"):
+        convert(write_notebook(modules / "n.ipynb", *cells, FUNCTION, INSERT))
+
+
+@pytest.mark.parametrize(
+    "cells",
+    [
+        ["import h, pure", "h.conf(3)\npure.twice(4)", "RATE = pure.twice(1)"],
+        ["import installed", "print(installed.version())", "RATE = installed.K"],
+        ["it = iter([2, 3])", "RATE = next(it)", "print(RATE, list(it))"],
+        ["%load_ext weir\n%load_ext autoreload", f"%%writefile h.py\n{CONFIGURABLE}", "from h import K as RATE"],
+    ],
+)
+def test_hidden_state_that_cannot_matter_is_accepted(modules, cells):
+    assert convert(write_notebook(modules / "n.ipynb", *cells, FUNCTION, INSERT))["functions"]
+
+
+def test_a_namespace_package_is_shipped_but_no_directory_of_data(tmp_path):
+    for name in ("lib/inner/h.py", "json/orders.json"):
+        (tmp_path / name).parent.mkdir(parents=True)
+        (tmp_path / name).write_text("K = 1")
+    converted = convert(write_notebook(tmp_path / "n.ipynb", "import json\nfrom lib.inner import h\nRATE = json.dumps(h.K)", FUNCTION, INSERT))
+    assert converted["functions"]["files"] == [str(tmp_path / "lib")]
+
+
 def test_a_traceback_names_the_cell_and_line(tmp_path):
     with pytest.raises(ZeroDivisionError) as raised:
         load(tmp_path, FUNCTION, "print(1)\n\nRATE = 1 // 0", INSERT)

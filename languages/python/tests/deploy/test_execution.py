@@ -28,7 +28,9 @@ def execute(directory, *cells):
 def test_the_application_gives_the_rows_of_the_notebook(service, tmp_path):
     feed(tmp_path / "in", range(1, 3))
     (tmp_path / "params.py").write_text("OFFSET = 7")
-    (tmp_path / "helper.py").write_text("def twice(x):\n    return 2 * x")
+    (tmp_path / "helper.py").write_text("from lib.sums import twice")
+    (tmp_path / "lib").mkdir()
+    (tmp_path / "lib" / "sums.py").write_text("def twice(x):\n    return 2 * x")
     notebook = write_notebook(
         tmp_path / "executed.ipynb",
         "%load_ext weir\n%matplotlib inline\n%env FACTOR=3\nimport os, helper, weir\nfrom weir.notebook import current_session, use_session",
@@ -62,6 +64,10 @@ def test_the_application_gives_the_rows_of_the_notebook(service, tmp_path):
         (["%%sql --into K\nSELECT 1", function("K"), INSERT], "cell 3 uses the result of the query in cell 1"),
         (["%%sql --into frame\nSELECT 1", "isinstance(frame, dict)"], "cell 2 uses the result of the query in cell 1"),
         (["import weir", "weir.connect().sql('SELECT 1').to_pandas()"], "cell 2 uses the result of a query"),
+        (["%%sql --into K\nSELECT 1", "N = len(repr(K))"], "cell 2 uses the result of the query in cell 1"),
+        (["import weir", "N = repr(weir.connect().sql('SHOW TABLES'))"], "cell 2 uses the result of a query"),
+        (["import os\n%env RATE_EUR=3\nC = 'EUR'", function("int(os.environ.get('RATE_' + C, 1))"), INSERT], "cell 3: a function computes the name"),
+        (["from os import getenv as read\n%env RATE_1=3", function("int(read(f'RATE_{x}', 1))"), INSERT], "it may read RATE_1"),
         (["files = !ls", "files[0]"], "cell 2 uses the output of the shell command in cell 1"),
         (["1", "pass\n1 // 0"], "cell 2 failed; fix it, or tag it 'weir-skip':\n  File \"cell 2\", line 2"),
         (["%%capture\n1 // 0"], "cell 1 failed"),
@@ -78,6 +84,26 @@ def test_only_the_variables_that_a_function_names_are_stored(tmp_path):
     answer = execute(tmp_path, "import os\n%env NAMED=1\n%env OTHER=hidden\n%env TZ=Asia/Tokyo", function("int(os.environ['NAMED'])"), INSERT)
     assert [warning.rpartition(": ")[2] for warning in answer["warnings"]] == ["NAMED, TZ", "OTHER"]
     assert "hidden" not in answer["functions"]["source"]
+
+
+def test_waiting_for_an_insert_does_not_advise_skipping_it(tmp_path):
+    error = execute(tmp_path, "import weir\nweir.connect().sql('INSERT INTO t VALUES (1)').job.wait()")["error"]
+    assert "cell 1 uses the job of an INSERT" in error and "remove only that use" in error and "weir-skip" not in error
+
+
+@pytest.mark.parametrize("cell", [f"from lib import h\n{function('h.K')}", function("h.K").replace("return", "from lib import h\n    return")])
+def test_a_namespace_package_is_shipped(tmp_path, cell):
+    (tmp_path / "lib").mkdir()
+    (tmp_path / "lib" / "h.py").write_text("K = 3")
+    assert execute(tmp_path, cell, INSERT)["functions"]["files"] == [str(tmp_path / "lib")]
+
+
+def test_settings_in_a_loop_are_deployed(tmp_path):
+    loop = """import weir
+for key, value in {'table.local-time-zone': 'Asia/Tokyo', 'parallelism.default': 2}.items():
+    weir.notebook.current_session().sql(f"SET '{key}' = '{value}'")"""
+    script = execute(tmp_path, loop, "%%sql\nINSERT INTO t VALUES (1)")["script"]
+    assert script.splitlines() == ["SET 'table.local-time-zone' = 'Asia/Tokyo';", "SET 'parallelism.default' = '2';", "INSERT INTO t VALUES (1);"]
 
 
 def test_reset_returns_to_the_settings_of_the_connection(tmp_path):

@@ -7,12 +7,22 @@ from pathlib import Path
 
 import nbformat
 import pytest
+from deploy.files import committed, feed, tables
 from support import eventually
 
 import weir
+from weir.deploy import DeployError
 from weir.deploy.convert import convert
+from weir.deploy.zeppelin import import_note
 
 NOTE = Path(__file__).with_name("orders.zpln")
+INSERT = "%flink.ssql\nINSERT INTO t VALUES (1)"
+
+
+def write_note(directory, *paragraphs):
+    path = directory / "note.zpln"
+    path.write_text(json.dumps({"paragraphs": [{"text": it} if isinstance(it, str) else it for it in paragraphs]}))
+    return path
 
 
 def test_a_note_becomes_a_notebook(tmp_path):
@@ -73,8 +83,57 @@ def test_a_note_and_its_notebook_run_as_the_same_application(service, tmp_path):
     ],
 )
 def test_settings_and_java_functions_become_sql(tmp_path, paragraph, statement):
-    note = tmp_path / "note.zpln"
-    note.write_text(json.dumps({"paragraphs": [{"text": paragraph}, {"text": "%flink.ssql\nINSERT INTO t VALUES (1)"}]}))
-    converted = convert(note)
+    converted = convert(write_note(tmp_path, paragraph, INSERT))
     assert converted["script"].splitlines()[0].endswith(f"{statement};")
     assert converted["skipped"] == []
+
+
+def test_the_jars_of_the_interpreter_are_added(tmp_path):
+    converted = convert(write_note(tmp_path, "%flink.conf\nflink.execution.jars /a.jar, /b.jar", INSERT))
+    assert converted["script"].splitlines()[:2] == ["ADD JAR '/a.jar';", "ADD JAR '/b.jar';"]
+    assert converted["warnings"] == []
+
+
+def test_a_conflicting_parallelism_is_reported(tmp_path):
+    [warning] = convert(write_note(tmp_path, *(INSERT.replace("ssql", f"ssql(parallelism={n})") for n in (2, 2, 3))))["warnings"]
+    assert warning.startswith("paragraph 3: parallelism is 3 here and 2 in paragraph 2")
+
+
+@pytest.mark.parametrize(
+    "paragraph",
+    [
+        "%flink.pyflink\nc = st_env.get_config().get_configuration()\nc.set_string('table.local-time-zone', 'Asia/Tokyo')",
+        "%flink.pyflink\nst_env.get_config().set('table.local-time-zone', 'Asia/Tokyo')\nz.show(1)",
+        "%flink.pyflink\nst_env.from_path('s').execute_insert('u')",
+        "%flink.pyflink\nst_env.create_temporary_view('t', st_env.from_path('s'))",
+        '%flink\nstenv.getConfig.setLocalTimeZone(ZoneId.of("Asia/Tokyo"))',
+        'stenv.getConfig.getConfiguration\n  .setString("a", "b")',
+    ],
+)
+def test_an_unconverted_use_of_the_environment_is_refused(tmp_path, paragraph):
+    note = write_note(tmp_path, paragraph, INSERT)
+    import_note(note, tmp_path / "n.ipynb", overwrite=False)
+    for path, cell, execute in [(note, 1, False), (note, 1, True), (tmp_path / "n.ipynb", 2, True)]:
+        with pytest.raises(DeployError, match=f"cell {cell} was not converted"):
+            convert(path, execute=execute)
+    assert convert(write_note(tmp_path, {"text": paragraph, "config": {"enabled": False}}, INSERT))["script"]
+
+
+def test_a_note_with_computed_sql_and_an_aggregate_function_is_executed(service, tmp_path):
+    feed(tmp_path / "in", range(4))
+    python = """%flink.pyflink
+class Total(AggregateFunction):
+    def create_accumulator(self):
+        return []
+    def accumulate(self, values, value):
+        values.append(value)
+    def get_value(self, values):
+        return sum(values)
+st_env.create_temporary_function("total", udaf(Total(), result_type="BIGINT", accumulator_type="ARRAY<BIGINT>"))
+q = "INSERT INTO results SELECT id, total(id) OVER (ORDER BY arrived ROWS 1 PRECEDING) FROM numbers"
+st_env.execute_sql(q)"""
+    note = write_note(tmp_path, f"%flink.ssql\n{tables(tmp_path, 'v BIGINT')}", python)
+    assert "--execute" in service.run("app", "deploy", note, check=False).stderr
+    service.run("app", "deploy", note, "--execute", "--name=totals")
+    eventually("the rows are written", lambda: [row["v"] for row in committed(tmp_path / "out")] == [0, 1, 3, 5])
+    service.run("app", "delete", "totals")

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from weir.deploy import runtime
+from weir.deploy import pack, runtime
 from weir.functions import fingerprint
 from weir.functions.fingerprint import imported, shipped
 
@@ -113,7 +113,9 @@ def f(x):
     "registry.py": "RATES = {}\nRULES = []\ndef add(key, rate):\n    RATES[key] = rate * 2\ndef rule(function):\n    RULES.append(function)\n",
     "plugins.py": "from registry import rule\n@rule\ndef first():\n    return 5\ndef unused():\n    return 6\n",
     "data/r.json": "1",
-    "job.sql": "SELECT 1",
+    "job.sql": "CREATE FUNCTION f AS 'mine.f' LANGUAGE PYTHON; SELECT 1",
+    "job.log": "1",
+    "lookup.sql": "SELECT 1",
 }
 
 
@@ -127,6 +129,8 @@ def f(x):
         ("plugins.py", "6", "7", True),
         ("plugins.py", "6", "6  # A comment.", False),
         ("job.sql", "1", "2", False),
+        ("job.log", "1", "2", False),
+        ("lookup.sql", "1", "2", True),
     ],
 )
 def test_every_shipped_file_counts(tmp_path, file, old, new, changes):
@@ -137,6 +141,18 @@ def test_every_shipped_file_counts(tmp_path, file, old, new, changes):
         return shipped.texts([directory])
 
     assert (indirect(tmp_path / "before", None) != indirect(tmp_path / "after", file)) == changes
+
+
+@pytest.mark.parametrize("name", ["rates.sql", "rates.log"])
+def test_listed_and_archived_files_count_whatever_their_suffix(tmp_path, name):
+    def packed(content):
+        data = tmp_path / content / "data"
+        data.mkdir(parents=True)
+        (data / name).write_text(content)
+        archive = tmp_path / shutil.make_archive(str(data), "zip", data)
+        return {*shipped.texts(pack.pack_files([data / name], data.parent) + pack.pack_archives([(archive, "")], data.parent))}
+
+    assert len(packed("1") ^ packed("2")) == 4
 
 
 def test_a_zip_file_and_a_notebook_are_read_like_modules(tmp_path):

@@ -1,14 +1,10 @@
 """PyFlink's decorators convert as PyFlink does. The long test gets the same expectations from PyFlink itself."""
 
-import json
-import subprocess
 import tarfile
 import zipfile
 
 import pytest
-from support import REPOSITORY, rows
-
-import weir
+from functions.twins import on_pyflink, on_weir
 
 FUNCTIONS = """
 import datetime as dt
@@ -30,12 +26,14 @@ PAIR = T.ROW([T.FIELD("a", T.INT()), T.FIELD("b", T.INT())])
 not_test = pandas(lambda s: s != "test", T.BOOLEAN())
 not_large = pandas(lambda x: ~(x > 1), T.BOOLEAN())
 level = pandas(lambda x: pd.Series(np.where(x > 1, "high", "low")), T.STRING())
+bare_level = pandas(lambda x: np.where(x > 1, "high", "low"), T.STRING())
 total = pandas(lambda r: r["a"] + r["b"], T.INT())
 reordered = pandas(lambda x: x.set_axis(x.index[::-1]), T.INT())
 swapped = pandas(lambda x: pd.DataFrame({"b": x, "a": x * 2}), PAIR)
 gross = udf(lambda d: d * Decimal("1.19"), result_type=T.DECIMAL(10, 2))
 half_even = udf(lambda: Decimal("0.125"), result_type=T.DECIMAL(10, 2))
 micros = udf(lambda: dt.datetime(2020, 1, 2, 3, 4, 5, 678999, dt.timezone.utc), result_type=T.TIMESTAMP(3))
+naive = udf(lambda: dt.datetime(2020, 1, 2, 3, 4, 5, 678999), result_type=T.TIMESTAMP(3))
 whole = udf(lambda x: -x / 4, result_type=T.INT())
 truth = udf(lambda x: x, result_type=T.BOOLEAN())
 day = udf(lambda: dt.datetime(2020, 1, 2, 3), result_type=T.DATE())
@@ -44,7 +42,7 @@ picked = udf(lambda: Row(c=3, b=2, a=1), result_type=PAIR)
 positional = udtf(lambda: [Row(f1=1, f0=2), (3, 4, 5)], result_types=[T.INT(), T.INT()])
 rate = udf(lambda: open("data/rate.txt").read() + open("more.tar.gz/more.txt").read(), result_type=T.STRING())
 """
-NAMES = "not_test not_large level total reordered swapped gross half_even micros whole truth day mutated picked positional rate".split()
+NAMES = "not_test not_large level bare_level total reordered swapped gross half_even micros naive whole truth day mutated picked positional rate".split()
 CASES = {
     "SELECT id FROM numbers WHERE p_not_test(s)": ["2"],
     "SELECT id FROM numbers WHERE p_not_large(x)": ["2"],
@@ -54,27 +52,12 @@ CASES = {
     "SELECT r.a, r.b FROM (SELECT p_swapped(id) AS r FROM numbers)": ["1 2", "2 4"],
     "SELECT p_gross(d), p_half_even() FROM (VALUES (9.99)) AS t(d)": ["11.89 0.12"],
     "SELECT p_micros(), p_day(), p_whole(x), p_truth(x) FROM (VALUES (7)) AS t(x)": ["2020-01-02 03:04:05.678000 2020-01-02 -1 True"],
+    "SELECT p_naive() FROM (VALUES (7)) AS t(x)": ["2020-01-02 03:04:05.678000"],
     "SELECT p_mutated(CAST(ROW(x, x) AS ROW<a INT, b INT>)) FROM (VALUES (7)) AS t(x)": ["8 True True"],
     "SELECT r.a, r.b FROM (SELECT p_picked() AS r FROM (VALUES (7)) AS t(x))": ["1 2"],
     "SELECT a, b FROM (VALUES (7)) AS t(x), LATERAL TABLE(p_positional()) AS u(a, b)": ["1 2", "3 4"],
     "SELECT p_rate() FROM (VALUES (7)) AS t(x)": ["12"],
 }
-ON_PYFLINK = """
-import json, sys
-from pyflink.table import EnvironmentSettings, TableEnvironment
-settings, statements, queries = json.load(sys.stdin)
-environment = TableEnvironment.create(EnvironmentSettings.in_streaming_mode())
-for key, value in settings.items():
-    environment.get_config().set(key, value)
-for statement in statements:
-    environment.execute_sql(statement)
-def run(query):
-    try:
-        return sorted(" ".join(map(str, row)) for row in environment.execute_sql(query).collect())
-    except Exception as error:
-        return [line for line in str(error).splitlines() if not line.startswith("\\t")][-3:]
-print(json.dumps({query: run(query) for query in queries}))
-"""
 
 
 @pytest.fixture
@@ -93,19 +76,11 @@ def job(tmp_path):
 
 
 def test_on_weir(job):
-    settings, statements = job
-    with weir.connect(settings=settings) as session:
-        session.script(";".join(statements))
-        assert {query: sorted(" ".join(map(str, row)) for row in rows(session.sql(query))) for query in CASES} == CASES
+    # PyFlink accepts only a Series as the result.
+    cases = CASES | {"SELECT p_bare_level(x) FROM numbers": ["high", "low"]}
+    assert on_weir(*job, cases) == cases
 
 
 @pytest.mark.long
 def test_on_pyflink(job, tmp_path):
-    python = subprocess.run([REPOSITORY / "tests/bench/python/setup.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
-    settings, statements = job
-    settings |= {"python.executable": python, "python.client.executable": python, "rest.bind-address": "127.0.0.1", "taskmanager.bind-host": "127.0.0.1"}
-    done = subprocess.run(
-        [python, "-c", ON_PYFLINK], input=json.dumps([settings, statements, list(CASES)]), cwd=tmp_path, capture_output=True, text=True, timeout=900
-    )
-    assert done.returncode == 0, done.stderr[-3000:]
-    assert json.loads(done.stdout.splitlines()[-1]) == CASES
+    assert on_pyflink(*job, CASES, tmp_path) == CASES

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from support import REPOSITORY
+from functions.twins import pyflink_python
 
 PROGRAM = """
 import json
@@ -17,8 +17,8 @@ from weir.functions import provide_pyflink
 provide_pyflink()
 import pyflink
 from pyflink.common import Row
-from pyflink.table import DataTypes, ScalarFunction, TableFunction
-from pyflink.table.udf import udaf, udf, udtf
+from pyflink.table import DataTypes, ScalarFunction, TableAggregateFunction, TableFunction
+from pyflink.table.udf import udf, udtaf, udtf
 
 @udf(input_types=[DataTypes.BIGINT(), DataTypes.BIGINT()], result_type=DataTypes.BIGINT())
 def add(a, b):
@@ -42,6 +42,9 @@ class Split(TableFunction):
         for word in text.split():
             yield Row(word, len(word))
 
+class Top(TableAggregateFunction):
+    create_accumulator = accumulate = emit_value = print
+
 fields = [DataTypes.FIELD("total", DataTypes.DECIMAL(5, 0).not_null()), DataTypes.FIELD("tags", DataTypes.ARRAY(DataTypes.STRING()))]
 with weir.connect() as session:
     session.register_function(add, "plus")
@@ -51,7 +54,7 @@ with weir.connect() as session:
     columns = "w, plus(n, 1) AS a, half(n) AS b, CAST(label(ROW(n, n)) AS STRING) AS c"
     result = session.sql(f"SELECT {columns} FROM (VALUES ('a bcd')) AS t(s), LATERAL TABLE(words(s)) AS u(w, n)")
     try:
-        session.register_function(udaf(lambda a: a.sum(), result_type="INT", func_type="pandas"), "total")
+        session.register_function(udtaf(Top(), result_type="INT", accumulator_type="INT"), "top")
     except weir.Error as error:
         print(json.dumps({"rows": result.to_arrow().to_pylist(), "is_real": bool(pyflink.__file__), "refusal": str(error)}))
 """
@@ -64,7 +67,7 @@ def check(python: str | Path, is_real: bool) -> None:
     output = json.loads(done.stdout)
     assert output["is_real"] == is_real
     assert output["rows"] == [{"w": "a", "a": 2, "b": 0.5, "c": "(2, [p0])"}, {"w": "bcd", "a": 4, "b": 1.5, "c": "(6, [p0])"}]
-    assert "aggregate functions (udaf, udtaf) are not supported" in output["refusal"]
+    assert "'Top' is a table aggregate function (udtaf)" in output["refusal"]
 
 
 def test_with_the_stand_in():
@@ -73,5 +76,4 @@ def test_with_the_stand_in():
 
 @pytest.mark.long
 def test_with_pyflink():
-    python = subprocess.run([REPOSITORY / "tests/bench/python/setup.sh"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
-    check(python, is_real=True)
+    check(pyflink_python(), is_real=True)

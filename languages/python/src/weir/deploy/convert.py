@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from . import DeployError, doubts, recorded, sql_text, statements, zeppelin
+from . import DeployError, doubts, hidden_state, recorded, sql_text, statements, unconverted, zeppelin
 from .cells import SKIP_TAG, Cell, cells_of, read_json
 from .draft import SQL_START, Draft, create_function
 from .local_modules import imported, local_modules
@@ -22,6 +22,7 @@ _PYTHON_MAGICS = ("time", "capture")
 
 @dataclass
 class _Notebook(Draft):
+    directory: Path = Path()
     # For each SQL statement, the number of Python statements before it, and its session.
     positions: list[int] = field(default_factory=list)
     owners: list[doubts.Connection] = field(default_factory=list)
@@ -34,7 +35,7 @@ class _Notebook(Draft):
     magics: list[tuple[int, DeployError]] = field(default_factory=list)
 
     def check_magic(self, cell: int, line: int, text: str) -> None:
-        if refusal := doubts.check_magic(cell, line, text):
+        if refusal := doubts.check_magic(cell, line, text, self.directory):
             self.magics.append((len(self.sql), refusal))
 
 
@@ -44,8 +45,9 @@ def convert(path: Path, *, execute: bool = False) -> dict[str, Any]:
     if isinstance(document, dict) and isinstance(saved := document.get(recorded.SAVED_KEY), dict):
         return saved
     note = zeppelin.convert_note(document, path) if zeppelin.is_note(document) else None
-    cells, notebook = note.cells if note else cells_of(document, path), _Notebook(warnings=note.dropped if note else [])
+    cells, notebook = note.cells if note else cells_of(document, path), _Notebook(warnings=note.dropped if note else [], directory=path.parent)
     try:
+        unconverted.check(cells)
         return _execute(notebook, cells, path.absolute().parent) if execute else _convert(notebook, cells, path.parent)
     except DeployError as error:
         raise DeployError(f"{path}: {error}") from None
@@ -75,6 +77,8 @@ def _convert(notebook: _Notebook, cells: Sequence[Cell], directory: Path) -> dic
             raise refusal
     kept = [statement for statement in notebook.python if statement in needed]
     doubts.check_definitions((statement for statement in notebook.python[: notebook.positions[-1]] if statement not in needed), kept)
+    hidden_state.check_modules(notebook.python[: notebook.positions[-1]], needed, directory)
+    hidden_state.check_iterators(notebook.python[: notebook.positions[-1]], needed)
     created = [create_function(it.name, it.variable, it.statement.cell, it.statement.line) for it in functions]
     modules = local_modules((name for statement in kept for name in imported(statement.node)), directory)
     return notebook.answer([*created, *notebook.sql], _module(kept), list(map(str, modules)))
@@ -118,7 +122,7 @@ def _read_python(notebook: _Notebook, cell: int, original: str) -> None:
         line, message = getattr(error, "lineno", None) or 1, getattr(error, "msg", error)
         if re.search(r"^\s*%%sql", original, re.MULTILINE):
             raise DeployError(f"cell {cell}: %%sql must be the first line of its cell") from None
-        if re.search(r"\budt?f\b|^\s*(INSERT|CREATE)\s", original, re.MULTILINE | re.IGNORECASE):
+        if re.search(r"\bud[ta]?f\b|^\s*(INSERT|CREATE)\s", original, re.MULTILINE | re.IGNORECASE):
             raise DeployError(f"cell {cell}, line {line}: invalid Python: {message}; fix it, or tag the cell '{SKIP_TAG}'") from None
         notebook.check_magic(cell, 1, original)
         notebook.skip(cell, line, original, f"invalid Python ({message})")

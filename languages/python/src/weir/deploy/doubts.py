@@ -1,6 +1,7 @@
 """Refuses a notebook whose results can depend on code that is skipped when its cells are only read."""
 
 import ast
+import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -13,13 +14,14 @@ from .slicing import DECORATORS, REGISTRATIONS, last_name, literal
 from .statements import Statement
 
 SQL_METHODS = ("sql", "script", "execute_sql")
-# They only show something or run a shell command, or change a file that has been saved since.
+# They only show something or run a shell command.
 _HARMLESS_MAGICS = re.compile(
-    r"""matplotlib|(re|un)?load_ext|autoreload|config|precision|xmode|colors|pprint|whos?|who_ls|pinfo2?|pdoc|pdef|psource|pycat|lsmagic|magic
-    |history|quickref|pwd|pip|conda|mamba|micromamba|uv|ls|ll|cat|cp|mv|rm|mkdir|rmdir|clear|sx|system|bash|sh|script|writefile|file
+    r"""matplotlib|unload_ext|autoreload|config|precision|xmode|colors|pprint|whos?|who_ls|pinfo2?|pdoc|pdef|psource|pycat|lsmagic|magic
+    |history|quickref|pwd|pip|conda|mamba|micromamba|uv|ls|ll|cat|cp|mv|rm|mkdir|rmdir|clear|sx|system|bash|sh|script
     |html|HTML|markdown|javascript|js|latex|svg""",
     re.VERBOSE,
 )
+_HARMLESS_EXTENSIONS = re.compile(r"weir(\.notebook)?|autoreload|autotime|dotenv|watermark|rich|tensorboard|\w+_(profiler|black)")
 # They reach the application only through its functions, unless their code uses the session.
 _PYTHON_STATE_MAGICS = ("time", "timeit", "prun", "env", "set_env", "cd", "store", "reset", "xdel")
 _SESSION_WORDS = re.compile(r"sql|script|session|connect|register|create_temporary|%", re.IGNORECASE)
@@ -34,15 +36,38 @@ def refusal(cell: int, line: int, problem: str) -> DeployError:
     return DeployError(f"cell {cell}, line {line}: {problem}; {advice}")
 
 
-def check_magic(cell: int, line: int, text: str) -> DeployError | None:
+def check_magic(cell: int, line: int, text: str, directory: Path) -> DeployError | None:
     """For text that is not Python. Returns the refusal that applies if a deployed function comes after it."""
     found = re.match(r"(?:[\w,\s]+=)?\s*%%?(\w+)(?!\w*\?)", text) or _AUTOMAGIC.match(text)
     if found is None or _HARMLESS_MAGICS.fullmatch(found[1]):
         return None
     error = refusal(cell, line, f"the magic %{found[1]} can change the results")
+    arguments, _, body = text[found.end(1) :].partition("\n")
+    if found[1] in ("writefile", "file"):
+        return None if _is_saved(arguments, body, directory) else error
+    if found[1] in ("load_ext", "reload_ext"):
+        name = arguments.partition("#")[0].strip()
+        if any(map(_uses_session, local_modules([name], directory))):
+            raise error
+        return None if _HARMLESS_EXTENSIONS.fullmatch(name) else error
     if found[1] not in _PYTHON_STATE_MAGICS or _SESSION_WORDS.search(text, found.end(1)):
         raise error
     return error
+
+
+def _is_saved(arguments: str, body: str, directory: Path) -> bool:
+    """Whether the file of a %%writefile cell has the cell's text."""
+    name, appends = re.subn(r"\s(-a|--append)(?!\S)", "", arguments)
+    try:
+        saved = (directory / os.path.expanduser(name.strip().strip("'\""))).read_text(encoding="utf-8", errors="replace").rstrip()
+    except OSError:
+        # A function that needs the file fails without it. IPython expands variables in the name.
+        return not re.search(r"[${]", name)
+    return saved.endswith(body.rstrip()) if appends else saved == body.rstrip()
+
+
+def _uses_session(module: Path) -> bool:
+    return any(re.search(rb"\b(current|use)_session\b", file.read_bytes()) for file in source_files(module))
 
 
 def check_definitions(skipped: Iterable[Statement], needed: Iterable[Statement]) -> None:
@@ -63,7 +88,7 @@ def check_definitions(skipped: Iterable[Statement], needed: Iterable[Statement])
 def check_modules(statements: Iterable[Statement], directory: Path) -> None:
     for statement in statements:
         for module in local_modules(imported(statement.node), directory):
-            if any(re.search(rb"\b(current|use)_session\b", file.read_bytes()) for file in source_files(module)):
+            if _uses_session(module):
                 raise refusal(statement.cell, statement.line, f"{module.name} uses the notebook's session")
 
 

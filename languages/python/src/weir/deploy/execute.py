@@ -109,7 +109,7 @@ def execute(cells: list[Cell], directory: Path, draft: Draft) -> dict[str, Any]:
         session.substitute = connect
         try:
             for cell in cells:
-                _run(shell, cell)
+                _run(shell, cell, recordings)
         finally:
             session.substitute = None
         opened: list[session.Session] = []
@@ -134,7 +134,7 @@ def _start_shell(profile: str, draft: Draft) -> _Shell:
     return shell
 
 
-def _run(shell: _Shell, cell: Cell) -> None:
+def _run(shell: _Shell, cell: Cell, recordings: list[Recording]) -> None:
     if cell.kind == "markdown" or not cell.source.strip():
         return
     if reason := cell.reason_to_skip:
@@ -142,6 +142,9 @@ def _run(shell: _Shell, cell: Cell) -> None:
         return
     shell.cell, _recording.current_cell = cell, _recording.CellRun(cell.number)
     result = shell.run_cell(cell.source, cell_id=str(cell.number))
+    if shell.missing and _has_statements(recordings):
+        advice = "the application needs the cell's SQL, so remove only that use, such as `.job.wait()`"
+        raise DeployError(f"cell {cell.number} uses {shell.missing}, which --execute does not compute; {advice}")
     if shell.missing:
         raise DeployError(f"cell {cell.number} uses {shell.missing}, which --execute does not compute; tag the cell '{SKIP_TAG}', or use a constant")
     error = result.error_before_exec or result.error_in_exec or shell.shown_error
@@ -149,6 +152,12 @@ def _run(shell: _Shell, cell: Cell) -> None:
         raise error
     if error is not None:
         raise DeployError(f"cell {cell.number} failed; fix it, or tag it '{SKIP_TAG}':\n{_explained(error)}")
+
+
+def _has_statements(recordings: list[Recording]) -> bool:
+    """Whether the running cell has added to the application."""
+    entries = (entry for recording in recordings for entry in recording.entries if entry.cell is _recording.current_cell)
+    return any(not it.reason_to_skip for entry in entries for it in sql_text.split(entry.text, entry.cell.number, entry.line))
 
 
 def _explained(error: BaseException) -> str:

@@ -17,6 +17,10 @@ CHANGING_METHODS = _names(r"""
     append\w* extend\w* insert \w*update add(_\w+)? set\w* pop\w* remove discard clear sort reverse \w*fit fit_\w+ load\w* register\w*
     subtract rotate move_to_end fill resize seed __(set|del)(item|attr)__""")
 
+# Functions that return an iterator, with their module or owner.
+ITERATOR_FUNCTIONS = _names(r"""
+    iter map filter zip enumerate reversed itertools\.[\w.]+ count cycle chain islice (.+\.)?(open|reader|DictReader|finditer|iterrows|itertuples|StringIO)""")
+
 # Functions whose result is immutable.
 SCALAR_FUNCTIONS = _names(r"""
     print display help len int float complex bool str bytes repr ascii format hash id bin hex oct ord chr range isinstance issubclass

@@ -44,6 +44,9 @@ class Effects:
     may_change: set[str] = field(default_factory=set)
     # Those on which it calls, for no result, a method that usually only reads, such as `merge`.
     touches: set[str] = field(default_factory=set)
+    # The packages that it calls, and the unknown ones among them that it calls for no result.
+    called_packages: set[str] = field(default_factory=set)
+    commanded_packages: set[str] = field(default_factory=set)
 
 
 def _union(values: Iterable[Value]) -> Value:
@@ -270,6 +273,9 @@ class Tracker:
         name = function.attr if isinstance(function, ast.Attribute) else self._imported.get(function.id, function.id) if isinstance(function, ast.Name) else ""
         packages = frozenset(it for it in owner.same if isinstance(it, str))
         is_imported = bool(packages) and packages == owner.same
+        self._effects.called_packages |= packages
+        if is_imported and discarded and not known.READING_METHODS.fullmatch(name) and not known.SELECTING_METHODS.fullmatch(name):
+            self._effects.commanded_packages |= {it for it in packages if not known.READING_MODULES.fullmatch(it)}
         if isinstance(function, ast.Attribute):
             in_module = isinstance(function.value, ast.Name) and function.value.id in self._modules
             # Otherwise, it is as likely a function of a submodule, such as `np.ma.append`.

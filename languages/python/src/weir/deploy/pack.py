@@ -20,13 +20,16 @@ PACKED_BYTES_MAX = 48 << 20
 _ARCHIVES = (".zip", ".whl", ".egg")
 
 
-def pack_files(paths: Sequence[Path], output: Path) -> list[Path]:
-    """One archive per entry of the module search path. Single files share one, so that a module finds its data files."""
+def pack_files(paths: Sequence[Path], output: Path, packages: Sequence[Path] = ()) -> list[Path]:
+    """One archive per entry of the module search path. Single files share one, so that a module finds its data files.
+
+    `packages` follow `paths`. A directory among them is a package even without `__init__.py`.
+    """
     entries: list[Path | dict[str, Path]] = []
     single: dict[str, Path] = {}
-    for path in paths:
+    for place, path in enumerate([*paths, *packages]):
         if path.is_dir():
-            is_package = (path / "__init__.py").is_file() and path.name not in ("", "..")
+            is_package = place >= len(paths) or ((path / "__init__.py").is_file() and path.name not in ("", ".."))
             entries.append(dict(_walk(path, f"{path.name}/" if is_package else "")))
         elif not path.is_file():
             raise DeployError(f"'python.files': {path} does not exist; paths are relative to the script or the application file")

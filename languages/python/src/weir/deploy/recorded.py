@@ -23,6 +23,7 @@ SAVED_KEY = "weir_recording"
 _MODULE_NAME_MAX = 200
 # Weir and Jupyter set these environment variables for themselves.
 _OF_TOOLS = re.compile(r"(WEIR|JPY|PYDEVD)_.*|TERM|CLICOLOR(_FORCE)?|FORCE_COLOR|(GIT_)?PAGER|MPLBACKEND|LC_CTYPE|_")
+_ENVIRONMENT_READ = re.compile(r"""\b(?:environb?|getenvb?|expandvars)\b(?P<literal>(?:\.get)?[(\[]\s*["']\w+["']\s*[,)\]])?""")
 # Writes encoded parameters into a text.
 Inline = Callable[[str, Any], str]
 
@@ -57,9 +58,10 @@ def convert(recording: Recording, inline: Inline, directory: Path, draft: Draft)
             script += _settings(defaults, statement)
     if not functions:
         return draft.answer(script, None, [])
-    strings = {text for function in functions.values() for text in _strings(function)}
-    modules = local_modules({name for text in strings if (name := text.partition(".")[0]).isidentifier() and len(name) < _MODULE_NAME_MAX}, directory)
-    environment = _shipped_variables(recording.environment, strings, modules, draft)
+    strings = {text.partition(".")[0] if text == function.module else text for function in functions.values() for text in _strings(function)}
+    modules = local_modules(_module_names(strings, directory), directory)
+    cell = next(statement.cell for statement in draft.sql if statement.calls & functions.keys())
+    environment = _shipped_variables(recording.environment, strings, modules, draft, cell)
     pickles = [(variables[name], function.content, function.fingerprint) for name, function in functions.items()]
     return draft.answer(script, pickles_source(sorted(pickles), environment), list(map(str, modules)))
 
@@ -134,7 +136,21 @@ def _strings(function: PickledFunction) -> Iterator[str]:
     return (argument for _, argument, _ in pickletools.genops(function.content.partition(b"\n")[2]) if isinstance(argument, str))
 
 
-def _shipped_variables(environment: Mapping[str, str], strings: set[str], modules: Iterable[Path], draft: Draft) -> dict[str, str]:
+def _module_names(strings: set[str], directory: Path) -> set[str]:
+    names = {text for text in strings if len(text) < _MODULE_NAME_MAX and all(map(str.isidentifier, text.split(".")))}
+    # Code has the two names of `from package import module` apart.
+    packages = {name: path for name in names if os.path.isdir(path := directory.joinpath(*name.split(".")))}
+    return names | {f"{name}.{child.stem}" for name, path in packages.items() for child in path.iterdir() if child.stem in names}
+
+
+def _computes_variable_names(strings: set[str], sources: list[bytes]) -> bool:
+    """A pickle has the source lines of its code. If none of them shows how the environment is read, it has another name there."""
+    code = [*(text for text in strings if text.endswith("\n")), *(source.decode(errors="replace") for source in sources)]
+    reads = [read for text in code for read in _ENVIRONMENT_READ.finditer(text)]
+    return not all(read["literal"] for read in reads) if reads else any(map(_ENVIRONMENT_READ.fullmatch, strings))
+
+
+def _shipped_variables(environment: Mapping[str, str], strings: set[str], modules: Iterable[Path], draft: Draft, cell: int) -> dict[str, str]:
     """Those that the notebook has set and its functions name. Others may be credentials, which must not be stored with the application."""
     sources = [file.read_bytes() for module in modules for file in source_files(module)]
     initial = initial_environment() or set()
@@ -145,6 +161,11 @@ def _shipped_variables(environment: Mapping[str, str], strings: set[str], module
     variables = {name for name in environment if not _OF_TOOLS.fullmatch(name)}
     changed = {name for name in variables if f"{name}={environment[name]}" not in initial}
     named = {name for name in variables if is_named(name) or (name == "TZ" and name in changed)}
+    if (unnamed := sorted(changed - named)) and _computes_variable_names(strings, sources):
+        problem = f"a function computes the name of an environment variable, so it may read {', '.join(unnamed)}, which the notebook has set"
+        advice = "write the name out, as in os.environ['NAME'], or read the values into a variable before the function"
+        place = f"cell {cell}: " if cell else ""
+        raise DeployError(f"{place}{problem}; only variables that a function names are stored, because others may be credentials; {advice}")
     if shipped := sorted(changed & named):
         draft.warnings.append(f"the application stores the values of the environment variables that its functions read: {', '.join(shipped)}")
     if others := sorted(changed ^ named):

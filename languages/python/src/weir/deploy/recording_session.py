@@ -10,6 +10,7 @@ from typing import Any, NoReturn
 from .. import _frames, _parameters, _recording
 from .._parameters import Parameters
 from .._recording import Frame, Recording
+from .._registered import RegisteredFunctions
 from .._sidecar import Message
 from .._target import StrPath
 from ..errors import ArgumentError, Error
@@ -37,11 +38,8 @@ class Unavailable:
         """`isinstance` asks for it."""
         self._use()
 
-    def __repr__(self) -> str:
-        return f"<{vars(self)['_what']}, which is not computed with --execute>"
 
-
-_PROTOCOLS = "getattr setattr getitem setitem delitem contains iter len bool str format int float index call reduce_ex eq ne lt le gt ge neg invert"
+_PROTOCOLS = "getattr setattr getitem setitem delitem contains iter len bool str repr format int float index call reduce_ex eq ne lt le gt ge neg invert"
 _OPERATORS = "add sub mul matmul truediv floordiv mod pow and or xor"
 for _name in [*_PROTOCOLS.split(), *_OPERATORS.split(), *(f"r{name}" for name in _OPERATORS.split())]:
     setattr(Unavailable, f"__{_name}__", Unavailable._use)
@@ -61,6 +59,8 @@ class RecordedResult(Result):
         self._refuse("the job of an INSERT" if self.kind == "job" else "the result of a query")
 
     def __repr__(self) -> str:
+        if self.kind == "query":
+            self._refuse("the result of a query")
         return "<weir.Result that is only recorded>"
 
 
@@ -81,6 +81,7 @@ class RecordingSession(Session):
         process: Any = _NoProcess()
         self._sidecar = process
         self._recording = recording
+        self._functions = RegisteredFunctions(process, recording.settings)
         self._refuse = refuse
         self._registering = threading.Lock()
         self._notebook_functions = set()

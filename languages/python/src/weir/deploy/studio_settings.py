@@ -8,10 +8,10 @@ from .sql_text import quoted_string, set_statement
 
 # These configure Zeppelin or the Flink cluster that it starts.
 _INTERPRETER_KEY = re.compile(r"(flink|zeppelin|local|yarn|kubernetes|jobmanager|taskmanager|high-availability|rest|web)\..*|[A-Z_]+")
-_ENVIRONMENT = r"(?:[sb]t_?env(?:_?2)?|[sb]_?env)"
+ENVIRONMENT = r"(?:[sb]t_?env(?:_?2)?|[sb]_?env)"
 # The calls in PyFlink's spelling. Scala's are converted to it.
-_SETTER = re.compile(_ENVIRONMENT + r"\.get_config(?:\.get_configuration)?\.set(?:_string|_boolean|_integer|_long|_float|_double)?")
-_JAVA_FUNCTION = re.compile(_ENVIRONMENT + r"\.(?:register_(?:java_)?function|create_(?:java_)?temporary_(?:system_)?function)")
+_SETTER = re.compile(ENVIRONMENT + r"\.get_config(?:\.get_configuration)?\.set(?:_string|_boolean|_integer|_long|_float|_double)?")
+_JAVA_FUNCTION = re.compile(ENVIRONMENT + r"\.(?:register_(?:java_)?function|create_(?:java_)?temporary_(?:system_)?function)")
 _SHORTCUTS = {
     "set_parallelism": "parallelism.default",
     "set_max_parallelism": "pipeline.max-parallelism",
@@ -23,11 +23,13 @@ _SCALA_CLASS = re.compile(r"new\s+([\w.]+)(?:\(\))?|classOf\[([\w.]+)\]")
 
 
 def of_conf(body: str) -> tuple[list[str], list[str]]:
-    """The SET statements of a %flink.conf paragraph, and the keys that do not apply to Weir."""
+    """The SET and ADD JAR statements of a %flink.conf paragraph, and the keys that do not apply to Weir."""
     statements, dropped = [], []
     for line in body.split("\n"):
         if found := re.fullmatch(r"\s*([^\s#!=:][^\s=:]*)\s*[=:]?\s*(.*?)\s*", line):
-            if _INTERPRETER_KEY.fullmatch(found[1]):
+            if found[1] == "flink.execution.jars":
+                statements += [f"ADD JAR {quoted_string(jar)}" for jar in map(str.strip, found[2].split(",")) if jar]
+            elif _INTERPRETER_KEY.fullmatch(found[1]):
                 dropped.append(found[1])
             else:
                 statements.append(set_statement(found[1], found[2]))
@@ -48,7 +50,7 @@ def of_python(node: ast.stmt) -> str | None:
     if len(arguments) == 2 and _JAVA_FUNCTION.fullmatch(method):
         return f"CREATE TEMPORARY SYSTEM FUNCTION `{arguments[0].replace('`', '``')}` AS {quoted_string(arguments[1])} LANGUAGE JAVA"
     owner, _, name = method.partition(".")
-    if len(arguments) == 1 and re.fullmatch(_ENVIRONMENT, owner) and name in _SHORTCUTS:
+    if len(arguments) == 1 and re.fullmatch(ENVIRONMENT, owner) and name in _SHORTCUTS:
         return set_statement(_SHORTCUTS[name], f"{arguments[0]} ms" if name == "enable_checkpointing" else arguments[0])
     return None
 

@@ -18,16 +18,17 @@ from .runtime import MODULE
 def _pack(request: dict[str, Any]) -> dict[str, Any]:
     output = Path(request["output"]).absolute()
     paths = [_local(path, "python.files") for path in request["files"]]
+    modules = []
     if notebook := request["notebook"]:
         module = output / f"{MODULE}.py"
         module.write_text(notebook["source"], encoding="utf-8")
-        paths += [*map(Path, notebook["files"]), module]
+        modules = [*map(Path, notebook["files"]), module]
     requirements = Requirements()
     if request["requirements"]:
         cache = request["requirements_cache"] and _local(request["requirements_cache"], "python.requirements")
         requirements = read_requirements(_local(request["requirements"], "python.requirements"), cache)
     data = [(_local(path, "python.archives"), name) for path, name in request.get("archives", [])]
-    archives, packages = pack_files(paths, output) + pack_archives(data, output), list(requirements.packages.values())
+    archives, packages = pack_files(paths, output, modules) + pack_archives(data, output), list(requirements.packages.values())
     check_size([*archives, *packages])
     # Unpacking finds a bad archive before a task manager does.
     search_path = [output / f"path-{number}" for number in range(len(archives))]

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from . import DeployError, studio_settings
+from . import DeployError, studio_settings, unconverted
 from .cells import Cell, read_json
-from .slicing import literal, registration
+from .slicing import registration
 from .sql_text import set_statement
 from .text import unix_lines
 
@@ -17,6 +17,7 @@ from .text import unix_lines
 _DIRECTIVE = re.compile(r"(?:\s|--[^\n]*\n)*%(?P<interpreter>[\w.]+)(?:\((?P<options>(?:\"[^\"]*\"|[^)\"])*)\))?")
 _OPTION = re.compile(r"([\w.\-]+)\s*(?:=\s*(\"[^\"]*\"|[^,]*))?")
 _SQL_MODES = {"ssql": "streaming", "bsql": "batch"}
+_MARKDOWN = ("md", "markdown", "md.md")
 _PYTHON = ("pyflink", "ipyflink", "python", "python.ipython", "ipython")
 # A live table applies whatever changes a query has, so it needs none of these.
 _DISPLAY_OPTIONS = ("type", "refreshInterval", "threshold")
@@ -32,7 +33,7 @@ import weir.notebook
 
 weir.functions.provide_pyflink()
 from pyflink.table import DataTypes
-from pyflink.table.udf import ScalarFunction, TableFunction, udf, udtf"""
+from pyflink.table.udf import AggregateFunction, ScalarFunction, TableFunction, udaf, udf, udtf"""
 
 
 @dataclass
@@ -45,6 +46,8 @@ class ConvertedNote:
     dropped: list[str] = field(default_factory=list)
     mode: str = "streaming"
     has_python: bool = False
+    # The last paragraph with an INSERT, and its options that are settings.
+    last_insert: tuple[int, dict[str, str]] | None = None
 
 
 class _UnsupportedError(Exception):
@@ -91,7 +94,7 @@ def convert_note(document: Any, path: Path) -> ConvertedNote:
         try:
             _add_paragraph(note, number, text, paragraph)
         except _UnsupportedError as reason:
-            note.cells.append(Cell(number, "raw", f"NOT CONVERTED: {reason}\n\n{text}", ("zeppelin-unsupported",)))
+            note.cells.append(Cell(number, "raw", f"NOT CONVERTED: {reason}\n\n{text}", (unconverted.TAG,)))
             note.warnings.append(f"paragraph {number} is kept as a raw cell: {reason}")
     note.cells.insert(0, Cell(0, "code", _SETUP + (_PYFLINK_SETUP if note.has_python else "")))
     return note
@@ -103,22 +106,22 @@ def _add_paragraph(note: ConvertedNote, number: int, text: str, paragraph: dict[
     if not body.strip():
         return
     is_enabled = _find(paragraph, "config", "enabled") is not False
-    if is_enabled and (directive is None or directive["interpreter"] == "flink") and (statements := studio_settings.of_scala(body)):
+    if not is_enabled and not (directive and directive["interpreter"] in _MARKDOWN):
+        raise _UnsupportedError(unconverted.DISABLED)
+    if (directive is None or directive["interpreter"] == "flink") and (statements := studio_settings.of_scala(body)):
         return _add_statements(note, number, statements)
     if directive is None:
         raise _UnsupportedError("it names no interpreter, so Zeppelin runs it as Scala; for SQL, start it with %%sql")
     interpreter = directive["interpreter"].removeprefix("flink.")
     # The body begins on the second line, as it usually does in the paragraph.
     body = re.sub(r"\A[ \t]*\n?", "", body)
-    if interpreter in ("md", "markdown", "md.md"):
+    if interpreter in _MARKDOWN:
         note.cells.append(Cell(number, "markdown", body))
-    elif not is_enabled:
-        raise _UnsupportedError("running it is disabled in the note")
     elif interpreter in _SQL_MODES:
         options = {name: value.strip().strip('"') for name, value in _OPTION.findall(directive["options"] or "") if name not in _DISPLAY_OPTIONS}
         # The options apply to their paragraph only, but an application is one job with one set of settings.
         if re.search(r"\bINSERT\b", body, re.IGNORECASE):
-            _add_statements(note, number, [set_statement(key, options.pop(name)) for name, key in _SETTING_OPTIONS.items() if name in options])
+            _add_settings(note, number, {name: options.pop(name) for name in _SETTING_OPTIONS if name in options})
         _add_sql(note, number, _SQL_MODES[interpreter], f"%%sql{_chart_options(paragraph)}\n{body}")
         if options:
             _drop(note, f"paragraph {number}: dropped the options {', '.join(options)}; use SET for job settings such as 'parallelism.default'")
@@ -133,6 +136,16 @@ def _add_paragraph(note: ConvertedNote, number: int, text: str, paragraph: dict[
     else:
         advice = "; rewrite Scala functions in Python" if interpreter == "flink" else ""
         raise _UnsupportedError(f"%{directive['interpreter']} is not supported{advice}")
+
+
+def _add_settings(note: ConvertedNote, number: int, options: dict[str, str]) -> None:
+    earlier, others = note.last_insert or (number, options)
+    for name in _SETTING_OPTIONS:
+        if options.get(name) != others.get(name):
+            values = f"{name} is {options.get(name, 'not set')} here and {others.get(name, 'not set')} in paragraph {earlier}"
+            _drop(note, f"paragraph {number}: {values}, but the INSERT statements of an application share one value")
+    note.last_insert = (number, options)
+    _add_statements(note, number, [set_statement(_SETTING_OPTIONS[name], value) for name, value in options.items()])
 
 
 def _drop(note: ConvertedNote, warning: str) -> None:
@@ -195,7 +208,7 @@ def _python(source: str) -> str:
             text = f"{session}.sql({statement!r})"
         elif found and found[1] and len(used) == 1:
             text = f"{session}.register_function({ast.get_source_segment(source, found[0])}, {found[1]!r})"
-        elif call and ast.unparse(call.func) in (f"{name}.execute_sql" for name in _TABLE_ENVIRONMENTS) and call.args and literal(call.args[0]):
+        elif call and ast.unparse(call.func) in (f"{name}.execute_sql" for name in _TABLE_ENVIRONMENTS) and call.args and len(used) == 1:
             text = f"{session}.sql({ast.get_source_segment(source, call.args[0])})"
         else:
             raise _UnsupportedError(

@@ -9,7 +9,7 @@ from typing import Any, Literal
 
 from .sql_types import SqlType
 
-Kind = Literal["scalar", "arrow", "pandas", "async", "table"]
+Kind = Literal["scalar", "arrow", "pandas", "async", "table", "aggregate", "pandas_aggregate"]
 
 DEFAULT_CONCURRENCY = 10
 DEFAULT_TIMEOUT = 180.0
@@ -23,7 +23,7 @@ class Function:
     """
 
     target: Any
-    """A callable, or an object with an `eval` method. An object may also have `open(context)` and `close()`."""
+    """A callable, an object with an `eval` method, or an `AggregateFunction`. An object may also have `open(context)` and `close()`."""
     name: str
     kind: Kind
     result_type: SqlType
@@ -60,6 +60,11 @@ def entry_point(target: Any) -> Callable[..., Any]:
     """What is called for each row or batch."""
     call: Callable[..., Any] = target if callable(target) else getattr(target, "eval", target)
     return call
+
+
+def has_accumulator(target: Any) -> bool:
+    """Whether it has the methods of PyFlink's `AggregateFunction`."""
+    return all(hasattr(type(target), method) for method in ("create_accumulator", "accumulate", "get_value"))
 
 
 @dataclass(frozen=True)

@@ -6,13 +6,17 @@ from dataclasses import dataclass, replace
 from functools import partial
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec, module_from_spec
-from typing import Any
+from typing import Any, Generic, TypeVar
 
 from . import sql_types
 from .definition import FunctionContext
-from .flink_functions import define_as_flink, unsupported_aggregate
+from .flink_functions import define_aggregate, define_as_flink, unsupported_table_aggregate
 from .flink_row import FlinkRow, RowKind, create_row
+from .flink_views import DataView, ListView, MapView
 from .sql_types import SqlType
+
+T = TypeVar("T")
+ACC = TypeVar("ACC")
 
 
 class UserDefinedFunction:
@@ -38,16 +42,20 @@ class TableFunction(UserDefinedFunction):
     """Subclasses define an `eval` that yields rows."""
 
 
-class AggregateFunction(UserDefinedFunction):
-    """Exists so that a module with aggregate functions can be imported for its other functions."""
+class AggregateFunction(UserDefinedFunction, Generic[T, ACC]):
+    """Subclasses define `create_accumulator`, `accumulate` and `get_value`, and `retract` for an updating input."""
+
+
+class TableAggregateFunction(UserDefinedFunction, Generic[T, ACC]):
+    """Exists so that a module with table aggregate functions can be imported for its other functions."""
 
 
 @dataclass(frozen=True)
-class UnsupportedAggregate:
+class TableAggregate:
     name: str
 
     def __call__(self, *_: Any) -> Any:
-        raise unsupported_aggregate(self.name)
+        raise unsupported_table_aggregate(self.name)
 
 
 def udf(
@@ -66,8 +74,23 @@ def udtf(f: Any = None, input_types: Any = None, result_types: Any = None, deter
     return decorate if f is None else decorate(f)
 
 
-def udaf(f: Any = None, *_: Any, **__: Any) -> Any:
-    return udaf if f is None else UnsupportedAggregate(getattr(f, "__name__", type(f).__name__))
+def udaf(
+    f: Any = None,
+    input_types: Any = None,
+    result_type: Any = None,
+    accumulator_type: Any = None,
+    deterministic: bool | None = None,
+    name: str | None = None,
+    func_type: str = "general",
+) -> Any:
+    def decorate(target: Any) -> Any:
+        return define_aggregate(target, input_types, result_type, deterministic, name, func_type)
+
+    return decorate if f is None else decorate(f)
+
+
+def udtaf(f: Any = None, *_: Any, **__: Any) -> Any:
+    return udtaf if f is None else TableAggregate(getattr(f, "__name__", type(f).__name__))
 
 
 def _plain(name: str, nullable: bool = True) -> SqlType:
@@ -115,6 +138,8 @@ class DataTypes:
     def MAP(key_type: SqlType, value_type: SqlType, nullable: bool = True) -> SqlType:
         return SqlType("MAP", children=(key_type, value_type), nullable=nullable)
 
+    LIST_VIEW, MAP_VIEW = ARRAY, MAP
+
     @staticmethod
     def FIELD(name: str, data_type: SqlType, description: str | None = None) -> tuple[str, SqlType]:
         return name, data_type
@@ -125,16 +150,21 @@ class DataTypes:
         return replace(sql_types.row([child for _, child in fields], [name for name, _ in fields]), nullable=nullable)
 
 
-_CLASSES = {cls.__name__: cls for cls in (UserDefinedFunction, ScalarFunction, AsyncScalarFunction, TableFunction, AggregateFunction, FunctionContext)}
+_CLASSES = {
+    cls.__name__: cls
+    for cls in (UserDefinedFunction, ScalarFunction, AsyncScalarFunction, TableFunction, AggregateFunction, TableAggregateFunction, FunctionContext)
+}
+_VIEWS = {"DataView": DataView, "ListView": ListView, "MapView": MapView}
 _TYPES = {"DataTypes": DataTypes, "DataType": SqlType, "Row": FlinkRow}
 _ROWS = {"Row": FlinkRow, "RowKind": RowKind}
 _MODULES: dict[str, dict[str, Any]] = {
     "pyflink": {},
     "pyflink.common": _ROWS,
     "pyflink.common.types": {**_ROWS, "_create_row": create_row},
-    "pyflink.table": {**_CLASSES, **_TYPES, "TableAggregateFunction": AggregateFunction},
+    "pyflink.table": {**_CLASSES, **_TYPES, **_VIEWS},
+    "pyflink.table.data_view": _VIEWS,
     "pyflink.table.types": _TYPES,
-    "pyflink.table.udf": {**_CLASSES, "TableAggregateFunction": AggregateFunction, "udf": udf, "udtf": udtf, "udaf": udaf, "udtaf": udaf},
+    "pyflink.table.udf": {**_CLASSES, "udf": udf, "udtf": udtf, "udaf": udaf, "udtaf": udtaf, "T": T, "ACC": ACC},
 }
 
 
@@ -154,4 +184,6 @@ def _missing(module: str, name: str) -> Any:
     if not name[0].isupper():
         # Tools that inspect all modules expect this for the attributes that they probe.
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
-    raise ImportError(f"{module}.{name} needs the apache-flink package; without it, Weir provides only udf, udtf, their base classes, DataTypes and Row")
+    raise ImportError(
+        f"{module}.{name} needs the apache-flink package; without it, Weir provides only udf, udtf, udaf, their base classes, data views, DataTypes and Row"
+    )

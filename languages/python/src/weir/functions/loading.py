@@ -10,10 +10,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from .definition import Function
+from .definition import Function, has_accumulator
 from .errors import FunctionError, explain
-from .flink_functions import from_wrapper, is_flink_function, unsupported_aggregate
-from .flink_stand_in import UnsupportedAggregate, provide_pyflink
+from .flink_functions import define_aggregate, from_wrapper, is_flink_function, unsupported_table_aggregate
+from .flink_stand_in import TableAggregate, provide_pyflink
 
 _VERSION = f"{sys.version_info.major}.{sys.version_info.minor}"
 _HEADER = b"weir function for Python "
@@ -23,19 +23,22 @@ ARCHIVES_DIRECTORY = "weir-archives"
 
 def is_function(source: Any) -> bool:
     """Whether `source` was returned by one of Weir's or PyFlink's decorators."""
-    return issubclass(type(source), (Function, UnsupportedAggregate)) or is_flink_function(source)
+    return issubclass(type(source), (Function, TableAggregate)) or is_flink_function(source)
 
 
 def as_function(source: Any) -> Function:
     """Converts the result of one of Weir's or PyFlink's decorators."""
     if isinstance(source, Function):
         return source
-    if isinstance(source, UnsupportedAggregate):
-        raise unsupported_aggregate(source.name)
+    if isinstance(source, TableAggregate):
+        raise unsupported_table_aggregate(source.name)
     if is_flink_function(source):
         return from_wrapper(source)
+    if has_accumulator(source):
+        # PyFlink registers an `AggregateFunction` without `udaf` too.
+        return define_aggregate(source)
     name = getattr(source, "__name__", type(source).__name__)
-    raise FunctionError(f"{name!r} is not a SQL function; decorate it with @weir.udf or @weir.udtf, or with PyFlink's udf or udtf")
+    raise FunctionError(f"{name!r} is not a SQL function; decorate it with @weir.udf or @weir.udtf, or with PyFlink's udf, udtf or udaf")
 
 
 def enter_archives(search_path: Iterable[str]) -> None:

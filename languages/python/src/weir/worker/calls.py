@@ -54,7 +54,7 @@ class Call:
     def __init__(self, function: Function, spec: dict[str, Any], progress: Progress, context: FunctionContext) -> None:
         if function.kind != spec["kind"]:
             raise FunctionError(f"it was planned as a function of kind {spec['kind']!r}, but its code now has the kind {function.kind!r}; submit the job again")
-        if function.kind == "pandas":
+        if function.kind in ("pandas", "pandas_aggregate"):
             try:
                 self._series = importlib.import_module(".flink_series" if function.is_flink else ".series", __package__)
             except ModuleNotFoundError as error:
@@ -64,7 +64,7 @@ class Call:
         self.evaluate = entry_point(function.target)
         self.progress = progress
         self._columns: list[int] = [column for column, _ in spec["arguments"]]
-        self._types = [sql_types.parse(text) for _, text in spec["arguments"]]
+        self._types = self._argument_types([sql_types.parse(text) for _, text in spec["arguments"]])
         self._condition: int | None = spec["condition"]
         self._result = sql_types.parse(spec["result_type"])
         self._zone: tuple[tzinfo, ...] = ()
@@ -76,6 +76,14 @@ class Call:
             self._zone, self._result = (zone,), flink_values.unchecked(self._result)
             self._to_arguments = [flink_values.argument_conversion(sql, zone) for sql in self._types]
             self._to_result = flink_values.result_conversion(self._result)
+
+    def _argument_types(self, planned: list[sql_types.SqlType]) -> list[sql_types.SqlType]:
+        """The types that the function receives, given those of the call's columns."""
+        return planned
+
+    def results(self, batch: pa.RecordBatch) -> list[pa.Array]:
+        """The call's columns of the response."""
+        return [self.scalar(batch)]
 
     def select(self, batch: pa.RecordBatch) -> tuple[list[pa.Array], int, pa.Array | None]:
         """The arguments and number of the rows that meet the condition, and their mask unless all do."""

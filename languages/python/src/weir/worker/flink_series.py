@@ -10,6 +10,7 @@ from ..functions.sql_types import SqlType
 from . import series
 from .columns import STRINGS, TIMESTAMPS, arrow_type
 from .from_arrow import as_column, from_arrow
+from .from_python import is_flink_row
 
 
 def to_series(column: pa.Array, sql: SqlType, zone: tzinfo) -> pd.Series | pd.DataFrame:
@@ -40,3 +41,10 @@ def from_series(result: Any, sql: SqlType, zone: tzinfo) -> pa.Array:
     except (pa.ArrowException, OverflowError, TypeError, ValueError):
         return series.from_series(result, sql)
     return from_arrow(column, sql)
+
+
+def from_scalar(result: Any, sql: SqlType, zone: tzinfo) -> pa.Array:
+    """A column with the one result of an aggregate function."""
+    if sql.name == "ROW" and (isinstance(result, tuple) or is_flink_row(result)):
+        return from_series(pd.concat([pd.Series([field]) for field in result], axis=1), sql, zone)
+    return from_series(pd.Series([result]), sql, zone)

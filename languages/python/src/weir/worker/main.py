@@ -14,6 +14,7 @@ import pyarrow as pa
 from ..functions import FunctionContext, deserialize, load
 from ..functions.loading import enter_archives
 from . import process
+from .aggregates import CollectedAggregate, IncrementalAggregate
 from .asynchronous import AsyncServer
 from .calls import Call, Failure, blame
 from .channel import BATCH, ERROR, FATAL, PART, PICKLE, READY, SETUP, VERSION, Channel, Disconnected
@@ -57,6 +58,12 @@ def _prepare_pyarrow(is_vectorized: bool) -> None:
         sys.meta_path.remove(blocker)
 
 
+def _call_class(spec: dict[str, Any]) -> type[Call]:
+    if spec["kind"] not in ("aggregate", "pandas_aggregate"):
+        return Call
+    return CollectedAggregate if spec.get("accumulator") is None else IncrementalAggregate
+
+
 class Worker:
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
@@ -68,7 +75,7 @@ class Worker:
         try:
             setup = json.loads(self._channel.receive(SETUP))
             self._open(self._load(setup))
-            _prepare_pyarrow(is_vectorized=any(call.function.kind in ("arrow", "pandas") for call in self._calls))
+            _prepare_pyarrow(is_vectorized=any(call.function.kind in ("arrow", "pandas", "pandas_aggregate") for call in self._calls))
             self._channel.send(READY)
             self._serve()
         except Failure as failure:
@@ -88,7 +95,7 @@ class Worker:
         for spec in setup["calls"]:
             with blame(spec["name"]):
                 function = load(spec["import_path"]) if spec["import_path"] else deserialize(self._channel.receive(PICKLE))
-                self._calls.append(Call(function, spec, progress, context))
+                self._calls.append(_call_class(spec)(function, spec, progress, context))
         return context
 
     def _open(self, context: FunctionContext) -> None:
@@ -123,7 +130,7 @@ class Worker:
                 for columns, is_last in self._calls[0].table(batch):
                     self._channel.send_columns(BATCH if is_last else PART, columns)
             else:
-                self._channel.send_columns(BATCH, [call.scalar(batch) for call in self._calls])
+                self._channel.send_columns(BATCH, [column for call in self._calls for column in call.results(batch)])
 
     async def _serve_async(self) -> None:
         await AsyncServer(self._channel, self._calls).serve()

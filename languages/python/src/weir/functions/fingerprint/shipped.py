@@ -2,29 +2,41 @@
 
 import ast
 import hashlib
+import re
 import zipfile
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from ...deploy import runtime
+from ..loading import ARCHIVES_DIRECTORY
 from .syntax import digest, node_text
 
-# A directory in 'python.files' often has the job's own script and logs too.
-_IGNORED_SUFFIXES = ("/", ".pyc", ".sql", ".ipynb", ".log")
+_DECLARATION = re.compile(rb"\bLANGUAGE\s+PYTHON\b", re.IGNORECASE)
 
 
 def texts(search_path: Iterable[str | Path]) -> list[str]:
     """One for each file in these directories, zip files or modules."""
-    return sorted(f"{name} {_text(name, content)}" for root in search_path for name, content in _files(Path(root)))
+    return sorted(text for root in search_path for text in _of_entry(Path(root)))
+
+
+def _of_entry(root: Path) -> list[str]:
+    """With 'python.files' = '.', the job's own script and logs are shipped too. They do not count, or every update would change the functions."""
+    found, has_script = {}, False
+    for name, content in _files(root):
+        if name.endswith(".sql") and not name.startswith(f"{ARCHIVES_DIRECTORY}/") and _DECLARATION.search(content):
+            has_script = True
+        elif "__pycache__" not in name.split("/"):
+            found[name] = _text(name, content)
+    return [f"{name} {text}" for name, text in found.items() if not (has_script and name.endswith(".log"))]
 
 
 def _files(root: Path) -> Iterator[tuple[str, bytes]]:
     if root.is_dir():
-        paths = (path for path in root.rglob("*") if path.is_file() and not path.name.endswith(_IGNORED_SUFFIXES))
+        paths = (path for path in root.rglob("*") if path.is_file())
         yield from ((path.relative_to(root).as_posix(), path.read_bytes()) for path in paths)
     elif zipfile.is_zipfile(root):
         with zipfile.ZipFile(root) as archive:
-            yield from ((name, archive.read(name)) for name in archive.namelist() if not name.endswith(_IGNORED_SUFFIXES))
+            yield from ((name, archive.read(name)) for name in archive.namelist() if not name.endswith("/"))
     elif root.is_file():
         yield root.name, root.read_bytes()
 

@@ -1,0 +1,116 @@
+"""Evaluates calls of aggregate functions (`engine/sql/src/plan/python/aggregate.rs`)."""
+
+import copy
+from collections.abc import Iterable
+from itertools import accumulate, islice, pairwise
+from typing import Any
+
+import pyarrow as pa
+
+from ..functions import Function, FunctionContext, FunctionError, flink_views
+from ..functions.definition import has_accumulator
+from ..functions.flink_functions import own_method
+from ..functions.sql_types import SqlType
+from .accumulators import Codec
+from .calls import Call, blame
+from .columns import BINARIES, arrow_type, numbers, scatter
+from .from_python import is_flink_row
+from .process import Progress
+
+# The groups of an OVER window overlap, so all their rows at once could take much memory as Python objects.
+_CONVERTED_ROWS = 8192
+
+
+class _Aggregate(Call):
+    def _create(self) -> Any:
+        accumulator = self.function.target.create_accumulator()
+        # PyFlink replaces these fields with views of its state, which accept absent keys.
+        if isinstance(accumulator, list) or is_flink_row(accumulator):
+            for place, field in enumerate(accumulator):
+                if view := flink_views.replacement(field):
+                    accumulator[place] = view()
+                    vars(accumulator[place]).update(vars(field))
+        return accumulator
+
+    def _value(self, accumulator: Any) -> Any:
+        value = self.function.target.get_value(accumulator)
+        # It may be a part of the accumulator, which later rows change.
+        return copy.deepcopy(value) if self._result.children or self._result.name in BINARIES else value
+
+
+class CollectedAggregate(_Aggregate):
+    """A scalar call whose argument has all rows of a group: ARRAY<ROW<ignored, arguments...>>."""
+
+    def _argument_types(self, planned: list[SqlType]) -> list[SqlType]:
+        return list(planned[0].children[0].children[1:])
+
+    def scalar(self, batch: pa.RecordBatch) -> pa.Array:
+        with blame(self.name):
+            [groups], count, mask = self.select(batch)
+            if count == 0:
+                return pa.nulls(batch.num_rows, arrow_type(self._result))
+            sizes, members = numbers(groups.value_lengths().fill_null(0)), groups.flatten()
+            if self.function.kind == "aggregate":
+                parts = (members.slice(start, _CONVERTED_ROWS) for start in range(0, len(members), _CONVERTED_ROWS))
+                rows = (row for part in parts for row in self.rows(part.flatten()[1:], len(part)))
+                return self.column([self._fold(islice(rows, size)) for size in sizes], mask)
+            column = pa.concat_arrays([self._of_series(members[start:end]) for start, end in pairwise(accumulate(sizes, initial=0))])
+            return column if mask is None else scatter(column, mask)
+
+    def _fold(self, rows: Iterable[Iterable[Any]]) -> Any:
+        accumulator, add = self._create(), self.function.target.accumulate
+        for arguments in rows:
+            add(accumulator, *arguments)
+            self.progress.steps += 1
+        self.progress.steps += 1
+        return self._value(accumulator)
+
+    def _of_series(self, group: pa.Array) -> pa.Array:
+        """Each group is converted by itself, because a NULL in another one would turn its integers into floats."""
+        arguments = [self._series.to_series(column, sql, *self._zone) for column, sql in zip(group.flatten()[1:], self._types, strict=True)]
+        result = self._fold([arguments]) if has_accumulator(self.function.target) else self.evaluate(*arguments)
+        self.progress.steps += 1
+        return self._series.from_scalar(result, self._result, *self._zone)
+
+
+class IncrementalAggregate(_Aggregate):
+    """Applies rows to the accumulators that the task manager keeps. The argument is ROW<label, arguments...>, or NULL if FILTER excludes the row."""
+
+    def __init__(self, function: Function, spec: dict[str, Any], progress: Progress, context: FunctionContext) -> None:
+        super().__init__(function, spec, progress, context)
+        self._stored: int = spec["accumulator"]
+        self._codec = Codec(function.target)
+        self._retract = own_method(function.target, "retract") or _no_retract
+
+    def _argument_types(self, planned: list[SqlType]) -> list[SqlType]:
+        return list(planned[0].children[1:])
+
+    def results(self, batch: pa.RecordBatch) -> list[pa.Array]:
+        """The accumulator and the value after each row that emits. The batch starts with each row's group, its sign, and whether it emits."""
+        with blame(self.name):
+            groups, signs, emits = batch.columns[:3]
+            argument = batch.column(self._columns[0])
+            counted = argument.drop_null()
+            rows = iter(self.rows(counted.flatten()[1:], len(counted)))
+            steps = zip(numbers(groups), numbers(signs), _flags(emits), _flags(argument.is_valid()), batch.column(self._stored).to_pylist(), strict=True)
+            accumulators: dict[int, Any] = {}
+            add, pickles, values = self.function.target.accumulate, [], []
+            for group, sign, is_emitted, is_counted, stored in steps:
+                if stored is not None:
+                    accumulators[group] = self._codec.loads(stored) if stored else self._create()
+                arguments = next(rows) if is_counted else ()
+                if is_counted and sign:
+                    (add if sign > 0 else self._retract)(accumulators[group], *arguments)
+                if is_emitted:
+                    values.append(self._value(accumulators[group]))
+                    pickles.append(self._codec.dumps(accumulators[group]))
+                self.progress.steps += 1
+            return [scatter(pa.array(pickles, pa.binary()), emits), self.column(values, emits)]
+
+
+def _flags(column: pa.Array) -> list[int]:
+    return numbers(column.cast(pa.int8()))
+
+
+def _no_retract(*_: object) -> None:
+    raise FunctionError("its input has updates or deletions, so it needs the method retract(accumulator, ...), which undoes accumulate")
