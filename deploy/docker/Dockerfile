@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 # Two images that do not run as root. Build them from the root of the repository:
-#   docker build -f deploy/docker/Dockerfile -t weir .                        the binary alone
-#   docker build -f deploy/docker/Dockerfile --target flink -t weir:flink .   with Java, Python and Flink's libraries
+#   docker build -f deploy/docker/Dockerfile -t weir .                        for SQL and Python functions
+#   docker build -f deploy/docker/Dockerfile --target flink -t weir:flink .   also with Java and Flink's libraries
 
 FROM node:22-bookworm-slim AS dashboard
 WORKDIR /src/service/dashboard
@@ -31,51 +31,64 @@ RUN --mount=type=cache,target=/cache,sharing=locked \
     make build FEATURES=kerberos WEIR_CACHE=/cache \
  && strip bin/weir
 
-FROM debian:bookworm-slim AS base
+FROM debian:bookworm-slim AS system
 # libstdc++6: RocksDB is C++. ca-certificates: S3, Kafka and all else over TLS.
-# libssl3 and zlib1g: librdkafka. krb5-user and the SASL module: Kerberos logins to Kafka.
+# libsasl2-2, libssl3 and zlib1g: librdkafka. krb5-user and the SASL module: Kerberos logins to Kafka.
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates libstdc++6 \
-    krb5-user libsasl2-modules-gssapi-mit libssl3 zlib1g \
+    krb5-user libsasl2-2 libsasl2-modules-gssapi-mit libssl3 python3 tini zlib1g \
  && rm -rf /var/lib/apt/lists/* \
  && groupadd --gid 10001 weir \
  && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /var/lib/weir --shell /usr/sbin/nologin weir \
  && install -d -o 10001 -g 10001 -m 0750 /var/lib/weir
-COPY --from=build /src/bin/weir /usr/local/bin/weir
-# By number: Kubernetes checks runAsNonRoot without the image's passwd.
-USER 10001:10001
 WORKDIR /var/lib/weir
 EXPOSE 6122 6123 8081 9249
-ENTRYPOINT ["/usr/local/bin/weir"]
+# tini reaps the orphans of user code. -s lets it do so where it is not PID 1.
+ENTRYPOINT ["/usr/bin/tini", "-s", "--", "/usr/local/bin/weir"]
 CMD ["--help"]
 
+# The environment of Python functions. Its pip installs python.requirements.
+FROM system AS python-packages
+RUN apt-get update \
+ && apt-get install -y --no-install-recommends binutils python3-venv \
+ && rm -rf /var/lib/apt/lists/*
+COPY languages/python/requirements /src/requirements
+ENV PIP_CONSTRAINT=/src/requirements/constraints.txt PIP_NO_CACHE_DIR=1
+RUN python3 -m venv /opt/weir/python \
+ && /opt/weir/python/bin/pip install -r /src/requirements/runtime.txt pandas
+COPY languages/python /src/python
+# The wheel is built around a placeholder, so that the image has the binary only once.
+RUN WEIR_BIN=/bin/true /opt/weir/python/bin/pip install /src/python \
+ && ln -sf /usr/local/bin/weir /opt/weir/python/bin/weir \
+ && chmod -R a+rX /opt/weir
+
 # On some architectures, pip compiles dependencies of PyFlink, which needs a JDK and a C compiler.
-FROM base AS flink-libraries
-USER root
+FROM system AS flink-libraries
 RUN apt-get update \
  && apt-get install -y --no-install-recommends build-essential openjdk-17-jdk-headless python3-dev python3-venv \
  && rm -rf /var/lib/apt/lists/*
+COPY --from=build /src/bin/weir /usr/local/bin/weir
 # The arguments of `weir flink install`. For a smaller image, pass for example "1.20".
 ARG FLINK_INSTALL=--python
 RUN JAVA_HOME=/usr/lib/jvm/java-17-openjdk-$(dpkg --print-architecture) WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink \
-    weir flink install $FLINK_INSTALL
-# For Python functions in native SQL. The package's source is copied, because its wheel has a second copy of the binary.
-COPY languages/python /src/python
-RUN python3 -m venv /opt/weir/python \
- && /opt/weir/python/bin/pip install --no-cache-dir -r /src/python/requirements/runtime.txt pandas \
-    -c /src/python/requirements/constraints.txt \
- && cp -r /src/python/src/weir /opt/weir/python/lib/python3*/site-packages/ \
+    weir flink install $FLINK_INSTALL \
  && chmod -R a+rX /opt/weir
 
-FROM base AS flink
-USER root
+FROM system AS flink
 # libpython3.11: PyFlink's thread mode embeds the interpreter.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends libpython3.11 openjdk-17-jre-headless python3 \
+ && apt-get install -y --no-install-recommends libpython3.11 openjdk-17-jre-headless \
  && rm -rf /var/lib/apt/lists/*
-COPY --from=flink-libraries /opt/weir /opt/weir
+COPY --from=python-packages /opt/weir/python /opt/weir/python
+COPY --from=flink-libraries /opt/weir/flink /opt/weir/flink
+COPY --from=build /src/bin/weir /usr/local/bin/weir
 ENV WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink PATH=/opt/weir/python/bin:$PATH
 USER 10001:10001
 
 # The last stage is the default target.
-FROM base
+FROM system AS base
+COPY --from=python-packages /opt/weir/python /opt/weir/python
+COPY --from=build /src/bin/weir /usr/local/bin/weir
+ENV PATH=/opt/weir/python/bin:$PATH
+# By number: Kubernetes checks runAsNonRoot without the image's passwd.
+USER 10001:10001
