@@ -49,6 +49,12 @@ test-full: SHARD ?= 1/1
 test-full: test-setup dashboard
 	tools/test.sh full $(SHARD) $(TEST)
 
+# Runs the chart's pods in the images, which needs root or sudo. WEIR=path uses that binary instead of a development build.
+.PHONY: test-image
+test-image: BINARY := $(or $(WEIR),$(CARGO_TARGET_DIR)/debug/weir)
+test-image: $(if $(WEIR),,debug)
+	tests/image/run.sh $(BINARY) $(if $(TEST),-k "$(TEST)")
+
 # Compares random queries with Flink. SEED repeats a run; differences are written to differences/ as case files.
 test-differential: QUERIES ?= 200
 test-differential: debug

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building and testing need and is missing: Debian packages, and tools in $WEIR_CACHE.
 # Packages need root or sudo. None of them is a system service: tests/services unpacks servers into the cache.
-# Usage: tools/setup.sh build|dashboard|workspace|package|lint|unit|test|bench
+# Usage: tools/setup.sh build|dashboard|workspace|package|lint|unit|test|bench|image
 # build: the binary alone. workspace: the tests' and benchmarks' code as well, without the services.
 # lint and test also install the linters and cargo-nextest into $WEIR_CACHE/tools/bin, and, like dashboard, Node.js.
 # bench also installs DuckDB.
@@ -50,6 +50,19 @@ if [[ "${1:-build}" =~ ^(bench|test)$ ]]; then
   want unzip unzip
   # For the S3 server.
   want golang go
+fi
+if [ "${1:-build}" = image ]; then
+  want buildah buildah
+  want curl curl
+  want debian-archive-keyring /usr/share/keyrings/debian-archive-keyring.gpg
+  want debootstrap /usr/sbin/debootstrap
+  want golang go
+  want iproute2 ip
+  want openjdk-17-jdk-headless javac
+  want patchelf patchelf
+  want python3-pytest /usr/lib/python3/dist-packages/pytest
+  want python3-yaml /usr/lib/python3/dist-packages/yaml
+  want runc /usr/sbin/runc
 fi
 can_install() {
   command -v apt-get >/dev/null || return 1

@@ -1,0 +1,48 @@
+#!/usr/bin/env bash
+# Builds the Dockerfile's runtime stages around a binary, without a container registry or a daemon.
+# Usage, as root from the top of the checkout: tests/image/build.sh BINARY WORK-DIRECTORY
+set -euo pipefail
+binary=$1 work=$2
+buildah() { command buildah --root "$work/storage" --runroot "$work/state" --storage-driver overlay "$@"; }
+buildah rm --all
+
+base=debian:bookworm-slim
+if ! buildah inspect --type image "$base" >/dev/null 2>&1; then
+  container=$(buildah from scratch)
+  root=$(buildah mount "$container")
+  debootstrap --variant=minbase bookworm "$root"
+  rm -f "$root"/var/cache/apt/archives/*.deb
+  # Downloads during the build must trust what this host trusts.
+  [ ! -d /usr/local/share/ca-certificates ] || cp -rL /usr/local/share/ca-certificates "$root/usr/local/share"
+  printf '[global]\ncert = /etc/ssl/certs/ca-certificates.crt\n' >"$root/etc/pip.conf"
+  buildah config --env PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$container"
+  buildah commit --rm "$container" "$base"
+fi
+
+context=$work/context
+mkdir -p "$context/languages"
+rsync -a --delete --exclude __pycache__ --exclude '.*' --exclude /python/tests languages/python "$context/languages"
+strip -o "$context/weir" "$binary"
+# A development binary may load RocksDB from the build cache. The image must supply all system libraries itself.
+rm -rf "$context/lib" && mkdir "$context/lib"
+run_path=$(patchelf --print-rpath "$context/weir")
+if [ -n "$run_path" ]; then
+  ldd "$binary" | awk -v prefix="$run_path/" 'index($3, prefix) == 1 {print $3}' | xargs -r cp -L -t "$context/lib"
+  patchelf --set-rpath /opt/lib "$context/weir"
+fi
+{
+  printf 'FROM scratch AS build\nCOPY weir /src/bin/weir\n'
+  sed -n "/^FROM $base /,\$p" deploy/docker/Dockerfile | sed '/^COPY --from=build /i COPY lib /opt/lib'
+} >"$context/Dockerfile"
+
+# Even a fully cached build reads gigabytes.
+inputs=$(find "$context" "$0" -type f -print0 | sort -z | xargs -0 sha256sum | sha256sum)
+[ "$inputs" != "$(cat "$work/storage/inputs" 2>/dev/null)" ] || exit 0
+rm -f "$work/storage/inputs"
+# Tags keep the layers of the intermediate stages from being pruned.
+for target in build python-packages flink-libraries flink base; do
+  buildah bud --isolation chroot --pull-never --layers --build-arg 'FLINK_INSTALL=1.20 --python' \
+    --target "$target" --tag "weir:$target" "$context"
+done
+buildah rmi --prune
+echo "$inputs" >"$work/storage/inputs"

@@ -1,0 +1,14 @@
+import pytest
+
+from cluster import Cluster, create_network
+
+
+@pytest.fixture(scope="session")
+def network():
+    create_network()
+
+
+@pytest.fixture
+def cluster(network, tmp_path):
+    with Cluster(tmp_path) as cluster:
+        yield cluster
