@@ -25,10 +25,11 @@ pub struct Failure {
 const PROTOCOL: &str = "check 'properties.security.protocol'";
 
 /// Refusals that say nothing about the credentials. MSK limits the rate of new connections.
-const PASSING_REFUSALS: &[&str] = &[
+pub const PASSING_REFUSALS: &[&str] = &[
     "Too many connects",
     "Internal error",
     "Session too short",
+    "Cannot change principals",
     "Local: ",
     "Disconnected",
     "Cannot contact any KDC",

@@ -17,6 +17,7 @@ use weir_dataflow::Error;
 use super::request::Request;
 use super::{Attempt, Failure};
 use crate::external;
+use crate::failure::PASSING_REFUSALS;
 use crate::properties::ClientSettings;
 use crate::security::{Sasl, authenticate};
 
@@ -64,12 +65,22 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Logs in again on the same connection if the session is about to expire.
+    /// Logs in again if the session is about to expire. A broker refuses that once the principal has
+    /// changed, as it does with each session of EKS Pod Identity, but accepts a new connection.
     pub fn renew(&mut self, settings: &ClientSettings) -> Attempt<()> {
-        match settings.security.sasl() {
-            Some(sasl) if self.renew_at.is_some_and(|at| at <= Instant::now()) => self.log_in(sasl),
-            _ => Ok(()),
+        if let Some(sasl) = settings.security.sasl()
+            && self
+                .renew_at
+                .is_some_and(|deadline| deadline <= Instant::now())
+            && self.log_in(sasl).is_err()
+        {
+            tracing::debug!(
+                "kafka: {} did not renew the login; reconnecting",
+                self.address
+            );
+            *self = Self::open(&self.address, settings)?;
         }
+        Ok(())
     }
 
     fn log_in(&mut self, sasl: &Sasl) -> Attempt<()> {
@@ -92,10 +103,13 @@ impl Connection {
             let response = self.call(&request)?;
             if let Some(error) = ResponseError::try_from_code(response.error_code) {
                 let reason = response.error_message.map(|text| text.to_string());
+                let reason = reason.unwrap_or_else(|| error.to_string());
+                if PASSING_REFUSALS.iter().any(|part| reason.contains(*part)) {
+                    return Err(Failure::Transient(format!("{}: {reason}", self.address)));
+                }
                 return Err(Failure::Permanent(Error::Config(format!(
-                    "kafka: SASL authentication failed at {}: {}; check 'properties.sasl.*'",
-                    self.address,
-                    reason.unwrap_or_else(|| error.to_string())
+                    "kafka: SASL authentication failed at {}: {reason}; check 'properties.sasl.*'",
+                    self.address
                 ))));
             }
             let lifetime = u32::try_from(response.session_lifetime_ms).ok();

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use aws_credential_types::Credentials;
 use aws_credential_types::provider::ProvideCredentials;
+use aws_credential_types::provider::error::CredentialsError;
 use aws_sigv4::http_request::{
     SignableBody, SignableRequest, SignatureLocation, SigningSettings, sign,
 };
@@ -13,7 +14,7 @@ use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use url::Url;
 use weir_connectors_api::OptionReader;
-use weir_connectors_support::aws::AwsOptions;
+use weir_connectors_support::aws::{AwsOptions, Credentials as Source};
 use weir_dataflow::{Error, Result};
 
 use super::jaas::{self, LoginModule};
@@ -96,9 +97,25 @@ impl Iam {
             ))
         };
         let config = self.aws.load().await?;
-        let provider = config.credentials_provider();
-        let provider = provider.ok_or_else(|| failed(&"no credentials provider is configured"))?;
-        let credentials = provider.provide_credentials().await;
+        // Only the SDK's own chain uses the FIPS endpoint of STS.
+        let names_session = std::env::var_os("AWS_WEB_IDENTITY_TOKEN_FILE").is_some()
+            && config.use_fips() != Some(true);
+        let mut providers = Vec::new();
+        if names_session && matches!(self.aws.credentials, Source::Auto) {
+            for credentials in chain_with_fixed_session() {
+                let mut aws = self.aws.clone();
+                aws.credentials = credentials;
+                providers.extend(aws.load().await?.credentials_provider());
+            }
+        }
+        providers.extend(config.credentials_provider());
+        let mut credentials = Err(CredentialsError::not_loaded("no provider is configured"));
+        for provider in providers {
+            credentials = provider.provide_credentials().await;
+            if !matches!(credentials, Err(CredentialsError::CredentialsNotLoaded(_))) {
+                break;
+            }
+        }
         let credentials =
             credentials.map_err(|error| failed(&format!("{:#}", anyhow::Error::new(error))))?;
         let region = config.region().map(ToString::to_string).unwrap_or_default();
@@ -108,6 +125,23 @@ impl Iam {
             value: signed(credentials, &region, now, LIFETIME)?,
         })
     }
+}
+
+/// The SDK's default chain up to the web identity, whose sessions the SDK would name after the time.
+/// MSK derives the principal from that name, and refuses a renewal that changes it.
+fn chain_with_fixed_session() -> [Source; 3] {
+    [
+        Source::Environment,
+        Source::Profile {
+            path: None,
+            name: None,
+        },
+        Source::WebIdentity {
+            role_arn: None,
+            session_name: None,
+            token_file: None,
+        },
+    ]
 }
 
 /// "eu-west-1" of "b-1.name.x1.c2.kafka.eu-west-1.amazonaws.com:9098,..."
