@@ -21,9 +21,12 @@ pub struct GatewayConfig {
     pub certificate: Option<PathBuf>,
     /// Its private key.
     pub key: Option<PathBuf>,
-    /// The time for a request's headers, and the longest pause within its body.
+    /// The time for the headers of a connection's first request, and the longest pause within a body.
     #[serde(deserialize_with = "values::millis")]
     pub read_timeout_ms: u64,
+    /// The time from a response to the next request's headers, if it exceeds the read timeout.
+    #[serde(deserialize_with = "values::millis")]
+    pub idle_timeout_ms: u64,
     /// Open connections. The limits on concurrent requests are fractions of it.
     pub max_connections: u32,
 }
@@ -43,6 +46,8 @@ impl Default for GatewayConfig {
             certificate: None,
             key: None,
             read_timeout_ms: 30_000,
+            // Longer than the 60 s for which AWS load balancers reuse a connection.
+            idle_timeout_ms: 120_000,
             max_connections: 2048,
         }
     }

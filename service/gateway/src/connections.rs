@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -35,6 +36,7 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(3);
 pub struct Connections {
     dispatcher: Dispatcher,
     read_timeout: Duration,
+    idle_timeout: Duration,
     slots: Arc<Semaphore>,
     is_full: Notify,
     stop: CancellationToken,
@@ -45,6 +47,7 @@ impl Connections {
         Self {
             dispatcher,
             read_timeout: Duration::from_millis(config.read_timeout_ms),
+            idle_timeout: Duration::from_millis(config.idle_timeout_ms.max(config.read_timeout_ms)),
             slots: Arc::new(Semaphore::new(config.max_connections as usize)),
             is_full: Notify::new(),
             stop,
@@ -102,13 +105,17 @@ impl Connections {
         let waiting = Waiting::default();
         waiting.begin();
         let (this, shared) = (Arc::clone(&self), waiting.clone());
+        let has_request = Arc::new(AtomicBool::new(false));
+        let on_request = Arc::clone(&has_request);
         let service = hyper::service::service_fn(move |request| {
+            on_request.store(true, Ordering::Relaxed);
             Arc::clone(&this).respond(request, peer.clone(), shared.clone())
         });
         let mut builder = http1::Builder::new();
         builder
             .timer(TokioTimer::new())
-            .header_read_timeout(self.read_timeout)
+            // hyper counts from the end of the previous response.
+            .header_read_timeout(self.idle_timeout)
             .max_buf_size(HEADER_BYTES_MAX);
         let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), service));
         let mut is_closing = false;
@@ -129,7 +136,9 @@ impl Connections {
                     return;
                 },
                 () = tokio::time::sleep(self.read_timeout) => {
-                    if waiting.has_lasted(WRITE_TIMEOUT + self.read_timeout) {
+                    if !has_request.load(Ordering::Relaxed)
+                        || waiting.has_lasted(WRITE_TIMEOUT + self.idle_timeout)
+                    {
                         return;
                     }
                 }

@@ -19,6 +19,7 @@ use crate::{Files, Gateway};
 
 const CONNECTIONS: RangeInclusive<u32> = 64..=65_536;
 const READ_TIMEOUT_MS: RangeInclusive<u64> = 100..=3_600_000;
+const IDLE_TIMEOUT_MS: RangeInclusive<u64> = 100..=86_400_000;
 
 /// Why the gateway cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -58,6 +59,9 @@ impl Listener {
         }
         if !READ_TIMEOUT_MS.contains(&settings.read_timeout_ms) {
             return Err(invalid("read_timeout_ms", "expected 100 ms to 1 h"));
+        }
+        if !IDLE_TIMEOUT_MS.contains(&settings.idle_timeout_ms) {
+            return Err(invalid("idle_timeout_ms", "expected 100 ms to 24 h"));
         }
         let site = Site::new(settings, address).ok_or_else(|| {
             let problem = "expected a URL without a path, such as https://weir.example.com";

@@ -101,9 +101,37 @@ pub fn operation_details(operation: &v1::ApplicationOperation) -> Value {
         }),
         "OperationFailureDetails": Problem::of_operation(operation).and_then(|problem| {
             let problem = reworded(problem, member);
-            error_info(&error_string(&problem))
+            let mut details = error_info(&error_string(&problem))?;
+            if let Some(id) = rollback_id(operation) {
+                details["RollbackOperationId"] = Value::String(id);
+            }
+            Some(details)
         }),
     })
+}
+
+/// Weir rolls back within the failed update, whereas MSF's clients look for a second operation.
+fn rollback_id(update: &v1::ApplicationOperation) -> Option<String> {
+    update
+        .rolled_back
+        .then(|| format!("{}-rollback", update.id))
+}
+
+/// `ApplicationOperationInfoDetails` of the automatic rollback with this ID.
+pub fn rollback_details(operations: &[v1::ApplicationOperation], id: &str) -> Option<Value> {
+    let update = operations
+        .iter()
+        .find(|operation| rollback_id(operation).as_deref() == Some(id))?;
+    let started_ms = update
+        .steps
+        .last()
+        .map_or(update.started_ms, |step| step.started_ms);
+    Some(json!({
+        "Operation": "SystemRollbackApplication",
+        "OperationStatus": OperationStatus::Successful,
+        "StartTime": time(started_ms),
+        "EndTime": time(update.ended_ms.max(started_ms)),
+    }))
 }
 
 pub fn end_time(ended_ms: i64) -> Option<f64> {
@@ -143,6 +171,26 @@ pub fn earlier_status(number: u64, versions: &[v1::ApplicationVersion]) -> &'sta
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failed_update_names_its_rollback() {
+        for rolled_back in [false, true] {
+            let update = v1::ApplicationOperation {
+                id: 4,
+                status: Status::Failed.into(),
+                error: "division by zero".to_owned(),
+                rolled_back,
+                ..Default::default()
+            };
+            let details = operation_details(&update);
+            let id = details["OperationFailureDetails"]["RollbackOperationId"].as_str();
+            assert_eq!(id, rolled_back.then_some("4-rollback"));
+            assert_eq!(
+                rollback_details(&[update], "4-rollback").is_some(),
+                rolled_back
+            );
+        }
+    }
 
     #[test]
     fn a_long_refusal_of_the_state_keeps_its_remedy() {

@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 use weir_tests::eventually::eventually;
@@ -122,5 +123,26 @@ fn idle_connections_and_long_polls_do_not_block_other_clients() -> anyhow::Resul
             .unwrap_or_default()
     });
     assert!(replies.any(|text| text.contains("shutting down")));
+    Ok(())
+}
+
+#[test]
+fn a_used_connection_stays_open_until_the_idle_timeout() -> anyhow::Result<()> {
+    let gateway = Gateway::with_conf(&[
+        ("gateway.read_timeout_ms", "1 s"),
+        ("gateway.idle_timeout_ms", "3 s"),
+    ])?;
+    let started = Instant::now();
+    let mut stream = TcpStream::connect(&gateway.http)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    write!(
+        stream,
+        "GET /healthz HTTP/1.1\r\nhost: {}\r\n\r\n",
+        gateway.http
+    )?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+    assert!(started.elapsed() >= Duration::from_secs(3));
     Ok(())
 }

@@ -119,6 +119,9 @@ pub struct DescribeOperation {
 pub async fn describe_operation(call: &Call, input: DescribeOperation) -> Answer {
     let (name, id) = (input.application_name.0, input.operation_id.0);
     let operations = call.history(&name).await?.operations;
+    if let Some(details) = history::rollback_details(&operations, &id) {
+        return Ok(json!({"ApplicationOperationInfoDetails": details}));
+    }
     let Some(operation) = operations.iter().find(|it| it.id.to_string() == id) else {
         return Err(Exception::ResourceNotFound.with(format!(
             "application '{name}' has no operation '{id}'; ListApplicationOperations lists those that are kept"
