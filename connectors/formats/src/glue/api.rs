@@ -56,7 +56,9 @@ impl GlueApi {
             let config = config.map_err(|error| super::with_prefix(&error, "avro-glue."))?;
             let region = config.region().map(ToString::to_string).unwrap_or_default();
             let client = Client::builder().timeout(REQUEST_TIMEOUT).build();
-            let endpoint = config.endpoint_url().map(str::to_owned);
+            let variable = |name: &str| std::env::var(name).ok();
+            let endpoint = own_endpoint(self.options.endpoint.as_deref(), variable)
+                .or_else(|| config.endpoint_url().map(str::to_owned));
             Ok(Connection {
                 client: client.map_err(|error| {
                     Error::Config(format!("failed to create the HTTPS client: {error}"))
@@ -68,6 +70,18 @@ impl GlueApi {
         };
         self.connection.get_or_try_init(connect).await
     }
+}
+
+/// The endpoint that is set for Glue alone. It takes precedence over `AWS_ENDPOINT_URL`.
+fn own_endpoint(
+    of_table: Option<&str>,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Option<String> {
+    let is_ignored = variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    let of_environment =
+        variable("AWS_ENDPOINT_URL_GLUE").filter(|url| !url.is_empty() && !is_ignored);
+    of_table.map(str::to_owned).or(of_environment)
 }
 
 fn regional_endpoint(region: &str, config: &SdkConfig) -> String {
@@ -195,4 +209,18 @@ fn service_failure(status: StatusCode, error_type: Option<&str>, body: &Value) -
         failure.class = Class::Fatal;
     }
     failure
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_glue_variable_applies_unless_the_table_has_an_endpoint() {
+        let variable =
+            |name: &str| (name == "AWS_ENDPOINT_URL_GLUE").then(|| "variable".to_owned());
+        assert_eq!(own_endpoint(None, variable).unwrap(), "variable");
+        assert_eq!(own_endpoint(Some("table"), variable).unwrap(), "table");
+        assert_eq!(own_endpoint(None, |_| None), None);
+    }
 }
