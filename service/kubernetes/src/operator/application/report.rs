@@ -30,7 +30,10 @@ pub(super) fn progress(
     let previous = resource.status.clone().unwrap_or_default();
     let is_new_attempt = previous.attempt.map(|it| it.number) != Some(attempt.number);
     let generation = resource.metadata.generation;
-    let (synced, healthy) = (synced(attempt, desired, observed), healthy(observed));
+    let (synced, healthy) = (
+        synced(attempt, desired, observed),
+        healthy(desired, observed),
+    );
     let mut conditions = previous.conditions;
     let mut events = Vec::new();
     ready(&synced, &healthy, observed).record(&mut conditions, READY, generation, now);
@@ -178,9 +181,23 @@ fn drift(attempt: &Attempt, desired: &Desired, observed: &Observed) -> Option<Fi
     Some(Finding::bad(reason, message))
 }
 
-fn healthy(observed: &Observed) -> Finding {
+/// The service advises a start from the CLI, which would bypass the resource.
+fn next_step(advice: &str, application: &str, is_stopped: bool) -> String {
+    let start = if is_stopped {
+        "set state: running".to_owned()
+    } else {
+        format!("change the annotation {REDEPLOY_ANNOTATION}")
+    };
+    advice.replace(&format!("run `weir app start {application}`"), &start)
+}
+
+fn healthy(desired: &Desired, observed: &Observed) -> Finding {
     let health = observed.health().cloned().unwrap_or_default();
-    let parts = [health.cause.as_str(), health.next_step.as_str()];
+    let name = observed
+        .summary()
+        .map_or("", |summary| summary.name.as_str());
+    let advice = next_step(&health.next_step, name, desired.is_stopped);
+    let parts = [health.cause.as_str(), advice.as_str()];
     let parts: Vec<&str> = parts.into_iter().filter(|it| !it.is_empty()).collect();
     let message = parts.join("; ");
     let reason = match health.condition() {
@@ -232,5 +249,17 @@ fn phase(status: Phase) -> &'static str {
         Phase::RollingBack => "RollingBack",
         Phase::Stopping | Phase::ForceStopping => "Stopping",
         Phase::Deleting => "Deleting",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stopped_application_is_started_through_its_resource() {
+        let advice = "run `weir app start orders`";
+        assert_eq!(next_step(advice, "orders", true), "set state: running");
+        assert!(next_step(advice, "orders", false).ends_with(REDEPLOY_ANNOTATION));
     }
 }
