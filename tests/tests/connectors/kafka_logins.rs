@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use axum::routing::post;
+use axum::routing::{get, post};
 use axum::{Router, serve};
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
@@ -79,6 +79,43 @@ async fn token(
     )
 }
 
+/// Issues credentials that expire within seconds. The broker takes the access key for the principal.
+fn expiring_keys(access_key: &str) -> [(&'static str, String); 3] {
+    let end = chrono::Utc::now() + Duration::from_secs(6);
+    [
+        ("AccessKeyId", access_key.to_owned()),
+        ("SecretAccessKey", "x".to_owned()),
+        ("Expiration", end.format("%FT%TZ").to_string()),
+    ]
+}
+
+/// STS, where the principal of a web identity depends on the session's name.
+async fn assume_role(form: String) -> String {
+    const ACTION: &str = "AssumeRoleWithWebIdentity";
+    if !form.contains(ACTION) {
+        return ROLE.to_owned();
+    }
+    let session = form
+        .split('&')
+        .find_map(|pair| pair.strip_prefix("RoleSessionName="));
+    let keys = expiring_keys(&format!("SESSION-{}", session.unwrap()));
+    let keys = keys
+        .map(|(name, value)| format!("<{name}>{value}</{name}>"))
+        .concat();
+    format!(
+        "<{ACTION}Response><{ACTION}Result><Credentials>{keys}<SessionToken>y</SessionToken>\
+         </Credentials></{ACTION}Result></{ACTION}Response>"
+    )
+}
+
+/// The agent of EKS Pod Identity, where each session is another principal.
+async fn pod_identity(State(issued): State<Arc<AtomicUsize>>) -> String {
+    let number = issued.fetch_add(1, Ordering::Relaxed);
+    let mut keys = HashMap::from(expiring_keys(&format!("POD-{number}")));
+    keys.insert("Token", "y".to_owned());
+    json!(keys).to_string()
+}
+
 /// A broker with a listener for MSK IAM and one for OIDC, and the services behind them.
 struct Logins {
     kafka: Service,
@@ -96,7 +133,8 @@ impl Logins {
         let (runtime, issued) = (Runtime::new().unwrap(), Arc::default());
         let router = Router::new()
             .route("/token", post(token))
-            .route("/", post(async || ROLE))
+            .route("/", post(assume_role))
+            .route("/pod", get(pod_identity))
             .with_state(Arc::clone(&issued));
         let listener = runtime
             .block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))
@@ -226,6 +264,52 @@ fn job_survives_expired_tokens_and_refused_logins() {
     .unwrap();
     std::fs::remove_file(&refuse).unwrap();
     copy_a_row();
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn exactly_once_job_outlives_the_sessions_of_a_pods_role() {
+    let logins = Logins::start("sessions");
+    let plain = logins.kafka.address();
+    let token_file = logins.folder.path().join("token");
+    std::fs::write(&token_file, "made-up").unwrap();
+    for (topic, variable, value) in [
+        (
+            "web",
+            "AWS_WEB_IDENTITY_TOKEN_FILE",
+            token_file.display().to_string(),
+        ),
+        (
+            "pod",
+            "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+            format!("{}/pod", logins.issuer),
+        ),
+    ] {
+        create_topic(&plain, topic, 1).unwrap();
+        let script = format!(
+            "SET 'execution.checkpointing.interval' = '1 s';
+             SET 'restart-strategy.type' = 'none';
+             CREATE TABLE source (id INT) WITH ('connector' = 'datagen', 'rows-per-second' = '1', 'number-of-rows' = '12');
+             CREATE TABLE sink (id INT) WITH ('connector' = 'kafka', 'topic' = '{topic}', 'format' = 'json',
+               'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = '{topic}',
+               'properties.bootstrap.servers' = '{}'{}{IAM_HANDLER});
+             INSERT INTO sink SELECT id FROM source;",
+            logins.iam,
+            login("OAUTHBEARER", BEARER, "")
+        );
+        let mut command = weir();
+        command
+            .env_remove("AWS_ACCESS_KEY_ID")
+            .env_remove("AWS_SECRET_ACCESS_KEY")
+            .env("AWS_ENDPOINT_URL_STS", &logins.issuer)
+            .env("AWS_ROLE_ARN", "arn:aws:iam::000000000000:role/pod")
+            .env(variable, value);
+        said(command.args(["sql", "-e", &script])).fine();
+        assert_eq!(read_committed(&plain, topic, 1, TIMEOUT).unwrap().len(), 12);
+    }
+    assert!(logins.count("SESSION-") > 0);
+    assert_eq!(logins.count("SESSION-weir\n"), logins.count("SESSION-"));
+    assert!(logins.count("POD-") > logins.count("POD-0\n"));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod flink;
+mod production;
 mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,7 @@ static HELM: LazyLock<PathBuf> = LazyLock::new(|| installed("helm.sh"));
 static VALIDATE: LazyLock<PathBuf> = LazyLock::new(|| installed("kubernetes-validate.sh"));
 
 const FULL: [&str; 2] = ["--values", "ci/full-values.yaml"];
+const PRODUCTION: [&str; 2] = ["--values", "values-production.yaml"];
 
 fn installed(script: &str) -> PathBuf {
     let script = Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -110,7 +112,7 @@ fn configuration(dir: &Path, values: &[&str], name: &str) -> PathBuf {
 
 #[test]
 fn it_passes_helm_lint() {
-    for values in [&[][..], &FULL] {
+    for values in [&[][..], &FULL, &PRODUCTION] {
         let mut arguments = vec!["lint", "--strict", "."];
         arguments.extend(values);
         let output = helm(&arguments);
@@ -121,7 +123,12 @@ fn it_passes_helm_lint() {
 #[test]
 fn what_it_renders_is_what_the_api_takes() {
     let dir = tempfile::tempdir().unwrap();
-    for values in [&[][..], &FULL, &["--set", "jobmanager.replicas=1"]] {
+    for values in [
+        &[][..],
+        &FULL,
+        &PRODUCTION,
+        &["--set", "jobmanager.replicas=1"],
+    ] {
         let rendered = template(values);
         // There is no schema for the Prometheus Operator's kinds.
         let known: Vec<&str> = rendered

@@ -1,0 +1,82 @@
+//! What protects a production cluster from intruders and needless disruption.
+
+use serde_json::{Value, json};
+use weir_common::config::Config;
+
+use super::{FULL, PRODUCTION, configuration, object, objects};
+
+#[test]
+fn production_values_secure_both_roles() {
+    let dir = tempfile::tempdir().unwrap();
+    for name in ["weir", "weir-taskmanager"] {
+        let path = configuration(dir.path(), &PRODUCTION, name);
+        let config = Config::load(Some(&path), &[]).unwrap();
+        assert!(config.auth.is_enforced() && config.tls.is_some(), "{name}");
+    }
+}
+
+#[test]
+fn only_their_own_settings_replace_task_managers() {
+    let pod = |change: &str| {
+        let exposed = "gateway.expose=true,auth.permissive=false";
+        let objects = objects(&[FULL[0], FULL[1], "--set", exposed, "--set", change]);
+        object(&objects, "PodTemplate", "streams-provisioned").clone()
+    };
+    let before = pod("log.format=text");
+    for (change, replaces) in [
+        ("auth.tokens[0].name=other", false),
+        ("auth.certificates[0].subject=CN=other", false),
+        ("provisioner.maxTaskManagers=50", false),
+        ("gateway.publicUrl=https://other.example.com", false),
+        (r"jobDefaults.execution\.checkpointing\.interval=1s", false),
+        (
+            r"jobDefaults.execution\.checkpointing\.dir=s3://other",
+            true,
+        ),
+        ("applications.storage=s3://other", true),
+        ("auth.certificates[0].role=member", true),
+        ("taskmanager.slots=3", true),
+    ] {
+        assert_eq!(pod(change) != before, replaces, "{change}");
+    }
+}
+
+#[test]
+fn empty_lists_of_peers_admit_nobody() {
+    let objects = objects(&[PRODUCTION[0], PRODUCTION[1], "--set", "gateway.expose=true"]);
+    let ingress = |name: &str| object(&objects, "NetworkPolicy", name)["spec"]["ingress"].clone();
+    assert_eq!(ingress("weir"), Value::Null);
+    let labels = json!({"app.kubernetes.io/name": "weir", "app.kubernetes.io/instance": "weir"});
+    let rule =
+        json!({"from": [{"podSelector": {"matchLabels": labels}}], "ports": [{"port": 6123}]});
+    assert_eq!(ingress("weir-jobmanager"), json!([rule]));
+}
+
+#[test]
+fn the_budget_of_provisioned_pods_lets_a_drain_proceed() {
+    let key = (
+        "PodDisruptionBudget".to_owned(),
+        "weir-provisioned".to_owned(),
+    );
+    for (minimum, expected) in [(0, None), (1, None), (3, Some(2))] {
+        let values = format!("provisioner.enabled=true,provisioner.minTaskManagers={minimum}");
+        let budget = objects(&["--set", &values]).remove(&key);
+        assert_eq!(
+            budget.and_then(|budget| budget["spec"]["minAvailable"].as_u64()),
+            expected
+        );
+    }
+}
+
+#[test]
+fn job_managers_are_spread_over_zones() {
+    for values in [&[][..], &PRODUCTION] {
+        let objects = objects(values);
+        let pod = &object(&objects, "StatefulSet", "weir-jobmanager")["spec"]["template"]["spec"];
+        let constraints = pod["topologySpreadConstraints"].to_string();
+        assert!(
+            constraints.contains("topology.kubernetes.io/zone"),
+            "{constraints}"
+        );
+    }
+}
