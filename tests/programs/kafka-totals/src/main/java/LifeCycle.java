@@ -39,6 +39,8 @@ public class LifeCycle {
             .uid("accounts");
     rows.union(rules).sinkTo(KafkaTotals.sink(args)).uid("topic");
     StreamTableEnvironment tables = StreamTableEnvironment.create(env);
+    // The sink is chained differently at parallelism 1, which would change its generated ID.
+    tables.getConfig().set("table.exec.uid.generation", "ALWAYS");
     tables.executeSql(
         """
         CREATE TABLE files (line STRING) WITH (
