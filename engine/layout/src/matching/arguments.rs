@@ -58,5 +58,24 @@ pub(super) fn renamed(
 /// The function of a call, and whether it has DISTINCT.
 fn function(call: &str) -> Option<(&str, bool)> {
     let (function, argument) = call.split_once('(')?;
+    // The name and result type of a Python aggregate are the first field of its argument.
+    let function = if function == "PYTHON" {
+        argument.split_once("ROW('")?.1.split('\'').next()?
+    } else {
+        function
+    };
     Some((function, argument.starts_with("DISTINCT ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::function;
+
+    #[test]
+    fn python_aggregates_differ_by_name_and_result_type() {
+        let total = function("PYTHON(ROW('total BIGINT', a))");
+        assert_eq!(total, function("PYTHON(ROW('total BIGINT', a + 1))"));
+        assert_ne!(total, function("PYTHON(ROW('total DOUBLE', a))"));
+        assert_ne!(total, function("PYTHON(ROW('mean BIGINT', a))"));
+    }
 }

@@ -126,6 +126,8 @@ fn resolve_call(call: &AggregateCall, scope: &Scope, collects: bool) -> Result<A
         }
     };
     let (row, field) = coerce(row, &expr_schema(&scope.row())?)?;
+    // An edit can add only a nullable aggregate.
+    let field = LogicalField::nullable(field.logical_type);
     (resolved.arguments, resolved.argument_types) = (vec![row], vec![field]);
     Ok(resolved)
 }
