@@ -101,7 +101,7 @@ CONFIGURABLE = "K = 2\ndef conf(k):\n    global K\n    K = k\n"
 def modules(tmp_path):
     (tmp_path / "h.py").write_text(CONFIGURABLE)
     (tmp_path / "outer.py").write_text("import h\ndef set_up():\n    h.conf(3)")
-    (tmp_path / "pure.py").write_text("def twice(x):\n    return 2 * abs(x)")
+    (tmp_path / "pure.py").write_text("import json\ndef twice(x):\n    out = []\n    out.append(json.loads(str(x)))\n    out[0] *= 2\n    return out[0]")
     return tmp_path
 
 
@@ -135,6 +135,11 @@ def test_a_skipped_change_of_hidden_state_is_refused(modules, cells, message):
 )
 def test_hidden_state_that_cannot_matter_is_accepted(modules, cells):
     assert convert(write_notebook(modules / "n.ipynb", *cells, FUNCTION, INSERT))["functions"]
+
+
+def test_a_change_of_a_module_that_queries_do_not_see_is_refused(modules):
+    with pytest.raises(DeployError, match=r"cell 2.*this change of the module 'h'"):
+        convert(write_notebook(modules / "n.ipynb", "import h", "h.K = 3", FUNCTION.replace("RATE", "h.K"), INSERT))
 
 
 def test_a_namespace_package_is_shipped_but_no_directory_of_data(tmp_path):

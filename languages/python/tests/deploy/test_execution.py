@@ -86,6 +86,11 @@ def test_only_the_variables_that_a_function_names_are_stored(tmp_path):
     assert "hidden" not in answer["functions"]["source"]
 
 
+def test_a_literal_name_is_not_taken_for_a_computed_one(tmp_path):
+    (tmp_path / "h.py").write_text("import os\nfrom os import getenv\n# Reads environ.\ndef k():\n    return int(getenv('K')) if 'K' in os.environ else 1")
+    assert execute(tmp_path, "%env OTHER=1\nimport h", function("h.k()"), INSERT)["functions"]
+
+
 def test_waiting_for_an_insert_does_not_advise_skipping_it(tmp_path):
     error = execute(tmp_path, "import weir\nweir.connect().sql('INSERT INTO t VALUES (1)').job.wait()")["error"]
     assert "cell 1 uses the job of an INSERT" in error and "remove only that use" in error and "weir-skip" not in error

@@ -24,6 +24,8 @@ _MODULE_NAME_MAX = 200
 # Weir and Jupyter set these environment variables for themselves.
 _OF_TOOLS = re.compile(r"(WEIR|JPY|PYDEVD)_.*|TERM|CLICOLOR(_FORCE)?|FORCE_COLOR|(GIT_)?PAGER|MPLBACKEND|LC_CTYPE|_")
 _ENVIRONMENT_READ = re.compile(r"""\b(?:environb?|getenvb?|expandvars)\b(?P<literal>(?:\.get)?[(\[]\s*["']\w+["']\s*[,)\]])?""")
+# Comments, imports that keep the name, and tests for a named variable.
+_HARMLESS_MENTION = re.compile(r"""^[ \t]*(?:#|from os import (?!.*(?: as |;))).*|(?<!\+)(?<!\+ )["']\w+["'] (?:not )?in (?:os\.)?environ\b""", re.MULTILINE)
 # Writes encoded parameters into a text.
 Inline = Callable[[str, Any], str]
 
@@ -146,8 +148,9 @@ def _module_names(strings: set[str], directory: Path) -> set[str]:
 def _computes_variable_names(strings: set[str], sources: list[bytes]) -> bool:
     """A pickle has the source lines of its code. If none of them shows how the environment is read, it has another name there."""
     code = [*(text for text in strings if text.endswith("\n")), *(source.decode(errors="replace") for source in sources)]
-    reads = [read for text in code for read in _ENVIRONMENT_READ.finditer(text)]
-    return not all(read["literal"] for read in reads) if reads else any(map(_ENVIRONMENT_READ.fullmatch, strings))
+    if not any(map(_ENVIRONMENT_READ.search, code)):
+        return any(map(_ENVIRONMENT_READ.fullmatch, strings))
+    return not all(read["literal"] for text in code for read in _ENVIRONMENT_READ.finditer(_HARMLESS_MENTION.sub("", text)))
 
 
 def _shipped_variables(environment: Mapping[str, str], strings: set[str], modules: Iterable[Path], draft: Draft, cell: int) -> dict[str, str]:
