@@ -306,19 +306,16 @@ fn a_program_uses_its_own_scala_and_writes_to_s3_with_weirs_settings() {
         "{said:?}"
     );
 
-    let (sender, keys) = std::sync::mpsc::channel();
+    let (sender, algorithms) = std::sync::mpsc::channel();
     let recording = Scripted::start(move |call| {
-        let key = call
-            .headers
-            .get("x-amz-server-side-encryption-aws-kms-key-id");
-        sender.send(key.cloned()).unwrap();
-        Reply::status(if key.is_some() { 403 } else { 404 })
+        let algorithm = call.headers.get("x-amz-server-side-encryption");
+        sender.send(algorithm.cloned()).unwrap();
+        Reply::status(if algorithm.is_some() { 403 } else { 404 })
     })
     .unwrap();
     let encrypting = [
         ("WEIR_S3__ENDPOINT", recording.endpoint.as_str()),
-        ("WEIR_S3__ENCRYPTION_ALGORITHM", "SSE-KMS"),
-        ("WEIR_S3__ENCRYPTION_KEY", "own-key"),
+        ("WEIR_S3__ENCRYPTION_ALGORITHM", "AES256"),
     ];
     let mut command = local(&program, LINE);
     command.args([
@@ -329,7 +326,10 @@ fn a_program_uses_its_own_scala_and_writes_to_s3_with_weirs_settings() {
     ]);
     let denied = finish(command.envs(settings).envs(encrypting));
     assert!(
-        keys.try_iter().flatten().any(|key| key == "own-key"),
+        algorithms
+            .try_iter()
+            .flatten()
+            .any(|algorithm| algorithm == "AES256"),
         "{denied:?}"
     );
 }
