@@ -20,6 +20,7 @@ import org.apache.flink.api.common.JobStatus;
 import org.apache.flink.api.common.JobSubmissionResult;
 import org.apache.flink.api.dag.Pipeline;
 import org.apache.flink.configuration.Configuration;
+import org.apache.flink.core.execution.CacheSupportedPipelineExecutor;
 import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.core.execution.PipelineExecutor;
 import org.apache.flink.core.execution.PipelineExecutorFactory;
@@ -34,6 +35,7 @@ import org.apache.flink.runtime.messages.Acknowledge;
 import org.apache.flink.runtime.resourcemanager.ResourceOverview;
 import org.apache.flink.runtime.rest.handler.legacy.utils.ArchivedExecutionGraphBuilder;
 import org.apache.flink.streaming.api.graph.StreamGraph;
+import org.apache.flink.util.AbstractID;
 import org.apache.flink.util.ExceptionUtils;
 import org.apache.flink.util.OptionalFailure;
 import org.apache.flink.util.SerializedValue;
@@ -61,10 +63,36 @@ public class WeirCluster implements PipelineExecutorFactory, PipelineExecutorSer
 
   @Override
   public PipelineExecutor getExecutor(Configuration ignored) {
-    return (pipeline, settings, loader) -> {
-      JobClient job = execute(pipeline, settings, loader);
-      return CompletableFuture.completedFuture(job);
+    return new CacheSupportedPipelineExecutor() {
+      @Override
+      public CompletableFuture<JobClient> execute(
+          Pipeline pipeline, Configuration settings, ClassLoader loader) throws Exception {
+        return CompletableFuture.completedFuture(
+            WeirCluster.this.execute(pipeline, settings, loader));
+      }
+
+      @Override
+      public CompletableFuture<Set<AbstractID>> listCompletedClusterDatasetIds(
+          Configuration settings, ClassLoader loader) throws Exception {
+        return weir(settings).listCompletedClusterDatasetIds(settings, loader);
+      }
+
+      @Override
+      public CompletableFuture<Void> invalidateClusterDataset(
+          AbstractID stream, Configuration settings, ClassLoader loader) throws Exception {
+        return weir(settings).invalidateClusterDataset(stream, settings, loader);
+      }
     };
+  }
+
+  private static CacheSupportedPipelineExecutor weir(Configuration settings) {
+    PipelineExecutorFactory weir =
+        ServiceLoader.load(PipelineExecutorFactory.class, LOADER).stream()
+            .filter(provider -> provider.type().getName().startsWith("weir."))
+            .findAny()
+            .orElseThrow()
+            .get();
+    return (CacheSupportedPipelineExecutor) weir.getExecutor(settings);
   }
 
   private JobClient execute(Pipeline pipeline, Configuration settings, ClassLoader loader)
@@ -72,13 +100,7 @@ public class WeirCluster implements PipelineExecutorFactory, PipelineExecutorSer
     if (pipeline instanceof StreamGraph graph) {
       addClusterSettings(graph.getJobConfiguration());
     }
-    PipelineExecutorFactory weir =
-        ServiceLoader.load(PipelineExecutorFactory.class, LOADER).stream()
-            .filter(provider -> provider.type().getName().startsWith("weir."))
-            .findAny()
-            .orElseThrow()
-            .get();
-    JobClient job = weir.getExecutor(settings).execute(pipeline, settings, loader).get();
+    JobClient job = weir(settings).execute(pipeline, settings, loader).get();
     return register(job.getJobID(), job);
   }
 
