@@ -8,6 +8,7 @@ mod file;
 mod gateway;
 mod java;
 mod job_access;
+mod profiles;
 mod provisioner;
 mod python;
 mod values;
@@ -29,6 +30,7 @@ pub use autoscaler::*;
 pub use gateway::*;
 pub use java::*;
 pub use job_access::*;
+pub use profiles::*;
 pub use provisioner::*;
 pub use python::*;
 pub use worker::*;
@@ -63,6 +65,8 @@ pub struct Config {
     pub provisioner: ProvisionerConfig,
     /// Authentication and roles.
     pub auth: AuthConfig,
+    /// The identities and rules under which jobs run.
+    pub profiles: Profiles,
     /// The HTTP port of a job manager.
     pub gateway: GatewayConfig,
     /// Sources of the secrets that option values refer to.
@@ -202,6 +206,8 @@ pub struct TaskManagerConfig {
     /// What uploads of snapshots may take of the network together, in bytes a second; 0: all that there is.
     #[serde(deserialize_with = "values::bytes")]
     pub upload_bytes_per_second: u64,
+    /// The profile whose jobs it runs.
+    pub profile: Option<String>,
     /// The application that it is dedicated to. Absent: shared.
     pub pool: Option<String>,
     /// Its name at the provisioner that started it.
@@ -271,6 +277,7 @@ impl Default for Config {
             autoscaler: AutoscalerConfig::default(),
             provisioner: ProvisionerConfig::default(),
             auth: AuthConfig::default(),
+            profiles: Profiles::default(),
             gateway: GatewayConfig::default(),
             secrets: SecretsConfig::default(),
             local_paths: LocalPathsConfig::default(),
@@ -324,6 +331,7 @@ impl Default for TaskManagerConfig {
             drain_timeout_ms: 60_000,
             isolation_timeout_ms: 60_000,
             upload_bytes_per_second: 0,
+            profile: None,
             pool: None,
             instance: None,
         }
@@ -410,6 +418,7 @@ impl Config {
             .extract()
             .map_err(|error| ConfigError::Invalid(describe(&error)))?;
         config.local_paths.config_file = file.map(Path::to_owned);
+        config.check_profiles()?;
         for (key, value) in &config.job_defaults {
             check(key, value).map_err(|error| {
                 let place = place(job_default_source(&figment, key));

@@ -6,6 +6,7 @@
 mod aws;
 mod resolve;
 mod s3;
+mod scope;
 #[cfg(test)]
 mod tests;
 
@@ -16,8 +17,10 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::config::Config;
+use crate::config::{Config, ProfileGrant};
 use resolve::resolve;
+pub use s3::is_within;
+use scope::Scope;
 
 /// Identifies a data directory to other processes on the host, whose configurations may differ.
 const DATA_MARKER: &str = ".weir-data-dir";
@@ -63,6 +66,19 @@ pub enum PathError {
         /// The allowed directories.
         allowed: String,
     },
+    /// It is outside of a profile's `data_locations`.
+    #[error(
+        "the path {path} is not allowed, because it is outside of the data locations of profile \
+         '{profile}' ({allowed}); use one of them, or ask the administrator to add this one"
+    )]
+    OutsideProfile {
+        /// As the job names it.
+        path: String,
+        /// The profile's name.
+        profile: String,
+        /// Its locations.
+        allowed: String,
+    },
     /// With this endpoint, a table's path would not show which objects it reaches.
     #[error(
         "the endpoint is not allowed, because it names the bucket of {STORAGE}; use the endpoint \
@@ -90,11 +106,29 @@ struct Rules {
     /// Directories that the administrator has chosen for checkpoints and savepoints.
     snapshots: Vec<PathBuf>,
     s3: Vec<s3::Storage>,
+    scope: Scope,
 }
 
 impl LocalPaths {
     /// The policy of a job manager or task manager. Does no I/O.
     pub fn new(config: &Config) -> Self {
+        Self::in_scope(config, Scope::default())
+    }
+
+    /// The policy for a job of this profile, which can be empty.
+    pub fn of_profile(config: &Config, profile: &str) -> Self {
+        if profile.is_empty() {
+            return Self::new(config);
+        }
+        Self::of_grant(config, &ProfileGrant::single(profile))
+    }
+
+    /// Allows what any of these profiles allows.
+    pub fn of_grant(config: &Config, grant: &ProfileGrant) -> Self {
+        Self::in_scope(config, Scope::of(&config.profiles, grant))
+    }
+
+    fn in_scope(config: &Config, scope: Scope) -> Self {
         let mut protected = Vec::new();
         let mut protect = |paths: &[PathBuf], reason: &'static str| {
             protected.extend(paths.iter().map(|path| (path.clone(), reason)));
@@ -107,7 +141,12 @@ impl LocalPaths {
         protect(&config.auth.files(), "a file with credentials");
         let file = &config.local_paths.config_file;
         protect(file.as_slice(), "the configuration file of Weir");
-        protect(&config.secrets.directories, "a directory of secrets");
+        for secrets in config.all_secrets() {
+            protect(&secrets.directories, "a directory of secrets");
+        }
+        for profile in config.profiles.0.values() {
+            protect(profile.token_file.as_slice(), "a file with credentials");
+        }
         let system = SYSTEM_CREDENTIALS.map(PathBuf::from);
         protect(&system, "a system directory with credentials");
         protect(
@@ -129,7 +168,18 @@ impl LocalPaths {
             .chain(config.applications.storage.clone());
         let savepoints = SAVEPOINT_SETTINGS.iter().filter_map(setting);
         Self(Some(Arc::new(Rules {
-            allowed: config.local_paths.allowed.clone(),
+            allowed: if scope.profiles.is_some() {
+                Some(
+                    scope
+                        .locations
+                        .iter()
+                        .filter_map(|url| local(url))
+                        .collect(),
+                )
+            } else {
+                config.local_paths.allowed.clone()
+            },
+            scope,
             protected,
             s3: urls.filter_map(|url| s3::Storage::at(&url)).collect(),
             snapshots: savepoints.chain(checkpoints).chain(applications).collect(),
@@ -142,6 +192,19 @@ impl LocalPaths {
             Arc::make_mut(rules).snapshots.push(directory.to_owned());
         }
         self
+    }
+
+    /// Of the snapshots in Weir's storage, allows only those of applications with these name prefixes, if there are any.
+    pub fn limited_to_applications(mut self, prefixes: &[String]) -> Self {
+        if let Some(rules) = &mut self.0 {
+            Arc::make_mut(rules).scope.applications = prefixes.to_vec();
+        }
+        self
+    }
+
+    /// Whether [`Self::limited_to_applications`] has set a limit.
+    pub fn limits_applications(&self) -> bool {
+        (self.0.as_ref()).is_some_and(|rules| !rules.scope.applications.is_empty())
     }
 
     /// Checks a path that a job reads or writes. It need not exist. Blocks.
@@ -182,6 +245,24 @@ impl LocalPaths {
         check_s3(self.0.as_deref(), url, false)
     }
 
+    /// Like [`Self::check_s3`], but also allows the job's own part of Weir's storage.
+    ///
+    /// # Errors
+    /// If the job may not use it.
+    pub fn check_s3_snapshot(&self, url: &str) -> Result<(), PathError> {
+        let is_own = self.0.as_ref().is_some_and(|rules| {
+            let mut paths = rules
+                .s3
+                .iter()
+                .filter_map(|storage| storage.owned(url, false));
+            paths.any(|path| rules.scope.has_snapshot(&path))
+        });
+        if is_own && !url.split('/').any(|segment| segment == "..") {
+            return Ok(());
+        }
+        self.check_s3(url)
+    }
+
     /// Checks a table's own S3 endpoint.
     ///
     /// # Errors
@@ -204,6 +285,7 @@ impl LocalPaths {
                 .collect(),
             snapshots: rules.snapshots.iter().map(real).collect(),
             s3: rules.s3.clone(),
+            scope: rules.scope.clone(),
         };
         Checker {
             rules: self.0.as_ref().map(resolved),
@@ -253,6 +335,11 @@ impl Checker {
         let root = real
             .ancestors()
             .find(|it| is_snapshot && is_snapshot_root(it));
+        let root = root.filter(|root| {
+            let inside = real.iter().skip(root.iter().count());
+            let segments = inside.map(|segment| segment.to_str().unwrap_or_default());
+            rules.scope.has_snapshot(&Vec::from_iter(segments))
+        });
         // A snapshot directory lifts the protection around it, but none inside of it.
         for location in real.ancestors().take_while(|it| Some(*it) != root) {
             let listed = rules.protected.iter().find(|(it, _)| it == location);
@@ -269,7 +356,8 @@ impl Checker {
         match &rules.allowed {
             Some(allowed) if root.is_none() && !allowed.iter().any(|it| real.starts_with(it)) => {
                 let allowed = describe(allowed);
-                Err(PathError::NotListed { path, allowed })
+                let of_profile = rules.scope.refusal(&path.to_string_lossy());
+                Err(of_profile.unwrap_or(PathError::NotListed { path, allowed }))
             }
             _ => Ok(()),
         }
@@ -278,14 +366,14 @@ impl Checker {
 
 fn check_s3(rules: Option<&Rules>, url: &str, is_file: bool) -> Result<(), PathError> {
     let mut storages = rules.into_iter().flat_map(|rules| &rules.s3);
-    if storages.any(|storage| storage.owns(url, is_file)) {
+    if storages.any(|storage| storage.owned(url, is_file).is_some()) {
         return Err(PathError::Protected {
             path: url.into(),
             reason: STORAGE,
             is_inside: true,
         });
     }
-    Ok(())
+    rules.map_or(Ok(()), |rules| rules.scope.check_s3(url))
 }
 
 fn is_marked(known: &mut HashMap<PathBuf, bool>, directory: &Path) -> bool {

@@ -2,12 +2,16 @@
 
 /// Leases, catalogs and tombstones.
 pub const CLUSTERS: &str = "_clusters";
+/// Has a directory for each profile, which is all that its task managers need.
+pub const PROFILES: &str = "_profiles";
 /// Files of Flink programs before they are deployed.
 pub const UPLOADS: &str = "uploads";
 /// Files of plain jobs.
 pub const JOB_ARTIFACTS: &str = "job-artifacts";
 /// Checkpoints of plain Flink programs.
 pub const JOB_CHECKPOINTS: &str = "job-checkpoints";
+/// Savepoints of plain jobs, in the directory of a profile.
+pub const JOB_SAVEPOINTS: &str = "job-savepoints";
 /// An application's directory is `NAME-ID`, with this many hexadecimal digits.
 pub const ID_DIGITS: usize = 12;
 const APPLICATION_CONTENT: [&str; 4] = ["backup", "versions", "checkpoints", "snapshots"];
@@ -27,5 +31,13 @@ pub fn is_reserved(segments: &[&str]) -> bool {
                 .first()
                 .map_or(!is_ambiguous, |name| APPLICATION_CONTENT.contains(name))
     });
-    is_application || [CLUSTERS, UPLOADS, JOB_ARTIFACTS, JOB_CHECKPOINTS].contains(first)
+    is_application || [CLUSTERS, PROFILES, UPLOADS, JOB_ARTIFACTS, JOB_CHECKPOINTS].contains(first)
+}
+
+/// The part of the storage at `root` that the jobs of a profile use. Without a profile, that is all of it.
+pub fn of_profile(root: &str, profile: &str) -> String {
+    if profile.is_empty() {
+        return root.to_owned();
+    }
+    format!("{root}/{PROFILES}/{profile}")
 }

@@ -110,6 +110,7 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
         draining: node.drain.is_wanted(),
         version: weir_proto::WEIR_VERSION.to_owned(),
         max_job_graph_version: weir_proto::JOB_GRAPH_VERSION,
+        profile: node.options.config.profile.clone().unwrap_or_default(),
         pool: node.options.config.pool.clone().unwrap_or_default(),
         instance: node.options.config.instance.clone().unwrap_or_default(),
     };

@@ -86,6 +86,8 @@ pub struct TokenIdentity {
     pub role: Role,
     /// Prefixes of the application names that the role is limited to. Absent: no limit.
     pub applications: Option<Vec<String>>,
+    /// The profiles that it may use. Absent: all for an admin, and otherwise `default`.
+    pub profiles: Option<Vec<String>>,
     /// A file with one accepted token per line.
     pub file: Option<PathBuf>,
     /// The token's SHA-256 hash in hexadecimal.
@@ -101,6 +103,8 @@ pub struct AccessKeyIdentity {
     pub role: Role,
     /// Prefixes of the application names that the role is limited to. Absent: no limit.
     pub applications: Option<Vec<String>>,
+    /// The profiles that it may use. Absent: all for an admin, and otherwise `default`.
+    pub profiles: Option<Vec<String>>,
     /// The client's `AWS_ACCESS_KEY_ID`.
     pub key_id: String,
     /// A file with one accepted secret key per line.
@@ -118,6 +122,8 @@ pub struct CertificateIdentity {
     pub role: Role,
     /// Prefixes of the application names that the role is limited to. Absent: no limit.
     pub applications: Option<Vec<String>>,
+    /// The profiles that it may use. Absent: all for an admin, and otherwise `default`.
+    pub profiles: Option<Vec<String>>,
 }
 
 /// An OpenID Connect provider whose JWTs are accepted as bearer tokens.
@@ -161,4 +167,6 @@ pub struct ClaimRole {
     pub role: Role,
     /// Prefixes of the application names that the role is limited to. Absent: no limit.
     pub applications: Option<Vec<String>>,
+    /// The profiles that it may use. Absent: all for an admin, and otherwise `default`.
+    pub profiles: Option<Vec<String>>,
 }

@@ -15,6 +15,19 @@ fn segments(url: &str) -> Option<Vec<&str>> {
     )
 }
 
+pub(super) fn is_s3(url: &str) -> bool {
+    segments(url).is_some()
+}
+
+/// Whether an S3 URL is one of these directories or below one.
+pub fn is_within(directories: &[String], url: &str) -> bool {
+    let mut directories = directories
+        .iter()
+        .filter_map(|directory| segments(directory));
+    !url.split('/').any(|segment| segment == "..")
+        && segments(url).is_some_and(|path| directories.any(|prefix| path.starts_with(&prefix)))
+}
+
 #[derive(Debug, Clone)]
 pub(super) struct Storage {
     bucket: String,
@@ -31,18 +44,18 @@ impl Storage {
         })
     }
 
-    /// The endpoint plays no part, because one server can have many names.
-    pub fn owns(&self, url: &str, is_file: bool) -> bool {
-        let segments = segments(url).unwrap_or_default();
-        let Some(([bucket, prefix @ ..], inside)) =
-            segments.split_at_checked(1 + self.prefix.len())
+    /// The URL's path in the storage, if it belongs to Weir. The endpoint plays no part, because one server can have many names.
+    pub fn owned<'a>(&self, url: &'a str, is_file: bool) -> Option<Vec<&'a str>> {
+        let segments = segments(url)?;
+        let ([bucket, prefix @ ..], inside) = segments.split_at_checked(1 + self.prefix.len())?
         else {
-            return false;
+            return None;
         };
-        bucket.eq_ignore_ascii_case(&self.bucket)
+        let is_owned = bucket.eq_ignore_ascii_case(&self.bucket)
             && self.prefix == prefix
             && inside.len() > usize::from(is_file)
-            && is_reserved(inside)
+            && is_reserved(inside);
+        is_owned.then(|| inside.to_vec())
     }
 
     /// Whether the host or path of an endpoint can select the bucket, which would turn a URL's bucket into a part of the key.

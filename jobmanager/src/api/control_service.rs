@@ -1,5 +1,7 @@
 //! JobManagerControl: what task managers say. Refuses whoever is not registered and whatever is not of a current attempt.
 
+mod sender;
+
 use std::sync::Arc;
 
 use tonic::{Request, Response, Status};
@@ -7,6 +9,7 @@ use weir_common::metric_names;
 use weir_proto::v1;
 use weir_proto::v1::job_manager_control_server::JobManagerControl;
 
+use self::sender::Sender;
 use super::raft_service::check_cluster;
 use crate::checkpoint::coordinator::Event;
 use crate::cluster::leader::Leader;
@@ -41,7 +44,7 @@ impl JobManagerControl for ControlService {
         &self,
         request: Request<v1::RegisterTaskManagerRequest>,
     ) -> Result<Response<v1::RegisterTaskManagerResponse>, Status> {
-        let request = request.into_inner();
+        let (sender, mut request) = (Sender::of(&request), request.into_inner());
         check_cluster(&self.cluster_id, &request.cluster_id, "task manager")?;
         if request.task_manager_id.is_empty() || request.address.is_empty() {
             return Err(Status::invalid_argument(
@@ -57,6 +60,9 @@ impl JobManagerControl for ControlService {
         self.reach.called_by(&request.task_manager_id);
         let leader = self.leader.get()?;
         let cluster_identity = check_identity(&leader, &request.cluster_identity)?;
+        sender.check_registration(&leader, &request)?;
+        let may_report = |job_id: &str| sender.may_report(&leader, job_id);
+        request.running.retain(|attempt| may_report(&attempt.job_id));
         let replaced =
             leader
                 .members
@@ -70,8 +76,8 @@ impl JobManagerControl for ControlService {
         // A new process: the connection to its predecessor is dead.
         leader.task_managers.forget(&request.address);
         leader.lost(&replaced);
-        leader.watch(&request.task_manager_id, &request.address);
-        leader.heard(&request.task_manager_id, &request.address, &request.running);
+        leader.watch(&request.task_manager_id, &request.address, request.profile.clone());
+        leader.heard(&request.task_manager_id, &request.address, &request.running, may_report);
         let stale = leader.stale(&request.task_manager_id, &request.running);
         log_stale(&request.task_manager_id, &stale);
         Ok(Response::new(v1::RegisterTaskManagerResponse {
@@ -87,11 +93,16 @@ impl JobManagerControl for ControlService {
         &self,
         request: Request<v1::HeartbeatRequest>,
     ) -> Result<Response<v1::HeartbeatResponse>, Status> {
-        let mut request = request.into_inner();
+        let (sender, mut request) = (Sender::of(&request), request.into_inner());
         check_cluster(&self.cluster_id, &request.cluster_id, "task manager")?;
         self.reach.called_by(&request.task_manager_id);
         let leader = self.leader.get()?;
         let cluster_identity = check_identity(&leader, &request.cluster_identity)?;
+        sender.check_task_manager(&leader, &request.task_manager_id)?;
+        let may_report = |job_id: &str| sender.may_report(&leader, job_id);
+        request.running.retain(|attempt| may_report(&attempt.job_id));
+        request.aligned.retain(|group| may_report(&group.job_id));
+        request.logs.retain(|line| may_report(&line.job_id));
         append_job_lines(&leader, std::mem::take(&mut request.logs));
         let (known, address, aligned) = {
             let mut members = leader.members.lock();
@@ -102,7 +113,7 @@ impl JobManagerControl for ControlService {
         };
         match address {
             Some(address) => {
-                leader.heard(&request.task_manager_id, &address, &request.running);
+                leader.heard(&request.task_manager_id, &address, &request.running, may_report);
             }
             None => {
                 metrics::counter!(metric_names::FENCED, "what" => "heartbeat").increment(1);
@@ -136,9 +147,9 @@ impl JobManagerControl for ControlService {
         &self,
         request: Request<v1::ReportSubtaskRequest>,
     ) -> Result<Response<v1::ReportSubtaskResponse>, Status> {
-        let request = request.into_inner();
+        let (sender, request) = (Sender::of(&request), request.into_inner());
         let (attempt, job) =
-            self.admit(REPORT, request.fence.as_ref(), &request.task_manager_id)?;
+            self.admit(&sender, REPORT, request.fence.as_ref(), &request.task_manager_id)?;
         if request.subtasks.is_empty() {
             return Err(Status::invalid_argument(NO_SUBTASK));
         }
@@ -161,8 +172,8 @@ impl JobManagerControl for ControlService {
         &self,
         request: Request<v1::AcknowledgeCheckpointRequest>,
     ) -> Result<Response<v1::AcknowledgeCheckpointResponse>, Status> {
-        let request = request.into_inner();
-        let (attempt, job) = self.admit(
+        let (sender, request) = (Sender::of(&request), request.into_inner());
+        let (attempt, job) = self.admit(&sender, 
             "acknowledgement",
             request.fence.as_ref(),
             &request.task_manager_id,
@@ -198,9 +209,9 @@ impl JobManagerControl for ControlService {
         &self,
         request: Request<v1::DeclineCheckpointRequest>,
     ) -> Result<Response<v1::DeclineCheckpointResponse>, Status> {
-        let request = request.into_inner();
+        let (sender, request) = (Sender::of(&request), request.into_inner());
         let (attempt, job) =
-            self.admit("decline", request.fence.as_ref(), &request.task_manager_id)?;
+            self.admit(&sender, "decline", request.fence.as_ref(), &request.task_manager_id)?;
         let who = request
             .subtask
             .map(|subtask| weir_common::ids::SubtaskId::from(subtask).to_string())
@@ -225,6 +236,7 @@ impl ControlService {
     /// The job that a message is about, if it is of its current attempt and from a registered task manager.
     fn admit(
         &self,
+        sender: &Sender,
         what: &'static str,
         fence: Option<&v1::Fence>,
         task_manager_id: &str,
@@ -233,6 +245,8 @@ impl ControlService {
             fence.ok_or_else(|| Status::invalid_argument("the message has no fencing token"))?;
         check_cluster(&self.cluster_id, &fence.cluster_id, "task manager")?;
         let leader = self.leader.get()?;
+        sender.check_task_manager(&leader, task_manager_id)?;
+        sender.check_job(&leader, &fence.job_id)?;
         let refuse = |why: String| {
             metrics::counter!(metric_names::FENCED, "what" => what).increment(1);
             tracing::warn!(

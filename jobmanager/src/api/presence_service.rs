@@ -43,7 +43,10 @@ impl Presence for PresenceService {
     ) -> Result<Response<v1::GetReachResponse>, Status> {
         let request = request.into_inner();
         self.check_cluster(&request.cluster_id, "job manager")?;
-        let connecting = request.task_managers.into_iter().map(|to| self.connect(to));
+        let connecting = request.task_managers.into_iter().map(|to| {
+ let profile = request.profiles.get(&to.task_manager_id);
+ self.connect(to, profile.map_or("", String::as_str))
+});
         let connected = join_all(connecting).await.into_iter().flatten().collect();
         let job = self.process.raft.view().read().job(&request.storage_job_id);
         let reads_storage = match job {
@@ -87,9 +90,9 @@ impl PresenceService {
     }
 
     /// Returns the task manager's ID if that process answers at the address.
-    async fn connect(&self, to: v1::TaskManagerLocation) -> Option<String> {
+    async fn connect(&self, to: v1::TaskManagerLocation, profile: &str) -> Option<String> {
         let pool = &self.process.task_managers;
-        let mut client = pool.client(&to.address).ok()?;
+        let mut client = pool.client(&to.address, profile).ok()?;
         // A follower would never learn that the task manager is gone.
         pool.forget(&to.address);
         let request = v1::WatchRequest {

@@ -10,6 +10,7 @@ mod driver;
 mod effects;
 pub mod planning;
 mod prepare;
+mod profile_code;
 mod refusal;
 mod requests;
 pub mod storage;
@@ -28,6 +29,7 @@ pub use refusal::{RequestError, check_snapshot_name, refusal_status, refused, wi
 pub use requests::{Artifacts, isolate, new_directory_id, request, submit};
 
 use crate::cluster::leadership::Leadership;
+use crate::cluster::members::Tenant;
 use crate::raft::ProposeError;
 use crate::raft::meta::MetaState;
 use crate::raft::meta::view::has_ended;
@@ -128,4 +130,9 @@ fn ensure_driver(leader: &Arc<Leadership>, name: &str) {
 pub fn is_dedicated(view: &MetaState, job: &v1::JobRecord) -> bool {
     let record = view.application(&job.application);
     record.is_some_and(|record| record.is_dedicated())
+}
+
+/// What determines the pool of the application's current job.
+pub fn tenant(record: &v1::ApplicationRecord) -> Tenant<'_> {
+    Tenant { owner: &record.name, profile: &record.state().profile, is_dedicated: record.is_dedicated() }
 }

@@ -298,9 +298,9 @@ impl Leadership {
     }
 
     /// Tells the jobs what a task manager runs.
-    pub fn heard(&self, task_manager_id: &str, address: &str, running: &[v1::RunningAttempt]) {
+    pub fn heard(&self, task_manager_id: &str, address: &str, running: &[v1::RunningAttempt], may_report: impl Fn(&str) -> bool) {
         for (job_id, job) in self.jobs.read().iter() {
-            let Some(attempt) = job.concerned(task_manager_id, address) else {
+            let Some(attempt) = job.concerned(task_manager_id, address).filter(|_| may_report(job_id)) else {
                 continue;
             };
             let reports = running
@@ -337,13 +337,13 @@ impl Leadership {
     }
 
     /// Watches a task manager that has just registered; one that is watched already is not watched twice.
-    pub fn watch(self: &Arc<Self>, id: &str, address: &str) {
+    pub fn watch(self: &Arc<Self>, id: &str, address: &str, profile: String) {
         if !self.watched.lock().insert(id.to_owned()) {
             return;
         }
         let (leader, id, address) = (Arc::clone(self), id.to_owned(), address.to_owned());
         self.spawn(async move {
-            crate::cluster::watch::watch(Arc::clone(&leader), id.clone(), address).await;
+            crate::cluster::watch::watch(Arc::clone(&leader), id.clone(), address, profile).await;
             leader.watched.lock().remove(&id);
         });
     }

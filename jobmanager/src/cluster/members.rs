@@ -3,17 +3,19 @@
 mod health;
 mod holdings;
 mod pools;
+mod quotas;
 mod slots;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_proto::v1;
+use weir_provisioner::PoolName;
 
 pub use health::Avoidance;
 use health::Health;
 use holdings::Holdings;
 use pools::Pools;
-pub use pools::{Booking, Claim};
+pub use pools::{Booking, Claim, Tenant};
 pub use slots::{Applicant, Resources, Wanted};
 
 use crate::job::alignment::AlignedGroups;
@@ -47,7 +49,9 @@ pub struct Member {
     pub version: String,
     /// Newest job graph format that it can run.
     pub max_job_graph_version: u32,
-    /// Only jobs of this pool run on it. Empty: the shared pool.
+    /// Empty if it belongs to no profile.
+    pub profile: String,
+    /// Only jobs of this pool run on it. See [`PoolName`].
     pub pool: String,
     /// Its name at the provisioner. Empty if it was started by hand.
     pub instance: String,
@@ -77,6 +81,8 @@ pub struct Members {
     spared: BTreeSet<String>,
     health: Health,
     pools: Pools,
+    /// The most slots of each profile that has a limit.
+    quotas: BTreeMap<String, usize>,
     /// When many were silent at once.
     doubted_ms: Option<i64>,
     groups: AlignedGroups,
@@ -104,7 +110,7 @@ impl Members {
             .members
             .iter()
             .filter(|(id, member)| {
-                member.address == request.address && **id != request.task_manager_id
+                member.address == request.address && member.profile == request.profile && **id != request.task_manager_id
             })
             .map(|(id, _)| id.clone())
             .collect();
@@ -123,7 +129,8 @@ impl Members {
             draining: request.draining,
             version: request.version.clone(),
             max_job_graph_version: request.max_job_graph_version.max(1),
-            pool: request.pool.clone(),
+            profile: request.profile.clone(),
+            pool: PoolName { pool: &request.pool, profile: &request.profile }.joined().into_owned(),
             instance: request.instance.clone(),
             is_retiring: former.is_some_and(|member| member.is_retiring),
             is_dismissed: false,
@@ -249,15 +256,17 @@ impl Members {
         }
     }
 
-    /// Those that the leader cannot open a call to.
-    pub fn unconnectable(&self) -> Vec<v1::TaskManagerLocation> {
-        let failing = self.iter().filter(|(_, member)| !member.is_connectable);
-        failing
-            .map(|(id, member)| v1::TaskManagerLocation {
+    /// Asks a follower to try those that the leader cannot open a call to.
+    pub fn unconnectable(&self) -> v1::GetReachRequest {
+        let mut request = v1::GetReachRequest::default();
+        for (id, member) in self.iter().filter(|(_, member)| !member.is_connectable) {
+            request.task_managers.push(v1::TaskManagerLocation {
                 task_manager_id: id.clone(),
                 address: member.address.clone(),
-            })
-            .collect()
+            });
+            request.profiles.insert(id.clone(), member.profile.clone());
+        }
+        request
     }
 
     /// Many have been silent for half of their lease: rather than that they all died at the same time, this leader or the network before it
@@ -289,6 +298,14 @@ impl Members {
     /// Whether it is registered.
     pub fn knows(&self, task_manager_id: &str) -> bool {
         self.members.contains_key(task_manager_id)
+    }
+
+    /// Whether the ID is that of a task manager of another profile, which may not have registered with this leader yet.
+    pub fn is_foreign(&self, task_manager_id: &str, profile: &str) -> bool {
+        let registered = self.members.get(task_manager_id);
+        let mut claims = self.held.holders(task_manager_id).filter_map(|job_id| self.claim(job_id));
+        registered.is_some_and(|member| member.profile != profile)
+            || claims.any(|claim| claim.profile != profile)
     }
 
     /// Whether it wants to leave.

@@ -1,44 +1,50 @@
 //! Calls to task managers: channels by address, with time-outs and measured.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tonic::{Response, Status};
 use weir_common::{limits, metric_names};
-use weir_proto::transport::{Channel, Credentials};
+use weir_proto::transport::{Channel, Credentials, Token};
 use weir_proto::v1::task_manager_control_client::TaskManagerControlClient;
 
 /// Connections to task managers; made when they are first needed.
 pub struct TaskManagers {
     credentials: Credentials,
-    clients: Mutex<HashMap<String, TaskManagerControlClient<Channel>>>,
+    profile_tokens: BTreeMap<String, Token>,
+    /// By address, then by profile.
+    clients: Mutex<HashMap<String, HashMap<String, TaskManagerControlClient<Channel>>>>,
 }
 
 impl TaskManagers {
     /// None yet.
-    pub fn new(credentials: Credentials) -> Self {
+    pub fn new(credentials: Credentials, profile_tokens: BTreeMap<String, Token>) -> Self {
         Self {
             credentials,
+            profile_tokens,
             clients: Mutex::new(HashMap::new()),
         }
     }
 
-    /// The one at this HOST:PORT.
-    pub fn client(&self, address: &str) -> Result<TaskManagerControlClient<Channel>, Status> {
+    /// The one at this HOST:PORT. A profile's task manager never sees the cluster token.
+    pub fn client(&self, address: &str, profile: &str) -> Result<TaskManagerControlClient<Channel>, Status> {
         let mut clients = self.clients.lock();
-        if let Some(client) = clients.get(address) {
+        if let Some(client) = clients.get(address).and_then(|known| known.get(profile)) {
             return Ok(client.clone());
         }
-        let channel = self
-            .credentials
+        let mut credentials = self.credentials.clone();
+        if !profile.is_empty() {
+            credentials.token = self.profile_tokens.get(profile).cloned();
+        }
+        let channel = credentials
             .connect(address)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let client = TaskManagerControlClient::new(channel)
             .max_decoding_message_size(limits::CONTROL_MESSAGE_BYTES)
             .max_encoding_message_size(limits::CONTROL_MESSAGE_BYTES);
-        clients.insert(address.to_owned(), client.clone());
+        clients.entry(address.to_owned()).or_default().insert(profile.to_owned(), client.clone());
         Ok(client)
     }
 

@@ -24,11 +24,11 @@ enum Fate {
 }
 
 /// Until the task manager is dead, or unknown to this leader for another reason.
-pub async fn watch(leader: Arc<Leadership>, id: String, address: String) {
+pub async fn watch(leader: Arc<Leadership>, id: String, address: String, profile: String) {
     let mut failures = 0;
     while leader.members.lock().knows(&id) {
         let opened = tokio::time::Instant::now();
-        let refusal = stay_open(&leader, &id, &address).await;
+        let refusal = stay_open(&leader, &id, &address, &profile).await;
         if refusal.as_ref().map(Status::code) == Some(Code::Unimplemented) {
             // An older version: its lease has to do.
             return;
@@ -49,12 +49,12 @@ pub async fn watch(leader: Arc<Leadership>, id: String, address: String) {
 }
 
 /// Until the call ends; the error if it could not even be opened.
-async fn stay_open(leader: &Leadership, id: &str, address: &str) -> Option<Status> {
+async fn stay_open(leader: &Leadership, id: &str, address: &str, profile: &str) -> Option<Status> {
     let request = v1::WatchRequest {
         cluster_id: leader.cluster_id.clone(),
         task_manager_id: id.to_owned(),
     };
-    let mut client = match leader.task_managers.client(address) {
+    let mut client = match leader.task_managers.client(address, profile) {
         Ok(client) => client,
         Err(status) => return Some(status),
     };

@@ -51,6 +51,7 @@ pub(super) fn of(
     let attempt = Attempt {
         fence: leader.fence(&job_id, number),
         slots: Arc::clone(&context.slots),
+        profile: context.graph.profile.clone(),
     };
     Some(match action {
         Action::ChooseRestore(verify) => choose_restore(leader, job_id, base, verify).boxed(),

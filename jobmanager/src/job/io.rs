@@ -43,6 +43,8 @@ pub struct Attempt {
     pub fence: v1::Fence,
     /// Slot k has subtask k of every vertex.
     pub slots: Arc<Placement>,
+    /// Selects the token of the calls.
+    pub profile: String,
 }
 
 impl Attempt {
@@ -126,7 +128,7 @@ pub async fn deploy(
         .on_all(|id, address| {
             let request = deployment.for_task_manager(id);
             async move {
-                let mut client = pool.client(address)?;
+                let mut client = pool.client(address, &attempt.profile)?;
                 call("Deploy", CONTROL_CALL_TIMEOUT, client.deploy(request)).await?;
                 Ok(())
             }
@@ -156,7 +158,7 @@ pub async fn fetch_state(
                     fence: Some(next.fence.clone()),
                     restore: Some(restore.unwrap_or_default()),
                 };
-                let mut client = pool.client(address)?;
+                let mut client = pool.client(address, &next.profile)?;
                 call("FetchState", FETCH_TIMEOUT, client.fetch_state(request)).await?;
                 Ok(())
             }
@@ -187,7 +189,7 @@ pub async fn hand_over(
                 fence: Some(on.fence.clone()),
                 step: step.into(),
             };
-            let mut client = pool.client(address)?;
+            let mut client = pool.client(address, &on.profile)?;
             call("HandOver", timeout, client.hand_over(request)).await?;
             Ok(())
         })
@@ -208,7 +210,7 @@ pub async fn trigger(
         .on_all(|_, address| {
             let request = request.clone();
             async move {
-                let mut client = pool.client(address)?;
+                let mut client = pool.client(address, &attempt.profile)?;
                 let drain = request.drain;
                 let triggered = client.trigger_checkpoint(request);
                 let answer = call("TriggerCheckpoint", CONTROL_CALL_TIMEOUT, triggered).await?;
@@ -265,7 +267,7 @@ async fn notify_one(
             checkpoint_id,
             completed,
         };
-        let mut client = pool.client(address)?;
+        let mut client = pool.client(address, &attempt.profile)?;
         let notified = client.notify_checkpoint(request);
         match call("NotifyCheckpoint", COMMIT_TIMEOUT, notified).await {
             Ok(answer) => return Ok(answer),
@@ -300,7 +302,7 @@ pub async fn tear_down(
                 kept_vertices: kept_vertices.to_vec(),
                 last_snapshot,
             };
-            let mut client = pool.client(address)?;
+            let mut client = pool.client(address, &attempt.profile)?;
             tokio::select! {
                 answer = call("Cancel", timeout, client.cancel(request)) => answer.map(drop),
                 () = until_gone(id, lives) => Ok(()),
@@ -341,7 +343,7 @@ pub async fn finish(
                 fence: Some(attempt.fence.clone()),
                 keep_local_copies,
             };
-            let mut client = pool.client(address)?;
+            let mut client = pool.client(address, &attempt.profile)?;
             let answer = call("Finish", timeout, client.finish(request)).await?;
             let mut ended = ended_here.lock();
             ended.subtasks.extend(answer.subtasks);

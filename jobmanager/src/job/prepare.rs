@@ -30,6 +30,7 @@ pub async fn prepare(
                 let next = Attempt {
                     fence: fence.clone(),
                     slots: Arc::new(Placement::new(places)),
+                    profile: job.profile.clone(),
                 };
                 io::fetch_state(&leader.task_managers, &next, graph, restore.from).await;
             }

@@ -43,7 +43,7 @@ impl Host {
         let address = listener.local_addr().map_err(unbound)?;
         // A wrong configuration must not create a data directory.
         super::members(settings, address)?;
-        let access = ServerAccess::job_manager(&config.auth, config.tls.as_ref(), address)?;
+        let access = ServerAccess::job_manager(config, config.tls.as_ref(), address)?;
         let (data_dir, cluster_id, id) = (
             settings.data_dir.clone(),
             config.cluster_id.clone(),
@@ -68,7 +68,7 @@ impl Host {
         let settings = &config.jobmanager;
         Ok(Self {
             address: settings.bind,
-            access: ServerAccess::job_manager(&config.auth, None, settings.bind)?,
+            access: ServerAccess::job_manager(config, None, settings.bind)?,
             incoming: host.incoming,
             log: LogStore::open_on(
                 host.disk,

@@ -10,12 +10,13 @@ pub mod tests;
 mod tickets;
 mod tokens;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use http::HeaderValue;
 use tonic::Status;
-use weir_common::config::{AuthConfig, Role};
+use weir_common::config::{AuthConfig, DEFAULT_PROFILE, ProfileGrant, Profiles, Role};
 use weir_proto::transport::Token;
 
 pub use self::access_keys::AccessKeys;
@@ -84,6 +85,8 @@ pub struct Authenticator {
     /// Present in permissive mode.
     unenforced: Option<Unenforced>,
     cluster_token: Option<ClusterToken>,
+    /// By profile.
+    profile_tokens: BTreeMap<String, ClusterToken>,
     certificates: Certificates,
     tokens: UserTokens,
     oidc: Option<Oidc>,
@@ -101,16 +104,55 @@ impl Authenticator {
     }
 
     pub fn without_user_tokens(config: &AuthConfig) -> Result<Self, AccessError> {
-        let cluster_token = config.cluster_token_file.as_deref().map(ClusterToken::open);
+        let cluster_token = config
+            .cluster_token_file
+            .as_deref()
+            .map(|path| ClusterToken::open("auth.cluster_token_file", path));
         Ok(Self {
             enabled: config.is_enabled(),
             unenforced: config.permissive.then(Unenforced::default),
             cluster_token: cluster_token.transpose()?,
+            profile_tokens: BTreeMap::new(),
             certificates: Certificates::new(&config.certificates)?,
             tokens: UserTokens::default(),
             oidc: None,
             access_keys: AccessKeys::default(),
         })
+    }
+
+    /// Also accepts the task managers of these profiles.
+    pub fn with_profiles(mut self, profiles: &Profiles) -> Result<Self, AccessError> {
+        for (name, profile) in &profiles.0 {
+            let key = format!("profiles.{name}.token_file");
+            let token = match &profile.token_file {
+                Some(path) => ClusterToken::open(&key, path)?,
+                None if self.enabled => {
+                    let problem = "required with authentication; it is the auth.cluster_token_file of the profile's task managers";
+                    return Err(AccessError::config(key, problem));
+                }
+                None => continue,
+            };
+            if self.member_tokens().any(|other| other.overlaps(&token)) {
+                let problem = "must differ from the cluster token and from those of other profiles";
+                return Err(AccessError::config(key, problem));
+            }
+            self.profile_tokens.insert(name.clone(), token);
+        }
+        Ok(self)
+    }
+
+    fn member_tokens(&self) -> impl Iterator<Item = &ClusterToken> {
+        self.cluster_token
+            .iter()
+            .chain(self.profile_tokens.values())
+    }
+
+    /// The token that this process sends to the task managers of each profile.
+    pub fn profile_tokens(&self) -> BTreeMap<String, Token> {
+        let tokens = self.profile_tokens.iter();
+        tokens
+            .map(|(name, token)| (name.clone(), token.to_send()))
+            .collect()
     }
 
     pub fn is_enabled(&self) -> bool {
@@ -135,10 +177,10 @@ impl Authenticator {
 
     /// The member that presents the token for query results, which is valid for nothing else.
     pub fn result_sender(&self, evidence: &Evidence) -> Option<Principal> {
+        let presented = evidence.bearer_token()?;
         let accepted = self
-            .cluster_token
-            .as_ref()?
-            .accepts_for_results(evidence.bearer_token()?);
+            .member_tokens()
+            .any(|token| token.accepts_for_results(presented));
         accepted.then(|| Principal::new(CLUSTER, Role::Member))
     }
 
@@ -153,7 +195,10 @@ impl Authenticator {
             ));
         }
         if evidence.authorization.is_some() {
-            if let Some(member) = self.member_by_token(evidence) {
+            if let Some(member) = self
+                .member_by_token(evidence)
+                .or_else(|| self.profile_member(evidence))
+            {
                 return Ok(member);
             }
             // A member may send a cluster token that this process does not have yet.
@@ -204,6 +249,15 @@ impl Authenticator {
         })
     }
 
+    fn profile_member(&self, evidence: &Evidence) -> Option<Principal> {
+        let (presented, mut tokens) = (evidence.bearer_token()?, self.profile_tokens.iter());
+        let (name, _) = tokens.find(|(_, token)| token.accepts(presented))?;
+        Some(Principal {
+            profiles: ProfileGrant::single(name),
+            ..Principal::new(format!("profile/{name}"), Role::Member)
+        })
+    }
+
     fn member_by_token(&self, evidence: &Evidence) -> Option<Principal> {
         let accepted = self
             .cluster_token
@@ -219,6 +273,7 @@ fn grant(
     name: &str,
     role: Role,
     applications: Option<&[String]>,
+    profiles: Option<&[String]>,
 ) -> Result<Principal, AccessError> {
     let invalid = |problem| Err(AccessError::config(format!("{key}.applications"), problem));
     match applications {
@@ -231,8 +286,28 @@ fn grant(
         }
         _ => Ok(Principal {
             applications: applications.map(<[String]>::to_vec),
+            profiles: profile_grant(key, role, profiles)?,
             ..Principal::new(name, role)
         }),
+    }
+}
+
+fn profile_grant(
+    key: &str,
+    role: Role,
+    listed: Option<&[String]>,
+) -> Result<ProfileGrant, AccessError> {
+    let invalid = |problem| Err(AccessError::config(format!("{key}.profiles"), problem));
+    match (role, listed.map(ProfileGrant::listed)) {
+        // Both can add a job manager.
+        (Role::Admin | Role::Member, Some(ProfileGrant::Only(_))) => {
+            invalid("only the roles 'viewer' and 'operator' can be limited to profiles")
+        }
+        (Role::Admin | Role::Member, _) => Ok(ProfileGrant::All),
+        (_, Some(ProfileGrant::Only(names))) if names.is_empty() => {
+            invalid("list at least one profile, or '*' for all")
+        }
+        (_, grant) => Ok(grant.unwrap_or_else(|| ProfileGrant::single(DEFAULT_PROFILE))),
     }
 }
 
@@ -242,10 +317,11 @@ fn grant_user(
     name: &str,
     role: Role,
     applications: Option<&[String]>,
+    profiles: Option<&[String]>,
 ) -> Result<Principal, AccessError> {
     if role == Role::Member {
         let problem = "expected viewer, operator or admin; members use auth.cluster_token_file or auth.certificates";
         return Err(AccessError::config(format!("{key}.role"), problem));
     }
-    grant(key, name, role, applications)
+    grant(key, name, role, applications, profiles)
 }

@@ -38,6 +38,8 @@ pub struct Rule {
     pub scope: Scope,
     /// Whether members may call it too.
     members: bool,
+    /// Whether the task managers of a profile may call it. The handler keeps them to that profile's jobs.
+    profile_members: bool,
     /// Whether it shows the shared catalog, which a presigned URL does not cover.
     catalog: bool,
     /// Whether the token for query results suffices.
@@ -131,6 +133,10 @@ pub fn rule(path: &str) -> Option<Rule> {
         class,
         scope,
         members,
+        profile_members: matches!(
+            (service, method),
+            ("weir.v1.JobManagerControl", _) | ("weir.v1.Presence", "Announce" | "FindEndedJobs")
+        ),
         catalog: matches!(service, "weir.v1.CatalogService" | "weir.v1.SqlService"),
         results: service == "weir.v1.ResultService",
         is_upload: path == "/weir.v1.ProgramService/UploadArtifact",
@@ -159,6 +165,11 @@ impl Rule {
             return Ok(());
         }
         principal.check_role(self.role, method)?;
+        if let Some(profile) = principal.member_profile().filter(|_| !self.profile_members) {
+            return Err(Status::permission_denied(format!(
+                "permission denied: the token of profile '{profile}' is not valid for {method}"
+            )));
+        }
         match self.scope == Scope::Cluster || (self.catalog && principal.exact_names) {
             true => principal.check_unlimited(&format!("call {method}")),
             false => Ok(()),

@@ -1,7 +1,7 @@
 //! Who makes a call, and what they may do.
 
 use tonic::Status;
-use weir_common::config::Role;
+use weir_common::config::{ProfileGrant, Role, effective_profile};
 
 /// The caller of a request. The access layers add it to the request's extensions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,6 +13,8 @@ pub struct Principal {
     pub applications: Option<Vec<String>>,
     /// Whether `applications` holds whole names instead, as for a presigned URL.
     pub exact_names: bool,
+    /// It sees and runs only the applications and jobs of these profiles.
+    pub profiles: ProfileGrant,
 }
 
 impl Principal {
@@ -23,6 +25,7 @@ impl Principal {
             role,
             applications: None,
             exact_names: false,
+            profiles: ProfileGrant::All,
         }
     }
 
@@ -57,6 +60,29 @@ impl Principal {
         match self.may_access(application) {
             true => Ok(()),
             false => Err(Status::permission_denied(self.limit())),
+        }
+    }
+
+    /// Fails unless the principal is granted the profile.
+    pub fn check_profile(&self, profile: &str) -> Result<(), Status> {
+        match &self.profiles {
+            ProfileGrant::Only(granted) if !self.profiles.includes(profile) => {
+                Err(Status::permission_denied(format!(
+                    "permission denied: '{}' may not use the profile '{}', only '{}'",
+                    self.name,
+                    effective_profile(profile, true),
+                    Vec::from_iter(granted.iter().cloned()).join("' and '")
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The profile of a task manager that has presented that profile's token.
+    pub fn member_profile(&self) -> Option<&str> {
+        match (&self.profiles, self.role) {
+            (ProfileGrant::Only(names), Role::Member) => names.first().map(String::as_str),
+            _ => None,
         }
     }
 

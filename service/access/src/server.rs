@@ -1,16 +1,17 @@
 //! Sets up access control for a job manager or task manager.
 
+use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use futures::stream::BoxStream;
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::net::TcpListener;
 use weir_common::config::{AuthConfig, Config, Role, TlsConfig};
-use weir_proto::transport::{self, ClientCertificates, Connection, Credentials};
+use weir_proto::transport::{self, ClientCertificates, Connection, Credentials, Token};
 
 use crate::identity::Authenticator;
 use crate::{AccessError, GrpcLayer, tls_material};
@@ -21,6 +22,8 @@ const CLUSTER_TOKEN_FILE: &str = "cluster-token";
 pub struct ServerAccess {
     /// For calls to other members.
     pub credentials: Credentials,
+    /// By profile. They replace the token of `credentials` in calls to a profile's task managers.
+    pub profile_tokens: BTreeMap<String, Token>,
     /// To be applied to the whole server.
     pub layer: GrpcLayer,
     clients: ClientCertificates,
@@ -29,16 +32,23 @@ pub struct ServerAccess {
 impl ServerAccess {
     /// For a server of users and members that listens at `bind`.
     pub fn job_manager(
-        auth: &AuthConfig,
+        config: &Config,
         tls: Option<&TlsConfig>,
         bind: SocketAddr,
     ) -> Result<Self, AccessError> {
+        let auth = &config.auth;
         // While denials have no effect, the client certificate is the only protection.
         let clients = match auth.is_enforced() && auth.has_user_tokens() {
             true => ClientCertificates::Optional,
             false => ClientCertificates::Required,
         };
-        Self::new(Authenticator::new(auth)?, auth, tls, bind, clients)
+        if !config.profiles.is_empty() && !auth.is_enforced() {
+            tracing::warn!(
+                "profiles are configured without enforced authentication, so every caller and job can use all of them"
+            );
+        }
+        let authenticator = Authenticator::new(auth)?.with_profiles(&config.profiles)?;
+        Self::new(authenticator, auth, tls, bind, clients)
     }
 
     /// For a server of members only. It does not load the tokens of users.
@@ -67,6 +77,7 @@ impl ServerAccess {
                 tls: tls.map(tls_material).transpose()?,
                 token: authenticator.cluster_token(),
             },
+            profile_tokens: authenticator.profile_tokens(),
             layer: GrpcLayer::new(authenticator),
             clients,
         })
@@ -124,18 +135,29 @@ fn warning(auth: &AuthConfig, tls: bool, bind: SocketAddr) -> Option<String> {
     })
 }
 
-/// Gives the processes of a single machine a cluster token, if authentication is on and they have no identity.
+/// Gives the processes of a single machine a cluster token and one for each profile, if authentication is on and they have no identity.
 ///
 /// The token is kept in `directory`, so that task managers can outlive a restart.
 pub fn ensure_cluster_token(config: &mut Config, directory: &Path) -> Result<(), AccessError> {
-    if !config.auth.is_enabled() || identifies_members(&config.auth) {
+    if !config.auth.is_enabled() {
         return Ok(());
     }
-    let path = directory.join(CLUSTER_TOKEN_FILE);
-    let created = create_token(directory, &path).and_then(|()| std::path::absolute(&path));
-    let path = created.map_err(|error| AccessError::ClusterToken { path, error })?;
-    config.auth.cluster_token_file = Some(path);
+    if !identifies_members(&config.auth) {
+        config.auth.cluster_token_file = Some(token_file(directory, CLUSTER_TOKEN_FILE)?);
+    }
+    for (name, profile) in &mut config.profiles.0 {
+        if profile.token_file.is_none() {
+            let file = format!("{CLUSTER_TOKEN_FILE}-{name}");
+            profile.token_file = Some(token_file(directory, &file)?);
+        }
+    }
     Ok(())
+}
+
+fn token_file(directory: &Path, name: &str) -> Result<PathBuf, AccessError> {
+    let path = directory.join(name);
+    let created = create_token(directory, &path).and_then(|()| std::path::absolute(&path));
+    created.map_err(|error| AccessError::ClusterToken { path, error })
 }
 
 fn create_token(directory: &Path, path: &Path) -> io::Result<()> {

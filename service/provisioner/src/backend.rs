@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 pub struct InstanceSpec {
     /// A unique DNS label of at most 20 characters. Becomes `taskmanager.instance`.
     pub name: String,
-    /// Becomes `taskmanager.pool`. Arbitrary text; `None` is the shared pool.
+    /// Its [parts](crate::PoolName) become `taskmanager.pool` and `taskmanager.profile`. `None` is the shared pool.
     pub pool: Option<String>,
 }
 

@@ -8,11 +8,13 @@
 
 mod backend;
 mod planner;
+mod pool_name;
 pub mod process;
 mod sizing;
 mod suspects;
 
 pub use backend::{Backend, BackendError, Instance, InstanceSpec, InstanceState, StopMode};
 pub use planner::{Action, Event, Obstacle, Planner, Timing};
+pub use pool_name::PoolName;
 pub use sizing::{Cluster, Demand, Limits, Pool, Sizing, Worker};
 pub use suspects::{Culprit, Suspects};

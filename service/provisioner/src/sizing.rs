@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_common::config::ProvisionerConfig;
+use weir_common::config::{Config, DEFAULT_PROFILE, effective_profile};
+
+use crate::PoolName;
 
 /// A group of task managers. `None` is the shared pool.
 pub type Pool = Option<String>;
@@ -18,17 +20,28 @@ pub struct Limits {
     pub slots: usize,
     /// Free slots to keep in the shared pool.
     pub spare_slots: usize,
+    /// The shared pool that has the minimum and the spare is that of the profile `default`.
+    pub has_profiles: bool,
 }
 
 impl Limits {
     /// The configured limits for a backend whose task managers have `slots` slots.
-    pub fn new(config: &ProvisionerConfig, slots: u32) -> Self {
+    pub fn new(config: &Config, slots: u32) -> Self {
+        let (profiles, config) = (&config.profiles, &config.provisioner);
+        let has_default = profiles.get(profiles.effective(DEFAULT_PROFILE)).is_ok();
+        let standing = |count: u32| if has_default { count as usize } else { 0 };
         Self {
-            min_task_managers: config.min_task_managers.min(config.max_task_managers) as usize,
+            min_task_managers: standing(config.min_task_managers.min(config.max_task_managers)),
             max_task_managers: config.max_task_managers as usize,
             slots: slots.max(1) as usize,
-            spare_slots: config.spare_slots as usize,
+            spare_slots: standing(config.spare_slots),
+            has_profiles: !profiles.is_empty(),
         }
+    }
+
+    fn standing_pool(&self) -> Pool {
+        let profile = effective_profile("", self.has_profiles);
+        (self.has_profiles).then(|| PoolName { pool: "", profile }.joined().into_owned())
     }
 }
 
@@ -87,9 +100,10 @@ struct PoolSize {
 impl Sizing {
     /// Grants demands in order while they fit, then optional slots, then the spare.
     pub fn new(limits: Limits, cluster: &Cluster) -> Self {
+        let standing = limits.standing_pool();
         let mut sizing = Self {
             limits,
-            pools: BTreeMap::from([(None, PoolSize::default())]),
+            pools: BTreeMap::from([(standing.clone(), PoolSize::default())]),
             grants: BTreeMap::new(),
             refused: BTreeSet::new(),
         };
@@ -111,9 +125,9 @@ impl Sizing {
                 sizing.grant(demand, slots);
             }
         }
-        let takes_spare = |demand: &Demand| demand.is_greedy && demand.pool.is_none();
+        let takes_spare = |demand: &Demand| demand.is_greedy && demand.pool == standing;
         if !cluster.demands.iter().any(takes_spare) {
-            sizing.pool_mut(&None).spare = limits.spare_slots.min(sizing.room(&None));
+            sizing.pool_mut(&standing).spare = limits.spare_slots.min(sizing.room(&standing));
         }
         sizing
     }
@@ -164,9 +178,10 @@ impl Sizing {
     }
 
     fn required_slots(&self, pool: &Pool) -> usize {
-        let minimum = match pool {
-            None => self.limits.min_task_managers * self.limits.slots,
-            Some(_) => 0,
+        let minimum = if *pool == self.limits.standing_pool() {
+            self.limits.min_task_managers * self.limits.slots
+        } else {
+            0
         };
         self.needed_slots(pool).max(minimum)
     }
@@ -185,6 +200,7 @@ mod tests {
     use super::*;
 
     const LIMITS: Limits = Limits {
+        has_profiles: false,
         min_task_managers: 1,
         max_task_managers: 3,
         slots: 4,

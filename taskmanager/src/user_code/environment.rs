@@ -11,13 +11,16 @@ const OWN_PREFIXES: [&str; 2] = ["WEIR_", "PROVISIONED_WEIR_"];
 /// The part of this process's environment that user code inherits.
 #[derive(Debug, Clone, Default)]
 pub struct Environment {
-    secret_prefix: Option<String>,
+    secret_prefixes: Vec<String>,
 }
 
 impl Environment {
     pub fn new(config: &Config) -> Self {
         Self {
-            secret_prefix: config.secrets.env_prefix.clone(),
+            secret_prefixes: config
+                .all_secrets()
+                .filter_map(|secrets| secrets.env_prefix.clone())
+                .collect(),
         }
     }
 
@@ -35,7 +38,7 @@ impl Environment {
         let variable = variable.to_string_lossy().to_uppercase();
         let mut prefixes = OWN_PREFIXES
             .into_iter()
-            .chain(self.secret_prefix.as_deref());
+            .chain(self.secret_prefixes.iter().map(String::as_str));
         prefixes.any(|prefix| variable.starts_with(&prefix.to_uppercase()))
     }
 }

@@ -29,8 +29,11 @@ impl JobAccess {
     /// As the process is configured.
     pub fn new(config: &Config) -> Self {
         Self {
-            secrets: SecretStore::new(&config.secrets),
-            local_paths: LocalPaths::new(config),
+            secrets: SecretStore::new(config.job_secrets()),
+            local_paths: LocalPaths::of_profile(
+                config,
+                config.taskmanager.profile.as_deref().unwrap_or_default(),
+            ),
         }
     }
 

@@ -28,7 +28,11 @@ impl LocalPath {
         is_file.then(|| Self::File(value.to_owned()))
     }
 
-    fn check(&self, paths: &LocalPaths) -> std::result::Result<(), PathError> {
+    /// Blocks.
+    ///
+    /// # Errors
+    /// If the job may not use the path.
+    pub fn check(&self, paths: &LocalPaths) -> std::result::Result<(), PathError> {
         // The connector reports a malformed URL.
         let local = |url: &str| {
             let store = Store::open(url, &S3Config::default()).ok()?;
@@ -41,7 +45,10 @@ impl LocalPath {
             Self::Data(url) => {
                 local(url).map_or_else(|| paths.check_s3(url), |path| paths.check(&path))
             }
-            Self::Snapshot(url) => local(url).map_or(Ok(()), |path| paths.check_snapshot(&path)),
+            Self::Snapshot(url) => local(url).map_or_else(
+                || paths.check_s3_snapshot(url),
+                |path| paths.check_snapshot(&path),
+            ),
         }
     }
 }
@@ -52,6 +59,21 @@ pub(crate) fn check_unresolved(
     options: &Options,
     paths: &LocalPaths,
 ) -> Result<()> {
+    // Task managers, which see the resolved value, do not know the caller's limit.
+    let mut hidden = options.iter().filter(|(_, value)| has_reference(value));
+    let is_snapshot = |(key, value): &(&String, &String)| {
+        let mut named = factory
+            .into_iter()
+            .flat_map(|factory| factory.local_paths(key, value));
+        named.any(|path| matches!(path, LocalPath::Snapshot(_)))
+    };
+    if paths.limits_applications()
+        && let Some((key, _)) = hidden.find(is_snapshot)
+    {
+        return Err(Error::Config(format!(
+            "option '{key}' cannot refer to a secret, because the caller may read only some snapshots"
+        )));
+    }
     let mut known = references::with_placeholders(options)?;
     known.retain(|key, _| !options.get(key).is_some_and(|value| has_reference(value)));
     check(factory, &known, paths)

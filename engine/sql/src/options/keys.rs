@@ -12,6 +12,7 @@ use Kind::{
 const KEYS: &[(&str, Kind)] = &[
     ("parallelism.default", Parallelism),
     ("pipeline.name", Text),
+    ("execution.profile", Text),
     ("pipeline.jars", Kind::Jars),
     ("pipeline.classpaths", Kind::Jars),
     ("table.exec.planner", OneOf(&["auto", "flink"])),

@@ -147,7 +147,7 @@ fn observation(
         .autoscaling_policy()
         .filter(|_| graph.adaptive.is_none());
     let obtainable =
-        |_| provisioning::obtainable(leader, &application.name, application.is_dedicated());
+        |_| provisioning::obtainable(leader, crate::application::tenant(application));
     let is_running = job.state() == v1::JobState::Running;
     Some(Observation {
         now_ms: u64::try_from(leader.monotonic_ms()).unwrap_or(0),

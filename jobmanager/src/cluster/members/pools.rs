@@ -3,10 +3,11 @@
 //! A pool is named by a string, and the empty string is the shared pool. The owner of a job is its
 //! application, or the job itself.
 
+use std::borrow::Cow;
 use std::cell::{Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
-use weir_provisioner::{Cluster, Culprit, Demand, Pool, Suspects, Worker};
+use weir_provisioner::{Cluster, Culprit, Demand, Pool, PoolName, Suspects, Worker};
 
 use super::{Member, Members};
 
@@ -17,6 +18,7 @@ const SILENT_MAX: usize = 1024;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Claim {
     pub owner: String,
+    pub profile: String,
     pub is_dedicated: bool,
     pub slots: usize,
     /// See [`Demand`].
@@ -52,9 +54,30 @@ struct Returning {
 #[derive(Debug, Clone)]
 pub struct Booking {
     pub owner: String,
+    pub profile: String,
     pub is_dedicated: bool,
     /// Including those that the owner holds.
     pub slots: usize,
+}
+
+/// What determines the pool of a job.
+#[derive(Debug, Clone, Copy)]
+pub struct Tenant<'a> {
+    pub owner: &'a str,
+    pub profile: &'a str,
+    pub is_dedicated: bool,
+}
+
+impl Claim {
+    pub fn tenant(&self) -> Tenant<'_> {
+        Tenant { owner: &self.owner, profile: &self.profile, is_dedicated: self.is_dedicated }
+    }
+}
+
+impl Booking {
+    pub fn tenant(&self) -> Tenant<'_> {
+        Tenant { owner: &self.owner, profile: &self.profile, is_dedicated: self.is_dedicated }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -107,6 +130,10 @@ impl Members {
         self.pools.claims.get(job_id)
     }
 
+    pub(super) fn claims(&self) -> impl Iterator<Item = (&String, &Claim)> {
+        self.pools.claims.iter()
+    }
+
     /// The IDs of the jobs that have a claim.
     pub fn claimants(&self) -> BTreeSet<String> {
         self.pools.claims.keys().cloned().collect()
@@ -119,16 +146,19 @@ impl Members {
     }
 
     /// The pool in which an owner's jobs run.
-    pub fn pool_for<'a>(&'a self, owner: &'a str, is_dedicated: bool) -> &'a str {
-        match is_dedicated {
-            true => owner,
-            false => self.pools.suspects.pool_of(owner).unwrap_or_default(),
-        }
+    pub fn pool_for<'a>(&'a self, tenant: Tenant<'a>) -> Cow<'a, str> {
+        let pool = if tenant.is_dedicated {
+            tenant.owner
+        } else {
+            self.pools.suspects.pool_of(tenant.owner).unwrap_or_default()
+        };
+        let profile = tenant.profile;
+        PoolName { pool, profile }.joined()
     }
 
-    pub(super) fn pool_of(&self, job_id: &str) -> &str {
+    pub(super) fn pool_of(&self, job_id: &str) -> Cow<'_, str> {
         let claim = self.claim(job_id);
-        claim.map_or("", |claim| self.pool_for(&claim.owner, claim.is_dedicated))
+        claim.map(|claim| self.pool_for(claim.tenant())).unwrap_or_default()
     }
 
     pub(super) fn owner_of<'a>(&'a self, job_id: &'a str) -> &'a str {
@@ -139,8 +169,8 @@ impl Members {
     /// Returns the ID with which to [`unbook`](Self::unbook) it.
     pub fn book(&mut self, mut booking: Booking) -> u64 {
         // An update that needs fewer slots may yet be rolled back.
-        let pool = self.pool_for(&booking.owner, booking.is_dedicated);
-        booking.slots = booking.slots.max(self.held_by(&booking.owner, pool));
+        let held = self.held_by(&booking.owner, &self.pool_for(booking.tenant()));
+        booking.slots = booking.slots.max(held);
         self.version += 1;
         self.pools.last_booking += 1;
         self.pools.bookings.insert(self.pools.last_booking, booking);
@@ -156,7 +186,8 @@ impl Members {
     pub fn available(&self, owner: &str, pool: &str) -> usize {
         let usable = self.iter().filter(|(id, it)| self.serves(id, it, pool));
         let free: usize = usable.map(|(id, _)| self.free_slots(id) as usize).sum();
-        free.saturating_sub(self.withheld(owner, pool)) + self.held_by(owner, pool)
+        let slots = free.saturating_sub(self.withheld(owner, pool)) + self.held_by(owner, pool);
+        slots.min(self.quota_of_owner(owner, PoolName::parse(pool).profile))
     }
 
     /// The address of the pool's task manager with the most free slots that can run this graph format.
@@ -170,35 +201,36 @@ impl Members {
     /// Free slots of a pool that are kept for those whose [`Turn`] comes before this owner's.
     /// Equals keep nothing from each other, or they could all wait forever.
     pub(super) fn withheld(&self, owner: &str, pool: &str) -> usize {
+        self.withheld_in(owner, |other| other == pool)
+    }
+
+    /// Like [`Self::withheld`], for several pools together.
+    pub(super) fn withheld_in(&self, owner: &str, counts: impl Fn(&str) -> bool) -> usize {
         let returning = self.returning();
         let jobs = returning.turns.iter().filter_map(|(job_id, turn)| {
-            let claim = self
-                .claim(job_id)
-                .filter(|_| self.pool_of(job_id) == pool)?;
+            let claim = self.claim(job_id)?;
             let is_application = claim.owner != *job_id;
             let slots = if is_application { claim.slots } else { 0 };
-            Some((*turn, claim.owner.as_str(), slots))
+            Some((*turn, claim.tenant(), slots))
         });
         let bookings = (self.pools.bookings.iter())
-            .filter(|(_, booking)| self.pool_for(&booking.owner, booking.is_dedicated) == pool)
-            .map(|(id, booking)| (Turn::Booked(*id), booking.owner.as_str(), booking.slots));
-        let queue = jobs.chain(bookings);
-        let own = queue.clone().filter(|(_, other, _)| *other == owner);
+            .map(|(id, booking)| (Turn::Booked(*id), booking.tenant(), booking.slots));
+        let queue = jobs.chain(bookings).filter(|(_, tenant, _)| counts(&self.pool_for(*tenant)));
+        let own = queue.clone().filter(|(_, tenant, _)| tenant.owner == owner);
         let own_turn = own.map(|(turn, ..)| turn).min().unwrap_or(Turn::New);
-        let mut ahead: BTreeMap<&str, usize> = BTreeMap::new();
-        for (_, other, slots) in queue.filter(|(turn, ..)| *turn < own_turn) {
-            let most = ahead.entry(other).or_default();
-            *most = slots.max(*most);
+        let mut lacking: BTreeMap<&str, usize> = BTreeMap::new();
+        for (_, tenant, slots) in queue.filter(|(turn, ..)| *turn < own_turn) {
+            let held = self.held_by(tenant.owner, &self.pool_for(tenant));
+            let most = lacking.entry(tenant.owner).or_default();
+            *most = slots.saturating_sub(held).max(*most);
         }
-        let lacking =
-            |(owner, slots): (&str, usize)| slots.saturating_sub(self.held_by(owner, pool));
-        ahead.into_iter().map(lacking).sum()
+        lacking.into_values().sum()
     }
 
     fn returning(&self) -> Ref<'_, Returning> {
         if self.pools.returning.borrow().version != self.version {
             let turns = self.pools.claims.iter().filter_map(|(job_id, claim)| {
-                let lacks_slots = self.held_by(&claim.owner, self.pool_of(job_id)) < claim.slots;
+                let lacks_slots = self.held_by(&claim.owner, &self.pool_of(job_id)) < claim.slots;
                 let turn = self.turn(job_id, claim);
                 (lacks_slots && turn != Turn::New).then(|| (job_id.clone(), turn))
             });
@@ -211,7 +243,7 @@ impl Members {
     }
 
     fn turn(&self, job_id: &str, claim: &Claim) -> Turn {
-        let pool = self.pool_for(&claim.owner, claim.is_dedicated);
+        let pool = &self.pool_for(claim.tenant());
         let is_intact = |(id, slot): &(String, u32)| {
             let holder = self.held.holder(id, *slot);
             self.is_serving(id, pool) && holder.is_none_or(|job| self.owner_of(job) == claim.owner)
@@ -235,7 +267,7 @@ impl Members {
         member.pool == pool && !member.is_leaving() && !self.unreachable.contains(id)
     }
 
-    fn jobs_of(&self, owner: &str) -> impl Iterator<Item = &String> {
+    pub(super) fn jobs_of(&self, owner: &str) -> impl Iterator<Item = &String> {
         self.pools.jobs.get(owner).into_iter().flatten()
     }
 
@@ -263,7 +295,7 @@ impl Members {
         });
         Cluster {
             workers: workers.collect(),
-            demands: self.demands(is_settling),
+            demands: self.within_quotas(self.demands(is_settling)),
         }
     }
 
@@ -275,14 +307,14 @@ impl Members {
         };
         let of_job = |(job_id, claim): (&String, &Claim)| Demand {
             owner: claim.owner.clone(),
-            pool: optional(self.pool_for(&claim.owner, claim.is_dedicated)),
+            pool: optional(&self.pool_for(claim.tenant())),
             slots: claim.slots.saturating_sub(expected(job_id)),
             optional_slots: claim.optional_slots,
             is_greedy: claim.is_greedy,
         };
         let of_booking = |booking: &Booking| Demand {
             owner: booking.owner.clone(),
-            pool: optional(self.pool_for(&booking.owner, booking.is_dedicated)),
+            pool: optional(&self.pool_for(booking.tenant())),
             slots: booking.slots,
             ..Demand::default()
         };

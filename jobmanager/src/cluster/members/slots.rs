@@ -104,7 +104,7 @@ impl Members {
     /// An adaptive job takes every slot that it is offered, so it is not offered those on which it
     /// keeps failing while it can run without them.
     fn takers(&self, job: Applicant) -> BTreeMap<&str, &Member> {
-        let pool = self.pool_of(job.id);
+        let pool = &*self.pool_of(job.id);
         let all: BTreeMap<&str, &Member> = self
             .members
             .iter()
@@ -126,15 +126,16 @@ impl Members {
     fn open_slots(&self, job: Applicant, takers: &BTreeMap<&str, &Member>) -> usize {
         let free: usize = takers.keys().map(|id| self.free_slots(id) as usize).sum();
         let own = self.held.hosts(job.id).filter(|id| takers.contains_key(id));
-        free.saturating_sub(self.reserved_for_others(job)) + own.count()
+        let slots = free.saturating_sub(self.reserved_for_others(job)) + own.count();
+        slots.min(self.quota_of_job(job.id))
     }
 
     fn reserved_for_others(&self, job: Applicant) -> usize {
-        self.withheld(self.owner_of(job.id), self.pool_of(job.id))
+        self.withheld(self.owner_of(job.id), &self.pool_of(job.id))
     }
 
     fn outdated_slots(&self, job: Applicant) -> usize {
-        let pool = self.pool_of(job.id);
+        let pool = &*self.pool_of(job.id);
         self.members
             .iter()
             .filter(|(id, member)| !member.can_run(job) && self.serves(id, member, pool))
@@ -150,7 +151,7 @@ impl Members {
         if !avoided.is_empty() && !takers.keys().any(is_alternative) {
             avoided.clear();
         }
-        let pool = self.pool_of(job.id);
+        let pool = &*self.pool_of(job.id);
         Resources {
             open_slots: self.open_slots(job, &takers),
             avoided,
@@ -188,9 +189,13 @@ impl Members {
         kept: usize,
     ) -> Result<Vec<v1::SlotPlace>, Shortage> {
         let (kept, former) = former.split_at_checked(kept).unwrap_or((&[], former));
+        let quota = self.quota_of_job(job.id);
+        if quota < wanted.least {
+            return Err(self.open_to(job).shortage(wanted.least));
+        }
         let more = Wanted {
             least: wanted.least.saturating_sub(kept.len()),
-            most: wanted.most.saturating_sub(kept.len()),
+            most: wanted.most.min(quota).saturating_sub(kept.len()),
         };
         let reserved = self.reserved_for_others(job);
         let found = self.places(job, more, former, reserved, |id, slot| {

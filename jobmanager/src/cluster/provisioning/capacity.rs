@@ -3,7 +3,7 @@
 use weir_provisioner::{Limits, Obstacle, Pool, Sizing};
 
 use crate::cluster::leadership::Leadership;
-use crate::cluster::members::Members;
+use crate::cluster::members::{Members, Tenant};
 use crate::cluster::scheduler::place::Shortage;
 
 /// Why slots are not available, with the remedy.
@@ -28,6 +28,17 @@ pub enum CapacityError {
          or use 'isolation: shared'"
     )]
     NoDedicatedTaskManager(String),
+    #[error(
+        "the job needs {needed} slots, but the quota of profile '{profile}' leaves {left} of \
+         {quota}; stop other jobs of the profile, choose a lower parallelism, or raise \
+         profiles.{profile}.max_slots"
+    )]
+    Quota { needed: usize, left: usize, quota: usize, profile: String },
+    #[error(
+        "no task manager of profile '{0}' is registered; start one with --conf \
+         taskmanager.profile={0}, or set provisioner.backend"
+    )]
+    NoProfileTaskManager(String),
     #[error("task managers cannot be provisioned: {0}")]
     Failing(String),
     #[error("timed out after {seconds} s waiting for {needed} slots (jobmanager.slot_timeout_ms)")]
@@ -36,7 +47,7 @@ pub enum CapacityError {
 
 pub(super) fn limits(leader: &Leadership) -> Option<Limits> {
     let backend = leader.backend.as_ref()?;
-    Some(Limits::new(&leader.config.provisioner, backend.slots()))
+    Some(Limits::new(&leader.config, backend.slots()))
 }
 
 /// Whether task managers may still be on their way to this new leader.
@@ -49,24 +60,24 @@ fn pool(name: &str) -> Pool {
 }
 
 /// The most slots that an application or plain job can have in total, now or by provisioning.
-pub fn obtainable(leader: &Leadership, owner: &str, is_dedicated: bool) -> usize {
+pub fn obtainable(leader: &Leadership, tenant: Tenant) -> usize {
     let members = leader.members.lock();
-    let name = members.pool_for(owner, is_dedicated);
+    let (owner, name) = (tenant.owner, &*members.pool_for(tenant));
     // Asked for every application every second, so it uses the driver's latest result.
-    match &*leader.provisioning.sizing.lock() {
+    let slots = match &*leader.provisioning.sizing.lock() {
         Some(sizing) => sizing.obtainable(owner, &pool(name)),
-        None => obtainable_from(leader, &members, owner, is_dedicated),
-    }
+        None => obtainable_from(leader, &members, tenant),
+    };
+    slots.min(members.quota_of_owner(owner, tenant.profile))
 }
 
 /// As of now, if the owner gave up what it has in other pools.
 fn obtainable_from(
     leader: &Leadership,
     members: &Members,
-    owner: &str,
-    is_dedicated: bool,
+    tenant: Tenant,
 ) -> usize {
-    let name = members.pool_for(owner, is_dedicated);
+    let (owner, name) = (tenant.owner, &*members.pool_for(tenant));
     let Some(limits) = limits(leader) else {
         return members.available(owner, name);
     };
@@ -83,11 +94,16 @@ fn obtainable_from(
 pub(super) fn check(
     leader: &Leadership,
     members: &Members,
-    owner: &str,
-    is_dedicated: bool,
+    tenant: Tenant,
     needed: usize,
 ) -> Result<(), CapacityError> {
-    let obtainable = obtainable_from(leader, members, owner, is_dedicated);
+    let Tenant { owner, profile, is_dedicated } = tenant;
+    let left = members.quota_of_owner(owner, profile);
+    if let Some(quota) = members.quota(profile).filter(|_| needed > left) {
+        let profile = profile.to_owned();
+        return Err(CapacityError::Quota { needed, left, quota, profile });
+    }
+    let obtainable = obtainable_from(leader, members, tenant);
     if needed <= obtainable {
         return Ok(());
     }
@@ -97,9 +113,10 @@ pub(super) fn check(
             obtainable,
             max_task_managers: limits.max_task_managers,
         },
-        None if is_dedicated && !has_pool(members, owner) => {
+        None if is_dedicated && !has_pool(members, tenant) => {
             CapacityError::NoDedicatedTaskManager(owner.to_owned())
         }
+        None if !profile.is_empty() && !has_pool(members, tenant) => CapacityError::NoProfileTaskManager(profile.to_owned()),
         None => CapacityError::Shortage(Shortage {
             needed,
             free: obtainable,
@@ -108,16 +125,17 @@ pub(super) fn check(
     })
 }
 
-fn has_pool(members: &Members, name: &str) -> bool {
+fn has_pool(members: &Members, tenant: Tenant) -> bool {
+    let name = members.pool_for(tenant);
     members.iter().any(|(_, member)| member.pool == name)
 }
 
 /// Checks that an application can have task managers of its own.
-pub fn check_dedicated(leader: &Leadership, application: &str) -> Result<(), CapacityError> {
-    match leader.backend.is_some() || has_pool(&leader.members.lock(), application) {
+pub fn check_dedicated(leader: &Leadership, tenant: Tenant) -> Result<(), CapacityError> {
+    match leader.backend.is_some() || has_pool(&leader.members.lock(), tenant) {
         true => Ok(()),
         false => Err(CapacityError::NoDedicatedTaskManager(
-            application.to_owned(),
+            tenant.owner.to_owned(),
         )),
     }
 }
@@ -131,15 +149,14 @@ pub(super) fn obstacle(leader: &Leadership, pool_name: &str) -> Option<Obstacle>
 pub fn explain(leader: &Leadership, job_id: &str) -> Option<String> {
     let members = leader.members.lock();
     let claim = members.claim(job_id)?;
-    let pool = members.pool_for(&claim.owner, claim.is_dedicated);
+    let pool = &*members.pool_for(claim.tenant());
     if members.available(&claim.owner, pool) >= claim.slots {
         return None;
     }
     if let Err(error) = check(
         leader,
         &members,
-        &claim.owner,
-        claim.is_dedicated,
+        claim.tenant(),
         claim.slots,
     ) {
         return Some(error.to_string());
@@ -157,7 +174,7 @@ pub fn expects_slots(leader: &Leadership, job_id: &str) -> bool {
     let (Some(limits), Some(claim)) = (limits(leader), members.claim(job_id)) else {
         return false;
     };
-    let pool = members.pool_for(&claim.owner, claim.is_dedicated);
+    let pool = &*members.pool_for(claim.tenant());
     let planner = leader.provisioning.planner.lock();
     let has_room =
         (planner.as_ref()).is_some_and(|it| it.instance_count() < limits.max_task_managers);

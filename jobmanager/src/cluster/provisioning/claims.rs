@@ -48,6 +48,7 @@ fn claim_of(record: &v1::JobRecord, is_dedicated: bool) -> Option<Claim> {
             true => record.job_id.clone(),
             false => record.application.clone(),
         },
+        profile: record.profile.clone(),
         is_dedicated,
         slots: widest(|_| true),
         optional_slots: 0,

@@ -7,6 +7,7 @@ use weir_provisioner::Culprit;
 use super::capacity;
 use crate::application;
 use crate::cluster::leadership::Leadership;
+use crate::cluster::members::Tenant;
 
 /// The culprit already runs apart. This makes that durable and visible.
 pub(super) async fn isolate(leader: Arc<Leadership>, Culprit { owner, crashes }: Culprit) {
@@ -14,14 +15,15 @@ pub(super) async fn isolate(leader: Arc<Leadership>, Culprit { owner, crashes }:
         "task managers that ran it crashed {crashes} times, the last time with no other job on \
          the task manager"
     );
-    if leader.raft.view().read().application(&owner).is_none() {
+    let Some(record) = leader.raft.view().read().application(&owner) else {
         tracing::warn!(job = %owner, "running the job on its own task managers: {reason}");
         return;
-    }
+    };
     let has_room = {
         let members = leader.members.lock();
         let slots = members.slots_claimed_by(&owner);
-        capacity::check(&leader, &members, &owner, true, slots)
+        let tenant = Tenant { is_dedicated: true, ..application::tenant(&record) };
+        capacity::check(&leader, &members, tenant, slots)
     };
     let isolated = match has_room {
         Ok(()) => application::isolate(&leader, &owner, reason.clone())

@@ -36,7 +36,7 @@ pub struct Provisioning {
 
 /// The empty set of task managers with which a leader begins.
 pub fn members(surroundings: &Surroundings) -> Members {
-    let members = Members::new(surroundings.avoidance);
+    let members = Members::new(surroundings.avoidance).with_quotas(&surroundings.config.profiles);
     match surroundings.backend {
         Some(_) => members.isolating_after(surroundings.config.provisioner.isolate_after_crashes),
         None => members,

@@ -7,7 +7,7 @@ use weir_provisioner::Obstacle;
 
 use super::capacity::{self, CapacityError};
 use crate::cluster::leadership::Leadership;
-use crate::cluster::members::{Applicant, Booking};
+use crate::cluster::members::{Applicant, Booking, Tenant};
 
 /// Until it is dropped, the slots are provisioned and no other job gets them. Must not be dropped
 /// while `Leadership::members` is locked.
@@ -20,17 +20,17 @@ pub struct Reservation {
 /// Reserves `slots` in total for an application or plain job. The slots that it holds count.
 pub fn reserve(
     leader: &Arc<Leadership>,
-    owner: &str,
-    is_dedicated: bool,
+    tenant: Tenant,
     slots: usize,
 ) -> Result<Reservation, CapacityError> {
     let booking = Booking {
-        owner: owner.to_owned(),
-        is_dedicated,
+        owner: tenant.owner.to_owned(),
+        profile: tenant.profile.to_owned(),
+        is_dedicated: tenant.is_dedicated,
         slots,
     };
     let mut members = leader.members.lock();
-    capacity::check(leader, &members, owner, is_dedicated, slots)?;
+    capacity::check(leader, &members, tenant, slots)?;
     let id = members.book(booking.clone());
     leader.provisioning.demand_changed.notify_one();
     Ok(Reservation {
@@ -51,10 +51,8 @@ pub async fn acquire(
         check_open_slots(leader, job_id, slots)?;
     }
     let claim = leader.members.lock().claim(job_id).cloned();
-    let reservation = match claim {
-        Some(claim) => reserve(leader, &claim.owner, claim.is_dedicated, slots)?,
-        None => reserve(leader, job_id, false, slots)?,
-    };
+    let claim = claim.ok_or_else(|| CapacityError::Failing("the job has ended".to_owned()))?;
+    let reservation = reserve(leader, claim.tenant(), slots)?;
     reservation.ready().await?;
     check_open_slots(leader, job_id, slots)?;
     Ok(reservation)
@@ -77,7 +75,7 @@ impl Reservation {
     pub fn is_ready(&self) -> bool {
         self.leader.upgrade().is_some_and(|leader| {
             let members = leader.members.lock();
-            let pool = members.pool_for(&self.booking.owner, self.booking.is_dedicated);
+            let pool = &*members.pool_for(self.booking.tenant());
             members.available(&self.booking.owner, pool) >= self.booking.slots
         })
     }
@@ -94,7 +92,7 @@ impl Reservation {
             return Ok(());
         }
         let members = leader.members.lock();
-        let pool = members.pool_for(&self.booking.owner, self.booking.is_dedicated);
+        let pool = &*members.pool_for(self.booking.tenant());
         Err(match capacity::obstacle(&leader, pool) {
             Some(Obstacle::Failing(reason)) => CapacityError::Failing(reason),
             Some(Obstacle::Starting(_)) | None => CapacityError::TimedOut {

@@ -34,10 +34,7 @@ pub async fn task_managers(leader: Arc<Leadership>) {
     loop {
         tokio::time::sleep(COMPARE_EVERY).await;
         let asked_at = Instant::now();
-        let request = v1::GetReachRequest {
-            task_managers: leader.members.lock().unconnectable(),
-            ..Default::default()
-        };
+        let request = leader.members.lock().unconnectable();
         let answers = followers.ask(&leader, request).await;
         let Some(successor) = choice::successor(&own(&leader, asked_at), &answers) else {
             better_since = None;

@@ -53,7 +53,13 @@ impl AccessKeys {
             }
             let prefixes = identity.applications.as_deref();
             let loaded = AccessKey {
-                principal: grant_user(&key, &identity.name, identity.role, prefixes)?,
+                principal: grant_user(
+                    &key,
+                    &identity.name,
+                    identity.role,
+                    prefixes,
+                    identity.profiles.as_deref(),
+                )?,
                 secrets: tokens::open(&format!("{key}.secret_file"), &identity.secret_file)?,
             };
             if keys.insert(identity.key_id.clone(), loaded).is_some() {
@@ -90,6 +96,7 @@ impl AccessKeys {
             Grant::Session { application } if owner.may_access(&application) => Ok(Principal {
                 applications: Some(vec![application]),
                 exact_names: true,
+                profiles: owner.profiles.clone(),
                 ..Principal::new(format!("{} (presigned URL)", owner.name), Role::Viewer)
             }),
             Grant::Session { .. } | Grant::Link { .. } => Err(TicketError::Invalid),
@@ -168,6 +175,7 @@ mod tests {
         let secret_file = directory.join(secret);
         std::fs::write(&secret_file, secret.repeat(16)).unwrap();
         AccessKeyIdentity {
+            profiles: None,
             name: "ci".to_owned(),
             role: Role::Operator,
             applications: Some(vec![prefix.to_owned()]),

@@ -112,7 +112,13 @@ impl Rule {
         Ok(Self {
             subject,
             san: identity.san.clone(),
-            grant: grant(key, "", identity.role, identity.applications.as_deref())?,
+            grant: grant(
+                key,
+                "",
+                identity.role,
+                identity.applications.as_deref(),
+                identity.profiles.as_deref(),
+            )?,
         })
     }
 

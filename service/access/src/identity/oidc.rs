@@ -148,7 +148,13 @@ impl Rule {
         Ok(Self {
             claim: role.claim.clone(),
             value: role.value.clone(),
-            grant: grant_user(&key, "", role.role, role.applications.as_deref())?,
+            grant: grant_user(
+                &key,
+                "",
+                role.role,
+                role.applications.as_deref(),
+                role.profiles.as_deref(),
+            )?,
         })
     }
 

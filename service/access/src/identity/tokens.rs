@@ -34,8 +34,12 @@ pub(super) fn open(key: &str, path: &Path) -> Result<TokenFile, AccessError> {
 pub struct ClusterToken(TokenFile);
 
 impl ClusterToken {
-    pub fn open(path: &Path) -> Result<Self, AccessError> {
-        open("auth.cluster_token_file", path).map(Self)
+    pub fn open(key: &str, path: &Path) -> Result<Self, AccessError> {
+        open(key, path).map(Self)
+    }
+
+    pub fn overlaps(&self, other: &Self) -> bool {
+        other.0.last_valid().iter().any(|token| self.accepts(token))
     }
 
     pub fn accepts(&self, token: &str) -> bool {
@@ -81,6 +85,7 @@ impl UserTokens {
                 &identity.name,
                 identity.role,
                 identity.applications.as_deref(),
+                identity.profiles.as_deref(),
             )?;
             Ok((stored(&key, identity)?, principal))
         };

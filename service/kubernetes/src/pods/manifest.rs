@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::{Container, EnvVar, Pod, PodTemplate};
 use kube::api::ObjectMeta;
 use kube::{Resource, ResourceExt};
-use weir_provisioner::{BackendError, InstanceSpec};
+use weir_provisioner::{BackendError, InstanceSpec, PoolName};
 
 /// Selects the pods of one Weir cluster.
 pub(super) const TEMPLATE_LABEL: &str = "weir.dev/pod-template";
@@ -34,8 +34,14 @@ pub(super) fn pod(template: &PodTemplate, instance: &InstanceSpec) -> Result<Pod
         ))
     })?;
     set_variable(container, "WEIR_TASKMANAGER__INSTANCE", &instance.name);
-    if let Some(pool) = &instance.pool {
-        set_variable(container, "WEIR_TASKMANAGER__POOL", pool);
+    let PoolName { pool, profile } = PoolName::of(&instance.pool);
+    for (name, value) in [
+        ("WEIR_TASKMANAGER__POOL", pool),
+        ("WEIR_TASKMANAGER__PROFILE", profile),
+    ] {
+        if !value.is_empty() {
+            set_variable(container, name, value);
+        }
     }
     // The provisioner replaces a task manager that exits, and reports why it did.
     spec.restart_policy = Some("Never".to_owned());

@@ -54,6 +54,12 @@ impl Planner {
         let mut registered: BTreeMap<&str, &Worker> = workers
             .iter()
             .filter_map(|worker| Some((worker.instance.as_deref()?, worker)))
+            // A task manager cannot speak for an instance of another profile.
+            .filter(|(name, worker)| {
+                let profile = crate::PoolName::of(&worker.pool).profile;
+                let tracked = self.instances.get(*name);
+                tracked.is_none_or(|tracked| crate::PoolName::of(&tracked.pool).profile == profile)
+            })
             .collect();
         let mut actions = Vec::new();
         for (name, tracked) in &mut self.instances {

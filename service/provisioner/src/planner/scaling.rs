@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Action, Phase, Planner, Tracked};
-use crate::{InstanceSpec, Pool, Sizing, StopMode};
+use crate::{InstanceSpec, Pool, PoolName, Sizing, StopMode};
 
 /// Instances of one pool that start at the same time.
 const STARTING_MAX: usize = 32;
@@ -104,7 +104,7 @@ impl Planner {
                 consolidation_ms: consolidation_ms.map(|_| 0),
             };
         }
-        let idle_ms = match pool.is_some() && target == 0 {
+        let idle_ms = match !PoolName::of(pool).pool.is_empty() && target == 0 {
             true => self.timing.idle_ms.min(ABANDONED_MS),
             false => self.timing.idle_ms,
         };

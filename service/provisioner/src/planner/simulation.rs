@@ -72,6 +72,7 @@ pub struct Simulation {
 impl Simulation {
     pub fn new(min_task_managers: usize, max_task_managers: usize, spare_slots: usize) -> Self {
         let limits = Limits {
+            has_profiles: false,
             min_task_managers,
             max_task_managers,
             slots: 4,

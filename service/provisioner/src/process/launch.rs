@@ -11,7 +11,7 @@ use weir_common::config::{Config, JobManagerConfig};
 
 use super::ProcessError;
 use super::directory::InstanceDirectory;
-use crate::InstanceSpec;
+use crate::{InstanceSpec, PoolName};
 
 /// The child's configuration as JSON. Other users can read a command line but not an environment.
 pub(super) const CONFIG_VARIABLE: &str = "PROVISIONED_WEIR_CONFIG";
@@ -45,7 +45,17 @@ impl Launcher {
     ) -> Result<Child, ProcessError> {
         let mut config = self.config.clone();
         config.taskmanager.instance = Some(spec.name.clone());
-        config.taskmanager.pool.clone_from(&spec.pool);
+        let PoolName { pool, profile } = PoolName::of(&spec.pool);
+        let optional = |name: &str| (!name.is_empty()).then(|| name.to_owned());
+        config.taskmanager.pool = optional(pool);
+        config.taskmanager.profile = optional(profile);
+        if let Some(profile) = self.config.profiles.get(profile)? {
+            let own = std::mem::replace(
+                &mut config.auth.cluster_token_file,
+                profile.token_file.clone(),
+            );
+            config.local_paths.denied.extend(own);
+        }
         config.taskmanager.data_dir = directory.data();
         Command::new(weir_common::platform::own_executable())
             .arg("taskmanager")

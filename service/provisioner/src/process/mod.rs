@@ -38,6 +38,8 @@ pub enum ProcessError {
     Spawn(io::Error),
     #[error("cannot pass the configuration to a task manager process: {0}")]
     Config(#[from] serde_json::Error),
+    #[error(transparent)]
+    Profile(#[from] weir_common::config::ProfileError),
     #[error("the provisioner's background task failed: {0}")]
     Task(#[from] tokio::task::JoinError),
 }
