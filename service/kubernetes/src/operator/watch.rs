@@ -19,7 +19,8 @@ use crate::error::has_code;
 use crate::resources::REDEPLOY_ANNOTATION;
 
 const CONCURRENCY: u16 = 8;
-const RECONCILE_TIMEOUT: Duration = Duration::from_secs(300);
+/// A deployment may start a pod, and then has 15 minutes to install libraries and run user code.
+const RECONCILE_TIMEOUT: Duration = Duration::from_secs(1200);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Only metadata is watched. A reconciliation reads the current resource, so it never acts on a
