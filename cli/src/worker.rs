@@ -1,4 +1,4 @@
-//! `weir worker`: the process in which a task manager runs the code of a Flink program.
+//! `weir worker`: the process in which a task manager runs a Flink program or inspects Python functions.
 
 use weir_common::telemetry::{self, LogFormat};
 use weir_taskmanager::{Assignment, Parent, WorkerSpec};
@@ -34,6 +34,11 @@ pub async fn run() -> anyhow::Result<()> {
             if let Err(error) = program::plan(&config, args).await {
                 tracing::debug!("planning failed: {error:#}");
             }
+            parent.finish_planning().await?;
+        }
+        Assignment::Inspect(assignment) => {
+            let inspect = move || crate::python::inspect(&config, &assignment);
+            tokio::task::spawn_blocking(inspect).await??;
             parent.finish_planning().await?;
         }
     }

@@ -49,5 +49,6 @@ pub use hosted::{HostedOptions, Stuck};
 pub use python::PythonOptions;
 pub use server::{StartError, TaskManager, TaskManagerHandle, TaskManagerOptions};
 pub use worker::{
-    Assignment, Hosting, JobAssignment, Parent, PlanAssignment, WorkerError, WorkerSpec,
+    Assignment, Hosting, InspectAssignment, JobAssignment, Parent, PlanAssignment, WorkerError,
+    WorkerSpec,
 };

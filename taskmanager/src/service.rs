@@ -354,8 +354,8 @@ impl TaskManagerControl for Service {
         &self,
         request: Request<v1::PlanProgramRequest>,
     ) -> Answer<v1::PlanProgramResponse> {
-        let graph = Some(worker::plan::plan(&self.node, request.into_inner()).await?);
-        Ok(Response::new(v1::PlanProgramResponse { graph }))
+        let planned = worker::plan::plan(&self.node, request.into_inner()).await?;
+        Ok(Response::new(planned))
     }
 
     async fn call_hosted_job(

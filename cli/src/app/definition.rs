@@ -21,8 +21,9 @@ use crate::program::{ProgramArgs, read_properties};
 use crate::python::Packer;
 use crate::settings;
 
-const PYTHON_CODE_SETTINGS: [&str; 3] = [
+const PYTHON_CODE_SETTINGS: [&str; 4] = [
     "python.files",
+    "python.archives",
     "python.requirements",
     "python.client.executable",
 ];
@@ -108,7 +109,9 @@ impl Definition {
         let files = self.files();
         let files = files.iter().map(PathBuf::as_path);
         let functions = self.notebook().map(Notebook::functions).unwrap_or_default();
-        let packer = Packer::new(config, files).with_notebook(functions);
+        let packer = Packer::new(config, files)
+            .with_notebook(functions)
+            .for_application();
         // The job manager reports mistakes in the other settings, with their field.
         let mut options = spec.settings.clone();
         options.retain(|key, _| PYTHON_CODE_SETTINGS.contains(&key.as_str()));

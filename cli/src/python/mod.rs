@@ -1,5 +1,6 @@
 //! Python code on its way to a cluster: describes functions and packs files, by running Python here.
 
+mod inspection;
 mod resolver;
 mod tool;
 
@@ -14,6 +15,7 @@ use weir_proto::v1::{self, python_function::Code};
 use weir_sql::python::{PythonSettings, parse_description, script_needs};
 use weir_sql::{Properties, SessionDefaults};
 
+pub use inspection::inspect;
 pub use resolver::Resolver;
 pub use tool::{Tool, items, text};
 
@@ -25,6 +27,10 @@ pub struct Packer {
     directories: Vec<PathBuf>,
     /// The functions of a notebook, as the tool has extracted them. Otherwise null.
     notebook: Value,
+    /// The local copy of each URL.
+    downloads: BTreeMap<String, PathBuf>,
+    /// Code in S3 is left to the cluster.
+    skips_s3: bool,
 }
 
 impl Packer {
@@ -36,6 +42,8 @@ impl Packer {
             tool: Tool::new(config),
             directories: directories.collect(),
             notebook: Value::Null,
+            downloads: BTreeMap::new(),
+            skips_s3: false,
         }
     }
 
@@ -43,7 +51,13 @@ impl Packer {
         Self { notebook, ..self }
     }
 
-    /// What a job manager needs to plan and run the script. `None` if it creates no function.
+    /// The cluster reads an application's code from S3, but cannot add a notebook's functions to it.
+    pub fn for_application(self) -> Self {
+        let skips_s3 = self.notebook.is_null();
+        Self { skips_s3, ..self }
+    }
+
+    /// What a job manager needs to plan and run the script. `None` if it needs nothing.
     pub fn bundle(
         &self,
         script: &str,
@@ -60,7 +74,7 @@ impl Packer {
             options,
         };
         let needs = script_needs(script, defaults, properties)?;
-        if needs.import_paths.is_empty() {
+        if needs.import_paths.is_empty() || (self.skips_s3 && needs.settings.is_in_s3()) {
             return Ok(None);
         }
         self.pack(&needs.import_paths, &needs.settings).map(Some)
@@ -73,14 +87,14 @@ impl Packer {
         settings: &PythonSettings,
     ) -> anyhow::Result<v1::PythonBundle> {
         let output = tempfile::tempdir().context("cannot create a temporary directory")?;
-        let find = |path: &String| self.find(path).to_string_lossy().into_owned();
+        let find = |path: &str| self.find(path).to_string_lossy().into_owned();
         let request = json!({
             "command": "pack",
             "output": output.path().to_string_lossy(),
-            "files": settings.files.iter().map(find).collect::<Vec<_>>(),
-            "archives": Vec::from_iter(archives(settings).map(|(path, name)| (find(&path), name))),
-            "requirements": settings.requirements.as_ref().map(find),
-            "requirements_cache": settings.requirements_cache.as_ref().map(find),
+            "files": settings.files.iter().map(String::as_str).map(find).collect::<Vec<_>>(),
+            "archives": Vec::from_iter(settings.named_archives().map(|(path, name)| (find(path), name))),
+            "requirements": settings.requirements.as_deref().map(find),
+            "requirements_cache": settings.requirements_cache.as_deref().map(find),
             "notebook": self.notebook,
             "import_paths": import_paths,
         });
@@ -99,10 +113,14 @@ impl Packer {
                 requirements: text(&answer["requirements"]),
                 ..Default::default()
             }),
+            sources: None,
         })
     }
 
     fn find(&self, path: &str) -> PathBuf {
+        if let Some(copy) = self.downloads.get(path) {
+            return copy.clone();
+        }
         if path.contains("://") && !path.starts_with("file://") {
             return path.into();
         }
@@ -111,14 +129,6 @@ impl Packer {
         let found = candidates().find(|it| it.exists());
         found.or_else(|| candidates().next()).unwrap_or_default()
     }
-}
-
-/// The path of each of 'python.archives', and the name of its directory or an empty string.
-fn archives(settings: &PythonSettings) -> impl Iterator<Item = (String, &str)> {
-    settings.archives.iter().map(|entry| {
-        let (path, name) = entry.split_once('#').unwrap_or((entry, ""));
-        (path.to_owned(), name)
-    })
 }
 
 fn artifact(packed: &Value) -> anyhow::Result<v1::Artifact> {

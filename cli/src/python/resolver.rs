@@ -50,7 +50,11 @@ impl Resolver {
         settings.hash(&mut hasher);
         let roots = settings.files.iter().chain(&settings.requirements);
         let mut pending: Vec<_> = roots.map(|path| self.packer.find(path)).collect();
-        pending.extend(super::archives(settings).map(|(path, _)| self.packer.find(&path)));
+        pending.extend(
+            settings
+                .named_archives()
+                .map(|(path, _)| self.packer.find(path)),
+        );
         for _ in 0..FILES_MAX {
             let Some(path) = pending.pop() else { break };
             let Ok(metadata) = path.metadata() else {

@@ -25,6 +25,8 @@ main()
 #[derive(Debug, Clone)]
 pub struct Tool {
     executable: PathBuf,
+    /// Where requirements are installed, in place of the user's cache directory.
+    cache: Option<PathBuf>,
 }
 
 impl Tool {
@@ -37,13 +39,21 @@ impl Tool {
         let executable = config.python.executable.clone().or_else(installed);
         Self {
             executable: executable.unwrap_or_else(|| "python3".into()),
+            cache: None,
         }
+    }
+
+    /// For a task manager, on which nothing would ever clear the user's cache directory.
+    pub fn with_cache(executable: PathBuf, cache: PathBuf) -> Self {
+        let cache = Some(cache);
+        Self { executable, cache }
     }
 
     /// With the interpreter of the setting 'python.client.executable', if there is one.
     pub fn preferring(&self, executable: Option<&str>) -> Self {
         Self {
             executable: executable.map_or_else(|| self.executable.clone(), PathBuf::from),
+            cache: self.cache.clone(),
         }
     }
 
@@ -55,6 +65,7 @@ impl Tool {
         let mut command = Command::new(&self.executable);
         // The order of a set is part of a pickle, and an unchanged notebook must give the same version.
         command.env("PYTHONHASHSEED", "0");
+        command.envs(self.cache.iter().map(|path| ("XDG_CACHE_HOME", path)));
         let output = command.args(["-c", BOOTSTRAP]).stdin(input).output();
         let output = output.map_err(|error| self.unusable(&error.to_string()))?;
         let stderr = String::from_utf8_lossy(&output.stderr);

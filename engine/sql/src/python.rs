@@ -1,7 +1,7 @@
 //! Python functions as the planner sees them: descriptions, settings, and the source of both.
 //!
-//! The planner never runs Python. A client describes each function, either on demand through a
-//! [`PythonResolver`] or in advance in a [`v1::PythonBundle`].
+//! The planner never runs Python. A client or a task manager describes each function, either on
+//! demand through a [`PythonResolver`] or in advance in a [`v1::PythonBundle`].
 
 mod description;
 mod graph;
@@ -53,6 +53,26 @@ impl PythonSettings {
             client_executable: text(get("python.client.executable")),
         }
     }
+
+    /// The path of each of 'python.archives', and the name of its directory or an empty string.
+    pub fn named_archives(&self) -> impl Iterator<Item = (&str, &str)> {
+        let entries = self.archives.iter();
+        entries.map(|entry| entry.split_once('#').unwrap_or((entry, "")))
+    }
+
+    /// Every file and directory that the settings name.
+    pub fn paths(&self) -> impl Iterator<Item = &str> {
+        let requirements = self.requirements.iter().chain(&self.requirements_cache);
+        let plain = self.files.iter().chain(requirements).map(String::as_str);
+        plain.chain(self.named_archives().map(|(path, _)| path))
+    }
+
+    /// Whether the settings name files, and all of them are in S3.
+    pub fn is_in_s3(&self) -> bool {
+        let is_object =
+            |path: &str| matches!(path.split_once("://"), Some(("s3" | "s3a" | "s3p", _)));
+        self.paths().next().is_some() && self.paths().all(is_object)
+    }
 }
 
 /// Supplies what only Python or the client's file system can tell.
@@ -84,7 +104,8 @@ impl PythonResolver for v1::PythonBundle {
             SqlError::new("the client sent no description of it, and a job manager runs no Python")
                 .hint(
                     "submit the script from a local file with the `weir` command, which inspects \
-                     its functions; s3:// code and the Kubernetes operator cannot call Python functions",
+                     its functions, or deploy it as an application with only s3:// URLs in \
+                     'python.files', 'python.archives' and 'python.requirements'",
                 )
         })
     }

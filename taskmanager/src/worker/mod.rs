@@ -31,7 +31,7 @@ use crate::node::Node;
 
 pub use child::{Parent, WorkerError};
 pub(crate) use pool::Workers;
-pub use protocol::{Assignment, JobAssignment, PlanAssignment, WorkerSpec};
+pub use protocol::{Assignment, InspectAssignment, JobAssignment, PlanAssignment, WorkerSpec};
 pub(crate) use sizing::check;
 
 /// Metadata key of an exchange stream: the ID of the task manager that consumes it.

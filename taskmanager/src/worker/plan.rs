@@ -1,5 +1,6 @@
-//! `PlanProgram`: calls a program's `main()` in a short-lived worker and returns its job graph.
+//! `PlanProgram`: calls a program's `main()`, or inspects Python functions, in a short-lived worker.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,18 +19,21 @@ use weir_snapshot::Store;
 use super::Hosting;
 use super::cause::fit_in_status;
 use super::process::{Directory, Launch, Process};
-use super::protocol::{Assignment, PlanAssignment, Report};
+use super::protocol::{Assignment, InspectAssignment, PlanAssignment, Report};
 use super::sizing::Memory;
 use crate::node::Node;
+use crate::python::PythonOptions;
 
 const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
 const ERROR_FILE_BYTES: usize = 64 << 10;
+/// In the worker's directory.
+const OUTPUT: &str = "output";
 
 /// The worker is killed if this future is dropped.
 pub async fn plan(
     node: &Arc<Node>,
     request: v1::PlanProgramRequest,
-) -> Result<v1::JobGraph, Status> {
+) -> Result<v1::PlanProgramResponse, Status> {
     let Hosting::Workers(config) = &node.options.hosting else {
         return Err(Status::failed_precondition(
             "an embedded task manager cannot plan applications; use 'weir serve' or a cluster",
@@ -43,14 +47,28 @@ pub async fn plan(
     }
     let log_id = request.log_id.parse::<JobId>();
     let log_id = log_id.map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let program = request.program;
-    let program = program.ok_or_else(|| Status::invalid_argument("the request has no program"))?;
+    let (program, python) = (request.program, request.python);
+    let overdue = if program.is_some() {
+        "the program's main() did not submit a job"
+    } else {
+        "the Python functions were not imported"
+    };
     let limit = Duration::from_millis(request.timeout_ms).min(MAX_TIMEOUT);
     let planners = &node.workers.planners;
     let planners = planners.get_or_init(|| Semaphore::new(config.worker.max_concurrent_plans));
     let planning = async {
         let _permit = planners.acquire().await;
-        run(node, config, &log_id, &program).await
+        let mut response = v1::PlanProgramResponse::default();
+        match (program, python) {
+            (Some(program), _) => {
+                response.graph = Some(run(node, config, &log_id, &program).await?)
+            }
+            (None, Some(sources)) => {
+                response.python = Some(inspect(node, config, &log_id, sources).await?)
+            }
+            (None, None) => return Err(Status::invalid_argument("the request has no program")),
+        }
+        Ok(response)
     };
     match node
         .shutdown
@@ -59,8 +77,7 @@ pub async fn plan(
     {
         Some(Ok(result)) => result,
         Some(Err(_)) => Err(Status::failed_precondition(format!(
-            "the program's main() did not submit a job within {} s; check its log for what it \
-             was waiting for",
+            "{overdue} within {} s; check its log for what it was waiting for",
             limit.as_secs()
         ))),
         None => Err(Status::unavailable("the task manager is shutting down")),
@@ -74,7 +91,7 @@ async fn run(
     program: &v1::Program,
 ) -> Result<v1::JobGraph, Status> {
     let directory = Directory::create(node).map_err(cannot_run)?;
-    let output = directory.path().join("output");
+    let output = directory.path().join(OUTPUT);
     let assignment = PlanAssignment {
         program: directory.path().join("program.pb"),
         artifacts: fetch(node, program, directory.path()).await?,
@@ -82,6 +99,61 @@ async fn run(
     };
     let written = tokio::fs::write(&assignment.program, program.encode_to_vec()).await;
     written.map_err(cannot_run)?;
+    run_worker(config, log_id, &directory, Assignment::Plan(assignment)).await?;
+    let bytes = read(&output.join("graph.pb"), CONTROL_MESSAGE_BYTES).await;
+    let graph = v1::JobGraph::decode(&bytes.map_err(cannot_run)?[..]);
+    let graph = graph.map_err(|error| refusal(log_id, &format!("invalid job graph: {error}")))?;
+    upload(node, &graph, &output, &program.location).await?;
+    Ok(graph)
+}
+
+async fn inspect(
+    node: &Arc<Node>,
+    config: &Config,
+    log_id: &JobId,
+    mut sources: v1::PythonSources,
+) -> Result<v1::PythonBundle, Status> {
+    let directory = Directory::create(node).map_err(cannot_run)?;
+    let (cache, output) = (
+        directory.path().join("artifacts"),
+        directory.path().join(OUTPUT),
+    );
+    let mut downloads = BTreeMap::new();
+    for (url, object) in std::mem::take(&mut sources.objects) {
+        let path = crate::user_code::artifacts::fetch(&object, "", &cache, &node.options.s3).await;
+        downloads.insert(
+            url,
+            path.map_err(|error| Status::internal(error.to_string()))?,
+        );
+    }
+    let assignment = InspectAssignment {
+        sources: directory.path().join("sources.pb"),
+        downloads,
+        interpreter: PythonOptions::new(config)
+            .interpreter(sources.executable())
+            .executable,
+        output: output.clone(),
+    };
+    let written = tokio::fs::write(&assignment.sources, sources.encode_to_vec()).await;
+    written.map_err(cannot_run)?;
+    run_worker(config, log_id, &directory, Assignment::Inspect(assignment)).await?;
+    let bytes = read(&output.join("bundle.pb"), CONTROL_MESSAGE_BYTES).await;
+    let bundle = v1::PythonBundle::decode(&bytes.map_err(cannot_run)?[..]);
+    bundle.map_err(|error| refusal(log_id, &format!("invalid Python bundle: {error}")))
+}
+
+/// Succeeds if the worker has written its result to [`OUTPUT`].
+async fn run_worker(
+    config: &Config,
+    log_id: &JobId,
+    directory: &Directory,
+    assignment: Assignment,
+) -> Result<(), Status> {
+    let output = directory.path().join(OUTPUT);
+    let work = match &assignment {
+        Assignment::Inspect(_) => "imported the Python functions",
+        _ => "ran the program's main()",
+    };
     let launch = Launch {
         parent: config,
         directory: directory.path(),
@@ -89,7 +161,7 @@ async fn run(
         slots: 1,
         memory: Memory::for_planning(&config.worker),
     };
-    let started = Process::start(&launch, Assignment::Plan(assignment)).await;
+    let started = Process::start(&launch, assignment).await;
     let (mut process, mut socket) = started.map_err(cannot_run)?;
     let has_result = tokio::select! {
         Ok(_) = Report::read(&mut socket) => true,
@@ -101,14 +173,10 @@ async fn run(
     }
     if !has_result {
         let cause = ended.cause().message;
-        let message = format!("the process that ran the program's main() failed: {cause}");
+        let message = format!("the process that {work} failed: {cause}");
         return Err(refusal(log_id, &message));
     }
-    let bytes = read(&output.join("graph.pb"), CONTROL_MESSAGE_BYTES).await;
-    let graph = v1::JobGraph::decode(&bytes.map_err(cannot_run)?[..]);
-    let graph = graph.map_err(|error| refusal(log_id, &format!("invalid job graph: {error}")))?;
-    upload(node, &graph, &output, &program.location).await?;
-    Ok(graph)
+    Ok(())
 }
 
 /// Downloads the program's files that the request does not contain.
@@ -171,5 +239,5 @@ fn refusal(log_id: &JobId, message: &str) -> Status {
 }
 
 fn cannot_run(error: io::Error) -> Status {
-    Status::internal(format!("cannot run the program's main(): {error}"))
+    Status::internal(format!("cannot run a worker process: {error}"))
 }

@@ -3,6 +3,7 @@
 //! The task manager writes one line with a [`WorkerSpec`]. The worker then writes [`Report`]s, each
 //! after its length. It exits when the task manager's end is closed.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
@@ -28,6 +29,7 @@ pub struct WorkerSpec {
 pub enum Assignment {
     Job(JobAssignment),
     Plan(PlanAssignment),
+    Inspect(InspectAssignment),
 }
 
 /// Run the subtasks of one job.
@@ -48,6 +50,19 @@ pub struct PlanAssignment {
     pub program: PathBuf,
     /// The SHA-256 hash and the path of each artifact.
     pub artifacts: Vec<(String, PathBuf)>,
+    /// The directory for the result.
+    pub output: PathBuf,
+}
+
+/// Import a script's Python functions and write their `PythonBundle`.
+#[derive(Serialize, Deserialize)]
+pub struct InspectAssignment {
+    /// A file with an encoded `PythonSources`.
+    pub sources: PathBuf,
+    /// The local copy of each URL.
+    pub downloads: BTreeMap<String, PathBuf>,
+    /// The one that will run the functions.
+    pub interpreter: PathBuf,
     /// The directory for the result.
     pub output: PathBuf,
 }

@@ -50,6 +50,7 @@ fn bundle() -> v1::PythonBundle {
             files: vec![file],
             ..Default::default()
         }),
+        sources: None,
     }
 }
 

@@ -73,7 +73,10 @@ pub async fn deploy(
     if record.is_none() {
         warning = namesakes::check(leader, &spec.name, &request).await?;
     }
-    let source = Source::of_request(&site, &spec, &mut request).await?;
+    let mut source = Source::of_request(&site, &spec, &mut request).await?;
+    if !request.defer_checks {
+        source.inspect_python(&site, &spec).await?;
+    }
     let mut checked = unchecked(call, record, spec, &source, &mut request).await?;
     checked.warnings.extend(warning);
     if request.defer_checks {

@@ -37,6 +37,7 @@ impl Planned {
         let summary = PlannedVersion {
             plan_sha256: storage::sha256(&encoded),
             program_sha256: self.program_sha256,
+            python_sha256: None,
             flink_version: graph
                 .hosted
                 .iter()

@@ -5,6 +5,7 @@ mod code;
 pub mod compatibility;
 pub mod kept_plan;
 mod program;
+mod python;
 pub mod settings;
 pub mod site;
 pub mod source;

@@ -7,15 +7,14 @@ mod settings;
 
 use tonic::Status;
 use weir_application::reconcile::{RecordExt as _, VersionExt as _};
-use weir_application::spec::{PARALLELISM_SETTING, SpecExt as _};
+use weir_application::spec::PARALLELISM_SETTING;
 use weir_proto::v1;
 
 use super::candidate::{Latest, Planned, invalid};
 use super::compatibility::State;
 use super::site::Site;
 use crate::application::storage::StoredFiles;
-use crate::job::programs::{self, Planner};
-use crate::job::{hosted, validate};
+use crate::job::{hosted, programs, validate};
 use settings::{ProgramSettings, remove_restore_options};
 
 /// The option of a plan with the parallelism that main() was given. Flink's chains, and so its generated operator IDs, depend on it.
@@ -113,12 +112,7 @@ impl ProgramCandidate<'_> {
             program.allow_non_restored_state =
                 self.restore.allow_non_restored_state || state.may_drop;
         }
-        let is_isolated = self.site.record.is_some_and(|it| it.state().dedicated);
-        let planner = Planner {
-            leader: self.site.leader,
-            application: &self.spec.name,
-            is_dedicated: self.spec.is_dedicated() || is_isolated,
-        };
+        let planner = self.site.planner(self.spec);
         let mut graph = programs::plan(planner, program.clone()).await?;
         remove_restore_options(&mut graph, &program).map_err(invalid)?;
         let given = program.settings.remove(PARALLELISM_SETTING);

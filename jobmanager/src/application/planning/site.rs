@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tonic::Status;
 use weir_application::reconcile::{PlannedVersion, RecordExt as _, Refusal, VersionExt as _};
+use weir_application::spec::SpecExt as _;
 use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 
@@ -15,7 +16,7 @@ use super::program::ProgramCandidate;
 use super::source::Source;
 use crate::application::{refusal_status, refused, with_reason};
 use crate::cluster::leadership::Leadership;
-use crate::job::programs::Uploads;
+use crate::job::programs::{Planner, Uploads};
 
 /// Where a version is planned.
 pub struct Site<'a> {
@@ -31,6 +32,16 @@ pub struct Site<'a> {
 impl<'a> Site<'a> {
     pub fn uploads(&self) -> Result<&Uploads, Status> {
         self.uploads.as_ref().map_err(Status::clone)
+    }
+
+    /// Chooses the task managers for all user code that planning runs.
+    pub fn planner<'s>(&'s self, spec: &'s v1::ApplicationSpec) -> Planner<'s> {
+        let is_isolated = self.record.is_some_and(|record| record.state().dedicated);
+        Planner {
+            leader: self.leader,
+            application: &spec.name,
+            is_dedicated: spec.is_dedicated() || is_isolated,
+        }
     }
 
     pub fn version(
@@ -102,7 +113,7 @@ impl<'a> Site<'a> {
     }
 }
 
-fn as_bad_code(status: Status) -> Status {
+pub(super) fn as_bad_code(status: Status) -> Status {
     match status.code() {
         tonic::Code::InvalidArgument => with_reason(status, ErrorCode::InvalidCode),
         _ => status,
@@ -143,6 +154,7 @@ pub async fn plan_stored(
         source.code.jars.clone_from(&job.jars);
     }
     let spec = version.spec.clone().unwrap_or_default();
+    source.inspect_python(&site, &spec).await?;
     let start = (restore, state.as_ref());
     let planned = site.plan(&spec, &source, start, current.as_ref()).await?;
     // The stored plan is replaced only by one that can start.
@@ -158,7 +170,11 @@ pub async fn plan_stored(
     for warning in &planned.plan.warnings {
         tracing::warn!(application = name, "version {number}: {warning}");
     }
-    let (summary, artifacts) = planned.into_parts(current.as_ref());
+    let (mut summary, mut artifacts) = planned.into_parts(current.as_ref());
+    if source.code.python_sha256 != version.python_sha256() {
+        summary.python_sha256 = Some(source.code.python_sha256);
+        artifacts.files.extend(source.artifacts.files);
+    }
     artifacts.store(leader, &directory).await?;
     Ok(summary)
 }

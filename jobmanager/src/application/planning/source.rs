@@ -11,6 +11,7 @@ use weir_proto::v1;
 use weir_proto::v1::program::Kind;
 use weir_snapshot::Store;
 
+use super::python::{self, Known};
 use super::site::Site;
 use super::transfer::{self, Object, file_name, invalid};
 use crate::application::Artifacts;
@@ -50,8 +51,20 @@ impl Source {
             }
             let (record, version) = site.version(request.code_from_version)?;
             let stored = Self::of_version(site.leader, record, version).await?;
-            return stored.with_kind(chosen);
+            let stored = stored.with_kind(chosen)?;
+            return stored
+                .with_python_sources(site, spec, Known::OfSameScript)
+                .await;
         }
+        if python
+            .as_ref()
+            .is_some_and(|bundle| bundle.sources.is_some())
+        {
+            return Err(invalid("only the job manager sets 'python.sources'"));
+        }
+        let is_described = python
+            .as_ref()
+            .is_some_and(|bundle| *bundle != v1::PythonBundle::default());
         if request.python_from_version != 0 {
             if python.is_some() {
                 return Err(invalid(
@@ -71,7 +84,14 @@ impl Source {
             }
             (None, None | Some(Kind::Sql)) => {
                 let content = read_script(site.leader, spec, content).await?;
-                Self::of_script(file_name(&spec.code), content, python.unwrap_or_default())
+                let source =
+                    Self::of_script(file_name(&spec.code), content, python.unwrap_or_default())?;
+                if is_described {
+                    return Ok(source);
+                }
+                source
+                    .with_python_sources(site, spec, Known::OfOtherScript)
+                    .await
             }
             (None, Some(kind)) => Self::of_archive(site, spec, kind, content).await,
         }
@@ -112,16 +132,52 @@ impl Source {
                 ..Default::default()
             },
             script: Some(text::decode(&content).map_err(invalid)?),
-            python,
-            artifacts: Artifacts::default(),
+            ..Default::default()
         };
         source.artifacts.files.push(content);
-        if source.python != v1::PythonBundle::default() {
-            let bundle = Bytes::from(source.python.encode_to_vec());
-            source.code.python_sha256 = storage::sha256(&bundle);
-            source.artifacts.files.push(bundle);
-        }
+        source.set_python(python);
         Ok(source)
+    }
+
+    fn set_python(&mut self, python: v1::PythonBundle) {
+        let replaced = std::mem::take(&mut self.code.python_sha256);
+        self.artifacts
+            .files
+            .retain(|file| storage::sha256(file) != replaced);
+        if python != v1::PythonBundle::default() {
+            let bundle = Bytes::from(python.encode_to_vec());
+            self.code.python_sha256 = storage::sha256(&bundle);
+            self.artifacts.files.push(bundle);
+        }
+        self.python = python;
+    }
+
+    async fn with_python_sources(
+        mut self,
+        site: &Site<'_>,
+        spec: &v1::ApplicationSpec,
+        known: Known,
+    ) -> Result<Self, Status> {
+        if let Some(script) = &self.script
+            && let Some(bundle) = python::fetch(site, spec, script, &self.python, known).await?
+        {
+            self.set_python(bundle);
+        }
+        Ok(self)
+    }
+
+    /// Has a task manager describe the script's Python functions, unless they are described already.
+    pub async fn inspect_python(
+        &mut self,
+        site: &Site<'_>,
+        spec: &v1::ApplicationSpec,
+    ) -> Result<(), Status> {
+        if let Some(script) = &self.script
+            && let Some(bundle) = python::inspect(site, spec, script, &self.python).await?
+        {
+            self.set_python(bundle);
+        }
+        Ok(())
     }
 
     async fn of_archive(

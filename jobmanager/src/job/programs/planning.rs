@@ -1,4 +1,5 @@
-//! Has a task manager run a program's main(), because no user code runs in a job manager.
+//! Has a task manager run a program's main() or inspect Python functions, because no user code runs
+//! in a job manager.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,26 +32,60 @@ pub struct Planner<'a> {
 
 /// The graph of the program's first job. It comes from user code and is not validated.
 pub async fn plan(planner: Planner<'_>, program: v1::Program) -> Result<v1::JobGraph, Status> {
+    let request = v1::PlanProgramRequest {
+        program: Some(program),
+        ..Default::default()
+    };
+    let response = send(planner, "run the program's main()", request).await?;
+    Ok(response.graph.unwrap_or_default())
+}
+
+/// The bundle comes from user code, so it deserves no more trust than a client's.
+pub async fn inspect(
+    planner: Planner<'_>,
+    sources: v1::PythonSources,
+) -> Result<v1::PythonBundle, Status> {
+    let request = v1::PlanProgramRequest {
+        python: Some(sources),
+        ..Default::default()
+    };
+    match send(planner, "inspect the Python functions", request).await {
+        Ok(response) => Ok(response.python.unwrap_or_default()),
+        // The answer of a release that does not know the field.
+        Err(status) if status.message().ends_with("the request has no program") => {
+            Err(Status::failed_precondition(
+                "the task managers are too old to inspect Python functions; upgrade them",
+            ))
+        }
+        Err(status) => Err(status),
+    }
+}
+
+async fn send(
+    planner: Planner<'_>,
+    task: &str,
+    request: v1::PlanProgramRequest,
+) -> Result<v1::PlanProgramResponse, Status> {
     let leader = planner.leader;
     let request = v1::PlanProgramRequest {
         cluster_id: leader.cluster_id.clone(),
         log_id: JobId::random().as_str().to_owned(),
-        program: Some(program),
         timeout_ms: TIMEOUT.as_millis() as u64,
+        ..request
     };
     follow_planning(leader, &request.log_id, planner.application);
     let mut tries = 0;
     loop {
         tries += 1;
-        let (address, _reservation) = planner.task_manager().await?;
+        let (address, _reservation) = planner.task_manager(task).await?;
         tracing::info!(
             application = planner.application,
-            "running main() on {address}"
+            "asking {address} to {task}"
         );
         let mut client = leader.task_managers.client(&address)?;
         let planned = client.plan_program(request.clone());
         let status = match call("PlanProgram", TIMEOUT + TIMEOUT_MARGIN, planned).await {
-            Ok(response) => return Ok(response.graph.unwrap_or_default()),
+            Ok(response) => return Ok(response),
             Err(status) => status,
         };
         match status.code() {
@@ -60,7 +95,7 @@ pub async fn plan(planner: Planner<'_>, program: v1::Program) -> Result<v1::JobG
             }
             _ => {
                 return Err(Status::aborted(format!(
-                    "task manager {address} failed to run the program's main(): {}",
+                    "task manager {address} failed to {task}: {}",
                     status.message()
                 )));
             }
@@ -71,7 +106,7 @@ pub async fn plan(planner: Planner<'_>, program: v1::Program) -> Result<v1::JobG
 impl Planner<'_> {
     /// Planning takes no slot, so a full task manager will do. The reservation makes the
     /// provisioner start a task manager, and keeps it from stopping an idle one.
-    async fn task_manager(&self) -> Result<(String, Option<Reservation>), Status> {
+    async fn task_manager(&self, task: &str) -> Result<(String, Option<Reservation>), Status> {
         let leader = self.leader;
         let reserved = provisioning::reserve(leader, self.application, self.is_dedicated, 1);
         if let Some(address) = self.choose() {
@@ -88,7 +123,7 @@ impl Planner<'_> {
             }
             (Err(error), None) => error.to_string(),
         };
-        let message = format!("no task manager can run the program's main(): {reason}");
+        let message = format!("no task manager can {task}: {reason}");
         // A new leader has not heard from all task managers yet.
         match leader.monotonic_ms() < leader.limits.restarting_timeout_ms {
             true => Err(Status::unavailable(message)),

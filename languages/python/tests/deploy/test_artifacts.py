@@ -103,7 +103,7 @@ def test_a_failed_installation_fails_the_job_with_pips_message(service, tmp_path
     assert "No matching distribution found for weir" in failed.stderr
 
 
-@pytest.mark.parametrize(("files", "message"), [("absent.py", "absent.py does not exist"), ("job.sql", "labels"), ("s3://bucket/a.py", "only local files")])
+@pytest.mark.parametrize(("files", "message"), [("absent.py", "absent.py does not exist"), ("job.sql", "labels"), ("s3://b/a.py,.", "only local files")])
 def test_missing_code_is_refused_on_the_client(service, tmp_path, files, message):
     script = write_job(tmp_path, "", "''", f"SET 'python.files' = '{files}';\n")
     refused = service.run("app", "deploy", script, "--name=missing", check=False, cwd=tmp_path)

@@ -138,6 +138,8 @@ pub(super) fn slots_of(graph: &v1::JobGraph) -> u32 {
 pub struct PlannedVersion {
     pub plan_sha256: String,
     pub program_sha256: String,
+    /// Replaces the version's Python bundle, if planning has inspected its functions.
+    pub python_sha256: Option<String>,
     pub flink_version: String,
     pub parallelism: u32,
     /// A version whose plan is the same apart from the parallelism, or 0.
@@ -152,6 +154,9 @@ impl PlannedVersion {
         version.program_sha256.clone_from(&self.program_sha256);
         version.flink_version.clone_from(&self.flink_version);
         version.parallelism = self.parallelism;
+        if let (Some(code), Some(hash)) = (&mut version.code, &self.python_sha256) {
+            code.python_sha256.clone_from(hash);
+        }
     }
 }
 

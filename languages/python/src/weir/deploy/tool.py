@@ -45,7 +45,8 @@ def _pack(request: dict[str, Any]) -> dict[str, Any]:
 
 def _local(path: str, setting: str) -> Path:
     if "://" in path:
-        raise DeployError(f"'{setting}': {path} is a URL, but only local files are supported; download it first")
+        advice = "download it first, or deploy a SQL script as an application with all its Python files at s3:// URLs"
+        raise DeployError(f"'{setting}': {path} is a URL, but only local files are supported here; {advice}")
     return Path(path)
 
 
