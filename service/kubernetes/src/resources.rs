@@ -13,7 +13,7 @@ mod snapshot;
 
 pub use application::{
     ApplicationSpec, ApplicationStatus, Attempt, Backfill, ConfigMapKey, DesiredState, Outcome,
-    Restore, Step, WeirApplication,
+    Restore, Retry, Step, WeirApplication,
 };
 pub use snapshot::{SnapshotPhase, SnapshotSpec, SnapshotStatus, WeirSnapshot};
 

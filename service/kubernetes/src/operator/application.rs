@@ -3,6 +3,7 @@
 mod attempt;
 mod desired;
 mod report;
+mod retry;
 #[cfg(test)]
 mod tests;
 
@@ -85,6 +86,8 @@ impl<'a> Pass<'a> {
             return self.pause(conflict).await;
         }
         let (mut attempt, call) = attempt::advance(self.attempt(), desired, &observed);
+        let now_ms = || Timestamp::now().as_millisecond();
+        let call = call.or_else(|| retry::due_call(&mut attempt, desired, &observed, now_ms()));
         if let Some(id) = attempt::superseded_backfill(&attempt, desired, &observed) {
             match self.context.service.cancel_backfill(&self.name, id).await {
                 Ok(()) => return Ok(Action::requeue(BUSY_INTERVAL)),
@@ -102,7 +105,11 @@ impl<'a> Pass<'a> {
         if let Some(call) = call {
             match self.send(call, &attempt).await {
                 Ok(answer) => attempt::accept(&mut attempt, answer),
-                Err(CallError::Refused(problem)) => attempt::refuse(&mut attempt, problem),
+                Err(CallError::Refused(problem)) => {
+                    attempt.retry =
+                        retry::schedule(&attempt, problem.code, desired, &observed, now_ms());
+                    attempt::refuse(&mut attempt, problem);
+                }
                 Err(CallError::Temporary(finding)) => return self.pause(finding).await,
             }
             // The next pass derives the conditions from a fresh observation.
@@ -124,7 +131,8 @@ impl<'a> Pass<'a> {
     /// Reads the operation first, so that the application reflects an operation that has ended.
     async fn observe(&self) -> Result<Observed, Status> {
         let service = &self.context.service;
-        let operation = match self.attempt().filter(|it| it.outcome.is_none()) {
+        let is_open = |attempt: &&Attempt| attempt.outcome.is_none() || attempt.retry.is_some();
+        let operation = match self.attempt().filter(is_open) {
             Some(attempt) => {
                 service
                     .operation(&self.name, &self.request_id(attempt))

@@ -19,7 +19,7 @@ const WAIT: Duration = Duration::from_secs(5);
 /// Why a call failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum CallError {
-    /// The same request would fail again.
+    /// The request fails until it changes, or something that it refers to does.
     Refused(Problem),
     /// The request may succeed later.
     Temporary(Finding),

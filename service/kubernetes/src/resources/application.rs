@@ -167,6 +167,22 @@ pub struct Attempt {
     /// The restore source that has been applied and is not applied again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored: Option<String>,
+    /// Present if the spec was refused and is sent again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry: Option<Retry>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Retry {
+    /// How often the spec was refused.
+    pub refusals: u64,
+    /// The earliest time of the next call, in milliseconds since the epoch.
+    pub due_ms: i64,
+    /// The application's version at the last refusal, or 0.
+    pub version: u64,
+    /// Whether the application had a job at the last refusal.
+    pub was_active: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

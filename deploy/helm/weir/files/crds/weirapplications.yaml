@@ -286,6 +286,33 @@ spec:
                     description: The restore source that this attempt starts from.
                     nullable: true
                     type: string
+                  retry:
+                    description: Present if the spec was refused and is sent again.
+                    nullable: true
+                    properties:
+                      dueMs:
+                        description: The earliest time of the next call, in milliseconds since the epoch.
+                        format: int64
+                        type: integer
+                      refusals:
+                        description: How often the spec was refused.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      version:
+                        description: The application's version at the last refusal, or 0.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      wasActive:
+                        description: Whether the application had a job at the last refusal.
+                        type: boolean
+                    required:
+                    - dueMs
+                    - refusals
+                    - version
+                    - wasActive
+                    type: object
                   step:
                     description: The current or last step.
                     enum:

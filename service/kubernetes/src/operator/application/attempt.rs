@@ -1,8 +1,8 @@
 //! Decides the next call for a WeirApplication.
 //!
 //! Each fingerprint of the spec gets one attempt: an optional stop, then a deployment. An attempt
-//! that has an outcome is never repeated, so a refused or rolled-back spec causes no loop, and an
-//! emergency `weir app stop` or `weir app rollback` is not undone.
+//! that was accepted is never repeated, so a rolled-back spec causes no loop, and an emergency
+//! `weir app stop` or `weir app rollback` is not undone. For a refused one, see [`super::retry`].
 
 use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
@@ -41,6 +41,11 @@ impl Observed {
 
     pub fn is_active(&self) -> bool {
         !matches!(self.status(), None | Some(v1::ApplicationStatus::Ready))
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.health()
+            .is_some_and(|health| health.condition() == Health::Failed)
     }
 
     /// The ID of the stored attempt's operation, while that is a running backfill.
@@ -137,12 +142,13 @@ fn begin(previous: Attempt, desired: &Desired, interrupt: bool) -> Attempt {
     }
 }
 
-fn next_call(attempt: &mut Attempt, desired: &Desired, observed: &Observed) -> Option<Call> {
+pub(super) fn next_call(
+    attempt: &mut Attempt,
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<Call> {
     // A stop also ends the health FAILED, and with it the alert.
-    let has_failed = observed
-        .health()
-        .is_some_and(|it| it.condition() == Health::Failed);
-    if attempt.step != Step::Deploy && (observed.is_active() || has_failed) {
+    if attempt.step != Step::Deploy && (observed.is_active() || observed.has_failed()) {
         let force = attempt.step == Step::ForceStop;
         return Some(Call::Stop { force });
     }
@@ -167,6 +173,10 @@ fn next_call(attempt: &mut Attempt, desired: &Desired, observed: &Observed) -> O
 
 /// Applies the progress of the current step's operation.
 fn follow(mut attempt: Attempt, operation: Option<&v1::ApplicationOperation>) -> Attempt {
+    // A retry was accepted, but its answer was lost.
+    if attempt.retry.is_some() && operation.is_some() {
+        forget_refusal(&mut attempt);
+    }
     match (attempt.outcome, attempt.operation, operation) {
         (None, _, Some(operation)) => track(&mut attempt, operation),
         (None, Some(id), None) => {
@@ -213,12 +223,20 @@ fn complete_step(attempt: &mut Attempt) {
 
 /// Applies the answer to the current step's call. That of a stop has only an operation.
 pub(super) fn accept(attempt: &mut Attempt, answer: v1::DeployApplicationResponse) {
+    forget_refusal(attempt);
     attempt.version = (answer.version != 0).then_some(answer.version);
     attempt.message = (!answer.warnings.is_empty()).then(|| answer.warnings.join("; "));
     match &answer.operation {
         Some(operation) => track(attempt, operation),
         None => complete_step(attempt),
     }
+}
+
+fn forget_refusal(attempt: &mut Attempt) {
+    attempt.outcome = None;
+    attempt.code = None;
+    attempt.message = None;
+    attempt.retry = None;
 }
 
 pub(super) fn refuse(attempt: &mut Attempt, problem: Problem) {

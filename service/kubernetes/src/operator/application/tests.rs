@@ -10,7 +10,7 @@ use weir_proto::v1::restore::Kind;
 
 use super::attempt::{Call, Observed, accept, advance, refuse, superseded_backfill};
 use super::desired::Desired;
-use super::report;
+use super::{report, retry};
 use crate::resources::{Attempt, Outcome, REDEPLOY_ANNOTATION, WeirApplication};
 
 const NOW_MS: i64 = 10_000;
@@ -147,7 +147,7 @@ fn the_config_map_and_the_annotation_change_the_fingerprint() {
 }
 
 #[test]
-fn a_refused_or_rolled_back_spec_is_not_sent_again() {
+fn a_spec_with_a_final_outcome_is_not_sent_again() {
     let spec = desired(1, json!({}));
     let (sent, call) = advance(None, &spec, &running());
     assert!(call.is_some());
@@ -361,5 +361,65 @@ fn a_backfill_reports_progress_and_gives_way_to_a_valid_edit() {
     for ended in [Status::Cancelled, Status::Failed].map(with_backfill) {
         assert_eq!(advance(Some(&attempt), &spec, &ended).1, None);
         assert!(advance(Some(&attempt), &edit, &ended).1.is_some());
+    }
+}
+
+fn refused_with(code: ErrorCode, stored: Option<&Attempt>, spec: &Desired) -> Attempt {
+    let (mut attempt, _) = advance(stored, spec, &running());
+    attempt.retry = retry::schedule(&attempt, code, spec, &running(), NOW_MS);
+    refuse(&mut attempt, Problem::new(code, "not yet"));
+    attempt
+}
+
+#[test]
+fn only_a_syntax_error_in_the_spec_itself_is_not_retried() {
+    let inline = desired(1, json!({}));
+    let in_s3 = Desired::new(&resource(1, json!({"code": "s3://a/b.sql"})), None, NOW_MS);
+    for &code in ErrorCode::ALL {
+        let is_retried = |spec| refused_with(code, None, spec).retry.is_some();
+        assert!(is_retried(&in_s3), "{code}");
+        assert_eq!(is_retried(&inline), code != ErrorCode::SqlSyntax, "{code}");
+    }
+}
+
+#[test]
+fn a_refusal_is_retried_with_backoff_until_it_is_accepted() {
+    let spec = desired(1, json!({}));
+    let mut attempt = refused_with(ErrorCode::InvalidCode, None, &spec);
+    for seconds in [1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300] {
+        let due_ms = NOW_MS + seconds * 1000;
+        assert!(retry::due_call(&mut attempt, &spec, &running(), due_ms - 1).is_none());
+        assert!(retry::due_call(&mut attempt, &spec, &running(), due_ms).is_some());
+        assert_eq!(
+            (attempt.number, attempt.outcome),
+            (1, Some(Outcome::Refused))
+        );
+        attempt = refused_with(ErrorCode::InvalidCode, Some(&attempt), &spec);
+    }
+    let done = with_operation(running(), Status::Successful);
+    let (unanswered, _) = advance(Some(&attempt), &spec, &done);
+    accept(&mut attempt, v1::DeployApplicationResponse::default());
+    for attempt in [attempt, unanswered] {
+        assert_eq!(attempt.outcome, Some(Outcome::Succeeded));
+        assert_eq!(
+            (attempt.retry, attempt.code, attempt.message),
+            (None, None, None)
+        );
+    }
+}
+
+#[test]
+fn a_retry_does_not_undo_the_change_of_another_client() {
+    let spec = desired(1, json!({}));
+    for (observed, is_retried) in [
+        (observed(Phase::Ready, Health::Failed, 1), true),
+        (observed(Phase::Stopping, Health::Healthy, 1), false),
+        (observed(Phase::Ready, Health::NotRunning, 1), false),
+        (observed(Phase::Running, Health::Healthy, 2), false),
+        (Observed::default(), false),
+    ] {
+        let mut attempt = refused_with(ErrorCode::InvalidCode, None, &spec);
+        let call = retry::due_call(&mut attempt, &spec, &observed, i64::MAX);
+        assert_eq!(call.is_some(), is_retried, "{observed:?}");
     }
 }

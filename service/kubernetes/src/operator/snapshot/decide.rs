@@ -2,6 +2,7 @@
 //!
 //! A resource owns only the snapshot that its own request created, and recognizes it by its path.
 
+use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status as OperationStatus};
 use weir_proto::v1::application_snapshot::Status as StoredStatus;
@@ -62,8 +63,13 @@ impl Decision {
     /// The decision after its call has failed.
     pub fn after_error(self, error: CallError) -> Self {
         let phase = match (self.task, &error) {
-            (Task::Create, CallError::Refused(_)) => SnapshotPhase::Failed,
-            (Task::Create, CallError::Temporary(_)) => SnapshotPhase::Pending,
+            // Only these are about the snapshot's name. The others are about its application.
+            (Task::Create, CallError::Refused(problem))
+                if matches!(problem.code, ErrorCode::Invalid | ErrorCode::SnapshotExists) =>
+            {
+                SnapshotPhase::Failed
+            }
+            (Task::Create, _) => SnapshotPhase::Pending,
             _ => SnapshotPhase::Ready,
         };
         Self::of(self.status, phase, error.into_finding())
