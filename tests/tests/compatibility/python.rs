@@ -17,3 +17,14 @@ pub fn interpreter() -> PathBuf {
 pub fn package(source: &Path) -> PathBuf {
     first_existing(source, &["languages/python/src", "python/src"])
 }
+
+/// The variables with which a task manager runs functions on this checkout's package.
+pub fn environment() -> Vec<(String, String)> {
+    let paths = [
+        ("WEIR_PYTHON__EXECUTABLE", interpreter()),
+        ("PYTHONPATH", package(&checkout())),
+    ];
+    paths
+        .map(|(name, path)| (name.to_owned(), path.display().to_string()))
+        .into()
+}

@@ -21,8 +21,12 @@ fn install(name: &str) -> PathBuf {
     hosted::succeed(&mut Command::new(script)).trim().into()
 }
 
-/// Runs a script against a secured service that has an S3 server.
 fn scenario(script: &str, arguments: &[&str]) {
+    scenario_in(hosted::environment(), script, arguments);
+}
+
+/// Runs a script against a secured service that has an S3 server and these variables.
+fn scenario_in(environment: Vec<(String, String)>, script: &str, arguments: &[&str]) {
     let clients = install("aws-clients");
     let s3 = Service::versioned_s3("msf").unwrap();
     let conf = [
@@ -33,7 +37,7 @@ fn scenario(script: &str, arguments: &[&str]) {
     ];
     let gateway = Gateway::secured_with(ServiceOptions {
         conf: conf.map(|(key, value)| (key.to_owned(), value)).into(),
-        environment: hosted::environment(),
+        environment,
         ..ServiceOptions::default()
     });
     let gateway = gateway.unwrap();
@@ -115,12 +119,23 @@ fn the_example_jar_runs_from_inline_code() {
 #[test]
 #[ignore = "long: make test-full"]
 fn the_pyflink_example_runs_from_a_zip_in_s3() {
-    // With the caller's environment, which may name a proxy or a package index.
-    let mut installer = Command::new(weir_binary());
-    installer.envs(hosted::environment());
-    hosted::succeed(installer.args(["flink", "install", "2.3", "--python"]));
+    crate::hosted::python::install("2.3");
     let main = repository().join("examples/pyflink/main.py");
     scenario("pyflink_zip.py", &[main.to_str().unwrap()]);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_pyflink_program_is_updated_and_rolled_back() {
+    crate::hosted::python::install("2.3");
+    let tally = repository().join("tests/programs/tally/tally.py");
+    scenario("pyflink_versions.py", &[tally.to_str().unwrap()]);
+}
+
+#[test]
+fn python_functions_in_s3_are_deployed_updated_and_rolled_back() {
+    let environment = crate::compatibility::python::environment();
+    scenario_in(environment, "python_functions.py", &[]);
 }
 
 #[test]

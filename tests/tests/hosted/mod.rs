@@ -8,7 +8,7 @@ mod library;
 mod life_cycles;
 mod local;
 mod on_flink;
-mod python;
+pub mod python;
 mod recovery;
 mod runtime;
 mod sql;

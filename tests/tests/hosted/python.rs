@@ -16,7 +16,7 @@ use super::sql::{documented_output, service, sorted};
 const RUN_OPTIONS: &str = "kinesis.analytics.flink.run.options";
 
 /// With the caller's environment, which may name a proxy or a package index.
-pub(super) fn install(line: &str) {
+pub fn install(line: &str) {
     let mut command = Command::new(weir_binary());
     succeed(
         command

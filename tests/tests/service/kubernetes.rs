@@ -4,6 +4,7 @@
 //! also show that the chart's RBAC rules are sufficient.
 
 mod backfill;
+mod kinds;
 mod ledger;
 mod life_cycle;
 mod obstacles;
