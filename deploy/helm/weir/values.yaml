@@ -192,6 +192,16 @@ provisioner:
     # Annotations, merged over serviceAccount.annotations.
     annotations: {}
 
+# Task managers with their own identity, one set for each team. A name is a DNS label of at most
+# 24 characters. "Profiles" in docs/deployment/kubernetes.md lists all values.
+#   shop:
+#     serviceAccount: {roleArn: "arn:aws:iam::123456789012:role/shop"}
+#     tokenSecret: shop-token
+#     tlsSecret: shop-tls
+#     namespaces: [shop]
+#     dataLocations: [s3://lake/shop]
+profiles: {}
+
 # Manages applications through WeirApplication and WeirSnapshot resources.
 operator:
   # Runs the operator.
@@ -323,7 +333,7 @@ auth:
   # Key of the operator's token. Needed only if the operator is enabled.
   operatorTokenKey: operator-token
   # Tokens of users, each with a `key` in the secret or with its `sha256` hash:
-  #   - {name: ci, role: operator, key: ci-token, applications: [shop-]}
+  #   - {name: ci, role: operator, key: ci-token, applications: [shop-], profiles: [shop]}
   tokens: []
   # Access keys of AWS clients, each with the `key` of its secret access key in the secret:
   #   - {name: terraform, role: operator, keyId: WEIRTERRAFORM, key: terraform-secret}

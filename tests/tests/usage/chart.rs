@@ -5,6 +5,7 @@
 
 mod flink;
 mod production;
+mod profiles;
 mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,7 @@ static HELM: LazyLock<PathBuf> = LazyLock::new(|| installed("helm.sh"));
 static VALIDATE: LazyLock<PathBuf> = LazyLock::new(|| installed("kubernetes-validate.sh"));
 
 const FULL: [&str; 2] = ["--values", "ci/full-values.yaml"];
+const PROFILES: [&str; 2] = ["--values", "ci/full-values.yaml,ci/profiles.yaml"];
 const PRODUCTION: [&str; 2] = ["--values", "values-production.yaml"];
 
 fn installed(script: &str) -> PathBuf {
@@ -112,7 +114,7 @@ fn configuration(dir: &Path, values: &[&str], name: &str) -> PathBuf {
 
 #[test]
 fn it_passes_helm_lint() {
-    for values in [&[][..], &FULL, &PRODUCTION] {
+    for values in [&[][..], &FULL, &PROFILES, &PRODUCTION] {
         let mut arguments = vec!["lint", "--strict", "."];
         arguments.extend(values);
         let output = helm(&arguments);
@@ -126,6 +128,7 @@ fn what_it_renders_is_what_the_api_takes() {
     for values in [
         &[][..],
         &FULL,
+        &PROFILES,
         &PRODUCTION,
         &["--set", "jobmanager.replicas=1"],
     ] {
@@ -205,6 +208,7 @@ fn the_full_set_sets_every_value() {
     let [mut defaults, mut full] = [BTreeSet::new(), BTreeSet::new()];
     paths(&yaml(&chart().join("values.yaml"))[0], "", &mut defaults);
     paths(&yaml(&chart().join(FULL[1]))[0], "", &mut full);
+    paths(&yaml(&chart().join("ci/profiles.yaml"))[0], "", &mut full);
     let missing: Vec<&String> = defaults.difference(&full).collect();
     // The first has no effect beside fullnameOverride; the security contexts are Kubernetes' own and taken as a whole.
     assert_eq!(

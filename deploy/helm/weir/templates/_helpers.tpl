@@ -14,6 +14,9 @@
 {{- define "weir.selector" -}}
 app.kubernetes.io/name: {{ default .Chart.Name .Values.nameOverride | trunc 63 | trimSuffix "-" }}
 app.kubernetes.io/instance: {{ .Release.Name }}
+{{- with .Profile }}
+weir.dev/profile: {{ .name | quote }}
+{{- end }}
 {{- end -}}
 
 {{- define "weir.labels" -}}
@@ -87,6 +90,7 @@ server_name: {{ . | quote }}
 {{- $_ := set $config "tls" (include "weir.tlsConfig" . | fromYaml) -}}
 {{- end -}}
 {{- $config = merge $config (include "weir.serviceConfig" . | fromYaml) -}}
+{{- with include "weir.profilesConfig" . | fromYaml }}{{- $_ := set $config "profiles" . -}}{{- end -}}
 {{- $s3 := dict -}}
 {{- with .Values.s3.endpoint }}{{- $_ := set $s3 "endpoint" . -}}{{- end -}}
 {{- with .Values.s3.region }}{{- $_ := set $s3 "region" . -}}{{- end -}}
@@ -97,7 +101,7 @@ server_name: {{ . | quote }}
 {{/* The part that task managers read. Any change to it replaces them all. */}}
 {{- define "weir.taskmanagerConfig" -}}
 {{- $all := include "weir.config" . | fromYaml -}}
-{{- $config := omit $all "applications" "auth" "gateway" "job_defaults" "jobmanager" "provisioner" -}}
+{{- $config := omit $all "applications" "auth" "gateway" "job_defaults" "jobmanager" "profiles" "provisioner" -}}
 {{- /* They need the service's locations only to keep tables out of them. */ -}}
 {{- $_ := set $config "jobmanager" (pick $all.jobmanager "data_dir") -}}
 {{- with ($all.applications).storage }}{{- $_ := set $config "applications" (dict "storage" .) -}}{{- end -}}

@@ -56,7 +56,23 @@ gateway:
   {{- end }}
 {{- end }}
 {{- end }}
-{{- with .Values.secrets }}
+{{- include "weir.secretsConfig" .Values.secrets }}
+{{- with .Values.localPaths }}
+{{- if and .allowed (not .restrict) }}
+{{- fail "localPaths.allowed has no effect unless localPaths.restrict is true" }}
+{{- end }}
+{{- if or .restrict .denied }}
+local_paths:
+  denied: {{ default list .denied | toJson }}
+  {{- if .restrict }}
+  allowed: {{ default list .allowed | toJson }}
+  {{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "weir.secretsConfig" -}}
+{{- with . }}
 {{- if or .existingSecrets .envPrefix }}
 secrets:
   {{- with .existingSecrets }}
@@ -67,18 +83,6 @@ secrets:
   {{- end }}
   {{- with .envPrefix }}
   env_prefix: {{ . | quote }}
-  {{- end }}
-{{- end }}
-{{- end }}
-{{- with .Values.localPaths }}
-{{- if and .allowed (not .restrict) }}
-{{- fail "localPaths.allowed has no effect unless localPaths.restrict is true" }}
-{{- end }}
-{{- if or .restrict .denied }}
-local_paths:
-  denied: {{ default list .denied | toJson }}
-  {{- if .restrict }}
-  allowed: {{ default list .allowed | toJson }}
   {{- end }}
 {{- end }}
 {{- end }}
@@ -108,7 +112,10 @@ local_paths:
 {{- $_ := set $auth "cluster_token_file" (printf "/etc/weir/auth/%s" $values.clusterTokenKey) -}}
 {{- if (.Values.operator).enabled -}}
 {{- $file := printf "/etc/weir/auth/%s" $values.operatorTokenKey -}}
-{{- $tokens = append $tokens (dict "name" "kubernetes-operator" "role" "operator" "file" $file) -}}
+{{- $token := dict "name" "kubernetes-operator" "role" "operator" "file" $file -}}
+{{- /* A profile's `namespaces` limit what the operator deploys with it. */ -}}
+{{- if .Values.profiles }}{{- $_ := set $token "profiles" (list "*") -}}{{- end -}}
+{{- $tokens = append $tokens $token -}}
 {{- end -}}
 {{- else if and (or $tokens $values.oidc) (not $values.certificates) -}}
 {{- fail "auth.existingSecret is required, because job managers and task managers need a cluster token" -}}

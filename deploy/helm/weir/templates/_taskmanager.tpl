@@ -1,10 +1,30 @@
-{{/* The pod of a task manager; takes (dict "root" $ "component" "taskmanager" or "provisioned"). */}}
+{{/* These helpers take $, or the scope of a profile that profiles.yaml builds. */}}
+
+{{- define "weir.taskmanagerName" -}}
+{{ include "weir.fullname" . }}-{{ with .Profile }}profile-{{ .name }}{{ else }}taskmanager{{ end }}
+{{- end -}}
+
+{{- define "weir.provisionedName" -}}
+{{ include "weir.fullname" . }}-provisioned{{ with .Profile }}-{{ .name }}{{ end }}
+{{- end -}}
+
+{{/* All pods of a profile share one service, so that its certificate needs one name. */}}
+{{- define "weir.provisionedService" -}}
+{{ include (ternary "weir.provisionedName" "weir.taskmanagerName" (empty .Profile)) . }}-headless
+{{- end -}}
+
+{{/* Keeps a profile's pods out of the other task managers' selectors, one of which is immutable. */}}
+{{- define "weir.componentPrefix" -}}
+{{ if .Profile }}profile-{{ end }}
+{{- end -}}
+
+{{/* The pod of a task manager; takes (dict "root" SCOPE "component" "taskmanager" or "provisioned"). */}}
 {{- define "weir.taskmanagerPod" -}}
-{{- $component := .component -}}
-{{- $isProvisioned := eq $component "provisioned" -}}
+{{- $component := print (include "weir.componentPrefix" .root) .component -}}
+{{- $isProvisioned := eq .component "provisioned" -}}
 {{- with .root -}}
 {{- $values := .Values.taskmanager -}}
-{{- $name := printf "%s-taskmanager" (include "weir.fullname" .) -}}
+{{- $name := include "weir.taskmanagerName" . -}}
 metadata:
   labels:
     {{- with $values.podLabels }}{{- toYaml . | nindent 4 }}{{- end }}
@@ -12,14 +32,14 @@ metadata:
     app.kubernetes.io/component: {{ $component }}
   annotations:
     {{- with $values.podAnnotations }}{{- toYaml . | nindent 4 }}{{- end }}
-    checksum/config: {{ include "weir.taskmanagerConfig" . | sha256sum }}
+    checksum/config: {{ or (.Profile).config (include "weir.taskmanagerConfig" .) | sha256sum }}
 spec:
   serviceAccountName: {{ include "weir.serviceAccountName" . }}
   automountServiceAccountToken: false
   # Service links would add variables such as WEIR_TASKMANAGER_PORT.
   enableServiceLinks: false
   {{- if $isProvisioned }}
-  subdomain: {{ include "weir.fullname" . }}-provisioned-headless
+  subdomain: {{ include "weir.provisionedService" . }}
   {{- end }}
   {{- with .Values.imagePullSecrets }}
   imagePullSecrets: {{- toYaml . | nindent 4 }}
@@ -98,7 +118,7 @@ spec:
   valueFrom:
     fieldRef: {fieldPath: "metadata.labels['weir.dev/instance']"}
 - name: WEIR_TASKMANAGER__ADVERTISE
-  value: {{ printf "$(POD_HOSTNAME).%s-provisioned-headless.%s.svc.%s" (include "weir.fullname" .) .Release.Namespace .Values.clusterDomain | quote }}
+  value: {{ printf "$(POD_HOSTNAME).%s.%s.svc.%s" (include "weir.provisionedService" .) .Release.Namespace .Values.clusterDomain | quote }}
 {{- else -}}
 - name: WEIR_TASKMANAGER__ADVERTISE
   valueFrom:

@@ -1,6 +1,10 @@
 {{- $values := .Values.jobmanager }}
 {{- $name := printf "%s-jobmanager" (include "weir.fullname" .) }}
 {{- $https := and (.Values.gateway).expose (.Values.gateway).tlsSecret }}
+{{- $profileTokens := dict }}
+{{- range $key, $profile := .Values.profiles }}
+{{- with $profile.tokenSecret }}{{- $_ := set $profileTokens $key . }}{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -67,6 +71,9 @@ spec:
           volumeMounts:
             {{- include "weir.volumeMounts" . | nindent 12 }}
             {{- include "weir.authVolumeMount" . | nindent 12 }}
+            {{- range $profile, $_ := $profileTokens }}
+            - {name: profile-{{ $profile }}, mountPath: /etc/weir/profiles/{{ $profile }}, readOnly: true}
+            {{- end }}
             - {name: data, mountPath: /var/lib/weir}
             {{- if $https }}
             - {name: https, mountPath: /etc/weir/https, readOnly: true}
@@ -76,6 +83,10 @@ spec:
         - {name: config, configMap: {name: {{ include "weir.fullname" . }}}}
         {{- include "weir.volumes" . | nindent 8 }}
         {{- include "weir.authVolume" (dict "root" . "keys" (include "weir.jobmanagerAuthKeys" . | fromYamlArray)) | nindent 8 }}
+        {{- range $profile, $secret := $profileTokens }}
+        - name: profile-{{ $profile }}
+          secret: {secretName: {{ $secret | quote }}, defaultMode: 0440, items: [{key: token, path: token}]}
+        {{- end }}
         {{- if $https }}
         - {name: https, secret: {secretName: {{ $https | quote }}, defaultMode: 0440}}
         {{- end }}

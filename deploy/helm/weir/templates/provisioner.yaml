@@ -4,22 +4,26 @@
   verbs: [list, create, delete]
 - apiGroups: [""]
   resources: [podtemplates]
-  resourceNames: [{{ include "weir.fullname" . }}-provisioned]
+  resourceNames: [{{ include "weir.fullname" . }}-provisioned{{ range include "weir.profilesConfig" . | fromYaml }}, {{ .pod_template }}{{ end }}]
   verbs: [get]
+{{- end -}}
+
+{{- define "weir.podTemplate" -}}
+# The leader creates task managers from this template. It owns them, so they are deleted with it.
+apiVersion: v1
+kind: PodTemplate
+metadata:
+  name: {{ include "weir.provisionedName" . }}
+  labels: {{- include "weir.labels" . | nindent 4 }}
+    app.kubernetes.io/component: {{ include "weir.componentPrefix" . }}provisioned
+template:
+  {{- include "weir.taskmanagerPod" (dict "root" . "component" "provisioned") | nindent 2 }}
 {{- end -}}
 
 {{- if (.Values.provisioner).enabled }}
 {{- $fullname := include "weir.fullname" . }}
 {{- $account := include "weir.provisionerAccount" . }}
-# The leader creates task managers from this template. It owns them, so they are deleted with it.
-apiVersion: v1
-kind: PodTemplate
-metadata:
-  name: {{ $fullname }}-provisioned
-  labels: {{- include "weir.labels" . | nindent 4 }}
-    app.kubernetes.io/component: provisioned
-template:
-  {{- include "weir.taskmanagerPod" (dict "root" . "component" "provisioned") | nindent 2 }}
+{{ include "weir.podTemplate" . }}
 {{- with .Values.provisioner.serviceAccount }}
 {{- if .create }}
 {{- $annotations := merge dict (default dict .annotations) (default dict $.Values.serviceAccount.annotations) }}

@@ -11,7 +11,7 @@ use super::{FULL, chart, configuration, helm, object, objects, text, yaml};
 #[test]
 fn nothing_optional_is_rendered_by_default() {
     let sections = "applications provisioner operator gateway auth secrets localPaths \
-                    networkPolicy metrics.prometheusRule metrics.dashboards";
+                    networkPolicy profiles metrics.prometheusRule metrics.dashboards";
     // After `helm upgrade --reuse-values`, values that the earlier chart lacked are missing.
     let missing: Vec<String> = sections
         .split_whitespace()
