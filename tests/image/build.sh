@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Builds the Dockerfile's runtime stages around a binary, without a container registry or a daemon.
-# Usage, as root from the top of the checkout: tests/image/build.sh BINARY WORK-DIRECTORY
+# Usage, as root from the top of the checkout: tests/image/build.sh BINARY WORK-DIRECTORY [RELEASED-BINARY]
 set -euo pipefail
-binary=$1 work=$2
+binary=$1 work=$2 released=${3:-}
 buildah() { command buildah --root "$work/storage" --runroot "$work/state" --storage-driver overlay "$@"; }
 buildah rm --all
 
@@ -19,30 +19,37 @@ if ! buildah inspect --type image "$base" >/dev/null 2>&1; then
   buildah commit --rm "$container" "$base"
 fi
 
-context=$work/context
-mkdir -p "$context/languages"
-rsync -a --delete --exclude __pycache__ --exclude '.*' --exclude /python/tests languages/python "$context/languages"
-strip -o "$context/weir" "$binary"
-# A development binary may load RocksDB from the build cache. The image must supply all system libraries itself.
-rm -rf "$context/lib" && mkdir "$context/lib"
-run_path=$(patchelf --print-rpath "$context/weir")
-if [ -n "$run_path" ]; then
-  ldd "$binary" | awk -v prefix="$run_path/" 'index($3, prefix) == 1 {print $3}' | xargs -r cp -L -t "$context/lib"
-  patchelf --set-rpath /opt/lib "$context/weir"
-fi
-{
-  printf 'FROM scratch AS build\nCOPY weir /src/bin/weir\n'
-  sed -n "/^FROM $base /,\$p" deploy/docker/Dockerfile | sed '/^COPY --from=build /i COPY lib /opt/lib'
-} >"$context/Dockerfile"
+build() { # IMAGE CONTEXT BINARY DOCKERFILE FLINK-INSTALL TARGET...
+  local image=$1 context=$2 binary=$3 dockerfile=$4 flink=$5 stamp=$work/storage/inputs-$1 run_path inputs target
+  rm -rf "${context:?}/lib" && mkdir -p "$context/lib"
+  strip -o "$context/weir" "$binary"
+  # A development binary may load RocksDB from the build cache. The image must supply all system libraries itself.
+  run_path=$(patchelf --print-rpath "$context/weir")
+  if [ -n "$run_path" ]; then
+    ldd "$binary" | awk -v prefix="$run_path/" 'index($3, prefix) == 1 {print $3}' | xargs -r cp -L -t "$context/lib"
+    patchelf --set-rpath /opt/lib "$context/weir"
+  fi
+  {
+    printf 'FROM scratch AS build\nCOPY weir /src/bin/weir\n'
+    sed -n "/^FROM $base /,\$p" "$dockerfile" | sed '/^COPY --from=build /i COPY lib /opt/lib'
+  } >"$context/Dockerfile"
 
-# Even a fully cached build reads gigabytes.
-inputs=$(find "$context" "$0" -type f -print0 | sort -z | xargs -0 sha256sum | sha256sum)
-[ "$inputs" != "$(cat "$work/storage/inputs" 2>/dev/null)" ] || exit 0
-rm -f "$work/storage/inputs"
-# Tags keep the layers of the intermediate stages from being pruned.
-for target in build python-packages flink-libraries flink base; do
-  buildah bud --isolation chroot --pull-never --layers --build-arg 'FLINK_INSTALL=1.20 --python' \
-    --target "$target" --tag "weir:$target" "$context"
-done
-buildah rmi --prune
-echo "$inputs" >"$work/storage/inputs"
+  # Even a fully cached build reads gigabytes.
+  inputs=$(find "$context" "$0" -type f -print0 | sort -z | xargs -0 sha256sum | sha256sum)
+  [ "$inputs" != "$(cat "$stamp" 2>/dev/null)" ] || return 0
+  rm -f "$stamp"
+  # Tags keep the layers of the intermediate stages from being pruned.
+  for target in "${@:6}"; do
+    buildah bud --isolation chroot --pull-never --layers --build-arg "FLINK_INSTALL=$flink" \
+      --target "$target" --tag "$image:$target" "$context"
+  done
+  buildah rmi --prune
+  echo "$inputs" >"$stamp"
+}
+
+mkdir -p "$work/context/languages"
+rsync -a --delete --exclude __pycache__ --exclude '.*' --exclude /python/tests languages/python "$work/context/languages"
+build weir "$work/context" "$binary" deploy/docker/Dockerfile '1.20 --python' build python-packages flink-libraries flink base
+if [ -n "$released" ]; then
+  build weir-released "$work/released-context" "$released" "$work/released/deploy/docker/Dockerfile" 1.20 base flink
+fi

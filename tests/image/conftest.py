@@ -11,4 +11,5 @@ def network():
 @pytest.fixture
 def cluster(network, tmp_path):
     with Cluster(tmp_path) as cluster:
+        cluster.start_s3()
         yield cluster

@@ -4,6 +4,7 @@ import functools
 import json
 import os
 import re
+import shutil
 import subprocess
 import time
 import urllib.request
@@ -22,10 +23,11 @@ SYSTEM_MOUNTS = [
 ]
 
 
-def run(*command, stdin=""):
+def run(*command, stdin="", fails=False):
+    """Returns the output, or the error message if the command is expected to fail."""
     done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_SECONDS)
-    assert done.returncode == 0, f"{' '.join(map(str, command))}\n{done.stdout}{done.stderr}"
-    return done.stdout
+    assert (done.returncode != 0) == fails, f"{' '.join(map(str, command))}\n{done.stdout}{done.stderr}"
+    return done.stderr if fails else done.stdout
 
 
 def eventually(what, condition):
@@ -70,10 +72,7 @@ class Pod:
 
     def __init__(self, manifest, address, directory, sources, mounts):
         self.name = manifest["metadata"]["name"]
-        self.labels = manifest["metadata"]["labels"]
-        self.spec = manifest["spec"]
-        (self.container,) = self.spec["containers"]
-        self.ports = {port["name"]: port["containerPort"] for port in self.container["ports"]}
+        self.configure(manifest)
         self.address = address
         self.directory = directory / self.name
         self.directory.mkdir()
@@ -88,16 +87,27 @@ class Pod:
         run("ip", "link", "set", self._link, "master", BRIDGE, "up")
         run("ip", "-n", self.name, "-batch", "-", stdin=f"address add {address}/24 dev eth0\nlink set eth0 up\nlink set lo up\n")
 
+    def configure(self, manifest):
+        """Takes effect at the next start."""
+        self.manifest = manifest
+        self.labels = manifest["metadata"]["labels"]
+        self.spec = manifest["spec"]
+        (self.container,) = self.spec["containers"]
+        self.ports = {port["name"]: port["containerPort"] for port in self.container["ports"]}
+
     def start(self):
         (self.directory / "config.json").write_text(json.dumps(self._runtime_config()))
         with open(self.directory / "log", "a") as log:
             self._process = subprocess.Popen([*self._runc, "run", "--bundle", self.directory, self.name], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
+    def is_running(self):
+        return self._process is not None and self._process.poll() is None
+
     def wait_until_ready(self):
         probe = self.container["readinessProbe"]["httpGet"]
 
         def is_ready():
-            assert self._process.poll() is None, self.log()
+            assert self.is_running(), self.log()
             return answers(f"http://{self.address}:{self.ports[probe['port']]}{probe['path']}")
 
         eventually(f"{self.name} is ready", is_ready)
@@ -110,17 +120,27 @@ class Pod:
 
     def kill(self):
         """All volumes survive, as when a container crashes."""
-        if self._process and self._process.poll() is None:
+        if self.is_running():
             run(*self._runc, "kill", self.name, "KILL")
             self._process.wait(TIMEOUT_SECONDS)
+
+    def lose_volumes(self):
+        self.kill()
+        for volume in self.spec["volumes"]:
+            shutil.rmtree(self.volume(volume["name"]))
 
     def remove(self):
         self.kill()
         run("ip", "link", "delete", self._link)
         run("ip", "netns", "delete", self.name)
 
-    def exec(self, *command):
-        return run(*self._runc, "exec", self.name, *command)
+    def exec(self, *command, fails=False):
+        return run(*self._runc, "exec", self.name, *command, fails=fails)
+
+    def oom_kills(self):
+        # cgroup v2, or else v1.
+        events = self.exec("sh", "-c", "cd /sys/fs/cgroup; cat memory.events || cat memory/memory.oom_control")
+        return int(re.search(r"^oom_kill (\d+)", events, re.MULTILINE)[1])
 
     def log(self):
         return (self.directory / "log").read_text()
@@ -151,7 +171,7 @@ class Pod:
             variables[entry["name"]] = value
         return [f"{name}={value}" for name, value in variables.items()]
 
-    def _volume(self, name):
+    def volume(self, name):
         volume = next(volume for volume in self.spec["volumes"] if volume["name"] == name)
         path = self.directory / (f"{name}-{self._generation}" if "emptyDir" in volume else name)
         path.mkdir(exist_ok=True)
@@ -169,7 +189,7 @@ class Pod:
         image = mount_image(self.container["image"])
         security = self.spec["securityContext"] | self.container["securityContext"]
         assert security["capabilities"] == {"drop": ["ALL"]}
-        volumes = [bind(self._volume(mount["name"]), mount["mountPath"], mount.get("readOnly", False)) for mount in self.container["volumeMounts"]]
+        volumes = [bind(self.volume(mount["name"]), mount["mountPath"], mount.get("readOnly", False)) for mount in self.container["volumeMounts"]]
         return {
             "ociVersion": "1.0.2",
             "hostname": self.name,

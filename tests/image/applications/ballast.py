@@ -1,0 +1,14 @@
+import functools
+
+import weir
+
+
+@functools.cache
+def ballast():
+    return b"x" * (400 << 20)
+
+
+@weir.udf
+def spell(number: int) -> str:
+    ballast()
+    return str(number)
