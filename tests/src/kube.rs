@@ -98,10 +98,13 @@ impl Kube {
 
     /// Installs or upgrades the chart as the release `weir`.
     pub fn install(&self, values: &Value) -> anyhow::Result<Said> {
+        self.install_chart(&tests_dir().join("../deploy/helm/weir"), values)
+    }
+
+    pub fn install_chart(&self, chart: &Path, values: &Value) -> anyhow::Result<Said> {
         let file = self.path("values.json");
         std::fs::write(&file, values.to_string())?;
-        let chart = tests_dir().join("../deploy/helm/weir");
-        let [chart, file] = [&chart, &file].map(|path| path.to_str().context("not UTF-8"));
+        let [chart, file] = [chart, file.as_path()].map(|path| path.to_str().context("not UTF-8"));
         self.helm(&["upgrade", "--install", "weir", chart?, "--values", file?])
     }
 

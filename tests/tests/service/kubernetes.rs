@@ -10,3 +10,4 @@ mod life_cycle;
 mod obstacles;
 mod recovery;
 mod release;
+mod upgrade;
