@@ -106,6 +106,7 @@ pub async fn list_task_managers(config: &Config, command: ClusterCommand) -> any
         "MAX JOB GRAPH VERSION",
         "POOL",
         "INSTANCE",
+        "PROFILE",
     ]);
     for member in &cluster.task_managers {
         let state = if member.draining { "draining" } else { "up" };
@@ -117,7 +118,7 @@ pub async fn list_task_managers(config: &Config, command: ClusterCommand) -> any
                 "id": member.task_manager_id, "address": member.address, "slots": member.slots,
                 "free_slots": member.free_slots, "state": state, "version": version,
                 "max_job_graph_version": supported, "pool": reported(&member.pool),
-                "instance": reported(&member.instance),
+                "instance": reported(&member.instance), "profile": reported(&member.profile),
             });
             writeln!(stdout(), "{line}")?;
         }
@@ -131,6 +132,7 @@ pub async fn list_task_managers(config: &Config, command: ClusterCommand) -> any
             supported.to_string(),
             cell(reported(&member.pool)),
             cell(reported(&member.instance)),
+            cell(reported(&member.profile)),
         ]);
     }
     if command.format == OutputFormat::Text {

@@ -14,7 +14,7 @@ pub const JOB_CHECKPOINTS: &str = "job-checkpoints";
 pub const JOB_SAVEPOINTS: &str = "job-savepoints";
 /// An application's directory is `NAME-ID`, with this many hexadecimal digits.
 pub const ID_DIGITS: usize = 12;
-const APPLICATION_CONTENT: [&str; 4] = ["backup", "versions", "checkpoints", "snapshots"];
+const APPLICATION_CONTENT: [&str; 5] = ["backup", "versions", "checkpoints", "snapshots", "moved"];
 
 /// Whether a directory or file belongs to Weir. `segments` is its path in the storage.
 pub fn is_reserved(segments: &[&str]) -> bool {

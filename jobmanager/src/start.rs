@@ -168,7 +168,15 @@ impl JobManager {
         };
         let has_state = log.has_state();
         let (node, raft) = RaftNode::start(log, who, links.clone())?;
-        let surroundings = surroundings(&config, connectors, backend, is_embedded, &raft, &links, &access);
+        let surroundings = surroundings(
+            &config,
+            connectors,
+            backend,
+            is_embedded,
+            &raft,
+            &links,
+            &access,
+        );
         if !has_state {
             let now_ms = u64::try_from(Clock::System.now_ms()).unwrap_or(1).max(1);
             let coming_in = entry::come_in(
@@ -298,7 +306,10 @@ fn surroundings(
         raft: raft.clone(),
         links: links.clone(),
         s3: config.s3.clone(),
-        task_managers: Arc::new(TaskManagers::new(access.credentials.clone(), access.profile_tokens.clone())),
+        task_managers: Arc::new(TaskManagers::new(
+            access.credentials.clone(),
+            access.profile_tokens.clone(),
+        )),
         clock: Clock::System,
         limits: Limits {
             slot_timeout_ms: ms(settings.slot_timeout_ms),

@@ -199,6 +199,9 @@ pub struct Overrides {
     /// Name of the application. Default: the field 'name', or the code's file name.
     #[arg(long)]
     pub name: Option<String>,
+    /// Override the field 'profile'.
+    #[arg(long, value_name = "NAME")]
+    pub profile: Option<String>,
     /// Override the field 'parallelism'.
     #[arg(long, value_name = "N", value_parser = parallelism())]
     pub parallelism: Option<u32>,

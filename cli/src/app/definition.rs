@@ -296,6 +296,7 @@ fn apply(overrides: &Overrides, file: &mut ApplicationFile) -> anyhow::Result<()
         file.settings.insert(key.to_owned(), value);
     }
     file.parallelism = overrides.parallelism.or(file.parallelism);
+    file.profile = overrides.profile.clone().or(file.profile.take());
     apply_program(&overrides.program, file)?;
     let mut properties = overrides.property.iter();
     properties.try_for_each(|item| set_property(file, item))

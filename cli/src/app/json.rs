@@ -42,6 +42,7 @@ pub fn summary(summary: &v1::ApplicationSummary) -> Value {
         "updated_ms": summary.updated_ms,
         "lag_ms": summary.lag_ms,
         "dedicated": summary.dedicated,
+        "profile": summary.profile,
         "owner": summary.owner,
         "tags": summary.tags,
     })

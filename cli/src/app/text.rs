@@ -86,6 +86,7 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
         ("  cause", health.cause),
         ("  next step", health.next_step),
         ("lag", summary.lag_ms.map(duration).unwrap_or_default()),
+        ("profile", summary.profile.clone()),
         ("code", spec.code.clone()),
         ("parallelism", parallelism(&summary, &spec)),
         ("autoscaler", response.autoscaling.clone()),

@@ -26,6 +26,7 @@ use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
 use crate::job::programs::Uploads;
 use crate::job::states::check_drainable;
+use crate::job::visibility::check_application;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
 
 const MAX_WAIT: Duration = Duration::from_secs(30);
@@ -50,6 +51,10 @@ struct Call {
 }
 
 impl Call {
+    fn find(&self) -> Result<Arc<v1::ApplicationRecord>, Status> {
+        find(&self.leader, &self.caller, &self.name)
+    }
+
     fn requiring(self, precondition: Option<v1::Precondition>) -> Self {
         Self {
             precondition,
@@ -68,7 +73,7 @@ impl Call {
 
     /// The operation would take the job's own refusal for a transient one, and cancel it in the end.
     async fn check_drain(&self) -> Result<(), Status> {
-        let record = find(&self.leader, &self.name)?;
+        let record = self.find()?;
         let is_stopped = !record.state().job_active && record.state().queue.is_empty();
         if self.is_retry(&record)? || is_stopped {
             return Ok(());
@@ -98,8 +103,7 @@ impl Call {
     }
 
     async fn send(&self, command: Command) -> Result<Option<v1::ApplicationOperation>, Status> {
-        let sent = application::request(&self.leader, &self.name, self.request(command)).await;
-        sent.map_err(Into::into)
+        Ok(snapshots::send(self, &self.name, command).await?.operation)
     }
 }
 
@@ -244,6 +248,7 @@ impl ApplicationService for ApplicationApi {
             .call(caller, &request.name, &request.request_id)
             .await?;
         let call = call.requiring(request.precondition.clone());
+        call.find()?;
         snapshots::check_room_for_remainder(&call.leader, &call.name)?;
         let keep_snapshots = request.keep_snapshots;
         snapshots::check_not_borrowed(&call.leader, &call.name, keep_snapshots).await?;
@@ -357,7 +362,7 @@ impl ApplicationService for ApplicationApi {
     async fn get_code(&self, request: Request<v1::GetCodeRequest>) -> Answer<v1::GetCodeResponse> {
         let (caller, request) = open(request)?;
         let leader = self.current().await?;
-        let record = find(&leader, &request.name)?;
+        let record = find(&leader, &caller, &request.name)?;
         let code = read::code(&leader, &record, request.version, &caller).await;
         code.map(Response::new)
     }
@@ -368,7 +373,7 @@ impl ApplicationService for ApplicationApi {
     ) -> Answer<v1::GetApplicationResponse> {
         let (caller, request) = open(request)?;
         let leader = self.current().await?;
-        let record = find(&leader, &request.name)?;
+        let record = find(&leader, &caller, &request.name)?;
         Ok(Response::new(read::details(&leader, &record, &caller)))
     }
 
@@ -378,7 +383,7 @@ impl ApplicationService for ApplicationApi {
     ) -> Answer<v1::GetHistoryResponse> {
         let (caller, request) = open(request)?;
         let leader = self.current().await?;
-        let record = find(&leader, &request.name)?;
+        let record = find(&leader, &caller, &request.name)?;
         Ok(Response::new(read::history(&leader, &record, &caller)))
     }
 
@@ -386,9 +391,9 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::GetOperationRequest>,
     ) -> Answer<v1::GetOperationResponse> {
-        let request = request.into_inner();
+        let (caller, request) = open(request)?;
         let look = |leader: &Leadership| {
-            let record = find(leader, &request.name)?;
+            let record = find(leader, &caller, &request.name)?;
             read::operation(leader, &record, &request)
         };
         self.poll(request.wait_ms, look).await
@@ -399,7 +404,9 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::ListSnapshotsRequest>,
     ) -> Answer<v1::ListSnapshotsResponse> {
         let leader = self.current().await?;
-        let mut snapshots = find(&leader, &request.get_ref().name)?.snapshots.clone();
+        let mut snapshots = find(&leader, &Principal::of(&request)?, &request.get_ref().name)?
+            .snapshots
+            .clone();
         for snapshot in &mut snapshots {
             leader.applications.exports.add_progress(snapshot);
         }
@@ -410,9 +417,9 @@ impl ApplicationService for ApplicationApi {
         &self,
         request: Request<v1::ReadLogsRequest>,
     ) -> Answer<v1::ReadLogsResponse> {
-        let request = request.into_inner();
+        let (caller, request) = open(request)?;
         let look = |leader: &Leadership| {
-            let record = find(leader, &request.name)?;
+            let record = find(leader, &caller, &request.name)?;
             let response = read::logs(leader, &record, &request)?;
             let is_ready = !response.lines.is_empty();
             Ok((response, is_ready))
@@ -425,10 +432,15 @@ fn open<T>(request: Request<T>) -> Result<(Principal, T), Status> {
     Ok((Principal::of(&request)?, request.into_inner()))
 }
 
-fn find(leader: &Leadership, name: &str) -> Result<Arc<v1::ApplicationRecord>, Status> {
+fn find(
+    leader: &Leadership,
+    caller: &Principal,
+    name: &str,
+) -> Result<Arc<v1::ApplicationRecord>, Status> {
     check_application_name(name)?;
     let record = leader.raft.view().read().application(name);
-    record.ok_or_else(|| refused(Refusal::NoApplication(name.to_owned())))
+    let record = record.ok_or_else(|| refused(Refusal::NoApplication(name.to_owned())))?;
+    check_application(caller, &record).map(|()| record)
 }
 
 fn check_application_name(name: &str) -> Result<(), Status> {

@@ -14,6 +14,7 @@ use weir_proto::v1::meta_command::Command;
 use crate::cluster::leader::Leader;
 use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
+use crate::job::planning::is_shown;
 use crate::raft::meta::catalog::{self, UpdateError};
 use crate::raft::meta::version::CLUSTER_VERSION_2;
 
@@ -51,15 +52,17 @@ impl CatalogService for Catalogs {
             (Arc::clone(&view.catalog), version)
         };
         let redacted = !caller.has_role(Role::Operator) || caller.is_limited();
-        let entries = match request.get_ref().known_revision == Some(record.revision) {
-            true => Vec::new(),
-            false if redacted => record
-                .entries
-                .iter()
-                .map(|entry| weir_sql::catalog::redacted(entry, leader.connectors))
-                .collect(),
-            false => record.entries.clone(),
-        };
+        let mut entries: Vec<v1::CatalogEntry> =
+            match request.get_ref().known_revision == Some(record.revision) {
+                true => Vec::new(),
+                false if redacted => record
+                    .entries
+                    .iter()
+                    .map(|entry| weir_sql::catalog::redacted(entry, leader.connectors))
+                    .collect(),
+                false => record.entries.clone(),
+            };
+        entries.retain(|entry| is_shown(&leader, &caller.profiles, &entry.name));
         let read_only_reason = match version {
             _ if redacted => format!("'{}' may not change the shared catalog", caller.name),
             Err(error) => format!("the shared catalog is not available yet: {error}"),
@@ -78,7 +81,15 @@ impl CatalogService for Catalogs {
         request: Request<v1::UpdateCatalogRequest>,
     ) -> Result<Response<v1::UpdateCatalogResponse>, Status> {
         let leader = self.current().await?;
-        let request = request.into_inner();
+        let (caller, request) = (Principal::of(&request)?, request.into_inner());
+        let mut names = request.changes.iter().map(|change| &change.name);
+        if let Some(name) = names.find(|name| !is_shown(&leader, &caller.profiles, name)) {
+            return Err(Status::permission_denied(format!(
+                "permission denied: {} is in a catalog that belongs to no profile of '{}'",
+                name.join("."),
+                caller.name
+            )));
+        }
         let command = v1::UpdateCatalogCommand {
             request_id: request.request_id,
             expected_revision: request.expected_revision,

@@ -62,7 +62,9 @@ impl JobManagerControl for ControlService {
         let cluster_identity = check_identity(&leader, &request.cluster_identity)?;
         sender.check_registration(&leader, &request)?;
         let may_report = |job_id: &str| sender.may_report(&leader, job_id);
-        request.running.retain(|attempt| may_report(&attempt.job_id));
+        request
+            .running
+            .retain(|attempt| may_report(&attempt.job_id));
         let replaced =
             leader
                 .members
@@ -76,8 +78,17 @@ impl JobManagerControl for ControlService {
         // A new process: the connection to its predecessor is dead.
         leader.task_managers.forget(&request.address);
         leader.lost(&replaced);
-        leader.watch(&request.task_manager_id, &request.address, request.profile.clone());
-        leader.heard(&request.task_manager_id, &request.address, &request.running, may_report);
+        leader.watch(
+            &request.task_manager_id,
+            &request.address,
+            request.profile.clone(),
+        );
+        leader.heard(
+            &request.task_manager_id,
+            &request.address,
+            &request.running,
+            may_report,
+        );
         let stale = leader.stale(&request.task_manager_id, &request.running);
         log_stale(&request.task_manager_id, &stale);
         Ok(Response::new(v1::RegisterTaskManagerResponse {
@@ -100,7 +111,9 @@ impl JobManagerControl for ControlService {
         let cluster_identity = check_identity(&leader, &request.cluster_identity)?;
         sender.check_task_manager(&leader, &request.task_manager_id)?;
         let may_report = |job_id: &str| sender.may_report(&leader, job_id);
-        request.running.retain(|attempt| may_report(&attempt.job_id));
+        request
+            .running
+            .retain(|attempt| may_report(&attempt.job_id));
         request.aligned.retain(|group| may_report(&group.job_id));
         request.logs.retain(|line| may_report(&line.job_id));
         append_job_lines(&leader, std::mem::take(&mut request.logs));
@@ -113,7 +126,12 @@ impl JobManagerControl for ControlService {
         };
         match address {
             Some(address) => {
-                leader.heard(&request.task_manager_id, &address, &request.running, may_report);
+                leader.heard(
+                    &request.task_manager_id,
+                    &address,
+                    &request.running,
+                    may_report,
+                );
             }
             None => {
                 metrics::counter!(metric_names::FENCED, "what" => "heartbeat").increment(1);
@@ -148,8 +166,12 @@ impl JobManagerControl for ControlService {
         request: Request<v1::ReportSubtaskRequest>,
     ) -> Result<Response<v1::ReportSubtaskResponse>, Status> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let (attempt, job) =
-            self.admit(&sender, REPORT, request.fence.as_ref(), &request.task_manager_id)?;
+        let (attempt, job) = self.admit(
+            &sender,
+            REPORT,
+            request.fence.as_ref(),
+            &request.task_manager_id,
+        )?;
         if request.subtasks.is_empty() {
             return Err(Status::invalid_argument(NO_SUBTASK));
         }
@@ -173,7 +195,8 @@ impl JobManagerControl for ControlService {
         request: Request<v1::AcknowledgeCheckpointRequest>,
     ) -> Result<Response<v1::AcknowledgeCheckpointResponse>, Status> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let (attempt, job) = self.admit(&sender, 
+        let (attempt, job) = self.admit(
+            &sender,
             "acknowledgement",
             request.fence.as_ref(),
             &request.task_manager_id,
@@ -210,8 +233,12 @@ impl JobManagerControl for ControlService {
         request: Request<v1::DeclineCheckpointRequest>,
     ) -> Result<Response<v1::DeclineCheckpointResponse>, Status> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let (attempt, job) =
-            self.admit(&sender, "decline", request.fence.as_ref(), &request.task_manager_id)?;
+        let (attempt, job) = self.admit(
+            &sender,
+            "decline",
+            request.fence.as_ref(),
+            &request.task_manager_id,
+        )?;
         let who = request
             .subtask
             .map(|subtask| weir_common::ids::SubtaskId::from(subtask).to_string())

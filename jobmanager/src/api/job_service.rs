@@ -6,12 +6,13 @@ mod operations;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
-pub(super) use lookup::{active, current, record};
-use lookup::{ask, check_plain, ended, running, savepoint_folder};
+pub(super) use lookup::{active, current, requested};
+use lookup::{ask, check_plain, ended, record, running, savepoint_folder};
 use tonic::{Request, Response, Status, Streaming};
 use weir_access::Principal;
 use weir_proto::v1;
 use weir_proto::v1::job_service_server::JobService;
+use weir_provisioner::PoolName;
 
 use super::results::{Parts, Results};
 use super::{job_status, submit};
@@ -22,6 +23,7 @@ use crate::cluster::{membership, provisioning};
 use crate::error::propose_status;
 use crate::job::driver::Message;
 use crate::job::parallelism::Rescale;
+use crate::job::visibility::check_job;
 use crate::raft::meta::view::has_ended;
 
 /// See the file's head.
@@ -74,7 +76,7 @@ impl JobService for Jobs {
         let records: Vec<_> = leader.raft.view().read().jobs().cloned().collect();
         let jobs = records
             .iter()
-            .filter(|record| caller.may_access(&record.application))
+            .filter(|record| check_job(&caller, record).is_ok())
             .map(|record| {
                 let status = leader.job(&record.job_id).map(|job| job.status());
                 job_status::summary(record, status.as_ref())
@@ -90,7 +92,13 @@ impl JobService for Jobs {
         let caller = Principal::of(&request)?;
         let leader = current(&self.leader).await?;
         let record = record(&leader, &request.into_inner().job_id)?;
-        caller.check_access(&record.application)?;
+        if caller
+            .member_profile()
+            .is_some_and(|profile| profile != record.profile)
+        {
+            return Ok(Response::new(outcome(&record)));
+        }
+        check_job(&caller, &record)?;
         Ok(Response::new(job_status::details(&leader, &record)))
     }
 
@@ -99,7 +107,11 @@ impl JobService for Jobs {
         request: Request<v1::CancelJobRequest>,
     ) -> Result<Response<v1::CancelJobResponse>, Status> {
         let leader = self.leader.get()?;
-        let record = record(&leader, &request.into_inner().job_id)?;
+        let record = requested(
+            &leader,
+            &Principal::of(&request)?,
+            &request.get_ref().job_id,
+        )?;
         check_plain(&record, |name| format!("`weir app stop {name} --force`"))?;
         if !has_ended(record.state()) {
             let job = running(&leader, &record)?;
@@ -118,9 +130,9 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::TriggerSavepointRequest>,
     ) -> Result<Response<v1::TriggerSavepointResponse>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = (Principal::of(&request)?, request.into_inner());
         let leader = self.leader.get()?;
-        let record = active(&leader, &request.job_id)?;
+        let record = active(requested(&leader, &caller, &request.job_id)?)?;
         check_plain(&record, |name| format!("`weir app snapshot {name}`"))?;
         let suffix = weir_snapshot::paths::request_suffix(&request.request_id);
         let mut savepoints = record.checkpoints.iter().filter(|kept| kept.savepoint);
@@ -142,9 +154,9 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::StopJobRequest>,
     ) -> Result<Response<v1::StopJobResponse>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = (Principal::of(&request)?, request.into_inner());
         let leader = self.leader.get()?;
-        let record = record(&leader, &request.job_id)?;
+        let record = requested(&leader, &caller, &request.job_id)?;
         check_plain(&record, |name| format!("`weir app stop {name}`"))?;
         let savepoint_path = operations::stop(&leader, &record, request).await?;
         Ok(Response::new(v1::StopJobResponse { savepoint_path }))
@@ -155,6 +167,11 @@ impl JobService for Jobs {
         request: Request<v1::TriggerJobOperationRequest>,
     ) -> Result<Response<v1::TriggerJobOperationResponse>, Status> {
         let leader = self.leader.get()?;
+        requested(
+            &leader,
+            &Principal::of(&request)?,
+            &request.get_ref().job_id,
+        )?;
         let operation = Some(operations::trigger(&leader, request.into_inner()).await?);
         Ok(Response::new(v1::TriggerJobOperationResponse { operation }))
     }
@@ -164,6 +181,11 @@ impl JobService for Jobs {
         request: Request<v1::GetJobOperationRequest>,
     ) -> Result<Response<v1::GetJobOperationResponse>, Status> {
         let leader = current(&self.leader).await?;
+        requested(
+            &leader,
+            &Principal::of(&request)?,
+            &request.get_ref().job_id,
+        )?;
         let operation = Some(operations::get(&leader, request.get_ref())?);
         Ok(Response::new(v1::GetJobOperationResponse { operation }))
     }
@@ -172,9 +194,9 @@ impl JobService for Jobs {
         &self,
         request: Request<v1::RescaleJobRequest>,
     ) -> Result<Response<v1::RescaleJobResponse>, Status> {
-        let request = request.into_inner();
+        let (caller, request) = (Principal::of(&request)?, request.into_inner());
         let leader = self.leader.get()?;
-        let record = active(&leader, &request.job_id)?;
+        let record = active(requested(&leader, &caller, &request.job_id)?)?;
         check_plain(&record, |_| {
             "`weir app deploy` with another `parallelism`".to_owned()
         })?;
@@ -273,16 +295,38 @@ impl JobService for Jobs {
     }
 }
 
+/// What a Kafka sink needs to know of its predecessor in another profile, to end its transactions.
+fn outcome(record: &v1::JobRecord) -> v1::GetJobResponse {
+    let id_only = |checkpoint: &v1::CheckpointInfo| v1::CheckpointInfo {
+        checkpoint_id: checkpoint.checkpoint_id,
+        savepoint: checkpoint.savepoint,
+        ..Default::default()
+    };
+    v1::GetJobResponse {
+        job: Some(v1::JobSummary {
+            job_id: record.job_id.clone(),
+            state: record.state,
+            ..Default::default()
+        }),
+        checkpoints: record.checkpoints.iter().map(id_only).collect(),
+        ..Default::default()
+    }
+}
+
 fn task_managers(leader: &Leadership, caller: &Principal) -> Vec<v1::TaskManagerInfo> {
     let visible_jobs: HashSet<String> = {
         let view = leader.raft.view().read();
-        let visible = view.jobs().filter(|it| caller.may_access(&it.application));
+        let visible = view.jobs().filter(|job| check_job(caller, job).is_ok());
         visible.map(|it| it.job_id.clone()).collect()
     };
     let members = leader.members.lock();
-    let infos = members.iter().map(|(id, member)| {
+    let granted = members
+        .iter()
+        .filter(|(_, member)| caller.profiles.includes(&member.profile));
+    let infos = granted.map(|(id, member)| {
+        let pool = PoolName::parse(&member.pool).pool;
         // An instance's name can contain that of its application.
-        let is_visible = member.pool.is_empty() || caller.may_access(&member.pool);
+        let is_visible = pool.is_empty() || caller.may_access(pool);
         let shown = |name: &str| {
             if is_visible {
                 name.to_owned()
@@ -299,7 +343,8 @@ fn task_managers(leader: &Leadership, caller: &Principal) -> Vec<v1::TaskManager
             draining: member.is_leaving(),
             version: member.version.clone(),
             max_job_graph_version: member.max_job_graph_version,
-            pool: shown(&member.pool),
+            profile: member.profile.clone(),
+            pool: shown(pool),
             instance: shown(&member.instance),
             jobs: (member.running.iter())
                 .filter(|it| visible_jobs.contains(&it.job_id))

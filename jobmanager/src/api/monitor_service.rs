@@ -11,10 +11,11 @@ use weir_proto::v1::get_metric_history_request::Subject;
 use weir_proto::v1::monitor_service_server::MonitorService;
 use weir_proto::v1::presence_client::PresenceClient;
 
-use super::job_service::{current, record};
+use super::job_service::{current, requested};
 use crate::cluster::leader::Leader;
 use crate::cluster::leadership::Leadership;
 use crate::cluster::reachability::CONNECT_TIMEOUT;
+use crate::job::visibility::{check_application, check_job};
 use crate::monitor::history::metrics::Metrics;
 use crate::monitor::samples::{application_key, job_key};
 use crate::raft::meta::view::has_ended;
@@ -35,8 +36,7 @@ impl Monitor {
         job_id: &str,
     ) -> Result<(Arc<Leadership>, Arc<v1::JobRecord>), Status> {
         let leader = current(&self.leader).await?;
-        let job = record(&leader, job_id)?;
-        caller.check_access(&job.application)?;
+        let job = requested(&leader, caller, job_id)?;
         Ok((leader, job))
     }
 }
@@ -102,6 +102,7 @@ impl MonitorService for Monitor {
                 let application = leader.raft.view().read().application(name);
                 let application = application
                     .ok_or_else(|| Status::not_found(format!("application '{name}' not found")))?;
+                check_application(&caller, &application)?;
                 (leader, Some(application_key(&application)), 0..=i64::MAX)
             }
             None => {
@@ -131,7 +132,7 @@ impl MonitorService for Monitor {
         let count = request.get_ref().samples.clamp(1, MAX_RECENT_SAMPLES) as usize;
         let leader = current(&self.leader).await?;
         let mut records: Vec<_> = leader.raft.view().read().jobs().cloned().collect();
-        records.retain(|it| !has_ended(it.state()) && caller.may_access(&it.application));
+        records.retain(|it| !has_ended(it.state()) && check_job(&caller, it).is_ok());
         let recent = |job: &Arc<v1::JobRecord>| {
             let key = job_key(&leader, job)?;
             let samples = leader.history.metrics.lock().get(&key)?.recent(count);
@@ -147,13 +148,16 @@ impl MonitorService for Monitor {
 
     async fn get_cluster_memory(
         &self,
-        _: Request<v1::GetClusterMemoryRequest>,
+        request: Request<v1::GetClusterMemoryRequest>,
     ) -> Result<Response<v1::GetClusterMemoryResponse>, Status> {
+        let caller = Principal::of(&request)?;
         let leader = current(&self.leader).await?;
         let members = leader.raft.members();
         let answers = join_all(members.iter().map(|it| job_manager_memory(&leader, it))).await;
         let task_managers = leader.members.lock();
-        let task_managers = task_managers.iter();
+        let task_managers = task_managers
+            .iter()
+            .filter(|(_, member)| caller.profiles.includes(&member.profile));
         Ok(Response::new(v1::GetClusterMemoryResponse {
             job_managers: answers.into_iter().flatten().collect(),
             task_managers: task_managers

@@ -44,9 +44,9 @@ impl Presence for PresenceService {
         let request = request.into_inner();
         self.check_cluster(&request.cluster_id, "job manager")?;
         let connecting = request.task_managers.into_iter().map(|to| {
- let profile = request.profiles.get(&to.task_manager_id);
- self.connect(to, profile.map_or("", String::as_str))
-});
+            let profile = request.profiles.get(&to.task_manager_id);
+            self.connect(to, profile.map_or("", String::as_str))
+        });
         let connected = join_all(connecting).await.into_iter().flatten().collect();
         let job = self.process.raft.view().read().job(&request.storage_job_id);
         let reads_storage = match job {

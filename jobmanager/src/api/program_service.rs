@@ -12,7 +12,7 @@ use weir_proto::v1;
 use weir_proto::v1::program_service_server::ProgramService;
 use weir_proto::v1::upload_artifact_request::Part;
 
-use super::job_service::{active, record};
+use super::job_service::{active, requested};
 use crate::cluster::leader::Leader;
 use crate::cluster::task_managers::call;
 use crate::job::programs::Uploads;
@@ -68,9 +68,10 @@ impl ProgramService for Programs {
         &self,
         request: Request<v1::CallProgramRequest>,
     ) -> Answer<v1::CallProgramResponse> {
+        let caller = Principal::of(&request)?;
         let v1::CallProgramRequest { job_id, request } = request.into_inner();
         let leader = self.leader.get()?;
-        let record = active(&leader, &job_id)?;
+        let record = active(requested(&leader, &caller, &job_id)?)?;
         if record.graph.as_ref().is_none_or(|it| it.hosted.is_none()) {
             let message = format!("job {job_id} is not a Flink program");
             return Err(Status::invalid_argument(message));
@@ -82,7 +83,9 @@ impl ProgramService for Programs {
             return Err(unavailable(&format!("is {}", state_name(record.state()))));
         };
         let fence = Some(leader.fence(&record.job_id, attempt));
-        let mut client = leader.task_managers.client(&slot.address)?;
+        let mut client = leader
+            .task_managers
+            .client(&slot.address, &record.profile)?;
         let called = client.call_hosted_job(v1::CallHostedJobRequest { fence, request });
         match call("CallHostedJob", CALL_TIMEOUT, called).await {
             Ok(response) => Ok(Response::new(response)),
@@ -102,7 +105,11 @@ impl ProgramService for Programs {
         request: Request<v1::GetProgramResultRequest>,
     ) -> Answer<v1::GetProgramResultResponse> {
         let leader = self.leader.get()?;
-        let record = record(&leader, &request.get_ref().job_id)?;
+        let record = requested(
+            &leader,
+            &Principal::of(&request)?,
+            &request.get_ref().job_id,
+        )?;
         let job_id = &record.job_id;
         if record.state() != v1::JobState::Finished {
             return Err(Status::failed_precondition(format!(

@@ -1,5 +1,6 @@
 //! SubmitJob: from a script or graph to entries in the log. Everything that can be refused is refused before the log.
 
+mod profile;
 mod program;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +26,8 @@ use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
 use crate::job::parallelism::Rescale;
 use crate::job::planning::plan_in_background;
-use crate::job::{artifacts, hosted, job_paths, validate};
+use crate::job::profile::Profile;
+use crate::job::{artifacts, hosted, validate, visibility};
 use crate::raft::meta::{Outcome, version};
 
 /// Shorter than the time for which clients wait for a submission.
@@ -42,14 +44,15 @@ pub async fn submit(
     let (request_id, digest) = (request.request_id.clone(), request_id::digest(&request));
     let known = leader.raft.view().read().jobs_of_request(&request_id);
     if let Some(first) = known.first() {
+        visibility::check_job(caller, first)?;
         if first.request_digest.is_empty() {
-            let (graphs, recovery) = plan(leader, job_defaults, request).await?;
+            let (graphs, recovery) = plan(leader, caller, job_defaults, request).await?;
             request_id::check_plan(&known, &recovery.new_jobs(graphs))?;
         }
         request_id::check_digest(&known, &digest)?;
         return Ok((known.iter().map(|job| job.job_id.clone()).collect(), None));
     }
-    let (mut graphs, recovery) = plan(leader, job_defaults, request).await?;
+    let (mut graphs, recovery) = plan(leader, caller, job_defaults, request).await?;
     for graph in &mut graphs {
         if graph.replay.is_some() {
             return Err(Status::invalid_argument(
@@ -57,10 +60,20 @@ pub async fn submit(
             ));
         }
         program::fill_directories(leader, graph)?;
+        let profile = profile::assign(leader, caller, graph)?;
         validate::graph(graph).map_err(Status::invalid_argument)?;
         check_cluster_version(leader, graph)?;
-        job_paths::check_graph(leader, graph).await?;
+        profile.check_graph(graph).await?;
         if let Some(checkpoint) = &mut graph.checkpoint {
+            profile
+                .check_directory("'execution.checkpointing.dir'", &checkpoint.directory)
+                .await?;
+            profile
+                .check_directory(
+                    "'execution.checkpointing.savepoint-dir'",
+                    &checkpoint.savepoint_directory,
+                )
+                .await?;
             place_checkpoints(checkpoint, &leader.s3)?;
         }
         let warning = guarantee::warning(graph, leader.connectors);
@@ -77,6 +90,7 @@ pub async fn submit(
 
 async fn plan(
     leader: &Leadership,
+    caller: &Principal,
     job_defaults: &BTreeMap<String, String>,
     request: v1::SubmitJobRequest,
 ) -> Result<(Vec<v1::JobGraph>, Recovery), Status> {
@@ -84,6 +98,7 @@ async fn plan(
     let python = request.python.unwrap_or_default();
     let mut graphs = graphs(
         leader,
+        caller,
         job_defaults,
         request.program,
         python,
@@ -201,6 +216,7 @@ async fn enter(
 
 async fn graphs(
     leader: &Leadership,
+    caller: &Principal,
     job_defaults: &BTreeMap<String, String>,
     program: Option<Program>,
     python: v1::PythonBundle,
@@ -243,7 +259,7 @@ async fn graphs(
                     None => Ok(weir_sql::plan_script_in(&script, defaults, environment)?),
                 })
             };
-            plan_in_background(leader, plan).await?
+            plan_in_background(leader, &caller.profiles, plan).await?
         }
     }
 }
@@ -309,7 +325,9 @@ async fn check_savepoint(
             graphs.len()
         )));
     };
-    job_paths::check_snapshot(leader, path).await?;
+    Profile::recorded(leader, &graph.profile)?
+        .check_snapshot(path)
+        .await?;
     if program::restore_flink_savepoint(leader, graph, recovery).await? {
         return Ok(None);
     }

@@ -159,8 +159,22 @@ async fn graph(
     round: &Round,
 ) -> Result<v1::JobGraph, Setback> {
     let version = previous_version(record).map_err(Setback::Final)?;
-    let new = prepare::graph(leader, record, round.version, round.parallelism).await?;
-    let mut previous = prepare::graph(leader, record, version.number, version.parallelism).await?;
+    let new = prepare::graph(
+        leader,
+        record,
+        round.version,
+        round.parallelism,
+        &record.state().profile,
+    )
+    .await?;
+    let mut previous = prepare::graph(
+        leader,
+        record,
+        version.number,
+        version.parallelism,
+        &record.state().profile,
+    )
+    .await?;
     // Its key groups and sinks do not limit the replay, whose graph is validated as a whole.
     if round.parallelism != version.parallelism {
         Rescale::whole(round.parallelism).apply(&mut previous);

@@ -17,6 +17,7 @@ use crate::backup::guard::{self, Check};
 use crate::backup::{BackupError, lease};
 use crate::cluster::leadership::Leadership;
 use crate::job::status::JobStatus;
+use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::raft::meta::view::has_ended;
 
 /// Events wake the task at once. These ticks serve only timeouts and the snapshot schedule.
@@ -74,6 +75,8 @@ impl Driver {
         let monotonic_ms = self.leader.monotonic_ms();
         let owned_since_ms = self.owned_since_ms.unwrap_or(monotonic_ms);
         self.owned_since_ms = record.state().taken_by.is_empty().then_some(owned_since_ms);
+        let has_profiles = !self.leader.config.profiles.is_empty()
+            && self.leader.raft.view().read().cluster_version() >= CLUSTER_VERSION_3;
         let new_job_id = JobId::random();
         let observation = Observation {
             now_ms: self.leader.clock.now_ms(),
@@ -91,6 +94,7 @@ impl Driver {
                 &record,
                 job.as_deref(),
             ),
+            has_profiles,
             outcomes: &outcomes,
             taken_by: taken_by.as_deref(),
             new_job_id: new_job_id.as_str(),

@@ -16,6 +16,7 @@ use super::{Link, backfill, copy, prepare};
 use crate::backup::borrowers;
 use crate::backup::guard::{self, Check};
 use crate::cluster::leadership::Leadership;
+use crate::cluster::members::Tenant;
 use crate::cluster::provisioning::{self, Reservation};
 use crate::job::action::Stop;
 use crate::job::driver::{Message, Reply};
@@ -164,8 +165,18 @@ impl Site {
                 return backfill::begin_round(&self.leader, &self.name, round).await;
             }
             Effect::Reserve {
-                slots, dedicated, ..
-            } => *reservation = Some(self.reserve(*slots as usize, *dedicated).await?),
+                slots,
+                dedicated,
+                profile,
+                ..
+            } => {
+                let tenant = Tenant {
+                    owner: &self.name,
+                    profile,
+                    is_dedicated: *dedicated,
+                };
+                *reservation = Some(self.reserve(*slots as usize, tenant).await?);
+            }
             Effect::Suspend { job_id, drain } if !self.is_batch(job_id) => {
                 // Without a directory, the job stops at a checkpoint.
                 let request = Stop {
@@ -200,7 +211,8 @@ impl Site {
                 }
             }
             Effect::Copy { from, to } => {
-                let copied = if layout::contains(&layout::snapshots(&self.directory()?), to) {
+                let homes = layout::homes(self.record()?.state());
+                let copied = if homes.iter().any(|home| layout::contains(home, to)) {
                     copy::to_own_snapshot(s3, from, to).await
                 } else {
                     copy::to_savepoint(s3, from, to).await
@@ -218,10 +230,13 @@ impl Site {
         Ok(Outcome::Done)
     }
 
-    fn directory(&self) -> Result<String, Setback> {
+    fn record(&self) -> Result<Arc<weir_proto::v1::ApplicationRecord>, Setback> {
         let record = self.leader.raft.view().read().application(&self.name);
-        let record = record.ok_or_else(|| Setback::failed("the application was deleted"))?;
-        Ok(record.state().directory.clone())
+        record.ok_or_else(|| Setback::failed("the application was deleted"))
+    }
+
+    fn directory(&self) -> Result<String, Setback> {
+        Ok(self.record()?.state().directory.clone())
     }
 
     async fn check_removable(&self, path: &str) -> Result<(), Setback> {
@@ -257,10 +272,10 @@ impl Site {
         job.is_some_and(|job| job.graph.as_ref().is_some_and(crate::job::hosted::is_batch))
     }
 
-    async fn reserve(&self, slots: usize, is_dedicated: bool) -> Result<Reservation, Setback> {
+    async fn reserve(&self, slots: usize, tenant: Tenant<'_>) -> Result<Reservation, Setback> {
         let leader = &self.leader;
         let reserved = async {
-            let reservation = provisioning::reserve(leader, &self.name, is_dedicated, slots)?;
+            let reservation = provisioning::reserve(leader, tenant, slots)?;
             reservation.ready().await.map(|()| reservation)
         };
         // A new leader has not heard from all task managers yet.

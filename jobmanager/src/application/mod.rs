@@ -134,5 +134,9 @@ pub fn is_dedicated(view: &MetaState, job: &v1::JobRecord) -> bool {
 
 /// What determines the pool of the application's current job.
 pub fn tenant(record: &v1::ApplicationRecord) -> Tenant<'_> {
-    Tenant { owner: &record.name, profile: &record.state().profile, is_dedicated: record.is_dedicated() }
+    Tenant {
+        owner: &record.name,
+        profile: &record.state().profile,
+        is_dedicated: record.is_dedicated(),
+    }
 }

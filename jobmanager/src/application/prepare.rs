@@ -12,6 +12,7 @@ use super::storage::{self, StorageError};
 use crate::cluster::leadership::Leadership;
 use crate::job::hosted;
 use crate::job::parallelism::Rescale;
+use crate::job::profile::Profile;
 use crate::raft::meta::version::{CLUSTER_VERSION_3, required_by_graph};
 
 type Records = (
@@ -35,7 +36,10 @@ pub(super) async fn job(
     restore: &v1::Restore,
 ) -> Result<Outcome, Setback> {
     let record = read(leader, name).0.ok_or_else(|| no_version(number))?;
-    let mut graph = graph(leader, &record, number, parallelism).await?;
+    let version = record.version(number).ok_or_else(|| no_version(number))?;
+    let profile = Profile::of_version(leader, version)?;
+    let mut graph = graph(leader, &record, number, parallelism, &profile.name).await?;
+    profile.check_graph(&graph).await?;
     super::inherit_allowances(leader, &record, number, restore, &mut graph).await?;
     let restored = check_state(leader, name, &mut graph, restore).await?;
     let require = |version| leader.raft.view().read().require_version(version);
@@ -60,6 +64,7 @@ pub(super) async fn graph(
     record: &v1::ApplicationRecord,
     number: u64,
     parallelism: u32,
+    profile: &str,
 ) -> Result<v1::JobGraph, Setback> {
     let version = record.version(number).ok_or_else(|| no_version(number))?;
     let mut graph = storage::load_plan(&leader.s3, record, version).await?;
@@ -72,12 +77,14 @@ pub(super) async fn graph(
                 ))
             })?;
     }
-    let directory = &record.state().directory;
+    profile.clone_into(&mut graph.profile);
+    let directory = &layout::home(&record.state().directory, profile);
+    let code = super::profile_code::provide(leader, record, version, &mut graph).await?;
     if let Some(environment) = &mut graph.python {
-        environment.location = layout::versions(directory);
+        environment.location.clone_from(&code);
     }
     if let Some(program) = &mut graph.hosted {
-        program.location = layout::versions(directory);
+        program.location = code;
     }
     if !hosted::is_batch(&graph) {
         let checkpoint = graph.checkpoint.get_or_insert_default();

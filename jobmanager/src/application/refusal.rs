@@ -21,6 +21,8 @@ pub enum RequestError {
     Version(#[from] VersionTooLow),
     #[error(transparent)]
     Log(#[from] ProposeError),
+    #[error("{}", .0.message())]
+    Denied(Status),
 }
 
 impl From<RequestError> for Status {
@@ -32,6 +34,7 @@ impl From<RequestError> for Status {
             }
             RequestError::Storage(error) => error.into(),
             RequestError::Version(error) => Self::failed_precondition(error.to_string()),
+            RequestError::Denied(status) => status,
             RequestError::Log(error) => propose_status(&error),
         }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use weir_access::Principal;
 use weir_application::reconcile::{self, Accepted, Command, RecordExt as _, Refusal, Request};
 use weir_application::spec::check_name;
 use weir_proto::v1;
@@ -13,6 +14,7 @@ use super::storage::{self, StorageError, StoredFiles};
 use crate::backup::guard::{self, Check};
 use crate::backup::{BackupError, borrowers};
 use crate::cluster::leadership::Leadership;
+use crate::job::visibility::check_application;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
 
@@ -38,7 +40,7 @@ type Answer = Result<Option<v1::ApplicationOperation>, RequestError>;
 
 /// Returns once the operation is in the log.
 pub async fn request(leader: &Arc<Leadership>, name: &str, request: Request) -> Answer {
-    Ok(submit(leader, name, request, None).await?.operation)
+    Ok(submit(leader, name, request, None, None).await?.operation)
 }
 
 /// Like [`request`]. A deployment with a new version needs its artifacts.
@@ -47,6 +49,7 @@ pub async fn submit(
     name: &str,
     request: Request,
     artifacts: Option<Artifacts>,
+    caller: Option<&Principal>,
 ) -> Result<Accepted, RequestError> {
     leader
         .raft
@@ -58,13 +61,18 @@ pub async fn submit(
     let mut stored = None;
     for _ in 0..CONFLICTS_MAX {
         let record = leader.raft.view().read().application(name);
+        // Another team may have created the application while the request was planned.
+        if let Some((caller, record)) = caller.zip(record.as_ref()) {
+            check_application(caller, record).map_err(RequestError::Denied)?;
+        }
+        let profile = leader.config.profiles.effective(request.command.profile());
         let record = match (record, &artifacts) {
             (Some(record), _) => record,
             (None, None) if matches!(request.command, Command::ImportSnapshot { .. }) => {
-                Arc::new(blank_at(leader, name, &name.replace('/', "-"))?)
+                Arc::new(blank_at(leader, name, &name.replace('/', "-"), profile)?)
             }
             (None, None) => return Err(Refusal::NoApplication(name.to_owned()).into()),
-            (None, Some(_)) => Arc::new(blank(leader, name)?),
+            (None, Some(_)) => Arc::new(blank(leader, name, profile)?),
         };
         let mut accepted = reconcile::accept(&record, &request, leader.clock.now_ms())?;
         let Some(change) = accepted.change.take() else {
@@ -146,9 +154,18 @@ pub async fn isolate(leader: &Arc<Leadership>, name: &str, reason: String) -> An
 }
 
 /// The record of an application that does not exist yet.
-fn blank(leader: &Leadership, name: &str) -> Result<v1::ApplicationRecord, RequestError> {
+fn blank(
+    leader: &Leadership,
+    name: &str,
+    profile: &str,
+) -> Result<v1::ApplicationRecord, RequestError> {
     check_name(name).map_err(|error| Refusal::Invalid(format!("name: {error}")))?;
-    blank_at(leader, name, &format!("{name}-{}", new_directory_id()))
+    blank_at(
+        leader,
+        name,
+        &format!("{name}-{}", new_directory_id()),
+        profile,
+    )
 }
 
 pub fn new_directory_id() -> String {
@@ -160,12 +177,14 @@ fn blank_at(
     leader: &Leadership,
     name: &str,
     directory: &str,
+    profile: &str,
 ) -> Result<v1::ApplicationRecord, RequestError> {
     let root = storage::root(leader)?;
     Ok(v1::ApplicationRecord {
         name: name.to_owned(),
         state: Some(v1::ApplicationState {
             directory: format!("{root}/{directory}"),
+            profile: profile.to_owned(),
             ..Default::default()
         }),
         ..Default::default()

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use weir_application::reconcile::RecordExt as _;
+use weir_application::reconcile::{RecordExt as _, layout};
 use weir_proto::v1;
 use weir_proto::v1::backup::Content;
 
@@ -32,7 +32,9 @@ pub fn of(state: &MetaState, directory: &str) -> Option<Content> {
         .find(|record| record.state().directory == directory)?;
     let with_files = state.jobs().filter(|job| {
         job.application == record.name
-            && (job.pinned || (job.cleaning && job.checkpoint_directory.starts_with(directory)))
+            && (job.pinned
+                || (job.cleaning
+                    && layout::owner_of(&job.checkpoint_directory, &job.profile) == directory))
     });
     Some(Content::Application(v1::ApplicationBackup {
         record: Some(v1::ApplicationRecord::clone(record)),
@@ -46,6 +48,7 @@ fn as_ended(job: &v1::JobRecord) -> v1::JobRecord {
         job_id: job.job_id.clone(),
         name: job.name.clone(),
         application: job.application.clone(),
+        profile: job.profile.clone(),
         state: v1::JobState::Canceled.into(),
         checkpoints: job.checkpoints.clone(),
         checkpoint_directory: job.checkpoint_directory.clone(),

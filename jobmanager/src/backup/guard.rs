@@ -294,7 +294,7 @@ fn directory_of(leader: &Leadership, job_id: &str) -> Option<String> {
                 .clone(),
         );
     }
-    Some(layout::root(&job.checkpoint_directory).to_owned())
+    Some(layout::owner_of(&job.checkpoint_directory, &job.profile))
 }
 
 /// [`secure`] for the directory of a job's application.

@@ -156,7 +156,7 @@ fn kept_state(record: &v1::ApplicationRecord) -> Option<String> {
     let unlisted = || {
         format!(
             "the newest directory under {}",
-            layout::snapshots(&state.directory)
+            layout::snapshots(&layout::home(&state.directory, &state.profile))
         )
     };
     last.map(|snapshot| snapshot.path.clone())

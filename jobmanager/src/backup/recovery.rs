@@ -271,9 +271,11 @@ async fn take_over(
     // Those that start from another application's state come first, so that it is never unreferenced.
     backups.sort_by_key(|backup| {
         backup.record.as_ref().is_none_or(|record| {
-            record
-                .start_locations()
-                .all(|location| reconcile::layout::contains(&record.state().directory, location))
+            record.start_locations().all(|location| {
+                reconcile::layout::homes(record.state())
+                    .iter()
+                    .any(|home| reconcile::layout::contains(home, location))
+            })
         })
     });
     for backup in &backups {

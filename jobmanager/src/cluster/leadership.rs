@@ -298,9 +298,18 @@ impl Leadership {
     }
 
     /// Tells the jobs what a task manager runs.
-    pub fn heard(&self, task_manager_id: &str, address: &str, running: &[v1::RunningAttempt], may_report: impl Fn(&str) -> bool) {
+    pub fn heard(
+        &self,
+        task_manager_id: &str,
+        address: &str,
+        running: &[v1::RunningAttempt],
+        may_report: impl Fn(&str) -> bool,
+    ) {
         for (job_id, job) in self.jobs.read().iter() {
-            let Some(attempt) = job.concerned(task_manager_id, address).filter(|_| may_report(job_id)) else {
+            let Some(attempt) = job
+                .concerned(task_manager_id, address)
+                .filter(|_| may_report(job_id))
+            else {
                 continue;
             };
             let reports = running

@@ -110,7 +110,9 @@ impl Members {
             .members
             .iter()
             .filter(|(id, member)| {
-                member.address == request.address && member.profile == request.profile && **id != request.task_manager_id
+                member.address == request.address
+                    && member.profile == request.profile
+                    && **id != request.task_manager_id
             })
             .map(|(id, _)| id.clone())
             .collect();
@@ -130,7 +132,12 @@ impl Members {
             version: request.version.clone(),
             max_job_graph_version: request.max_job_graph_version.max(1),
             profile: request.profile.clone(),
-            pool: PoolName { pool: &request.pool, profile: &request.profile }.joined().into_owned(),
+            pool: PoolName {
+                pool: &request.pool,
+                profile: &request.profile,
+            }
+            .joined()
+            .into_owned(),
             instance: request.instance.clone(),
             is_retiring: former.is_some_and(|member| member.is_retiring),
             is_dismissed: false,
@@ -303,7 +310,10 @@ impl Members {
     /// Whether the ID is that of a task manager of another profile, which may not have registered with this leader yet.
     pub fn is_foreign(&self, task_manager_id: &str, profile: &str) -> bool {
         let registered = self.members.get(task_manager_id);
-        let mut claims = self.held.holders(task_manager_id).filter_map(|job_id| self.claim(job_id));
+        let mut claims = self
+            .held
+            .holders(task_manager_id)
+            .filter_map(|job_id| self.claim(job_id));
         registered.is_some_and(|member| member.profile != profile)
             || claims.any(|claim| claim.profile != profile)
     }

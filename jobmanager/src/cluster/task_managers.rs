@@ -29,7 +29,11 @@ impl TaskManagers {
     }
 
     /// The one at this HOST:PORT. A profile's task manager never sees the cluster token.
-    pub fn client(&self, address: &str, profile: &str) -> Result<TaskManagerControlClient<Channel>, Status> {
+    pub fn client(
+        &self,
+        address: &str,
+        profile: &str,
+    ) -> Result<TaskManagerControlClient<Channel>, Status> {
         let mut clients = self.clients.lock();
         if let Some(client) = clients.get(address).and_then(|known| known.get(profile)) {
             return Ok(client.clone());
@@ -44,7 +48,10 @@ impl TaskManagers {
         let client = TaskManagerControlClient::new(channel)
             .max_decoding_message_size(limits::CONTROL_MESSAGE_BYTES)
             .max_encoding_message_size(limits::CONTROL_MESSAGE_BYTES);
-        clients.entry(address.to_owned()).or_default().insert(profile.to_owned(), client.clone());
+        clients
+            .entry(address.to_owned())
+            .or_default()
+            .insert(profile.to_owned(), client.clone());
         Ok(client)
     }
 

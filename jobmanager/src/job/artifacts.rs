@@ -16,6 +16,7 @@ use weir_proto::v1::{self, operator::Kind, python_function::Code};
 use crate::application::storage::{self, StoredFiles};
 use crate::cluster::leadership::Leadership;
 use crate::job::hosted;
+use crate::job::profile::Profile;
 use crate::job::programs::Uploads;
 use crate::raft::meta::view::has_ended;
 
@@ -39,6 +40,17 @@ pub fn detach(graph: &mut v1::JobGraph) -> Result<Vec<Bytes>, Status> {
 /// The files that [`detach`] has removed from a graph, and that `directory` has.
 pub fn detached(graph: &mut v1::JobGraph, directory: &str) -> StoredFiles {
     StoredFiles::new(directory, artifacts(graph).into_iter().map(|it| &*it))
+}
+
+/// All files that the task managers of a stored plan read.
+pub fn needed(graph: &mut v1::JobGraph) -> Vec<v1::Artifact> {
+    let mut all = Vec::from_iter(graph.hosted.iter().flat_map(hosted::artifacts).cloned());
+    all.extend(
+        artifacts(graph)
+            .into_iter()
+            .map(|artifact| artifact.clone()),
+    );
+    all
 }
 
 /// Also clears the location, because a client must not choose what task managers read.
@@ -97,15 +109,16 @@ pub async fn store(
     let Some(graph) = &mut job.graph else {
         return Ok(());
     };
+    let profile = Profile::recorded(leader, &graph.profile)?;
     if let Some(program) = &mut graph.hosted {
-        return store_program(leader, caller, &job.job_id, program).await;
+        return store_program(leader, caller, &profile, &job.job_id, program).await;
     }
     let size: usize = artifacts(graph).iter().map(|it| it.content.len()).sum();
     if size <= INLINE_BYTES {
         return verify(graph);
     }
     let contents = detach(graph)?;
-    let root = storage::root(leader).map_err(|error| {
+    let root = profile.storage().map_err(|error| {
         Status::failed_precondition(format!(
             "more than {INLINE_BYTES} bytes of Python code are kept in the applications' storage: \
              {error}"
@@ -121,6 +134,7 @@ pub async fn store(
 async fn store_program(
     leader: &Arc<Leadership>,
     caller: &Principal,
+    profile: &Profile<'_>,
     job_id: &str,
     program: &mut v1::HostedJob,
 ) -> Result<(), Status> {
@@ -131,7 +145,7 @@ async fn store_program(
     uploads
         .take_all(hosted::artifacts_mut(program).collect())
         .await?;
-    program.location = format!("{}/{DIRECTORY}/{job_id}", storage::root(leader)?);
+    program.location = format!("{}/{DIRECTORY}/{job_id}", profile.storage()?);
     delete_after_job(leader, job_id.to_owned(), program.location.clone());
     let files = StoredFiles::new(uploads.url(), hosted::artifacts(program));
     Ok(files.copy_to(&leader.s3, &program.location).await?)

@@ -16,13 +16,13 @@ pub mod driver;
 pub mod execution;
 pub mod hosted;
 mod io;
-pub mod job_paths;
 mod kept;
 pub mod parallelism;
 pub mod placement;
 pub mod planning;
 mod prepare;
 mod probation;
+pub mod profile;
 pub mod programs;
 mod relocation;
 pub mod restart_policy;
@@ -31,6 +31,7 @@ pub mod states;
 pub mod status;
 mod suspects;
 pub mod validate;
+pub mod visibility;
 
 use std::sync::Arc;
 

@@ -1,6 +1,7 @@
 //! Runs the SQL planner with this cluster's catalog.
 
 use tonic::Status;
+use weir_common::config::ProfileGrant;
 use weir_common::local_paths::LocalPaths;
 use weir_common::problem::Problem;
 use weir_proto::v1;
@@ -12,11 +13,12 @@ use crate::cluster::leadership::Leadership;
 /// Plans on a blocking thread. When the client disconnects, this future is dropped, which stops it.
 pub async fn plan_in_background<T: Send + 'static>(
     leader: &Leadership,
+    grant: &ProfileGrant,
     plan: impl FnOnce(Environment) -> weir_sql::Result<T> + Send + 'static,
 ) -> Result<T, Status> {
     let cancellation = Cancellation::default();
     let _guard = CancelOnDrop(cancellation.clone());
-    let environment = environment(leader, cancellation.clone());
+    let environment = environment(leader, grant, cancellation.clone());
     let plan = move || {
         let planned = plan(environment);
         if planned.is_err() && cancellation.is_cancelled() {
@@ -42,16 +44,29 @@ impl Drop for CancelOnDrop {
 }
 
 /// What the planner needs to plan a script on this cluster.
-fn environment(leader: &Leadership, cancellation: Cancellation) -> Environment {
+fn environment(
+    leader: &Leadership,
+    grant: &ProfileGrant,
+    cancellation: Cancellation,
+) -> Environment {
     let record = leader.raft.view().read().catalog.clone();
     Environment {
         cancellation,
         catalog: SharedCatalog::new(v1::GetCatalogResponse {
             revision: record.revision,
-            entries: record.entries.clone(),
+            entries: (record.entries.iter())
+                .filter(|entry| is_shown(leader, grant, &entry.name))
+                .cloned()
+                .collect(),
             ..v1::GetCatalogResponse::default()
         }),
-        local_paths: LocalPaths::new(&leader.config),
+        local_paths: LocalPaths::of_grant(&leader.config, grant),
         python: v1::PythonBundle::default(),
     }
+}
+
+/// Whether the entry of the shared catalog with this full name belongs to one of the profiles.
+pub fn is_shown(leader: &Leadership, grant: &ProfileGrant, name: &[String]) -> bool {
+    let catalog = name.first().map_or("", String::as_str);
+    leader.config.profiles.shows_catalog(grant, catalog)
 }

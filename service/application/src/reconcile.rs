@@ -22,6 +22,7 @@ mod launch;
 pub mod layout;
 mod metadata;
 mod ownership;
+mod profile;
 mod record;
 mod remainder;
 mod request;
@@ -70,6 +71,7 @@ pub fn step(record: &v1::ApplicationRecord, observation: &Observation<'_>) -> De
     pass.follow_job();
     pass.follow_replay();
     pass.advance_captures();
+    pass.follow_profile();
     pass.follow_schedule();
     for _ in 0..STEPS_PER_ENTRY {
         // After a submission, the observed job is no longer the application's.

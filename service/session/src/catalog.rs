@@ -111,7 +111,12 @@ impl CatalogCopy {
                 session.use_shared_catalog(updated.clone());
             }
             Err(status) if status.code() == Code::Aborted => return Ok(false),
-            Err(status) if status.code() == Code::ResourceExhausted => {
+            Err(status)
+                if matches!(
+                    status.code(),
+                    Code::ResourceExhausted | Code::PermissionDenied
+                ) =>
+            {
                 let reason = status.message();
                 session.warn(format!(
                     "this definition lasts only for the session: {reason}"

@@ -50,7 +50,7 @@ mod tests {
     #[test]
     fn settings_and_secrets_are_private() {
         let environment = Environment {
-            secret_prefix: Some("APP_SECRET_".to_owned()),
+            secret_prefixes: vec!["APP_SECRET_".to_owned()],
         };
         let is_private = |name: &str| environment.is_private(OsStr::new(name));
         for name in [

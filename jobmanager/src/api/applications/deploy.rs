@@ -14,15 +14,18 @@ use weir_proto::v1::deploy_application_response::Change;
 use super::backfill::RUN_BACKFILL;
 use super::preconditions::check_preconditions;
 use super::resume::check_isolation;
-use super::{Call, backfill, find, refused, snapshots};
+use super::{Call, backfill, refused, snapshots};
 use crate::application::planning::candidate::{Latest, Planned, invalid};
 use crate::application::planning::compatibility::{State, effects, is_latest, with_settings};
 use crate::application::planning::kept_plan::{Verdict, affects_planning};
 use crate::application::planning::settings::Plan;
-use crate::application::planning::site::Site;
+use crate::application::planning::site::{Site, as_bad_code};
 use crate::application::planning::source::Source;
 use crate::application::{self, Artifacts, refusal_status, with_reason};
 use crate::backup::namesakes;
+use crate::job::profile::Profile;
+use crate::job::visibility::check_application;
+use crate::raft::meta::version::CLUSTER_VERSION_3;
 
 /// A deployment that has passed all checks that are not deferred.
 struct Checked {
@@ -58,6 +61,7 @@ pub async fn deploy(
     let record = leader.raft.view().read().application(&spec.name);
     let site = Site {
         leader,
+        profile: select_profile(call, record.as_deref(), &spec, &request.owner)?,
         record: record.as_deref(),
         uploads: call.uploads(),
         reruns_main: false,
@@ -89,6 +93,10 @@ pub async fn deploy(
     } else {
         checked.artifacts.files.extend(source.artifacts.files);
     }
+    // A rolling upgrade must not block deployments.
+    if leader.raft.view().read().cluster_version() < CLUSTER_VERSION_3 {
+        checked.version.author_prefixes.clear();
+    }
     let creator = Some(request.owner.clone())
         .filter(|owner| record.is_none() && !request.dry_run && !owner.is_empty());
     let response = submit(call, record, checked, request).await?;
@@ -98,6 +106,23 @@ pub async fn deploy(
         tracing::warn!(application = %call.name, "failed to mark its predecessor's state as replaced: {}", status.message());
     }
     Ok(response)
+}
+
+fn select_profile<'a>(
+    call: &'a Call,
+    record: Option<&v1::ApplicationRecord>,
+    spec: &v1::ApplicationSpec,
+    owner: &str,
+) -> Result<Profile<'a>, Status> {
+    record.map_or(Ok(()), |record| check_application(&call.caller, record))?;
+    let profile = Profile::named(&call.leader, &spec.profile)?;
+    profile.check_caller(&call.caller)?;
+    // The operator acts for all namespaces.
+    let resource = owner.strip_prefix("kubernetes/");
+    if let Some((namespace, _)) = resource.and_then(|resource| resource.split_once('/')) {
+        profile.check_namespace(namespace)?;
+    }
+    Ok(profile)
 }
 
 /// The version as the request states it, without a plan.
@@ -116,8 +141,17 @@ async fn unchecked(
         .take()
         .map_or_else(inherited, |it| it.values);
     check_version_annotations(&annotations).map_err(refused)?;
+    let restore = snapshots::resolve(call, &spec.profile, request.restore.take()).await?;
+    // Another user's rescale does not lift the limit.
+    let reused = record.and_then(|record| record.version(request.code_from_version));
+    let author_prefixes = call
+        .caller
+        .applications
+        .clone()
+        .or_else(|| Some(reused?.author_prefixes.clone()));
     Ok(Checked {
         version: v1::ApplicationVersion {
+            author_prefixes: author_prefixes.unwrap_or_default(),
             parallelism: spec.initial_parallelism().unwrap_or(1),
             spec: Some(spec),
             code_sha256: source.sha256(),
@@ -126,7 +160,7 @@ async fn unchecked(
             ..Default::default()
         },
         artifacts: Artifacts::default(),
-        restore: snapshots::resolve(call, request.restore.take()).await?,
+        restore,
         change: latest.map_or(Change::Create, |_| Change::Update),
         same_plan_as: 0,
         effects: Vec::new(),
@@ -163,8 +197,19 @@ async fn check(
     };
     checked.warnings.append(&mut planned.plan.warnings);
     let plan = &planned.plan;
+    let profile = Profile::of_version(leader, &checked.version)?;
+    profile
+        .check_graph(&plan.graph)
+        .await
+        .map_err(as_bad_code)?;
     checked.restore = with_settings(checked.restore.clone(), &plan.graph);
     checked.change = match compare(record, &checked.version, &planned) {
+        _ if record.is_some_and(|record| {
+            record.target_profile(!leader.config.profiles.is_empty()) != profile.name
+        }) =>
+        {
+            Change::Update
+        }
         Change::None if request.always_new_version => Change::Policy,
         change => change,
     };
@@ -270,7 +315,14 @@ async fn submit(
         call.request(Command::Deploy(Box::new(deploy))),
         is_new.then_some(checked.artifacts),
     );
-    let accepted = application::submit(&call.leader, &call.name, request, artifacts).await?;
+    let accepted = application::submit(
+        &call.leader,
+        &call.name,
+        request,
+        artifacts,
+        Some(&call.caller),
+    )
+    .await?;
     response.operation = accepted.operation;
     // A concurrent deployment may have taken the expected number.
     if let Some(operation) = &response.operation
@@ -290,7 +342,7 @@ pub async fn rescale(
         let message = "parallelism: must be at least 1";
         return Err(refused(Refusal::Invalid(message.to_owned())));
     }
-    let record = find(&call.leader, &call.name)?;
+    let record = call.find()?;
     let latest = record.target_version().cloned().unwrap_or_default();
     let mut spec = latest.spec.unwrap_or_default();
     spec.parallelism = parallelism;
@@ -355,6 +407,10 @@ async fn check_edit(
             .backfill
             .is_some_and(|options| is_needed || !options.only_if_needed)
     {
+        if record.state().profile != site.profile.name {
+            let message = "backfill: cannot be combined with a change of the profile; deploy one after the other";
+            return Err(refused(Refusal::Invalid(message.to_owned())));
+        }
         let approved = backfill::approve(site.leader, record, &plan.graph, request).await?;
         checked.warnings.extend(approved.warnings);
         checked.verdict = Some(approved.verdict);

@@ -15,6 +15,7 @@ use crate::api::job_status;
 use crate::application::planning::source;
 use crate::application::storage;
 use crate::cluster::leadership::Leadership;
+use crate::job::visibility::check_application;
 use crate::monitor::applications::{Cursor, read_log, summarize};
 
 const HIDDEN: &str = "******";
@@ -25,7 +26,9 @@ pub fn list(
     with_target_versions: bool,
 ) -> v1::ListApplicationsResponse {
     let records: Vec<_> = leader.raft.view().read().applications().cloned().collect();
-    let visible = records.iter().filter(|it| caller.may_access(&it.name));
+    let visible = records
+        .iter()
+        .filter(|record| check_application(caller, record).is_ok());
     let targets = visible.clone().filter(|_| with_target_versions);
     let targets = targets.filter_map(|it| {
         Some((
@@ -44,6 +47,7 @@ fn summary(leader: &Leadership, record: &v1::ApplicationRecord) -> v1::Applicati
     let spec = version.and_then(|it| it.spec.as_ref());
     v1::ApplicationSummary {
         target_version: record.target_version().map_or(0, |it| it.number),
+        profile: state.profile.clone(),
         tags: state.tags.clone(),
         annotations: state.annotations.clone(),
         restore: state.requested_restore.clone(),

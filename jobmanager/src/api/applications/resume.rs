@@ -12,23 +12,25 @@ use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_proto::v1;
 
 use super::backfill::RUN_BACKFILL;
-use super::{Call, find, refused, snapshots};
+use super::{Call, refused, snapshots};
 use crate::application::planning::compatibility::{Incompatible, State, effects, with_settings};
 use crate::application::{inherit_allowances, refusal_status, storage};
 use crate::cluster::leadership::Leadership;
+use crate::cluster::members::Tenant;
 use crate::cluster::provisioning;
-use crate::job::job_paths;
+use crate::job::profile::Profile;
 
 pub async fn start(
     call: &Call,
     request: v1::StartApplicationRequest,
 ) -> Result<Option<v1::ApplicationOperation>, Status> {
-    let record = find(&call.leader, &call.name)?;
+    let record = call.find()?;
     if call.is_retry(&record)? {
         return call.send(Command::Start(v1::Restore::default())).await;
     }
     check_owned(&record).map_err(refused)?;
-    let mut restore = snapshots::resolve(call, request.restore).await?;
+    let mut restore =
+        snapshots::resolve(call, record.target_profile(true), request.restore).await?;
     let state = record.state();
     let runs = state.job_active && state.desired_state() == v1::DesiredState::Running;
     if let Some(version) = record
@@ -55,13 +57,14 @@ pub async fn rollback(
     call: &Call,
     request: &v1::RollbackApplicationRequest,
 ) -> Result<v1::RollbackApplicationResponse, Status> {
-    let record = find(&call.leader, &call.name)?;
+    let record = call.find()?;
     let (mut to_version, mut restore) = (request.to_version, v1::Restore::default());
     let mut response = v1::RollbackApplicationResponse::default();
     if !call.is_retry(&record)? {
         check_owned(&record).map_err(refused)?;
         check_no_backfill(&record).map_err(refused)?;
         let version = rollback_target(&record, request)?;
+        Profile::of_version(&call.leader, version)?.check_caller(&call.caller)?;
         to_version = version.number;
         // Otherwise the operation plans the version and checks the state.
         if version.is_planned() {
@@ -184,7 +187,12 @@ pub fn check_isolation(leader: &Leadership, spec: &v1::ApplicationSpec) -> Resul
     if !spec.is_dedicated() {
         return Ok(());
     }
-    provisioning::check_dedicated(leader, &spec.name)
+    let tenant = Tenant {
+        owner: &spec.name,
+        profile: leader.config.profiles.effective(&spec.profile),
+        is_dedicated: true,
+    };
+    provisioning::check_dedicated(leader, tenant)
         .map_err(|error| Status::failed_precondition(format!("isolation: {error}")))
 }
 
@@ -200,7 +208,9 @@ async fn runnable_plan(
     }
     let mut graph = storage::load_plan(&leader.s3, record, version).await?;
     inherit_allowances(leader, record, version.number, restore, &mut graph).await?;
-    job_paths::check_graph(leader, &graph).await?;
+    Profile::of_version(leader, version)?
+        .check_graph(&graph)
+        .await?;
     Ok(graph)
 }
 

@@ -17,7 +17,8 @@ use crate::application;
 use crate::application::planning::compatibility::check_restore;
 use crate::backup::borrowers;
 use crate::cluster::leadership::Leadership;
-use crate::job::job_paths;
+use crate::job::profile::Profile;
+use crate::job::visibility::check_application;
 use crate::raft::meta::references::Reference;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 
@@ -93,15 +94,18 @@ pub async fn check_not_borrowed(
     let Some(record) = record.filter(|record| record.state().taken_by.is_empty()) else {
         return Ok(());
     };
-    let mut references = references(leader, &record, &record.state().directory, Some(name)).await;
+    let mut found = Vec::new();
+    for home in layout::homes(record.state()) {
+        found.extend(references(leader, &record, &home, Some(name)).await);
+    }
     for kept in record
         .snapshots
         .iter()
         .filter(|snapshot| keep_snapshots || snapshot.standalone)
     {
-        references.retain(|reference| !layout::contains(&kept.path, &reference.location));
+        found.retain(|reference| !layout::contains(&kept.path, &reference.location));
     }
-    refuse_waiting(references)
+    refuse_waiting(found)
 }
 
 /// Unreachable storage does not refuse a deletion, which checks again before it removes files.
@@ -166,7 +170,7 @@ pub async fn list_standalone(
     let mut listed = Vec::new();
     for record in records
         .iter()
-        .filter(|it| caller.may_access(it.application_name()))
+        .filter(|record| check_application(caller, record).is_ok())
     {
         let standalone = record.snapshots.iter().filter(|it| it.standalone);
         let wanted = standalone.filter(|it| name.is_empty() || it.name == name);
@@ -205,13 +209,18 @@ async fn describe(
 }
 
 /// Checks a request's choice of state, and looks up a standalone snapshot.
-pub async fn resolve(call: &Call, restore: Option<v1::Restore>) -> Result<v1::Restore, Status> {
+pub async fn resolve(
+    call: &Call,
+    profile: &str,
+    restore: Option<v1::Restore>,
+) -> Result<v1::Restore, Status> {
+    let profile = Profile::named(&call.leader, profile)?;
     let mut restore = restore.unwrap_or_default();
     restore.resolved_path.clear();
     check_restore(&restore)?;
     match restore.kind() {
         v1::restore::Kind::Savepoint => {
-            job_paths::check_snapshot(&call.leader, &restore.source).await?;
+            profile.check_snapshot(&restore.source).await?;
             let retained = call
                 .leader
                 .raft
@@ -221,7 +230,14 @@ pub async fn resolve(call: &Call, restore: Option<v1::Restore>) -> Result<v1::Re
             retained.map_err(refused)?;
         }
         v1::restore::Kind::StandaloneSnapshot => {
-            let holder = holder(call, &restore.source, |it| call.caller.may_access(it))?;
+            let holder = holder(call, &restore.source, |_| true)?;
+            // The caller can be the operator, which may access every profile.
+            if holder.name != call.name && !profile.grant().includes(&holder.state().profile) {
+                return Err(refused(Refusal::Invalid(format!(
+                    "snapshot '{}' belongs to another profile; export it to a data location of this one, and start from that path",
+                    restore.source
+                ))));
+            }
             let snapshot = holder.snapshot(&restore.source);
             let Some(ready) = snapshot.filter(|it| it.status() == SnapshotStatus::Ready) else {
                 return Err(refused(Refusal::SnapshotNotReady(restore.source)));
@@ -267,7 +283,7 @@ pub(super) fn record_name(
     match is_standalone {
         // Access to the application that the call names has been checked.
         true => Ok(holder(call, snapshot, |it| it == call.name)?.name.clone()),
-        false => Ok(call.name.clone()),
+        false => Ok(call.find()?.name.clone()),
     }
 }
 
@@ -278,10 +294,19 @@ fn holder(
     is_allowed: impl Fn(&str) -> bool,
 ) -> Result<Arc<v1::ApplicationRecord>, Status> {
     let holder = call.leader.raft.view().read().holder_of(snapshot);
-    let allowed = holder.filter(|it| is_allowed(it.application_name()));
+    let allowed = holder.filter(|record| {
+        is_allowed(record.application_name()) && check_application(&call.caller, record).is_ok()
+    });
     allowed.ok_or_else(|| refused(Refusal::NoSnapshot(snapshot.to_owned())))
 }
 
 pub(super) async fn send(call: &Call, record: &str, command: Command) -> Result<Accepted, Status> {
-    Ok(application::submit(&call.leader, record, call.request(command), None).await?)
+    Ok(application::submit(
+        &call.leader,
+        record,
+        call.request(command),
+        None,
+        Some(&call.caller),
+    )
+    .await?)
 }

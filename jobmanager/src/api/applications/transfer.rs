@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tonic::Status;
-use weir_application::reconcile::{Command, Refusal};
+use weir_application::reconcile::{Command, RecordExt as _, Refusal};
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::state::SPLITS_LIST;
 use weir_proto::v1;
@@ -14,7 +14,7 @@ use super::snapshots::{check_room, record_name, send};
 use super::{Call, check_snapshot_name, refused};
 use crate::application::canonical::Content;
 use crate::application::storage::StorageError;
-use crate::job::job_paths;
+use crate::job::profile::Profile;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -32,7 +32,7 @@ pub async fn export(
     }
     let command = Command::ExportSnapshot {
         name: request.snapshot,
-        destination: check_destination(call, &request.destination).await?,
+        destination: check_destination(call, &record, &request.destination).await?,
         is_canonical: request.canonical,
     };
     let snapshot = send(call, &record, command).await?.snapshot;
@@ -111,8 +111,17 @@ fn positions(
 
 /// Returns the destination as a URL. A bucket that is missing or read-only fails the call, because
 /// the copy would keep retrying until its timeout.
-async fn check_destination(call: &Call, destination: &str) -> Result<String, Status> {
-    let store = open(call, "destination", destination).await?;
+async fn check_destination(call: &Call, record: &str, destination: &str) -> Result<String, Status> {
+    let store = open(call, "destination", destination)?;
+    let record = call
+        .leader
+        .raft
+        .view()
+        .read()
+        .application(record)
+        .unwrap_or_default();
+    let profile = Profile::named(&call.leader, &record.state().profile)?;
+    profile.check_directory("destination", store.url()).await?;
     let writable = probe(store.url(), store.check_writable()).await?;
     writable.map_err(|error| invalid("destination", &error))?;
     Ok(store.url().to_owned())
@@ -125,6 +134,9 @@ pub async fn import(
     check_snapshot_name(&request.snapshot)?;
     require_version_3(call)?;
     let holder = call.leader.raft.view().read().holder_of(&request.snapshot);
+    let profile = Profile::named(&call.leader, &request.profile)?;
+    call.caller.check_profile(&profile.name)?;
+    let holder = holder.filter(|record| record.state().profile == profile.name);
     let snapshots = holder.iter().flat_map(|record| &record.snapshots);
     let is_repeated = |snapshot: &&v1::ApplicationSnapshot| {
         let mut operations = snapshot.operations.iter();
@@ -140,8 +152,8 @@ pub async fn import(
         call,
         "source",
         weir_snapshot::locate::directory(&request.source),
-    )
-    .await?;
+    )?;
+    profile.check_snapshot(source.url()).await?;
     let size = async {
         if let Content::FlinkSavepoint = Content::read(&call.leader.s3, source.url()).await? {
             weir_snapshot::flink::check_canonical(&source).await?;
@@ -159,20 +171,20 @@ pub async fn import(
             ..Default::default()
         }),
         source: source.url().to_owned(),
+        profile: profile.name,
     };
     let record = format!("{}/{}", call.name, crate::application::new_directory_id());
     let snapshot = send(call, &record, command).await?.snapshot;
     Ok(v1::ImportSnapshotResponse { snapshot })
 }
 
-async fn open(call: &Call, field: &str, location: &str) -> Result<Store, Status> {
+fn open(call: &Call, field: &str, location: &str) -> Result<Store, Status> {
     if !location.contains("://") && !location.starts_with('/') {
         return Err(invalid(field, &"expected an s3:// URL or an absolute path"));
     }
     let store = Store::open(location, &call.leader.s3).map_err(|error| invalid(field, &error))?;
     if store.local_folder().is_some() {
         call.caller.check_unlimited("export to a local directory")?;
-        job_paths::check_snapshot(&call.leader, location).await?;
     }
     Ok(store)
 }

@@ -18,8 +18,15 @@ impl Sender {
         self.0.as_ref()?.member_profile()
     }
 
-    pub fn check_registration(&self, leader: &Leadership, request: &v1::RegisterTaskManagerRequest) -> Result<(), Status> {
-        let is_member = self.0.as_ref().is_some_and(|principal| principal.role == Role::Member);
+    pub fn check_registration(
+        &self,
+        leader: &Leadership,
+        request: &v1::RegisterTaskManagerRequest,
+    ) -> Result<(), Status> {
+        let is_member = self
+            .0
+            .as_ref()
+            .is_some_and(|principal| principal.role == Role::Member);
         if is_member && self.profile().unwrap_or_default() != request.profile {
             return Err(Status::permission_denied(format!(
                 "permission denied: the task manager's token does not match its taskmanager.profile ('{}'); \
@@ -30,14 +37,18 @@ impl Sender {
         let defined = leader.config.profiles.get(&request.profile);
         defined.map_err(|error| Status::failed_precondition(error.to_string()))?;
         if request.pool.contains('@') {
-            return Err(Status::invalid_argument("taskmanager.pool must be the name of an application"));
+            return Err(Status::invalid_argument(
+                "taskmanager.pool must be the name of an application",
+            ));
         }
         self.check_task_manager(leader, &request.task_manager_id)
     }
 
     pub fn check_task_manager(&self, leader: &Leadership, id: &str) -> Result<(), Status> {
         match self.profile() {
-            Some(profile) if leader.members.lock().is_foreign(id, profile) => Err(self.denial("task manager", id)),
+            Some(profile) if leader.members.lock().is_foreign(id, profile) => {
+                Err(self.denial("task manager", id))
+            }
             _ => Ok(()),
         }
     }
@@ -59,6 +70,8 @@ impl Sender {
 
     fn denial(&self, kind: &str, id: &str) -> Status {
         let profile = self.profile().unwrap_or_default();
-        Status::permission_denied(format!("permission denied: {kind} {id} does not belong to profile '{profile}'"))
+        Status::permission_denied(format!(
+            "permission denied: {kind} {id} does not belong to profile '{profile}'"
+        ))
     }
 }

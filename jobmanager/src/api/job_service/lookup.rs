@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use tonic::Status;
+use weir_access::Principal;
 use weir_common::ids::JobId;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
@@ -13,7 +14,8 @@ use crate::cluster::leader::Leader;
 use crate::cluster::leadership::Leadership;
 use crate::error::{Undelivered, propose_status};
 use crate::job::driver::{JobHandle, Message, Reply};
-use crate::job::job_paths;
+use crate::job::profile::Profile;
+use crate::job::visibility::check_job;
 use crate::raft::meta::view::{has_ended, state_name};
 
 /// The leadership, confirmed by a quorum, so that reads are linearizable.
@@ -51,9 +53,18 @@ pub fn record(leader: &Leadership, job_id: &str) -> Result<Arc<v1::JobRecord>, S
         .ok_or_else(|| Problem::new(ErrorCode::NoJob, format!("job {id} not found")).into())
 }
 
-/// A job that has not ended.
-pub fn active(leader: &Leadership, job_id: &str) -> Result<Arc<v1::JobRecord>, Status> {
+/// The job that a user's request names.
+pub fn requested(
+    leader: &Leadership,
+    caller: &Principal,
+    job_id: &str,
+) -> Result<Arc<v1::JobRecord>, Status> {
     let record = record(leader, job_id)?;
+    check_job(caller, &record).map(|()| record)
+}
+
+/// Fails if the job has ended.
+pub fn active(record: Arc<v1::JobRecord>) -> Result<Arc<v1::JobRecord>, Status> {
     match has_ended(record.state()) {
         true => Err(ended(&record)),
         false => Ok(record),
@@ -99,7 +110,9 @@ pub async fn savepoint_folder(
              for the job",
         ));
     }
-    job_paths::check_snapshot(leader, directory).await?;
+    Profile::recorded(leader, &record.profile)?
+        .check_directory("savepoint", directory)
+        .await?;
     let store = Store::open(directory, &leader.s3)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     store.check_writable().await.map_err(|error| {

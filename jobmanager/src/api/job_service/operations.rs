@@ -279,7 +279,7 @@ async fn checkpoint(
             Some(next) if next.status() == CheckpointStatus::Failed => {
                 return Err(Status::aborted(next.failure));
             }
-            Some(_) => drop(active(leader, job_id)?),
+            Some(_) => drop(active(record(leader, job_id)?)?),
             // Repeated, because the end of a checkpoint in progress schedules the next one anew.
             None if job.state() == v1::JobState::Running => {
                 handle.send(Message::Input(Input::CheckpointNow)).await?

@@ -18,22 +18,33 @@ pub fn fill_directories(leader: &Leadership, graph: &mut v1::JobGraph) -> Result
     if graph.hosted.is_none() || hosted::is_batch(graph) {
         return Ok(());
     }
-    let default = |wanted: &str| {
-        let mut defaults = leader.config.job_defaults.iter();
-        let found = defaults.find(|(key, _)| current_key(key) == Some(wanted));
-        found.map(|(_, value)| value.clone()).unwrap_or_default()
-    };
     let checkpoint = graph.checkpoint.get_or_insert_default();
     if checkpoint.savepoint_directory.is_empty() {
-        checkpoint.savepoint_directory = default("execution.checkpointing.savepoint-dir");
+        checkpoint.savepoint_directory = default_savepoint_directory(leader);
     }
     if checkpoint.directory.is_empty() {
-        checkpoint.directory = default("execution.checkpointing.dir");
-    }
-    if checkpoint.directory.is_empty() {
-        checkpoint.directory = format!("{}/{CHECKPOINTS}", storage::root(leader)?);
+        checkpoint.directory = default_checkpoint_directory(leader)?;
     }
     Ok(())
+}
+
+pub fn default_checkpoint_directory(leader: &Leadership) -> Result<String, Status> {
+    let configured = job_default(leader, "execution.checkpointing.dir");
+    if configured.is_empty() {
+        return Ok(format!("{}/{CHECKPOINTS}", storage::root(leader)?));
+    }
+    Ok(configured)
+}
+
+/// Can be empty.
+pub fn default_savepoint_directory(leader: &Leadership) -> String {
+    job_default(leader, "execution.checkpointing.savepoint-dir")
+}
+
+fn job_default(leader: &Leadership, wanted: &str) -> String {
+    let mut defaults = leader.config.job_defaults.iter();
+    let found = defaults.find(|(key, _)| current_key(key) == Some(wanted));
+    found.map(|(_, value)| value.clone()).unwrap_or_default()
 }
 
 /// If Flink wrote the snapshot, makes a hosted job start from it and returns true. Whether its state

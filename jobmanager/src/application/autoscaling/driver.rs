@@ -146,8 +146,7 @@ fn observation(
     let policy = spec
         .autoscaling_policy()
         .filter(|_| graph.adaptive.is_none());
-    let obtainable =
-        |_| provisioning::obtainable(leader, crate::application::tenant(application));
+    let obtainable = |_| provisioning::obtainable(leader, crate::application::tenant(application));
     let is_running = job.state() == v1::JobState::Running;
     Some(Observation {
         now_ms: u64::try_from(leader.monotonic_ms()).unwrap_or(0),

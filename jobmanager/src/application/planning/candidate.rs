@@ -5,6 +5,7 @@ use prost::Message as _;
 use tonic::Status;
 use weir_application::reconcile::{PlannedVersion, VersionExt as _};
 use weir_application::spec::SpecError;
+use weir_common::config::ProfileGrant;
 use weir_proto::v1;
 use weir_sql::{Environment, Properties, SessionDefaults};
 
@@ -15,7 +16,7 @@ use crate::application::storage::{self, StoredFiles};
 use crate::cluster::leadership::Leadership;
 use crate::job::parallelism::Rescale;
 use crate::job::planning::plan_in_background;
-use crate::job::{artifacts, job_paths, validate};
+use crate::job::{artifacts, validate};
 
 /// A plan that the cluster can run, with the files of its version.
 pub struct Planned {
@@ -109,7 +110,6 @@ impl Candidate<'_> {
         }
         let (plan, mut files) = self.plan_at(self.spec.parallelism).await?;
         validate::graph(&plan.graph).map_err(Status::invalid_argument)?;
-        job_paths::check_graph(self.leader, &plan.graph).await?;
         files.push(Bytes::from(self.script.to_owned()));
         let keeps_job = match latest {
             Some(it) => {
@@ -170,7 +170,8 @@ impl Candidate<'_> {
             };
             weir_sql::plan_application(&script, defaults, &properties, environment)
         };
-        let mut graph = plan_in_background(self.leader, plan).await?;
+        let grant = ProfileGrant::single(&self.spec.profile);
+        let mut graph = plan_in_background(self.leader, &grant, plan).await?;
         let files = artifacts::detach(&mut graph)?;
         Ok((settings.complete(graph).map_err(invalid)?, files))
     }

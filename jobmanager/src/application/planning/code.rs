@@ -68,10 +68,14 @@ async fn hosting(
     };
     let (script, properties) = (script.to_owned(), properties(spec));
     let python = python.clone();
-    plan_in_background(site.leader, move |mut environment| {
-        environment.python = python;
-        needs_flink(&script, &defaults, Some(&properties), &environment)
-    })
+    plan_in_background(
+        site.leader,
+        &site.profile.grant(),
+        move |mut environment| {
+            environment.python = python;
+            needs_flink(&script, &defaults, Some(&properties), &environment)
+        },
+    )
     .await
 }
 
@@ -85,7 +89,7 @@ async fn fetch_jars(site: &Site<'_>, script: &HostedScript) -> Result<Vec<v1::Ar
                 jar.path
             )));
         }
-        let object = transfer::Object::open(&site.leader.s3, &jar.path, "").await?;
+        let object = transfer::Object::open(site, &jar.path, "").await?;
         jars.push(object.upload(site.uploads()?).await?.0);
     }
     Ok(jars)

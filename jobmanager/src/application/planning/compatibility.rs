@@ -19,7 +19,6 @@ use super::settings::IGNORE_UNCLAIMED;
 use crate::application::check_snapshot_name;
 use crate::application::{RequestError, refusal_status, storage};
 use crate::cluster::leadership::Leadership;
-use crate::job::job_paths;
 
 /// Shorter than the time for which clients wait for a deployment.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
@@ -50,7 +49,6 @@ impl State {
         check_restore(restore)?;
         let record = match (restore.kind(), record) {
             (Kind::Savepoint, _) => {
-                job_paths::check_snapshot(leader, &restore.source).await?;
                 let origin = format!("savepoint {}", restore.source);
                 return Self::read(leader, &restore.source, origin, false)
                     .await

@@ -6,12 +6,13 @@ use bytes::Bytes;
 use tonic::Status;
 use weir_application::reconcile::RecordExt as _;
 use weir_application::spec::PARALLELISM_SETTING;
+use weir_common::config::ProfileGrant;
 use weir_common::problem::Action;
 use weir_proto::v1;
 
 use super::candidate::{Candidate, Latest, Planned, invalid};
 use super::settings::checkpoint_fields;
-use crate::job::{artifacts, job_paths};
+use crate::job::artifacts;
 
 const OUTDATED: &str = "the shared catalog or another input of the planner has changed since the \
                         script was planned";
@@ -51,7 +52,6 @@ pub async fn decide(candidate: &Candidate<'_>, latest: &Latest<'_>) -> Result<Ve
         error.message += &format!("; {OUTDATED}, so {remedy} to plan it again");
         invalid(error.marking(remedy))
     })?;
-    job_paths::check_graph(candidate.leader, &plan.graph).await?;
     plan.warnings.push(format!(
         "{OUTDATED}; the application keeps its plan until you deploy the script again"
     ));
@@ -75,6 +75,7 @@ pub fn affects_planning(old: &v1::ApplicationSpec, new: &v1::ApplicationSpec) ->
     };
     // Only the planner knows which parallelism the script and the settings choose.
     (old.parallelism > 0 && !sets_parallelism)
+        || ProfileGrant::single(&old.profile) != ProfileGrant::single(&new.profile)
         || old.properties != new.properties
         || settings(old) != settings(new)
         || checkpoint_fields(old).ne(checkpoint_fields(new))

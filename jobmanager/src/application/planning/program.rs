@@ -103,7 +103,11 @@ impl ProgramCandidate<'_> {
 
     /// The graph, and the directory that has its artifacts.
     async fn run_main(&self, mut program: v1::Program) -> Result<(v1::JobGraph, String), Status> {
-        let uploads = self.site.uploads()?;
+        let planner = self.site.planner(self.spec)?;
+        let own = self.site.uploads()?;
+        let uploads = own.for_task_managers(&self.site.profile)?;
+        let code = StoredFiles::new(own.url(), program.code.iter().chain(&program.jars));
+        code.copy_to(&self.site.leader.s3, uploads.url()).await?;
         uploads.url().clone_into(&mut program.location);
         if let Some(state) = self.state
             && let Some(path) = &state.flink_savepoint
@@ -112,7 +116,6 @@ impl ProgramCandidate<'_> {
             program.allow_non_restored_state =
                 self.restore.allow_non_restored_state || state.may_drop;
         }
-        let planner = self.site.planner(self.spec);
         let mut graph = programs::plan(planner, program.clone()).await?;
         remove_restore_options(&mut graph, &program).map_err(invalid)?;
         let given = program.settings.remove(PARALLELISM_SETTING);

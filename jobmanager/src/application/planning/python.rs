@@ -94,7 +94,7 @@ pub async fn inspect(
     if without_functions.plan_at(spec.parallelism).await.is_ok() {
         return Ok(None);
     }
-    let inspected = programs::inspect(site.planner(spec), sources.clone()).await;
+    let inspected = programs::inspect(site.planner(spec)?, sources.clone()).await;
     Ok(Some(v1::PythonBundle {
         sources: Some(without_objects(sources)),
         ..inspected.map_err(as_bad_code)?
@@ -119,7 +119,7 @@ async fn needs(
         options,
     };
     let (script, properties) = (script.to_owned(), properties(spec));
-    plan_in_background(site.leader, move |_| {
+    plan_in_background(site.leader, &site.profile.grant(), move |_| {
         Ok(script_needs(&script, defaults, Some(&properties)).unwrap_or_default())
     })
     .await
@@ -148,7 +148,7 @@ fn without_objects(sources: &v1::PythonSources) -> v1::PythonSources {
 }
 
 async fn read(site: &Site<'_>, url: &str, room: u64) -> Result<v1::Artifact, Status> {
-    let object = Object::open(&site.leader.s3, url, "").await?;
+    let object = Object::open(site, url, "").await?;
     if object.size_bytes > room {
         return Err(invalid(format!(
             "with {url}, the Python files and packages take more than {} MiB; install large \

@@ -16,11 +16,14 @@ use super::program::ProgramCandidate;
 use super::source::Source;
 use crate::application::{refusal_status, refused, with_reason};
 use crate::cluster::leadership::Leadership;
+use crate::cluster::members::Tenant;
+use crate::job::profile::Profile;
 use crate::job::programs::{Planner, Uploads};
 
 /// Where a version is planned.
 pub struct Site<'a> {
     pub leader: &'a Arc<Leadership>,
+    pub profile: Profile<'a>,
     /// `None` for a new application.
     pub record: Option<&'a v1::ApplicationRecord>,
     /// Holds the files of a Flink program while its main() runs. A native script does not need it.
@@ -35,13 +38,17 @@ impl<'a> Site<'a> {
     }
 
     /// Chooses the task managers for all user code that planning runs.
-    pub fn planner<'s>(&'s self, spec: &'s v1::ApplicationSpec) -> Planner<'s> {
+    pub fn planner<'s>(&'s self, spec: &'s v1::ApplicationSpec) -> Result<Planner<'s>, Status> {
+        self.profile.check_user_code()?;
         let is_isolated = self.record.is_some_and(|record| record.state().dedicated);
-        Planner {
+        Ok(Planner {
             leader: self.leader,
-            application: &spec.name,
-            is_dedicated: spec.is_dedicated() || is_isolated,
-        }
+            tenant: Tenant {
+                owner: &spec.name,
+                profile: &self.profile.name,
+                is_dedicated: spec.is_dedicated() || is_isolated,
+            },
+        })
     }
 
     pub fn version(
@@ -113,7 +120,7 @@ impl<'a> Site<'a> {
     }
 }
 
-pub(super) fn as_bad_code(status: Status) -> Status {
+pub fn as_bad_code(status: Status) -> Status {
     match status.code() {
         tonic::Code::InvalidArgument => with_reason(status, ErrorCode::InvalidCode),
         _ => status,
@@ -135,6 +142,7 @@ pub async fn plan_stored(
     let is_start = !stored.state().job_active || !is_latest(restore);
     let site = Site {
         leader,
+        profile: Profile::of_version(leader, version)?,
         record,
         uploads: Ok(Uploads::in_version(leader, &directory)?),
         reruns_main: version.is_planned() || (is_start && !restore.stored_plan),
@@ -157,6 +165,10 @@ pub async fn plan_stored(
     source.inspect_python(&site, &spec).await?;
     let start = (restore, state.as_ref());
     let planned = site.plan(&spec, &source, start, current.as_ref()).await?;
+    site.profile
+        .check_graph(&planned.plan.graph)
+        .await
+        .map_err(as_bad_code)?;
     // The stored plan is replaced only by one that can start.
     if let Some(state) = state.as_ref().filter(|_| version.is_planned()) {
         let fit = state.check(&planned.plan.graph, restore);

@@ -83,7 +83,7 @@ impl Source {
                 Ok(Self::default())
             }
             (None, None | Some(Kind::Sql)) => {
-                let content = read_script(site.leader, spec, content).await?;
+                let content = read_script(site, spec, content).await?;
                 let source =
                     Self::of_script(file_name(&spec.code), content, python.unwrap_or_default())?;
                 if is_described {
@@ -187,7 +187,7 @@ impl Source {
         content: Bytes,
     ) -> Result<Self, Status> {
         let (mut file, md5) = if content.is_empty() {
-            let object = Object::open(&site.leader.s3, &spec.code, &spec.code_version).await?;
+            let object = Object::open(site, &spec.code, &spec.code_version).await?;
             object.upload(site.uploads()?).await?
         } else {
             let md5 = transfer::md5_of(&content);
@@ -320,14 +320,14 @@ async fn load_python(
 }
 
 async fn read_script(
-    leader: &Leadership,
+    site: &Site<'_>,
     spec: &v1::ApplicationSpec,
     content: Bytes,
 ) -> Result<Bytes, Status> {
     if !content.is_empty() {
         return Ok(content);
     }
-    let object = Object::open(&leader.s3, &spec.code, &spec.code_version).await?;
+    let object = Object::open(site, &spec.code, &spec.code_version).await?;
     check_script_size(object.size_bytes)?;
     object.content().await
 }

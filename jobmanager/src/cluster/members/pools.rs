@@ -70,13 +70,21 @@ pub struct Tenant<'a> {
 
 impl Claim {
     pub fn tenant(&self) -> Tenant<'_> {
-        Tenant { owner: &self.owner, profile: &self.profile, is_dedicated: self.is_dedicated }
+        Tenant {
+            owner: &self.owner,
+            profile: &self.profile,
+            is_dedicated: self.is_dedicated,
+        }
     }
 }
 
 impl Booking {
     pub fn tenant(&self) -> Tenant<'_> {
-        Tenant { owner: &self.owner, profile: &self.profile, is_dedicated: self.is_dedicated }
+        Tenant {
+            owner: &self.owner,
+            profile: &self.profile,
+            is_dedicated: self.is_dedicated,
+        }
     }
 }
 
@@ -150,7 +158,10 @@ impl Members {
         let pool = if tenant.is_dedicated {
             tenant.owner
         } else {
-            self.pools.suspects.pool_of(tenant.owner).unwrap_or_default()
+            self.pools
+                .suspects
+                .pool_of(tenant.owner)
+                .unwrap_or_default()
         };
         let profile = tenant.profile;
         PoolName { pool, profile }.joined()
@@ -158,7 +169,9 @@ impl Members {
 
     pub(super) fn pool_of(&self, job_id: &str) -> Cow<'_, str> {
         let claim = self.claim(job_id);
-        claim.map(|claim| self.pool_for(claim.tenant())).unwrap_or_default()
+        claim
+            .map(|claim| self.pool_for(claim.tenant()))
+            .unwrap_or_default()
     }
 
     pub(super) fn owner_of<'a>(&'a self, job_id: &'a str) -> &'a str {
@@ -215,7 +228,9 @@ impl Members {
         });
         let bookings = (self.pools.bookings.iter())
             .map(|(id, booking)| (Turn::Booked(*id), booking.tenant(), booking.slots));
-        let queue = jobs.chain(bookings).filter(|(_, tenant, _)| counts(&self.pool_for(*tenant)));
+        let queue = jobs
+            .chain(bookings)
+            .filter(|(_, tenant, _)| counts(&self.pool_for(*tenant)));
         let own = queue.clone().filter(|(_, tenant, _)| tenant.owner == owner);
         let own_turn = own.map(|(turn, ..)| turn).min().unwrap_or(Turn::New);
         let mut lacking: BTreeMap<&str, usize> = BTreeMap::new();

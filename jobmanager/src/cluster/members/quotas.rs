@@ -10,7 +10,11 @@ use super::{Claim, Members};
 impl Members {
     pub fn with_quotas(mut self, profiles: &Profiles) -> Self {
         for (name, profile) in &profiles.0 {
-            self.quotas.extend(profile.max_slots.map(|slots| (name.clone(), slots as usize)));
+            self.quotas.extend(
+                profile
+                    .max_slots
+                    .map(|slots| (name.clone(), slots as usize)),
+            );
         }
         self
     }
@@ -31,12 +35,21 @@ impl Members {
         })
     }
 
-    fn quota_left(&self, owner: &str, profile: &str, counts: impl Fn(&str, &Claim) -> bool) -> usize {
+    fn quota_left(
+        &self,
+        owner: &str,
+        profile: &str,
+        counts: impl Fn(&str, &Claim) -> bool,
+    ) -> usize {
         let Some(quota) = self.quota(profile) else {
             return usize::MAX;
         };
-        let jobs = self.claims().filter(|(job_id, claim)| claim.profile == profile && counts(job_id, claim));
-        let held: usize = jobs.map(|(job_id, _)| self.held.hosts(job_id).count()).sum();
+        let jobs = self
+            .claims()
+            .filter(|(job_id, claim)| claim.profile == profile && counts(job_id, claim));
+        let held: usize = jobs
+            .map(|(job_id, _)| self.held.hosts(job_id).count())
+            .sum();
         let reserved = self.withheld_in(owner, |pool| PoolName::parse(pool).profile == profile);
         quota.saturating_sub(held + reserved)
     }
@@ -49,7 +62,8 @@ impl Members {
                 return true;
             };
             let mut jobs = self.jobs_of(&demand.owner);
-            if demand.slots > *left && !jobs.any(|job_id| self.held.hosts(job_id).next().is_some()) {
+            if demand.slots > *left && !jobs.any(|job_id| self.held.hosts(job_id).next().is_some())
+            {
                 return false;
             }
             *left = left.saturating_sub(demand.slots);

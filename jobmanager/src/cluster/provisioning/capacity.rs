@@ -33,7 +33,12 @@ pub enum CapacityError {
          {quota}; stop other jobs of the profile, choose a lower parallelism, or raise \
          profiles.{profile}.max_slots"
     )]
-    Quota { needed: usize, left: usize, quota: usize, profile: String },
+    Quota {
+        needed: usize,
+        left: usize,
+        quota: usize,
+        profile: String,
+    },
     #[error(
         "no task manager of profile '{0}' is registered; start one with --conf \
          taskmanager.profile={0}, or set provisioner.backend"
@@ -72,11 +77,7 @@ pub fn obtainable(leader: &Leadership, tenant: Tenant) -> usize {
 }
 
 /// As of now, if the owner gave up what it has in other pools.
-fn obtainable_from(
-    leader: &Leadership,
-    members: &Members,
-    tenant: Tenant,
-) -> usize {
+fn obtainable_from(leader: &Leadership, members: &Members, tenant: Tenant) -> usize {
     let (owner, name) = (tenant.owner, &*members.pool_for(tenant));
     let Some(limits) = limits(leader) else {
         return members.available(owner, name);
@@ -97,11 +98,20 @@ pub(super) fn check(
     tenant: Tenant,
     needed: usize,
 ) -> Result<(), CapacityError> {
-    let Tenant { owner, profile, is_dedicated } = tenant;
+    let Tenant {
+        owner,
+        profile,
+        is_dedicated,
+    } = tenant;
     let left = members.quota_of_owner(owner, profile);
     if let Some(quota) = members.quota(profile).filter(|_| needed > left) {
         let profile = profile.to_owned();
-        return Err(CapacityError::Quota { needed, left, quota, profile });
+        return Err(CapacityError::Quota {
+            needed,
+            left,
+            quota,
+            profile,
+        });
     }
     let obtainable = obtainable_from(leader, members, tenant);
     if needed <= obtainable {
@@ -116,7 +126,9 @@ pub(super) fn check(
         None if is_dedicated && !has_pool(members, tenant) => {
             CapacityError::NoDedicatedTaskManager(owner.to_owned())
         }
-        None if !profile.is_empty() && !has_pool(members, tenant) => CapacityError::NoProfileTaskManager(profile.to_owned()),
+        None if !profile.is_empty() && !has_pool(members, tenant) => {
+            CapacityError::NoProfileTaskManager(profile.to_owned())
+        }
         None => CapacityError::Shortage(Shortage {
             needed,
             free: obtainable,
@@ -153,12 +165,7 @@ pub fn explain(leader: &Leadership, job_id: &str) -> Option<String> {
     if members.available(&claim.owner, pool) >= claim.slots {
         return None;
     }
-    if let Err(error) = check(
-        leader,
-        &members,
-        claim.tenant(),
-        claim.slots,
-    ) {
+    if let Err(error) = check(leader, &members, claim.tenant(), claim.slots) {
         return Some(error.to_string());
     }
     Some(match obstacle(leader, pool)? {

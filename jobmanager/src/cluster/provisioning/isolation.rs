@@ -22,7 +22,10 @@ pub(super) async fn isolate(leader: Arc<Leadership>, Culprit { owner, crashes }:
     let has_room = {
         let members = leader.members.lock();
         let slots = members.slots_claimed_by(&owner);
-        let tenant = Tenant { is_dedicated: true, ..application::tenant(&record) };
+        let tenant = Tenant {
+            is_dedicated: true,
+            ..application::tenant(&record)
+        };
         capacity::check(&leader, &members, tenant, slots)
     };
     let isolated = match has_room {

@@ -10,6 +10,7 @@ use weir_common::ids::JobId;
 use weir_proto::v1;
 
 use crate::cluster::leadership::Leadership;
+use crate::cluster::members::Tenant;
 use crate::cluster::provisioning::{self, Reservation};
 use crate::cluster::task_managers::call;
 use crate::job::validate::HOSTED_GRAPH_FORMAT;
@@ -26,8 +27,7 @@ const TRIES: u32 = 3;
 #[derive(Clone, Copy)]
 pub struct Planner<'a> {
     pub leader: &'a Arc<Leadership>,
-    pub application: &'a str,
-    pub is_dedicated: bool,
+    pub tenant: Tenant<'a>,
 }
 
 /// The graph of the program's first job. It comes from user code and is not validated.
@@ -73,16 +73,18 @@ async fn send(
         timeout_ms: TIMEOUT.as_millis() as u64,
         ..request
     };
-    follow_planning(leader, &request.log_id, planner.application);
+    follow_planning(leader, &request.log_id, planner.tenant.owner);
     let mut tries = 0;
     loop {
         tries += 1;
         let (address, _reservation) = planner.task_manager(task).await?;
         tracing::info!(
-            application = planner.application,
+            application = planner.tenant.owner,
             "asking {address} to {task}"
         );
-        let mut client = leader.task_managers.client(&address)?;
+        let mut client = leader
+            .task_managers
+            .client(&address, planner.tenant.profile)?;
         let planned = client.plan_program(request.clone());
         let status = match call("PlanProgram", TIMEOUT + TIMEOUT_MARGIN, planned).await {
             Ok(response) => return Ok(response),
@@ -108,7 +110,7 @@ impl Planner<'_> {
     /// provisioner start a task manager, and keeps it from stopping an idle one.
     async fn task_manager(&self, task: &str) -> Result<(String, Option<Reservation>), Status> {
         let leader = self.leader;
-        let reserved = provisioning::reserve(leader, self.application, self.is_dedicated, 1);
+        let reserved = provisioning::reserve(leader, self.tenant, 1);
         if let Some(address) = self.choose() {
             return Ok((address, reserved.ok()));
         }
@@ -133,9 +135,9 @@ impl Planner<'_> {
 
     fn choose(&self) -> Option<String> {
         let members = self.leader.members.lock();
-        let pool = members.pool_for(self.application, self.is_dedicated);
+        let pool = members.pool_for(self.tenant);
         members
-            .least_used(pool, HOSTED_GRAPH_FORMAT)
+            .least_used(&pool, HOSTED_GRAPH_FORMAT)
             .map(str::to_owned)
     }
 }

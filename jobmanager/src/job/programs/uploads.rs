@@ -15,6 +15,7 @@ use weir_snapshot::{SnapshotError, Store};
 
 use crate::application::storage::{self, StorageError};
 use crate::cluster::leadership::Leadership;
+use crate::job::profile::Profile;
 use crate::job::validate;
 
 /// No application's directory has this name, because those end with an ID.
@@ -38,12 +39,25 @@ impl From<SnapshotError> for Failure {
 impl Uploads {
     pub fn of(leader: &Leadership, caller: &Principal) -> Result<Self, StorageError> {
         let caller = &storage::sha256(caller.name.as_bytes())[..32];
-        Ok(Self(directory(leader)?.child(caller)?))
+        Ok(Self(directory(leader, "")?.child(caller)?))
     }
 
     /// Uses the directory of a version, for a program that is planned after its deployment.
     pub fn in_version(leader: &Leadership, url: &str) -> Result<Self, StorageError> {
         Ok(Self(Store::open(url, &leader.s3)?))
+    }
+
+    /// A directory that the profile's task managers can access: a new one, or this one without a profile.
+    pub fn for_task_managers(&self, profile: &Profile) -> Result<Self, StorageError> {
+        if profile.name.is_empty() {
+            return Ok(Self(self.0.clone()));
+        }
+        let url = format!(
+            "{}/{DIRECTORY}/{}",
+            profile.storage()?,
+            uuid::Uuid::new_v4()
+        );
+        Ok(Self(self.0.open_other(&url)?))
     }
 
     pub fn url(&self) -> &str {
@@ -129,18 +143,30 @@ fn mismatch(artifact: &v1::Artifact) -> Failure {
     )))
 }
 
-fn directory(leader: &Leadership) -> Result<Store, StorageError> {
-    Ok(Store::open(&storage::root(leader)?, &leader.s3)?.child(DIRECTORY)?)
+fn directory(leader: &Leadership, profile: &str) -> Result<Store, StorageError> {
+    let root = weir_common::storage_layout::of_profile(&storage::root(leader)?, profile);
+    Ok(Store::open(&root, &leader.s3)?.child(DIRECTORY)?)
 }
 
 /// Runs until the leadership ends.
 pub async fn delete_expired(leader: Arc<Leadership>) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
-        if let Ok(directory) = directory(&leader)
-            && let Err(error) = sweep(&directory, leader.clock.now_ms()).await
-        {
-            tracing::warn!("failed to delete expired uploads: {error}");
+        let profiles = Vec::from_iter(
+            leader
+                .config
+                .profiles
+                .0
+                .keys()
+                .map(String::as_str)
+                .chain([""]),
+        );
+        for profile in profiles {
+            if let Ok(directory) = directory(&leader, profile)
+                && let Err(error) = sweep(&directory, leader.clock.now_ms()).await
+            {
+                tracing::warn!("failed to delete expired uploads: {error}");
+            }
         }
     }
 }

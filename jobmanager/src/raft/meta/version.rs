@@ -18,7 +18,7 @@ pub const FIRST_CLUSTER_VERSION: u32 = 1;
 /// Adds job graph format 2 with Flink programs, request digests, `JobRecord.restored_from`,
 /// fallbacks, applications and the shared catalog.
 pub const CLUSTER_VERSION_2: u32 = 2;
-/// Adds job graph format 3, backfills, drained stops, and backups with their owners.
+/// Adds job graph format 3, profiles, backfills, drained stops, and backups with their owners.
 pub const CLUSTER_VERSION_3: u32 = 3;
 /// The newest cluster version that this build supports.
 pub const MAX_CLUSTER_VERSION: u32 = CLUSTER_VERSION_3;
@@ -196,6 +196,7 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
             || !state.bad_versions.is_empty()
             || !state.stale_plans.is_empty()
             || state.replaced.is_some()
+            || !state.profile.is_empty()
             || !state.taken_by.is_empty()
             || state.sink_contents() != v1::SinkContents::Unknown
             || state.queue.iter().any(|progress| {
@@ -203,10 +204,19 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
             })
     };
     let snapshots = change.iter().flat_map(|change| &change.snapshots);
+    let mut versions = change.iter().flat_map(|change| &change.versions);
+    let is_confined = |version: &v1::ApplicationVersion| {
+        !version.author_prefixes.is_empty()
+            || version
+                .spec
+                .as_ref()
+                .is_some_and(|spec| !spec.profile.is_empty())
+    };
     let mut transfers = snapshots.flat_map(|snapshot| &snapshot.operations);
     if change
         .and_then(|change| change.state.as_ref())
         .is_some_and(has_new_fields)
+        || versions.any(is_confined)
         || transfers.any(|operation| operation.canonical || !operation.source.is_empty())
     {
         CLUSTER_VERSION_3
@@ -238,7 +248,12 @@ pub fn required_by_graph(graph: &v1::JobGraph) -> u32 {
         CLUSTER_VERSION_3,
     ];
     let known = BY_FORMAT.get(graph.format_version as usize);
-    known.copied().unwrap_or(MAX_CLUSTER_VERSION + 1)
+    let by_format = known.copied().unwrap_or(MAX_CLUSTER_VERSION + 1);
+    if graph.profile.is_empty() {
+        by_format
+    } else {
+        by_format.max(CLUSTER_VERSION_3)
+    }
 }
 
 /// A command needs a newer cluster version than the current one.

@@ -172,7 +172,9 @@ impl Intake<'_> {
                 destination,
                 is_canonical,
             } => self.export(name, destination, *is_canonical),
-            Command::ImportSnapshot { snapshot, source } => self.import(snapshot, source),
+            Command::ImportSnapshot {
+                snapshot, source, ..
+            } => self.import(snapshot, source),
             Command::UpdateMetadata(change) => {
                 self.draft.change_metadata(change).map(|()| Answer::Nothing)
             }

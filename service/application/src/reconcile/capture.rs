@@ -75,9 +75,12 @@ impl Pass<'_> {
             return;
         };
         // A snapshot that was deleted while the job ran stays its latest state until the next checkpoint.
-        let checkpoints = layout::checkpoints(&self.draft.state.directory);
+        let homes = layout::homes(&self.draft.state);
+        let mut temporary = homes
+            .iter()
+            .flat_map(|home| [layout::checkpoints(home), layout::moved(home)]);
         let is_temporary = !point.job_id.is_empty()
-            || layout::contains(&checkpoints, &point.path)
+            || temporary.any(|directory| layout::contains(&directory, &point.path))
             || self.draft.snapshots.iter().any(|snapshot| {
                 layout::is_same(&snapshot.path, &point.path)
                     && snapshot.status() == Status::Deleting
@@ -115,9 +118,11 @@ impl Pass<'_> {
     }
 
     fn add_capture(&mut self, id: u64, name: &str, trigger: Trigger, source: v1::RestorePoint) {
-        // A user's snapshot is listed from the moment of the request.
+        // A user's snapshot is listed from the moment of the request. The profile may have changed since.
+        let path = layout::snapshot(&self.draft.home(), id, name, 0);
         if let Some(listed) = self.draft.snapshot_mut(name) {
             listed.version = source.version;
+            listed.path = path;
         } else {
             let snapshot = v1::ApplicationSnapshot {
                 name: name.to_owned(),
@@ -250,7 +255,7 @@ impl Pass<'_> {
             return Some(Err(error));
         }
         self.discard_partial(path);
-        let (directory, name) = (&self.draft.state.directory, &capture.snapshot);
+        let (directory, name) = (&self.draft.home(), &capture.snapshot);
         let next = layout::snapshot(directory, capture.operation_id, name, capture.tries);
         self.draft.snapshot_mut(name)?.path = next;
         capture.term = 0;

@@ -205,7 +205,7 @@ impl Draft {
             snapshot.annotations.entry(key).or_insert(value);
         }
         snapshot.set_status(SnapshotStatus::Creating);
-        snapshot.path = layout::snapshot(&self.state.directory, id, &snapshot.name, 0);
+        snapshot.path = layout::snapshot(&self.home(), id, &snapshot.name, 0);
         snapshot.operations = vec![v1::SnapshotOperation {
             application_operation: id,
             ..self.new_snapshot_operation(SnapshotKind::Create, now_ms)

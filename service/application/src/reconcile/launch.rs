@@ -47,19 +47,25 @@ impl Pass<'_> {
         debug_assert!(!self.draft.state.job_active);
         let restore = progress.restore.clone().unwrap_or_default();
         let point = record::resolve(&self.draft.state, &self.draft.snapshots, &restore, None);
-        match (point, self.prepare(progress, restore)) {
+        let outcome = match (point, self.prepare(progress, restore)) {
             (Ok(point), Outcome::Prepared { graph, contents }) => {
-                let contents = contents.min(self.contents_at(point.as_ref()));
-                self.draft.state.set_sink_contents(contents);
-                self.submit(progress, v1::JobGraph::clone(&graph), point);
-            }
-            (Err(refusal), _) => self.fail_launch(progress, &refusal.into()),
-            (_, Outcome::Failed(error)) => self.fail_launch(progress, &error),
-            _ => {
-                if let Some(successor) = self.gives_way_to(progress) {
-                    self.supersede(progress, successor);
+                let path = point.as_ref().map_or("", |point| &point.path);
+                match self.readable_copy(progress, &graph.profile, path) {
+                    Ok(path) => {
+                        let contents = contents.min(self.contents_at(point.as_ref()));
+                        self.draft.state.set_sink_contents(contents);
+                        return self.submit(progress, v1::JobGraph::clone(&graph), point, path);
+                    }
+                    Err(outcome) => *outcome,
                 }
             }
+            (Err(refusal), _) => Outcome::Failed(refusal.into()),
+            (_, outcome) => outcome,
+        };
+        if let Outcome::Failed(error) = outcome {
+            self.fail_launch(progress, &error);
+        } else if let Some(successor) = self.gives_way_to(progress) {
+            self.supersede(progress, successor);
         }
     }
 
@@ -89,11 +95,13 @@ impl Pass<'_> {
         state.error = shortened(&format!("version {version} failed to start: {error}"));
     }
 
+    /// `path` has the state of `point`, where the job can read it.
     fn submit(
         &mut self,
         progress: &mut v1::OperationProgress,
-        graph: v1::JobGraph,
+        mut graph: v1::JobGraph,
         point: Option<v1::RestorePoint>,
+        path: String,
     ) {
         let spec = self.draft.spec(progress.version);
         // Without periodic checkpoints, the probation would never end.
@@ -118,10 +126,18 @@ impl Pass<'_> {
                 }
             });
         }
+        self.enter_profile(&graph.profile);
+        if let Some(savepoint) = graph
+            .hosted
+            .as_mut()
+            .and_then(|job| job.flink_savepoint.as_mut())
+        {
+            savepoint.path.clone_from(&path);
+        }
         let job = v1::NewJob {
             job_id: self.world.new_job_id.to_owned(),
             graph: Some(graph),
-            from_savepoint: from.path,
+            from_savepoint: path,
             allow_non_restored_state: from.allow_non_restored_state,
             claim_mode: v1::ClaimMode::NoClaim.into(),
         };

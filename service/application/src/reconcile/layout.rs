@@ -6,9 +6,18 @@
 //!     versions/NUMBER/SHA256           the code and the planned job graph
 //!     checkpoints/JOB_ID/chk-N/
 //!     snapshots/OPERATION-NAME/        a savepoint
+//! STORAGE/_profiles/PROFILE/NAME-ID/   with a profile, all that its task managers need
+//!     checkpoints/, snapshots/         instead of those above
+//!     code/SHA256                      copies of a version's files
+//!     moved/                           copies of state from another profile
 //! ```
 //!
 //! No path is used twice, so a late deletion by a deposed leader cannot hit a live file.
+
+use std::collections::BTreeSet;
+
+use weir_common::storage_layout;
+use weir_proto::v1;
 
 use crate::spec::NAME_MAX;
 
@@ -25,6 +34,36 @@ pub fn is_application_directory(directory: &str) -> bool {
 /// The storage that has an application's directory.
 pub fn root(directory: &str) -> &str {
     directory.rsplit_once('/').map_or("", |(root, _)| root)
+}
+
+/// Where the application with this directory has its checkpoints and snapshots while it runs in a profile, or in none.
+pub fn home(directory: &str, profile: &str) -> String {
+    match directory.rsplit_once('/') {
+        Some((root, name)) => format!("{}/{name}", storage_layout::of_profile(root, profile)),
+        None => directory.to_owned(),
+    }
+}
+
+/// Every directory in which an application can have files.
+pub fn homes(state: &v1::ApplicationState) -> BTreeSet<String> {
+    let profiles = state.former_profiles.iter().chain([&state.profile]);
+    let homes = profiles.map(|profile| home(&state.directory, profile));
+    homes.chain([state.directory.clone()]).collect()
+}
+
+/// The directory of the application whose job has this checkpoint directory and profile.
+pub fn owner_of(checkpoints: &str, profile: &str) -> String {
+    let (storage, name) = root(checkpoints).rsplit_once('/').unwrap_or_default();
+    let root = storage.strip_suffix(&storage_layout::of_profile("", profile));
+    format!("{}/{name}", root.unwrap_or(storage))
+}
+
+pub fn code(home: &str) -> String {
+    format!("{home}/code")
+}
+
+pub(super) fn moved(home: &str) -> String {
+    format!("{home}/moved")
 }
 
 pub fn backup(directory: &str) -> String {
@@ -58,7 +97,7 @@ pub fn snapshot(directory: &str, operation: u64, name: &str, failed_tries: u32) 
 }
 
 /// Whether two paths or URLs name the same savepoint.
-pub(super) fn is_same(left: &str, right: &str) -> bool {
+pub fn is_same(left: &str, right: &str) -> bool {
     segments(left) == segments(right)
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use weir_common::config::effective_profile;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
@@ -70,6 +71,10 @@ pub trait RecordExt {
     fn active_operation(&self) -> Option<&v1::ApplicationOperation>;
     fn snapshot(&self, name: &str) -> Option<&v1::ApplicationSnapshot>;
     fn is_dedicated(&self) -> bool;
+    /// The profile of its state, and those of the versions that it runs or is about to run. Empty stands for `default`.
+    fn profiles(&self) -> impl Iterator<Item = &str>;
+    /// The [effective profile](effective_profile) of the target version.
+    fn target_profile(&self, has_profiles: bool) -> &str;
     /// The newest state that matches the committed output.
     fn latest_restore_point(&self, job: Option<&v1::JobRecord>) -> Option<v1::RestorePoint>;
     /// The state that a job would start from now. `None`: it would start empty.
@@ -184,6 +189,29 @@ impl RecordExt for v1::ApplicationRecord {
 
     fn snapshot(&self, name: &str) -> Option<&v1::ApplicationSnapshot> {
         self.snapshots.iter().find(|it| it.name == name)
+    }
+
+    fn profiles(&self) -> impl Iterator<Item = &str> {
+        let state = self.state();
+        let queued = state.queue.iter().flat_map(|progress| {
+            [
+                progress.version,
+                progress.fallback.unwrap_or_default().version,
+            ]
+        });
+        let specs = queued
+            .chain([state.version])
+            .filter_map(|number| self.version(number)?.spec.as_ref());
+        specs
+            .map(|spec| spec.profile.as_str())
+            .chain([state.profile.as_str()])
+    }
+
+    fn target_profile(&self, has_profiles: bool) -> &str {
+        let spec = self
+            .target_version()
+            .and_then(|version| version.spec.as_ref());
+        effective_profile(spec.map_or("", |spec| &spec.profile), has_profiles)
     }
 
     fn is_dedicated(&self) -> bool {

@@ -18,6 +18,8 @@ impl Pass<'_> {
             revision: 1,
             state: Some(v1::ApplicationState {
                 directory: state.directory.clone(),
+                profile: state.profile.clone(),
+                former_profiles: state.former_profiles.clone(),
                 created_ms: state.created_ms,
                 owner: state.owner.clone(),
                 updated_ms: self.world.now_ms,
@@ -34,9 +36,10 @@ impl Pass<'_> {
         self.advance_imports();
         self.remove_snapshots();
         if self.draft.snapshots.is_empty() && record.snapshots.is_empty() {
-            let path = self.draft.state.directory.clone();
+            let mut homes = layout::homes(&self.draft.state).into_iter();
             if self.draft.state.keeps_files
-                || !matches!(self.want(Effect::Remove { path }), Outcome::Pending(_))
+                || homes
+                    .all(|path| !matches!(self.want(Effect::Remove { path }), Outcome::Pending(_)))
             {
                 return removal(record, None);
             }

@@ -61,6 +61,7 @@ pub enum Command {
     ImportSnapshot {
         snapshot: Box<v1::ApplicationSnapshot>,
         source: String,
+        profile: String,
     },
     UpdateMetadata(Box<MetadataChange>),
     /// Operation 0 is the backfill in progress.
@@ -77,6 +78,21 @@ pub enum Command {
 }
 
 impl Command {
+    /// The profile that it names for a record that it creates.
+    pub fn profile(&self) -> &str {
+        match self {
+            Self::Deploy(deploy) => {
+                let spec = deploy
+                    .version
+                    .as_ref()
+                    .and_then(|version| version.spec.as_ref());
+                spec.map_or("", |spec| &spec.profile)
+            }
+            Self::ImportSnapshot { profile, .. } => profile,
+            _ => "",
+        }
+    }
+
     /// The path of the state that it chooses, if it names one.
     pub fn savepoint(&self) -> Option<&str> {
         let restore = match self {

@@ -78,7 +78,10 @@ impl Pass<'_> {
 
     fn prune_operations(&mut self, by_weir: bool) {
         let counts = |it: &v1::ApplicationOperation| {
-            let is_own = matches!(it.requested_by.as_str(), "autoscaler" | "schedule");
+            let is_own = matches!(
+                it.requested_by.as_str(),
+                "autoscaler" | "schedule" | super::profile::REQUESTER
+            );
             is_own == by_weir && it.status() != OperationStatus::InProgress
         };
         let operations = &mut self.draft.operations;
@@ -112,7 +115,9 @@ impl Pass<'_> {
     /// A savepoint is also the running job's restore point until its next checkpoint.
     fn is_in_use(&self, path: &str) -> bool {
         let latest = self.job().and_then(|job| job.checkpoints.last());
-        self.draft.starts_from(path) || latest.is_some_and(|it| it.path == path)
+        self.draft.starts_from(path)
+            || self.needs_copy(path)
+            || latest.is_some_and(|it| it.path == path)
     }
 
     fn is_removed(&mut self, path: &str) -> bool {
@@ -140,7 +145,7 @@ impl Pass<'_> {
         self.draft.state.garbage = garbage;
     }
 
-    fn discard(&mut self, path: String, not_before_ms: i64) {
+    pub(super) fn discard(&mut self, path: String, not_before_ms: i64) {
         let garbage = &mut self.draft.state.garbage;
         if garbage.len() >= GARBAGE_MAX {
             garbage.remove(0);

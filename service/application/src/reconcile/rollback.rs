@@ -62,6 +62,7 @@ fn has_same_code(left: &v1::ApplicationVersion, right: &v1::ApplicationVersion) 
             spec.main_class,
             spec.arguments,
             spec.flink_version,
+            spec.profile,
         )
     };
     left.code_sha256 == right.code_sha256

@@ -124,11 +124,20 @@ impl Pass<'_> {
     /// application from being deleted.
     pub(super) fn remove(&mut self, progress: &v1::OperationProgress) {
         let state = &self.draft.state;
-        let mut paths = vec![state.directory.clone()];
+        let homes = layout::homes(state);
+        let garbage = state.garbage.iter().map(|garbage| garbage.path.clone());
+        // A start that has failed can leave a copy in a profile that the application never entered.
+        let strays = garbage
+            .clone()
+            .filter(|path| !homes.iter().any(|home| layout::contains(home, path)));
+        let mut paths = Vec::from_iter(strays.chain(homes.clone()));
         if progress.keep_snapshots || self.draft.snapshots.iter().any(|it| it.standalone) {
-            let directory = &state.directory;
-            paths = vec![layout::versions(directory), layout::checkpoints(directory)];
-            paths.extend(state.garbage.iter().map(|it| it.path.clone()));
+            paths = vec![layout::versions(&state.directory)];
+            for home in &homes {
+                paths.push(layout::checkpoints(home));
+                paths.extend((*home != state.directory).then(|| layout::code(home)));
+            }
+            paths.extend(garbage);
             let is_kept = |it: &v1::ApplicationSnapshot| match it.status() {
                 SnapshotStatus::Ready => it.standalone || progress.keep_snapshots,
                 // An export or another application may still need it.

@@ -160,7 +160,8 @@ impl Pass<'_> {
     fn keeps_plan(&self, progress: &v1::OperationProgress) -> bool {
         let current = self.draft.state.version;
         let plan = |number| self.draft.version(number).map(|it| &it.plan_sha256);
-        progress.same_plan_as == current || plan(progress.version) == plan(current)
+        (progress.same_plan_as == current || plan(progress.version) == plan(current))
+            && self.profile_of(progress.version) == self.draft.state.profile
     }
 
     /// There is no job to replace or rescale.
@@ -229,6 +230,7 @@ impl Pass<'_> {
         Effect::Reserve {
             operation: progress.operation_id,
             slots: progress.slots,
+            profile: self.profile_of(progress.version),
             dedicated: self.draft.stays_isolated(progress)
                 || spec.is_some_and(|it| it.is_dedicated()),
         }

@@ -48,6 +48,7 @@ pub enum Effect {
         operation: u64,
         slots: u32,
         dedicated: bool,
+        profile: String,
     },
     /// Stops a job at a final checkpoint. The job's record shows the result.
     Suspend {
@@ -179,6 +180,8 @@ pub struct Observation<'a> {
     pub completed_round: u32,
     /// See [`super::was_interrupted`], for the jobs before the current one.
     pub follows_interruption: bool,
+    /// The cluster has profiles, so an application that names none runs in `default`.
+    pub has_profiles: bool,
     pub outcomes: &'a [(Effect, Outcome)],
     /// See `ApplicationState.taken_by`.
     pub taken_by: Option<&'a str>,

@@ -64,6 +64,9 @@ pub struct ApplicationFile {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(deserialize_with = "or_empty")]
     pub settings: BTreeMap<String, String>,
+    /// The profile that gives it an identity and limits what it may use. Default: 'default'.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub profile: Option<String>,
     /// 'dedicated' gives the application task managers of its own. Default: 'shared'.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub isolation: Option<Isolation>,
@@ -181,6 +184,7 @@ impl ApplicationFile {
                 .map(Snapshots::to_spec)
                 .transpose()?,
             settings: self.settings.clone(),
+            profile: self.profile.clone().unwrap_or_default(),
             isolation: isolation.into(),
             automatic_rollback: self.automatic_rollback,
             description: self.description.clone().unwrap_or_default(),
@@ -230,6 +234,7 @@ impl ApplicationFile {
                 standalone: nonzero(it.standalone),
             }),
             settings: spec.settings.clone(),
+            profile: nonzero(spec.profile.clone()),
             isolation: match spec.isolation() {
                 v1::Isolation::Unspecified => None,
                 v1::Isolation::Shared => Some(Isolation::Shared),

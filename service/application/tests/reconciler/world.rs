@@ -245,6 +245,7 @@ impl World {
             replay: replay.map(|job| &job.record),
             completed_round: replay.map_or(0, |job| job.completed_round),
             follows_interruption: false,
+            has_profiles: self.has_profiles,
             outcomes: &self.effects,
             taken_by: self.taken_by,
             new_job_id: &format!("job-{}", self.counter),

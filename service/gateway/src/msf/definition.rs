@@ -92,6 +92,10 @@ impl Definition {
         self.stored.role = Some(role);
     }
 
+    pub fn set_profile(&mut self, profile: String) {
+        self.spec.profile = profile;
+    }
+
     pub fn runtime(&self) -> Runtime {
         let versions = [&self.spec.flink_version, &self.base.flink_version];
         let runtime = versions.into_iter().find_map(|it| Runtime::for_version(it));

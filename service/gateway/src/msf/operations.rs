@@ -41,6 +41,14 @@ pub struct Call {
 }
 
 impl Call {
+    /// The profile that the role in this member of the request maps to. Empty if there are no profiles.
+    pub fn profile_of(&self, member: &str, role: &super::constraint::Arn) -> Result<String, Error> {
+        let profile = self.gateway.config().profiles.of_role(&role.0);
+        profile
+            .map(str::to_owned)
+            .map_err(|error| Error::invalid(format!("{member}: {error}")))
+    }
+
     pub async fn perform(&self, operation: &str, body: Bytes) -> Answer {
         // Boxed, so that the future does not have the size of all operations together.
         macro_rules! run {

@@ -2,14 +2,15 @@
 //!
 //! Copying and dropping syntax trees recurses too, so they exist only within [`Planner::run`].
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tonic::Status;
 use weir_access::Role;
-use weir_common::config::Config;
+use weir_common::config::{Config, ProfileGrant};
 use weir_common::local_paths::LocalPaths;
 use weir_connectors_api::ConnectorRegistry;
 use weir_sql::budget::Cancellation;
@@ -25,13 +26,18 @@ const THREADS: usize = 4;
 pub struct Planner {
     pub connectors: ConnectorRegistry,
     threads: Arc<Semaphore>,
-    paths: LocalPaths,
+    config: Config,
     /// For viewers, who cannot make a job read a file either.
     no_paths: LocalPaths,
     /// The latest shared catalog, which all sessions refer to.
-    catalog: Mutex<Option<SharedCatalog>>,
-    /// The same with its secrets masked.
-    redacted_catalog: Mutex<Option<SharedCatalog>>,
+    catalogs: Mutex<BTreeMap<Audience, Option<SharedCatalog>>>,
+}
+
+/// Callers that see the same catalog. The configuration bounds their number.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Audience {
+    profiles: ProfileGrant,
+    sees_secrets: bool,
 }
 
 /// What work on a planner thread can use. Its methods block.
@@ -57,10 +63,9 @@ impl Planner {
         Self {
             connectors,
             threads: Arc::new(Semaphore::new(THREADS)),
-            paths: LocalPaths::new(config),
+            config: config.clone(),
             no_paths: LocalPaths::new(&closed),
-            catalog: Mutex::default(),
-            redacted_catalog: Mutex::default(),
+            catalogs: Mutex::default(),
         }
     }
 
@@ -106,17 +111,19 @@ impl Planning {
 
     /// Applies the budget of this call and the user's access to files.
     pub fn restrict(&self, session: &mut Session) {
-        let paths = match self.caller.principal.has_role(Role::Operator) {
-            true => &self.planner.paths,
-            false => &self.planner.no_paths,
+        let principal = &self.caller.principal;
+        let paths = if principal.has_role(Role::Operator) {
+            LocalPaths::of_grant(&self.planner.config, &principal.profiles)
+        } else {
+            self.planner.no_paths.clone()
         };
-        session.restrict(self.cancellation.clone(), paths.clone());
+        session.restrict(self.cancellation.clone(), paths);
     }
 
     pub fn read_catalog(&mut self) -> Result<SharedCatalog, StatementError> {
         let mut copy = self.catalog_copy();
         let catalog = self.runtime.block_on(copy.read(&self.caller.cluster));
-        *self.cache().lock() = copy.known;
+        *self.cache() = copy.known;
         Ok(catalog?)
     }
 
@@ -132,7 +139,7 @@ impl Planning {
         copy.read_only_reason = read_only_reason;
         let plan = executor::plan(session, statement, &self.caller.cluster, Some(&mut copy));
         let planned = self.runtime.block_on(plan);
-        *self.cache().lock() = copy.known;
+        *self.cache() = copy.known;
         Ok(planned?)
     }
 
@@ -159,15 +166,18 @@ impl Planning {
 
     fn catalog_copy(&self) -> CatalogCopy {
         CatalogCopy {
-            known: self.cache().lock().clone(),
+            known: self.cache().clone(),
             ..CatalogCopy::default()
         }
     }
 
-    fn cache(&self) -> &Mutex<Option<SharedCatalog>> {
-        match self.caller.is_operator() {
-            true => &self.planner.catalog,
-            false => &self.planner.redacted_catalog,
-        }
+    fn cache(&self) -> MappedMutexGuard<'_, Option<SharedCatalog>> {
+        let audience = Audience {
+            profiles: self.caller.principal.profiles.clone(),
+            sees_secrets: self.caller.is_operator(),
+        };
+        MutexGuard::map(self.planner.catalogs.lock(), |catalogs| {
+            catalogs.entry(audience).or_default()
+        })
     }
 }

@@ -47,6 +47,7 @@ pub(super) fn record_of(state: &MetaState, new: &v1::NewJob, now_ms: i64) -> v1:
         job_id: new.job_id.clone(),
         restored_from,
         name: graph.name.clone(),
+        profile: graph.profile.clone(),
         checkpoint_directory: graph
             .checkpoint
             .as_ref()

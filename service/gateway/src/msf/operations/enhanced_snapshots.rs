@@ -133,13 +133,14 @@ struct Source {
     #[serde(rename = "SourceType")]
     _type: LocationType,
     #[serde(rename = "ImportRoleArn")]
-    _role: Arn,
+    role: Arn,
     #[serde(rename = "SourceS3PrefixLocation")]
     location: PrefixLocation,
 }
 
 pub async fn import(call: &Call, input: Import) -> Answer {
     let request = v1::ImportSnapshotRequest {
+        profile: call.profile_of("ImportRoleArn", &input.import_source_configuration.role)?,
         request_id: call.request_id.clone(),
         snapshot: input.snapshot_name.0,
         source: input.import_source_configuration.location.url()?,

@@ -43,7 +43,9 @@ pub async fn create(call: &Call, input: Create) -> Answer {
         .map(|it| it.0)
         .unwrap_or_default();
     let role = input.service_execution_role;
+    let profile = call.profile_of("ServiceExecutionRole", &role)?;
     let mut definition = Definition::new(name.clone(), description, role, call.caller.region());
+    definition.set_profile(profile);
     definition.set_runtime(Runtime::parse(&input.runtime_environment)?);
     definition.configure(input.application_configuration.unwrap_or_default())?;
     for option in input.cloud_watch_logging_options.into_iter().flatten() {

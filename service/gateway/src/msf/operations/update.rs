@@ -143,6 +143,7 @@ pub async fn update(call: &Call, target: Target, input: Update) -> Answer {
             definition.set_runtime(Runtime::parse(runtime)?);
         }
         if let Some(role) = input.service_execution_role_update {
+            definition.set_profile(call.profile_of("ServiceExecutionRoleUpdate", &role)?);
             definition.set_role(role);
         }
         for update in input

@@ -1,0 +1,47 @@
+//! Puts a plain job into its profile.
+
+use tonic::Status;
+use weir_access::Principal;
+use weir_application::reconcile::layout;
+use weir_common::storage_layout::{JOB_CHECKPOINTS, JOB_SAVEPOINTS};
+use weir_proto::v1;
+
+use super::program::{default_checkpoint_directory, default_savepoint_directory};
+use crate::cluster::leadership::Leadership;
+use crate::job::profile::{PROFILE_SETTING, Profile};
+
+/// Replaces the cluster's default directories, which the profile's task managers cannot access.
+pub fn assign<'a>(
+    leader: &'a Leadership,
+    caller: &Principal,
+    graph: &mut v1::JobGraph,
+) -> Result<Profile<'a>, Status> {
+    let named = graph.options.get(PROFILE_SETTING);
+    let profile = Profile::named(leader, named.map_or("", String::as_str))?;
+    profile.check_caller(caller)?;
+    graph.profile.clone_from(&profile.name);
+    let Some(checkpoint) = graph
+        .checkpoint
+        .as_mut()
+        .filter(|_| !profile.name.is_empty())
+    else {
+        return Ok(profile);
+    };
+    for (directory, default, own) in [
+        (
+            &mut checkpoint.directory,
+            default_checkpoint_directory(leader).unwrap_or_default(),
+            JOB_CHECKPOINTS,
+        ),
+        (
+            &mut checkpoint.savepoint_directory,
+            default_savepoint_directory(leader),
+            JOB_SAVEPOINTS,
+        ),
+    ] {
+        if !directory.is_empty() && layout::is_same(directory, &default) {
+            *directory = format!("{}/{own}", profile.storage()?);
+        }
+    }
+    Ok(profile)
+}

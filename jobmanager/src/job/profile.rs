@@ -1,0 +1,209 @@
+//! Refuses what a job may not use: by its profile, and by the paths that no job may use. Task
+//! managers check paths again, because their files and configuration can differ.
+
+use tonic::Status;
+use weir_common::config::{DEFAULT_PROFILE, ProfileConfig, ProfileGrant};
+use weir_common::local_paths::{LocalPaths, is_within};
+use weir_common::storage_layout;
+use weir_connectors_api::LocalPath;
+use weir_proto::v1;
+
+use crate::application::storage::{self, StorageError};
+use crate::cluster::leadership::Leadership;
+
+/// Selects the profile of a plain job.
+pub const PROFILE_SETTING: &str = "execution.profile";
+
+/// The rules for one job.
+pub struct Profile<'a> {
+    leader: &'a Leadership,
+    /// Empty outside of all profiles.
+    pub name: String,
+    rules: Option<&'a ProfileConfig>,
+    paths: LocalPaths,
+}
+
+impl<'a> Profile<'a> {
+    /// For a new job. The name can be empty.
+    pub fn named(leader: &'a Leadership, name: &str) -> Result<Self, Status> {
+        Self::recorded(leader, leader.config.profiles.effective(name))
+    }
+
+    pub fn of_version(
+        leader: &'a Leadership,
+        version: &v1::ApplicationVersion,
+    ) -> Result<Self, Status> {
+        let name = version.spec.as_ref().map_or("", |spec| &spec.profile);
+        let mut profile = Self::named(leader, name)?;
+        profile.paths = profile
+            .paths
+            .limited_to_applications(&version.author_prefixes);
+        Ok(profile)
+    }
+
+    /// For a job in the log, which may have started before there were profiles.
+    pub fn recorded(leader: &'a Leadership, name: &str) -> Result<Self, Status> {
+        let rules = leader.config.profiles.get(name);
+        Ok(Self {
+            leader,
+            name: name.to_owned(),
+            rules: rules
+                .map_err(|error| advised(name, Status::failed_precondition(error.to_string())))?,
+            paths: LocalPaths::of_profile(&leader.config, name),
+        })
+    }
+
+    pub fn grant(&self) -> ProfileGrant {
+        ProfileGrant::single(&self.name)
+    }
+
+    /// The part of the applications' storage that its task managers can access.
+    pub fn storage(&self) -> Result<String, StorageError> {
+        Ok(storage_layout::of_profile(
+            &storage::root(self.leader)?,
+            &self.name,
+        ))
+    }
+
+    pub fn check_caller(&self, caller: &weir_access::Principal) -> Result<(), Status> {
+        caller
+            .check_profile(&self.name)
+            .map_err(|status| advised(&self.name, status))
+    }
+
+    pub fn check_namespace(&self, namespace: &str) -> Result<(), Status> {
+        if self
+            .rules
+            .is_none_or(|rules| rules.allows_namespace(namespace))
+        {
+            return Ok(());
+        }
+        Err(self.refusal(
+            &format!("is not granted to the namespace '{namespace}'"),
+            "namespaces",
+        ))
+    }
+
+    pub fn check_user_code(&self) -> Result<(), Status> {
+        if self.rules.is_none_or(|rules| rules.user_code) {
+            return Ok(());
+        }
+        Err(self.refusal(
+            "does not allow user code, such as jars, PyFlink programs and Python functions",
+            "user_code",
+        ))
+    }
+
+    /// The job manager reads code with its own credentials.
+    pub fn check_code_location(&self, url: &str) -> Result<(), Status> {
+        let outside_storage = LocalPaths::new(&self.leader.config).check_s3(url);
+        outside_storage.map_err(|error| Status::invalid_argument(format!("code: {error}")))?;
+        match self.rules {
+            Some(rules) if !is_within(&rules.code_locations, url) => {
+                let (name, listed) = (&self.name, rules.code_locations.join(", "));
+                Err(Status::invalid_argument(format!(
+                    "code: {url} is outside of the code locations of profile '{name}' ({}); use one \
+                     of them, or ask the administrator to add this one",
+                    if listed.is_empty() {
+                        "it has none"
+                    } else {
+                        &listed
+                    }
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks the code, the size and the tables of a job.
+    pub async fn check_graph(&self, graph: &v1::JobGraph) -> Result<(), Status> {
+        let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let calls_python = operators
+            .flat_map(|operator| &operator.kind)
+            .any(|kind| !kind.python_functions().is_empty());
+        if graph.hosted.is_some() || calls_python {
+            self.check_user_code()?;
+        }
+        if let Some(named) = graph.options.get(PROFILE_SETTING)
+            && self.leader.config.profiles.effective(named) != self.name
+        {
+            return Err(Status::invalid_argument(format!(
+                "'{PROFILE_SETTING}' is '{named}', but an application selects its profile with the field 'profile'"
+            )));
+        }
+        let slots = graph.vertices.iter().map(|vertex| vertex.parallelism).max();
+        if let Some((slots, quota)) = slots.zip(self.rules.and_then(|rules| rules.max_slots))
+            && slots > quota
+            && graph.adaptive.is_none()
+        {
+            return Err(self.refusal(
+                &format!("has a quota of {quota} slots, and the job needs {slots}"),
+                "max_slots",
+            ));
+        }
+        let (graph, connectors) = (graph.clone(), self.leader.connectors);
+        self.blocking(move |paths| {
+            let tables = weir_sql::check_table_paths(&graph, connectors, paths);
+            tables.map_err(|error| Status::invalid_argument(error.to_string()))
+        })
+        .await
+    }
+
+    /// Checks a directory for checkpoints or savepoints. An empty or malformed URL is left to the code that opens it.
+    pub async fn check_directory(&self, subject: &'static str, url: &str) -> Result<(), Status> {
+        let path = LocalPath::Snapshot(url.to_owned());
+        self.blocking(move |paths| {
+            let checked = path.check(paths);
+            checked.map_err(|error| Status::invalid_argument(format!("{subject}: {error}")))
+        })
+        .await
+    }
+
+    /// Checks a checkpoint or savepoint that is to be read.
+    pub async fn check_snapshot(&self, url: &str) -> Result<(), Status> {
+        self.check_directory("savepoint", url).await?;
+        let store =
+            weir_snapshot::Store::open(weir_snapshot::locate::directory(url), &self.leader.s3);
+        // The manifest of a checkpoint names files in the parent directory.
+        match store
+            .as_ref()
+            .ok()
+            .and_then(|store| store.url().rsplit_once('/'))
+        {
+            Some((parent, _)) if self.rules.is_some() => {
+                self.check_directory("the savepoint's parent directory", parent)
+                    .await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn refusal(&self, fact: &str, key: &str) -> Status {
+        let name = &self.name;
+        Status::failed_precondition(format!(
+            "profile '{name}' {fact}; choose another profile, or ask the administrator to change profiles.{name}.{key}"
+        ))
+    }
+
+    async fn blocking(
+        &self,
+        check: impl FnOnce(&LocalPaths) -> Result<(), Status> + Send + 'static,
+    ) -> Result<(), Status> {
+        let paths = self.paths.clone();
+        let checked = self.leader.links.threads.run(move || check(&paths)).await;
+        checked.map_err(|error| {
+            Status::internal(format!("the check of local paths failed: {error}"))
+        })?
+    }
+}
+
+/// Whoever is refused `default` has probably named no profile.
+fn advised(profile: &str, status: Status) -> Status {
+    if profile != DEFAULT_PROFILE {
+        return status;
+    }
+    let advice = format!(
+        "select a profile with an application's field 'profile', or a job's setting '{PROFILE_SETTING}'"
+    );
+    Status::new(status.code(), format!("{}\n{advice}", status.message()))
+}

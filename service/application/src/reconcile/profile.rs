@@ -1,0 +1,222 @@
+//! Moves an application's job and state into its profile.
+//!
+//! A task manager can access only its own profile's storage, so the job manager copies the state
+//! that a job starts from. Snapshots follow once no operation can return to the former profile.
+
+use weir_common::config::effective_profile;
+use weir_common::storage_layout;
+use weir_proto::v1;
+use weir_proto::v1::application_operation::Kind;
+use weir_proto::v1::application_snapshot::Status;
+use weir_proto::v1::operation_progress::Step;
+use weir_proto::v1::snapshot_operation::Kind::Export;
+
+use super::draft::{Draft, in_progress};
+use super::world::Pass;
+use super::{Effect, Outcome, layout};
+use crate::spec::NAME_MAX;
+
+/// Requests the update after profiles were configured or removed.
+pub(super) const REQUESTER: &str = "profiles";
+const RETRY_MS: i64 = 300_000;
+
+impl Draft {
+    /// Where new checkpoints and snapshots go.
+    pub(super) fn home(&self) -> String {
+        layout::home(&self.state.directory, &self.state.profile)
+    }
+
+    fn is_in_former_home(&self, path: &str) -> bool {
+        let mut former = self.state.former_profiles.iter();
+        former.any(|profile| layout::contains(&layout::home(&self.state.directory, profile), path))
+    }
+
+    fn redirect(&mut self, from: &str, to: &str) {
+        let points = self.state.resume.iter_mut().chain(&mut self.state.replaced);
+        for point in points.filter(|point| layout::is_same(&point.path, from)) {
+            to.clone_into(&mut point.path);
+            point.job_id.clear();
+        }
+        for snapshot in self
+            .snapshots
+            .iter_mut()
+            .filter(|snapshot| snapshot.path == from)
+        {
+            to.clone_into(&mut snapshot.path);
+        }
+    }
+}
+
+impl Pass<'_> {
+    pub(super) fn profile_of(&self, version: u64) -> String {
+        let named = self.draft.spec(version).map_or("", |spec| &spec.profile);
+        effective_profile(named, self.world.has_profiles).to_owned()
+    }
+
+    pub(super) fn enter_profile(&mut self, profile: &str) {
+        if self.draft.state.profile == profile {
+            return;
+        }
+        let former_code = layout::code(&self.draft.home());
+        let state = &mut self.draft.state;
+        let former = std::mem::replace(&mut state.profile, profile.to_owned());
+        state.former_profiles.retain(|other| other != profile);
+        state.former_profiles.push(former);
+        state.profile_changes += 1;
+        let code = layout::code(&self.draft.home());
+        self.draft
+            .state
+            .garbage
+            .retain(|garbage| garbage.path != code);
+        self.discard(former_code, 0);
+    }
+
+    /// The path from which a job of the profile reads the state at `path`. Fails with the progress of the copy until that is complete.
+    pub(super) fn readable_copy(
+        &mut self,
+        progress: &v1::OperationProgress,
+        profile: &str,
+        path: &str,
+    ) -> Result<String, Box<Outcome>> {
+        let directory = &self.draft.state.directory;
+        let root = layout::root(directory);
+        let segments = layout::segments(path);
+        let inside = segments.strip_prefix(layout::segments(root).as_slice());
+        if !inside.is_some_and(storage_layout::is_reserved)
+            || layout::contains(&storage_layout::of_profile(root, profile), path)
+        {
+            return Ok(path.to_owned());
+        }
+        // An operation can launch several jobs, but each after another predecessor.
+        let moved = layout::moved(&layout::home(directory, profile));
+        let to = format!(
+            "{moved}/{}-{}",
+            progress.operation_id, self.draft.state.job_id
+        );
+        self.discard_once(&to);
+        let (from, since_ms) = (path.to_owned(), progress.step_started_ms);
+        match self.want_in_time(
+            Effect::Copy {
+                from,
+                to: to.clone(),
+            },
+            since_ms,
+        ) {
+            Outcome::Done => Ok(to),
+            outcome => Err(Box::new(outcome)),
+        }
+    }
+
+    /// Whether an operation or a starting job may need this copy of code or state.
+    pub(super) fn needs_copy(&self, path: &str) -> bool {
+        let state = &self.draft.state;
+        let is_launching = state
+            .queue
+            .first()
+            .is_some_and(|progress| progress.step() != Step::Remove);
+        let is_copy =
+            path.ends_with(&layout::code("")) || layout::root(path).ends_with(&layout::moved(""));
+        is_copy && (is_launching || state.started_from.is_some())
+    }
+
+    /// The copy is deleted as soon as nothing starts from it.
+    fn discard_once(&mut self, path: &str) {
+        if !self
+            .draft
+            .state
+            .garbage
+            .iter()
+            .any(|garbage| garbage.path == path)
+        {
+            self.discard(path.to_owned(), 0);
+        }
+    }
+
+    pub(super) fn follow_profile(&mut self) {
+        let (state, profile) = (&self.draft.state, self.profile_of(self.draft.state.version));
+        if !state.queue.is_empty() || !state.captures.is_empty() {
+            return;
+        }
+        if state.job_active && state.profile != profile {
+            return self.enqueue_move();
+        }
+        self.enter_profile(&profile);
+        let state = &self.draft.state;
+        if !state.former_profiles.is_empty() && state.started_from.is_none() {
+            self.move_state();
+        }
+    }
+
+    fn enqueue_move(&mut self) {
+        let (version, now_ms) = (self.draft.state.version, self.world.now_ms);
+        // A new leader may have a corrected configuration.
+        let is_recent = |operation: &v1::ApplicationOperation| {
+            operation.requested_by == REQUESTER
+                && now_ms - operation.ended_ms <= RETRY_MS.min(self.world.leading_ms)
+        };
+        if self.draft.operations.iter().any(is_recent) {
+            return;
+        }
+        let operation = v1::ApplicationOperation {
+            started_ms: now_ms,
+            requested_by: REQUESTER.to_owned(),
+            reason: "the cluster's profiles have changed".to_owned(),
+            from_version: version,
+            to_version: version,
+            ..Default::default()
+        };
+        let progress = v1::OperationProgress {
+            kind: Kind::Update.into(),
+            restarts_job: true,
+            no_start: true,
+            ..Default::default()
+        };
+        self.draft.enqueue(operation, progress);
+    }
+
+    /// Copies one directory at a time. One that cannot be read stays where it is.
+    fn move_state(&mut self) {
+        let (home, state) = (self.draft.home(), &self.draft.state);
+        let (changes, mut moves) = (state.profile_changes, Vec::new());
+        for snapshot in &self.draft.snapshots {
+            if snapshot.status() == Status::Ready && in_progress(snapshot, Export).is_none() {
+                let name = snapshot.name.get(..NAME_MAX).unwrap_or(&snapshot.name);
+                let to = format!(
+                    "{}/p{changes}.{}-{name}",
+                    layout::snapshots(&home),
+                    snapshot.created_ms
+                );
+                moves.push((snapshot.path.clone(), to, true));
+            }
+        }
+        let is_listed = |path: &str| {
+            self.draft
+                .snapshots
+                .iter()
+                .any(|snapshot| layout::is_same(&snapshot.path, path))
+        };
+        if let Some(point) = state
+            .resume
+            .as_ref()
+            .filter(|point| !state.job_active && !is_listed(&point.path))
+        {
+            let to = format!("{}/p{changes}.{}", layout::moved(&home), point.created_ms);
+            moves.push((point.path.clone(), to, false));
+        }
+        moves.retain(|(from, ..)| self.draft.is_in_former_home(from));
+        for (from, to, is_snapshot) in moves {
+            match self.want(Effect::Copy {
+                from: from.clone(),
+                to: to.clone(),
+            }) {
+                Outcome::Pending(_) => return,
+                Outcome::Failed(_) => {}
+                _ => {
+                    self.draft.redirect(&from, &to);
+                    // A checkpoint goes with its job, which is no longer needed.
+                    return self.discard_once(if is_snapshot { &from } else { &to });
+                }
+            }
+        }
+    }
+}
