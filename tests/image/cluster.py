@@ -169,8 +169,10 @@ class Cluster(contextlib.ExitStack):
         statements += [
             allow | {"Action": actions, "Resource": [f"{arn}/{prefix}", f"{arn}/{prefix}/*"]},
             allow | {"Action": ["s3:ListBucket"], "Resource": [arn], "Condition": {"StringLike": {"s3:prefix": [f"{prefix}/*"]}}},
-            allow | {"Action": ["s3:ListBucketMultipartUploads"], "Resource": [arn]},
         ]
+        # As in the manual's policy, only file sinks get this.
+        if bucket != "weir":
+            statements.append(allow | {"Action": ["s3:ListBucketMultipartUploads"], "Resource": [arn]})
         assert s3_status(self.sources["weir-s3"], "PUT", f"{bucket}?policy=", "--data", json.dumps({"Statement": statements})) == 204
 
     def _render(self, values, chart):

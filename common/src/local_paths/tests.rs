@@ -18,7 +18,7 @@ fn verdict(result: Result<(), PathError>) -> &'static str {
     match result {
         Ok(()) => "allowed",
         Err(PathError::Protected { .. } | PathError::Endpoint) => "protected",
-        Err(PathError::NotListed { .. }) => "not listed",
+        Err(PathError::NotListed { .. } | PathError::OutsideProfile { .. }) => "not listed",
         Err(PathError::Unresolved { .. }) => "unresolved",
     }
 }
@@ -136,4 +136,50 @@ fn the_aws_credential_chain_can_be_used_but_not_read() {
     assert!(
         found.contains(&"/home/weir/config".into()) && found.contains(&"/home/weir/.aws".into())
     );
+}
+
+#[test]
+fn a_profile_has_its_data_locations_and_its_own_snapshots() {
+    for root in ["s3://bucket", "/nowhere"] {
+        let config = serde_json::json!({
+            "applications": {"storage": format!("{root}/apps")},
+            "profiles": {"shop": {"data_locations": [format!("{root}/shop/")]}},
+        });
+        let config: Config = serde_json::from_value(config).unwrap();
+        let check = |paths: &LocalPaths, path: &str| {
+            let url = format!("{root}/{path}");
+            let results = if root.starts_with('/') {
+                [
+                    paths.check(url.as_ref()),
+                    paths.check_snapshot(url.as_ref()),
+                ]
+            } else {
+                [paths.check_s3(&url), paths.check_s3_snapshot(&url)]
+            };
+            results.map(|result| result.is_ok())
+        };
+        let shop = LocalPaths::of_profile(&config, "shop");
+        let limited = LocalPaths::new(&config).limited_to_applications(&["a-".to_owned()]);
+        for (paths, path, expected) in [
+            (&shop, "shop/in", [true, true]),
+            (&shop, "shopping", [false, false]),
+            (&shop, "shop/../pay", [false, false]),
+            (
+                &shop,
+                "apps/_profiles/shop/a-0123456789ab/snapshots/1",
+                [false, true],
+            ),
+            (&shop, "apps/_profiles/shop/../pay", [false, false]),
+            (
+                &shop,
+                "apps/_profiles/pay/a-0123456789ab/snapshots/1",
+                [false, false],
+            ),
+            (&shop, "apps/a-0123456789ab/snapshots/1", [false, false]),
+            (&limited, "apps/a-b-0123456789ab/snapshots/1", [false, true]),
+            (&limited, "apps/a-0123456789ab/snapshots/1", [false, false]),
+        ] {
+            assert_eq!(check(paths, path), expected, "{root}/{path}");
+        }
+    }
 }

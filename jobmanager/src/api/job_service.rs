@@ -92,11 +92,8 @@ impl JobService for Jobs {
         let caller = Principal::of(&request)?;
         let leader = current(&self.leader).await?;
         let record = record(&leader, &request.into_inner().job_id)?;
-        if caller
-            .member_profile()
-            .is_some_and(|profile| profile != record.profile)
-        {
-            return Ok(Response::new(outcome(&record)));
+        if let Some(profile) = caller.member_profile().filter(|own| *own != record.profile) {
+            return former_job(&leader, &record, profile).map(Response::new);
         }
         check_job(&caller, &record)?;
         Ok(Response::new(job_status::details(&leader, &record)))
@@ -295,22 +292,24 @@ impl JobService for Jobs {
     }
 }
 
-/// What a Kafka sink needs to know of its predecessor in another profile, to end its transactions.
-fn outcome(record: &v1::JobRecord) -> v1::GetJobResponse {
-    let id_only = |checkpoint: &v1::CheckpointInfo| v1::CheckpointInfo {
-        checkpoint_id: checkpoint.checkpoint_id,
-        savepoint: checkpoint.savepoint,
-        ..Default::default()
-    };
-    v1::GetJobResponse {
+/// All that a Kafka sink needs in order to end the transactions that its application has left in a former profile.
+fn former_job(
+    leader: &Leadership,
+    job: &v1::JobRecord,
+    profile: &str,
+) -> Result<v1::GetJobResponse, Status> {
+    let application = leader.raft.view().read().application(&job.application);
+    if application.is_none_or(|record| crate::application::tenant(&record).profile != profile) {
+        return Err(Status::not_found(format!("job {} not found", job.job_id)));
+    }
+    Ok(v1::GetJobResponse {
         job: Some(v1::JobSummary {
-            job_id: record.job_id.clone(),
-            state: record.state,
+            job_id: job.job_id.clone(),
+            state: job.state,
             ..Default::default()
         }),
-        checkpoints: record.checkpoints.iter().map(id_only).collect(),
         ..Default::default()
-    }
+    })
 }
 
 fn task_managers(leader: &Leadership, caller: &Principal) -> Vec<v1::TaskManagerInfo> {

@@ -13,6 +13,7 @@ mod health;
 mod kept_state;
 mod kubernetes;
 mod life_cycle;
+mod profiles;
 mod protected;
 mod provisioning;
 mod refusals;

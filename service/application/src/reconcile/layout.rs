@@ -14,8 +14,6 @@
 //!
 //! No path is used twice, so a late deletion by a deposed leader cannot hit a live file.
 
-use std::collections::BTreeSet;
-
 use weir_common::storage_layout;
 use weir_proto::v1;
 
@@ -44,10 +42,12 @@ pub fn home(directory: &str, profile: &str) -> String {
     }
 }
 
-/// Every directory in which an application can have files.
-pub fn homes(state: &v1::ApplicationState) -> BTreeSet<String> {
+/// Every directory in which an application can have files. Its own comes last, because its backup allows deleting the others.
+pub fn homes(state: &v1::ApplicationState) -> Vec<String> {
     let profiles = state.former_profiles.iter().chain([&state.profile]);
-    let homes = profiles.map(|profile| home(&state.directory, profile));
+    let homes = profiles
+        .filter(|profile| !profile.is_empty())
+        .map(|profile| home(&state.directory, profile));
     homes.chain([state.directory.clone()]).collect()
 }
 

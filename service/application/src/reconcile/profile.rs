@@ -12,6 +12,7 @@ use weir_proto::v1::operation_progress::Step;
 use weir_proto::v1::snapshot_operation::Kind::Export;
 
 use super::draft::{Draft, in_progress};
+use super::record::start_locations;
 use super::world::Pass;
 use super::{Effect, Outcome, layout};
 use crate::spec::NAME_MAX;
@@ -87,11 +88,11 @@ impl Pass<'_> {
         {
             return Ok(path.to_owned());
         }
-        // An operation can launch several jobs, but each after another predecessor.
+        // An operation can launch several jobs.
         let moved = layout::moved(&layout::home(directory, profile));
         let to = format!(
-            "{moved}/{}-{}",
-            progress.operation_id, self.draft.state.job_id
+            "{moved}/{}-{}-{}",
+            progress.operation_id, progress.step_started_ms, self.draft.state.job_id
         );
         self.discard_once(&to);
         let (from, since_ms) = (path.to_owned(), progress.step_started_ms);
@@ -144,6 +145,7 @@ impl Pass<'_> {
         let state = &self.draft.state;
         if !state.former_profiles.is_empty() && state.started_from.is_none() {
             self.move_state();
+            self.remove_former_checkpoints();
         }
     }
 
@@ -172,6 +174,17 @@ impl Pass<'_> {
             ..Default::default()
         };
         self.draft.enqueue(operation, progress);
+    }
+
+    /// Those of the last job would otherwise stay until the next start.
+    fn remove_former_checkpoints(&mut self) {
+        let Some(job) = self.job() else { return };
+        let path = format!("{}/{}", job.checkpoint_directory, job.job_id);
+        let is_needed = start_locations(&self.draft.state, &self.draft.snapshots)
+            .any(|location| layout::contains(&path, location));
+        if self.draft.is_in_former_home(&path) && !is_needed {
+            self.want(Effect::Remove { path });
+        }
     }
 
     /// Copies one directory at a time. One that cannot be read stays where it is.
@@ -213,7 +226,7 @@ impl Pass<'_> {
                 Outcome::Failed(_) => {}
                 _ => {
                     self.draft.redirect(&from, &to);
-                    // A checkpoint goes with its job, which is no longer needed.
+                    // The copy of a checkpoint is kept only while it is the latest state.
                     return self.discard_once(if is_snapshot { &from } else { &to });
                 }
             }

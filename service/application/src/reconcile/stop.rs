@@ -149,6 +149,9 @@ impl Pass<'_> {
         }
         let mut is_done = true;
         for path in paths {
+            if !is_done && path == self.draft.state.directory {
+                break;
+            }
             let outcome = self.want_in_time(Effect::Remove { path }, progress.step_started_ms);
             is_done &= !matches!(outcome, Outcome::Pending(_));
         }

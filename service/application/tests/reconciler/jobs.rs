@@ -78,6 +78,12 @@ pub struct Job {
 impl Job {
     pub fn new(new: &v1::NewJob, outside: &Outside) -> Self {
         let graph = new.graph.clone().unwrap();
+        let storage = weir_common::storage_layout::of_profile("", &graph.profile);
+        assert!(
+            new.from_savepoint.is_empty() || new.from_savepoint.starts_with(&storage),
+            "{storage} lacks {}",
+            new.from_savepoint
+        );
         let saved = match new.from_savepoint.as_str() {
             "" => 0,
             path => *outside.files.get(path).expect("the restore point exists"),

@@ -9,6 +9,7 @@ mod jobs;
 mod kept_state;
 mod operations;
 mod ownership;
+mod profiles;
 mod programs;
 mod snapshots;
 mod versions;

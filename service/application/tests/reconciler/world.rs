@@ -29,6 +29,7 @@ pub struct World {
     pub jobs: Vec<Job>,
     pub outside: Outside,
     pub slots: u32,
+    pub has_profiles: bool,
     /// Every storage call fails while this is set.
     pub storage_is_down: bool,
     /// The paths of snapshots that other applications start from.
@@ -57,6 +58,7 @@ impl World {
             jobs: Vec::new(),
             outside: Outside::default(),
             slots: 4,
+            has_profiles: false,
             storage_is_down: false,
             borrowed: Vec::new(),
             taken_by: None,
@@ -121,7 +123,7 @@ impl World {
         let record = self.record.clone().unwrap_or(v1::ApplicationRecord {
             name: "app".to_owned(),
             state: Some(v1::ApplicationState {
-                directory: format!("/app-{}", self.counter),
+                directory: format!("/app-{:012x}", self.counter),
                 ..Default::default()
             }),
             ..Default::default()
@@ -395,7 +397,9 @@ impl World {
         let Some(record) = &self.record else {
             return Outcome::failed("deleted");
         };
-        let directory = &record.state().directory;
+        let spec = record.version(number).unwrap().spec.as_ref().unwrap();
+        let profile = weir_common::config::effective_profile(&spec.profile, self.has_profiles);
+        let directory = &layout::home(&record.state().directory, profile);
         let plan = format!(
             "{}/plan",
             record.directory_of(record.version(number).unwrap())
@@ -418,6 +422,7 @@ impl World {
         }
         let graph = Arc::new(v1::JobGraph {
             name: code.clone(),
+            profile: profile.to_owned(),
             vertices: vec![v1::Vertex {
                 parallelism,
                 ..Default::default()
