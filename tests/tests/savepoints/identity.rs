@@ -192,7 +192,6 @@ fn redefinitions_are_found_through_views_computed_columns_and_other_operators() 
         job.diff(&[edit], None).refuses(&[column]);
     }
     for harmless in [
-        ("MAX(label)", "MAX(label) + 1"),
         (
             "id * 2 AS price FROM src",
             "x * 2 AS price FROM (SELECT bucket, id AS x FROM src)",
@@ -201,6 +200,10 @@ fn redefinitions_are_found_through_views_computed_columns_and_other_operators() 
     ] {
         job.diff(&[harmless], None).fine();
     }
+    let last_column = [("MAX(label)", "MAX(label) + 1")];
+    job.diff(&last_column, None)
+        .refuses(&["without a PRIMARY KEY"]);
+    job.diff(&last_column, Some(EXPRESSIONS)).fine();
     // A changed filter on updates would retract rows that it never emitted.
     job.diff(&[("total > 1", "total > 0")], Some(FILTERS))
         .refuses(&["--allow-non-restored-state"]);

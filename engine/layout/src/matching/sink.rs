@@ -266,6 +266,17 @@ impl Check<'_> {
                         Some(change),
                     );
                 }
+                Relation::Changed(was) if self.is_updating && self.sink.primary_key.is_empty() => {
+                    let change = Change::Expression {
+                        column: format!("'{name}'"),
+                        was: was.clone(),
+                        is: column.text().to_owned(),
+                    };
+                    let reason = format!(
+                        "{change}, and without a PRIMARY KEY a deletion would not match the row that was written"
+                    );
+                    self.object(reason, Some(change));
+                }
                 _ => {}
             }
             self.limit_if_revised(&format!(

@@ -153,7 +153,7 @@ def test_a_changed_function_or_shipped_file_is_refused(remote, tmp_path):
     job.cancel()
 
 
-def test_an_edit_can_add_a_function_to_a_window(remote, tmp_path):
+def test_an_edit_can_add_a_function_to_a_window_but_not_change_unkeyed_updates(remote, tmp_path):
     declare(remote, tmp_path)
     feed(tmp_path / "in", range(20))
 
@@ -164,6 +164,8 @@ def test_an_edit_can_add_a_function_to_a_window(remote, tmp_path):
     eventually("all rows are counted", lambda: groups(tmp_path) == expected_groups(20))
     remote.sql("SET 'execution.state-recovery.path' = ?", [job.stop(tmp_path / "savepoints")])
     register(remote, tmp_path)
+    with pytest.raises(weir.Error, match="without a PRIMARY KEY"):
+        run(GROUPS.replace("COUNT(*)", "COUNT(*) + 1"), WINDOWS).wait(30)
     job = run(GROUPS, WINDOWS)
     feed(tmp_path / "in", range(20, 101))
     eventually("the window has closed", lambda: committed(tmp_path / "windows") == [{"id": 0, "total": sum(range(20, 100))}])
