@@ -33,6 +33,7 @@ mod replay;
 mod scan;
 mod sink;
 mod source;
+mod spill_directory;
 mod staging;
 #[cfg(test)]
 mod tests;

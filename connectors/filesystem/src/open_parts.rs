@@ -182,7 +182,7 @@ impl OpenParts {
     fn spill(&mut self) -> Result<()> {
         for (folder, part) in &mut self.open {
             if let Body::Deferred(backlog) = &mut part.body {
-                backlog.spill(|| self.staging.create(folder)?.file.into_spill_file())?;
+                backlog.spill(|| self.staging.create_spill_file(folder))?;
             }
         }
         self.backlog_bytes = 0;

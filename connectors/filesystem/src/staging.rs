@@ -14,6 +14,7 @@ use weir_snapshot::Store;
 use super::compression::Compression;
 use super::external;
 use super::part::{Committable, PartName, Stage, Upload, in_folder};
+use super::spill_directory::SpillDirectory;
 
 /// Files that one subtask syncs or uploads at a time.
 const PARALLEL_FILES: usize = 16;
@@ -46,16 +47,6 @@ impl DraftFile {
         }
     }
 
-    /// An empty file that holds no descriptor, and therefore needs a name.
-    pub(super) fn into_spill_file(self) -> Result<TempPath> {
-        let file = match self {
-            Self::Hidden(file) => Ok(file),
-            Self::Unlinked(_) => NamedTempFile::with_prefix("weir-spill-"),
-        };
-        let file = file.map_err(|error| Error::io("cannot create a temporary file", error))?;
-        Ok(file.into_temp_path())
-    }
-
     /// Valid until the file is dropped.
     fn path(&self) -> PathBuf {
         match self {
@@ -71,6 +62,7 @@ pub(super) struct Staging {
     compression: Option<Compression>,
     next: PartName,
     max_upload_bytes: u64,
+    spills: Option<SpillDirectory>,
     /// With the memory that each takes, oldest first.
     running: VecDeque<(JoinHandle<Result<Committable>>, u64)>,
 }
@@ -89,6 +81,7 @@ impl Staging {
             compression,
             next: first,
             max_upload_bytes: buffer_bytes.clamp(UPLOAD_BYTES, ALL_UPLOADS_BYTES),
+            spills: None,
             running: VecDeque::new(),
         }
     }
@@ -124,6 +117,22 @@ impl Staging {
         })?;
         let file = DraftFile::Hidden(file);
         Ok(Draft { name, file })
+    }
+
+    /// An empty file that holds no descriptor, and therefore needs a name.
+    pub(super) fn create_spill_file(&mut self, folder: &str) -> Result<TempPath> {
+        if let DraftFile::Hidden(file) = self.create(folder)?.file {
+            return Ok(file.into_temp_path());
+        }
+        let failed = |error| Error::io("cannot create a temporary file", error);
+        let directory = match &mut self.spills {
+            Some(directory) => directory,
+            absent => {
+                absent.insert(SpillDirectory::create_in(&std::env::temp_dir()).map_err(failed)?)
+            }
+        };
+        let file = NamedTempFile::new_in(directory.path());
+        Ok(file.map_err(failed)?.into_temp_path())
     }
 
     /// Starts to make a complete file durable. While too many are under way, waits and adds those that finish to `staged`.
