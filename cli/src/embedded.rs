@@ -39,6 +39,8 @@ impl EmbeddedCluster {
         let loopback = SocketAddr::from(([127, 0, 0, 1], 0));
         config.tls = None;
         config.auth = AuthConfig::default();
+        config.profiles = Default::default();
+        config.taskmanager.profile = Default::default();
         config.cluster_id = format!("embedded-{}", uuid::Uuid::new_v4().simple());
         config.jobmanager.bind = loopback;
         config.jobmanager.advertise = None;

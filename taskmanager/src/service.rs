@@ -69,6 +69,24 @@ fn refusal_status(refusal: &Refusal) -> Status {
 }
 
 impl Service {
+    /// A task manager of another profile can register under this one's address.
+    fn check_profile(&self, profile: &str) -> Result<(), Status> {
+        if self
+            .node
+            .options
+            .config
+            .profile
+            .as_deref()
+            .unwrap_or_default()
+            == profile
+        {
+            return Ok(());
+        }
+        Err(Status::failed_precondition(format!(
+            "refused: this is not a task manager of profile '{profile}'"
+        )))
+    }
+
     /// Of this node.
     pub fn new(node: Arc<Node>) -> Self {
         Self { node }
@@ -185,6 +203,7 @@ impl TaskManagerControl for Service {
                 request.task_manager_id, self.node.id
             )));
         }
+        self.check_profile(request.graph.as_ref().map_or("", |graph| &graph.profile))?;
         self.inherit_copies(&key, &request);
         let is_hosted = request.graph.as_ref().is_some_and(|it| it.hosted.is_some());
         match &self.node.options.hosting {
@@ -354,6 +373,7 @@ impl TaskManagerControl for Service {
         &self,
         request: Request<v1::PlanProgramRequest>,
     ) -> Answer<v1::PlanProgramResponse> {
+        self.check_profile(&request.get_ref().profile)?;
         let planned = worker::plan::plan(&self.node, request.into_inner()).await?;
         Ok(Response::new(planned))
     }

@@ -27,6 +27,13 @@ pub fn directory(path: &str) -> &str {
         .trim_end_matches('/')
 }
 
+fn is_own(path: &str, kind: v1::SnapshotKind) -> bool {
+    let is_relative = !path.starts_with('/') && path.split('/').all(|segment| segment != "..");
+    let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
+    let is_numbered = (directory.strip_prefix("chk-")).is_some_and(|id| id.parse::<u64>().is_ok());
+    is_relative && (kind != v1::SnapshotKind::Checkpoint || directory == "shared" || is_numbered)
+}
+
 /// Reads the manifest that a user means.
 pub async fn locate(path: &str, s3: &S3Config) -> Result<Located> {
     let store = Store::open(directory(path), s3)?;
@@ -37,6 +44,18 @@ pub async fn locate(path: &str, s3: &S3Config) -> Result<Located> {
         }
         read => read?,
     };
+    // A job can write a manifest, and the job manager copies and deletes what that names with its own credentials.
+    if let Some(file) =
+        crate::manifest::files(&manifest).find(|file| !is_own(&file.path, manifest.kind()))
+    {
+        return Err(SnapshotError::Damaged {
+            url: store.url_of(paths::METADATA),
+            reason: format!(
+                "it names the file '{}', which is outside of the snapshot",
+                file.path
+            ),
+        });
+    }
     let checkpoint = CheckpointId(manifest.checkpoint_id);
     let (base, manifest_path) = match manifest.kind() {
         v1::SnapshotKind::Checkpoint => {
@@ -61,6 +80,20 @@ pub async fn locate(path: &str, s3: &S3Config) -> Result<Located> {
 mod tests {
     use super::*;
     use crate::publish;
+
+    #[test]
+    fn a_manifest_names_only_files_of_its_snapshot() {
+        use v1::SnapshotKind::{Checkpoint, Savepoint};
+        for path in ["shared/1.sst", "chk-2/1.sst"] {
+            assert!(is_own(path, Checkpoint), "{path}");
+        }
+        for path in ["/etc/token", "files/../../token"] {
+            assert!(!is_own(path, Savepoint), "{path}");
+        }
+        for path in ["_profiles/pay/shared/1.sst", "chk-0123456789ab/backup/1"] {
+            assert!(!is_own(path, Checkpoint), "{path}");
+        }
+    }
 
     #[tokio::test]
     async fn a_snapshot_is_found_by_its_folder_and_by_its_manifest() {

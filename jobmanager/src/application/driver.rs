@@ -7,6 +7,7 @@ use std::time::Duration;
 use weir_application::health::wording::HANDOVER;
 use weir_application::reconcile::{self, Decision, Limits, Observation, RecordExt as _};
 use weir_common::backoff::Backoff;
+use weir_common::config::DEFAULT_PROFILE;
 use weir_common::ids::JobId;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
@@ -95,6 +96,7 @@ impl Driver {
                 job.as_deref(),
             ),
             has_profiles,
+            has_default_profile: self.leader.config.profiles.get(DEFAULT_PROFILE).is_ok(),
             outcomes: &outcomes,
             taken_by: taken_by.as_deref(),
             new_job_id: new_job_id.as_str(),

@@ -155,11 +155,19 @@ impl Site {
             Effect::Prepare {
                 version,
                 parallelism,
+                profile,
                 restore,
                 ..
             } => {
-                return prepare::job(&self.leader, &self.name, *version, *parallelism, restore)
-                    .await;
+                return prepare::job(
+                    &self.leader,
+                    &self.name,
+                    *version,
+                    *parallelism,
+                    profile,
+                    restore,
+                )
+                .await;
             }
             Effect::BeginRound(round) => {
                 return backfill::begin_round(&self.leader, &self.name, round).await;

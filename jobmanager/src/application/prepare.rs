@@ -33,11 +33,12 @@ pub(super) async fn job(
     name: &str,
     number: u64,
     parallelism: u32,
+    profile: &str,
     restore: &v1::Restore,
 ) -> Result<Outcome, Setback> {
     let record = read(leader, name).0.ok_or_else(|| no_version(number))?;
     let version = record.version(number).ok_or_else(|| no_version(number))?;
-    let profile = Profile::of_version(leader, version)?;
+    let profile = Profile::recorded(leader, profile)?.limited_by(version);
     let mut graph = graph(leader, &record, number, parallelism, &profile.name).await?;
     profile.check_graph(&graph).await?;
     super::inherit_allowances(leader, &record, number, restore, &mut graph).await?;

@@ -34,11 +34,13 @@ impl<'a> Profile<'a> {
         version: &v1::ApplicationVersion,
     ) -> Result<Self, Status> {
         let name = version.spec.as_ref().map_or("", |spec| &spec.profile);
-        let mut profile = Self::named(leader, name)?;
-        profile.paths = profile
-            .paths
-            .limited_to_applications(&version.author_prefixes);
-        Ok(profile)
+        Ok(Self::named(leader, name)?.limited_by(version))
+    }
+
+    /// Adds the limit of the version's author.
+    pub fn limited_by(mut self, version: &v1::ApplicationVersion) -> Self {
+        self.paths = self.paths.limited_to_applications(&version.author_prefixes);
+        self
     }
 
     /// For a job in the log, which may have started before there were profiles.
@@ -121,7 +123,7 @@ impl<'a> Profile<'a> {
         let calls_python = operators
             .flat_map(|operator| &operator.kind)
             .any(|kind| !kind.python_functions().is_empty());
-        if graph.hosted.is_some() || calls_python {
+        if graph.hosted.is_some() || graph.python.is_some() || calls_python {
             self.check_user_code()?;
         }
         if let Some(named) = graph.options.get(PROFILE_SETTING)

@@ -26,6 +26,7 @@ use weir_proto::v1::application_health::Condition;
 use super::{INTERVAL, checkpoint_interval_ms};
 use crate::api::job_status;
 use crate::cluster::leadership::Leadership;
+use crate::cluster::members::Tenant;
 use crate::raft::meta::view::has_ended;
 
 /// `LogLine.origin` of the leader's own lines.
@@ -174,9 +175,9 @@ pub fn append_job_lines(leader: &Leadership, lines: Vec<v1::LogLine>) {
 }
 
 /// Adds what a program's main() logs under `log_id` to the application's log.
-pub fn follow_planning(leader: &Leadership, log_id: &str, application: &str) {
+pub fn follow_planning(leader: &Leadership, log_id: &str, tenant: Tenant) {
     let mut planning = leader.application_monitor.planning.lock();
-    planning.follow(log_id, application);
+    planning.follow(log_id, tenant.owner, tenant.profile);
 }
 
 /// The lines after `cursor`, oldest first, and the cursor for the next call.
@@ -193,7 +194,10 @@ pub fn read_log(
 }
 
 fn collect_own_lines(leader: &Leadership) {
-    let exists = |name: &str| leader.raft.view().read().application(name).is_some();
+    let exists = |name: &str, profile: &str| {
+        let record = leader.raft.view().read().application(name);
+        record.is_some_and(|record| record.profiles().any(|own| own == profile))
+    };
     let planned = leader.application_monitor.planning.lock().take(exists);
     for (application, line) in planned {
         append(leader, &Subject::Application(application), line);

@@ -12,7 +12,10 @@ use crate::identity::{Authenticator, Denial, Evidence};
 use crate::{AccessError, Identity, Principal, Signature, SignatureError};
 
 /// The identities that the gateway accepts. It logs each denial, and tolerates it under `auth.permissive`.
-pub struct HttpAccess(Authenticator);
+pub struct HttpAccess {
+    authenticator: Authenticator,
+    profiles: Vec<String>,
+}
 
 /// An HTTP request as the audit log describes it.
 #[derive(Clone, Copy)]
@@ -74,7 +77,10 @@ impl HttpAccess {
             );
             return Err(AccessError::config("auth", problem));
         }
-        Authenticator::new(&config.auth).map(Self)
+        Ok(Self {
+            authenticator: Authenticator::new(&config.auth)?,
+            profiles: config.profiles.0.keys().cloned().collect(),
+        })
     }
 
     /// Authenticates a request by its bearer token.
@@ -85,10 +91,10 @@ impl HttpAccess {
     ) -> Result<Identity, Status> {
         let evidence = token.map(Evidence::bearer).unwrap_or_default();
         let verdict = match token {
-            None if self.0.is_enabled() => Err(Denial::unauthenticated(
+            None if self.authenticator.is_enabled() => Err(Denial::unauthenticated(
                 "the request has no token; send the header 'Authorization: Bearer TOKEN'",
             )),
-            _ => self.0.authenticate(&evidence).await,
+            _ => self.authenticator.authenticate(&evidence).await,
         };
         match verdict {
             Ok(principal) => Ok(attempt.identity(principal, evidence, true)),
@@ -105,7 +111,7 @@ impl HttpAccess {
         request: &Parts,
         signature: &Signature,
     ) -> Result<(), SignatureError> {
-        if !self.0.access_keys.contains(&signature.key_id) {
+        if !self.authenticator.access_keys.contains(&signature.key_id) {
             return Err(SignatureError::UnknownKey);
         }
         signature.check(&request.headers, SystemTime::now())
@@ -119,7 +125,8 @@ impl HttpAccess {
         body_sha256: &str,
     ) -> Result<Identity, SignatureError> {
         let proves = |secret: &str| signature.matches(attempt.request, body_sha256, secret);
-        let admitted = (self.0.access_keys).admit(&signature.key_id, proves, SystemTime::now());
+        let admitted =
+            (self.authenticator.access_keys).admit(&signature.key_id, proves, SystemTime::now());
         match admitted {
             Some((principal, ticket)) => {
                 Ok(attempt.identity(principal, Evidence::bearer(&ticket), true))
@@ -134,11 +141,15 @@ impl HttpAccess {
         attempt: Attempt<'_>,
         error: SignatureError,
     ) -> Result<Identity, SignatureError> {
-        let principal = match self.0.is_enabled() {
+        let principal = match self.authenticator.is_enabled() {
             true => (self.deny(attempt, Denial::unauthenticated(&error))).map_err(|_| error)?,
             false => Principal::new(ANONYMOUS, Role::Admin),
         };
-        Ok(attempt.identity(principal, Evidence::default(), !self.0.is_enabled()))
+        Ok(attempt.identity(
+            principal,
+            Evidence::default(),
+            !self.authenticator.is_enabled(),
+        ))
     }
 
     /// Checks the role, and with `unlimited` that the principal may access all applications.
@@ -157,6 +168,11 @@ impl HttpAccess {
         let mut verdict = principal.check_role(role, &action);
         if unlimited {
             verdict = verdict.and_then(|()| principal.check_unlimited(&format!("use {action}")));
+            verdict = verdict.and_then(|()| {
+                self.profiles
+                    .iter()
+                    .try_for_each(|profile| principal.check_profile(profile))
+            });
         }
         verdict.or_else(|status| {
             let name = principal.name.clone();
@@ -171,12 +187,13 @@ impl HttpAccess {
         application: &str,
         session: Duration,
     ) -> Result<Option<String>, Status> {
-        if !self.0.is_enabled() || !identity.is_verified {
+        if !self.authenticator.is_enabled() || !identity.is_verified {
             return Ok(None);
         }
         identity.principal.check_access(application)?;
         let token = identity.evidence.bearer_token().unwrap_or_default();
-        let link = (self.0.access_keys).link(token, application, session, SystemTime::now());
+        let link =
+            (self.authenticator.access_keys).link(token, application, session, SystemTime::now());
         link.map(Some).ok_or_else(|| {
             Status::permission_denied(
                 "a presigned URL is signed with the caller's access key; sign this request with a \
@@ -187,7 +204,10 @@ impl HttpAccess {
 
     /// Starts the session of a presigned URL.
     pub fn redeem(&self, attempt: Attempt<'_>, ticket: &str) -> Result<PresignedSession, Status> {
-        let session = self.0.access_keys.redeem(ticket, SystemTime::now());
+        let session = self
+            .authenticator
+            .access_keys
+            .redeem(ticket, SystemTime::now());
         let session = session.map_err(|error| Denial::unauthenticated(error).status);
         session.inspect_err(|denial| attempt.denied(denial))
     }
@@ -195,10 +215,12 @@ impl HttpAccess {
     /// Logs the denial. In permissive mode, returns the principal that the request proceeds with.
     fn deny(&self, attempt: Attempt<'_>, denial: Denial) -> Result<Principal, Status> {
         let entry = attempt.entry(denial.name);
-        self.0.tolerate(&entry, &denial.status).ok_or_else(|| {
-            entry.denied(&denial.status);
-            denial.status
-        })
+        self.authenticator
+            .tolerate(&entry, &denial.status)
+            .ok_or_else(|| {
+                entry.denied(&denial.status);
+                denial.status
+            })
     }
 }
 

@@ -121,6 +121,12 @@ fn select_profile<'a>(
     let resource = owner.strip_prefix("kubernetes/");
     if let Some((namespace, _)) = resource.and_then(|resource| resource.split_once('/')) {
         profile.check_namespace(namespace)?;
+        // It also needs the profile that has the state, if that is still defined.
+        if let Some(Ok(former)) =
+            record.map(|record| Profile::recorded(&call.leader, &record.state().profile))
+        {
+            former.check_namespace(namespace)?;
+        }
     }
     Ok(profile)
 }

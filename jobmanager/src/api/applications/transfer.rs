@@ -120,7 +120,12 @@ async fn check_destination(call: &Call, record: &str, destination: &str) -> Resu
         .read()
         .application(record)
         .unwrap_or_default();
-    let profile = Profile::named(&call.leader, &record.state().profile)?;
+    // The users of `default` also see what has no profile, but keep that profile's limits.
+    let profile = if call.caller.profiles == weir_common::config::ProfileGrant::All {
+        Profile::recorded(&call.leader, &record.state().profile)?
+    } else {
+        Profile::named(&call.leader, &record.state().profile)?
+    };
     profile.check_directory("destination", store.url()).await?;
     let writable = probe(store.url(), store.check_writable()).await?;
     writable.map_err(|error| invalid("destination", &error))?;

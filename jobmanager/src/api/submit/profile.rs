@@ -16,6 +16,10 @@ pub fn assign<'a>(
     caller: &Principal,
     graph: &mut v1::JobGraph,
 ) -> Result<Profile<'a>, Status> {
+    // The same script runs on a cluster and locally.
+    if leader.is_embedded {
+        graph.options.remove(PROFILE_SETTING);
+    }
     let named = graph.options.get(PROFILE_SETTING);
     let profile = Profile::named(leader, named.map_or("", String::as_str))?;
     profile.check_caller(caller)?;

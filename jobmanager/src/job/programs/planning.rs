@@ -70,10 +70,11 @@ async fn send(
     let request = v1::PlanProgramRequest {
         cluster_id: leader.cluster_id.clone(),
         log_id: JobId::random().as_str().to_owned(),
+        profile: planner.tenant.profile.to_owned(),
         timeout_ms: TIMEOUT.as_millis() as u64,
         ..request
     };
-    follow_planning(leader, &request.log_id, planner.tenant.owner);
+    follow_planning(leader, &request.log_id, planner.tenant);
     let mut tries = 0;
     loop {
         tries += 1;

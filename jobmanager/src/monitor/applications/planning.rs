@@ -14,17 +14,19 @@ pub struct PlanningLogs(VecDeque<Call>);
 struct Call {
     log_id: String,
     application: String,
+    profile: String,
     lines: VecDeque<v1::LogLine>,
 }
 
 impl PlanningLogs {
-    pub fn follow(&mut self, log_id: &str, application: &str) {
+    pub fn follow(&mut self, log_id: &str, application: &str, profile: &str) {
         if self.0.len() == CALLS_MAX {
             self.0.pop_front();
         }
         self.0.push_back(Call {
             log_id: log_id.to_owned(),
             application: application.to_owned(),
+            profile: profile.to_owned(),
             lines: VecDeque::new(),
         });
     }
@@ -42,11 +44,11 @@ impl PlanningLogs {
         None
     }
 
-    /// Removes the lines of the applications that exist.
-    pub fn take(&mut self, exists: impl Fn(&str) -> bool) -> Vec<(String, v1::LogLine)> {
+    /// Removes the lines of the applications that exist in the profile that has planned them.
+    pub fn take(&mut self, exists: impl Fn(&str, &str) -> bool) -> Vec<(String, v1::LogLine)> {
         let mut taken = Vec::new();
         for call in &mut self.0 {
-            if !call.lines.is_empty() && exists(&call.application) {
+            if !call.lines.is_empty() && exists(&call.application, &call.profile) {
                 taken.extend(
                     call.lines
                         .drain(..)

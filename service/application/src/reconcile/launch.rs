@@ -56,6 +56,13 @@ impl Pass<'_> {
                         self.draft.state.set_sink_contents(contents);
                         return self.submit(progress, v1::JobGraph::clone(&graph), point, path);
                     }
+                    // A copy takes long without being stuck, and a successor would find the application stopped.
+                    Err(outcome)
+                        if matches!(*outcome, Outcome::Pending(_))
+                            && self.draft.state.desired_state() == v1::DesiredState::Running =>
+                    {
+                        return;
+                    }
                     Err(outcome) => *outcome,
                 }
             }
@@ -109,7 +116,9 @@ impl Pass<'_> {
             .checkpoint
             .as_ref()
             .is_some_and(|it| it.interval_ms > 0);
-        if !checkpoints || !spec.is_some_and(|spec| spec.rolls_back_automatically()) {
+        let rolls_back = self.is_automatic_move(progress)
+            || spec.is_some_and(|spec| spec.rolls_back_automatically());
+        if !checkpoints || !rolls_back {
             progress.fallback = None;
         }
         progress.on_probation = progress.fallback.is_some();
@@ -297,6 +306,7 @@ impl Pass<'_> {
         state.previous_version = fallback.previous_version;
         state.parallelism = fallback.parallelism;
         state.next_snapshot_ms = 0;
+        progress.without_profile = fallback.without_profile;
         progress.version = fallback.version;
         progress.parallelism = fallback.parallelism;
         progress.restore = Some(latest_state());

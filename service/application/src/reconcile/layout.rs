@@ -96,6 +96,26 @@ pub fn snapshot(directory: &str, operation: u64, name: &str, failed_tries: u32) 
     }
 }
 
+/// Where the snapshot at `path` goes after so many changes of the profile.
+pub(super) fn moved_snapshot(home: &str, path: &str, changes: u32) -> String {
+    format!(
+        "{}/p{changes}-{}",
+        snapshots(home),
+        snapshot_identity(path).1
+    )
+}
+
+/// The parts of a snapshot's path that a move keeps: `NAME-ID` and `OPERATION-NAME`.
+pub fn snapshot_identity(path: &str) -> (&str, &str) {
+    let mut segments = path.rsplit('/');
+    let name = segments.next().unwrap_or_default();
+    let moved = name.strip_prefix('p').and_then(|rest| rest.split_once('-'));
+    (
+        segments.nth(1).unwrap_or_default(),
+        moved.map_or(name, |(_, original)| original),
+    )
+}
+
 /// Whether two paths or URLs name the same savepoint.
 pub fn is_same(left: &str, right: &str) -> bool {
     segments(left) == segments(right)

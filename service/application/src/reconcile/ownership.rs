@@ -84,6 +84,7 @@ pub fn recovered(
     } else if draft.state.job_active && draft.state.desired_state() == v1::DesiredState::Running {
         let state = &mut draft.state;
         let running = v1::Fallback {
+            without_profile: false,
             version: state.version,
             previous_version: state.previous_version,
             parallelism: state.parallelism,

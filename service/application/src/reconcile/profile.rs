@@ -3,7 +3,7 @@
 //! A task manager can access only its own profile's storage, so the job manager copies the state
 //! that a job starts from. Snapshots follow once no operation can return to the former profile.
 
-use weir_common::config::effective_profile;
+use weir_common::config::{DEFAULT_PROFILE, effective_profile};
 use weir_common::storage_layout;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
@@ -15,7 +15,7 @@ use super::draft::{Draft, in_progress};
 use super::record::start_locations;
 use super::world::Pass;
 use super::{Effect, Outcome, layout};
-use crate::spec::NAME_MAX;
+use crate::spec::SpecExt as _;
 
 /// Requests the update after profiles were configured or removed.
 pub(super) const REQUESTER: &str = "profiles";
@@ -52,6 +52,54 @@ impl Pass<'_> {
     pub(super) fn profile_of(&self, version: u64) -> String {
         let named = self.draft.spec(version).map_or("", |spec| &spec.profile);
         effective_profile(named, self.world.has_profiles).to_owned()
+    }
+
+    pub(super) fn target_profile(&self, progress: &v1::OperationProgress) -> String {
+        if progress.without_profile {
+            return String::new();
+        }
+        self.profile_of(progress.version)
+    }
+
+    pub(super) fn is_automatic_move(&self, progress: &v1::OperationProgress) -> bool {
+        let mut operations = self.draft.operations.iter();
+        progress.restarts_job
+            && operations.any(|operation| {
+                operation.id == progress.operation_id && operation.requested_by == REQUESTER
+            })
+    }
+
+    /// A rollback needs its slots in the former profile.
+    pub(super) fn hold_former_slots(&mut self, progress: &v1::OperationProgress) {
+        let Some(fallback) = progress.fallback else {
+            return;
+        };
+        let profile = if fallback.without_profile {
+            String::new()
+        } else {
+            self.profile_of(fallback.version)
+        };
+        if profile != self.target_profile(progress) {
+            let spec = self.draft.spec(fallback.version);
+            let dedicated =
+                self.draft.state.dedicated || spec.is_some_and(|spec| spec.is_dedicated());
+            self.want(Effect::Reserve {
+                operation: progress.operation_id,
+                slots: fallback.parallelism,
+                dedicated,
+                profile,
+            });
+        }
+    }
+
+    /// The code that is copied into another profile is deleted unless the application enters that profile.
+    pub(super) fn expect_code_in(&mut self, profile: &str) {
+        if profile != self.draft.state.profile {
+            self.discard_once(&layout::code(&layout::home(
+                &self.draft.state.directory,
+                profile,
+            )));
+        }
     }
 
     pub(super) fn enter_profile(&mut self, profile: &str) {
@@ -95,15 +143,17 @@ impl Pass<'_> {
             progress.operation_id, progress.step_started_ms, self.draft.state.job_id
         );
         self.discard_once(&to);
-        let (from, since_ms) = (path.to_owned(), progress.step_started_ms);
-        match self.want_in_time(
-            Effect::Copy {
-                from,
-                to: to.clone(),
-            },
-            since_ms,
-        ) {
+        // As for the preparation, an application that was running outlasts a storage outage.
+        let may_time_out = !progress.restarts_job || progress.fallback.is_some();
+        let is_overdue = may_time_out && self.is_overdue(progress.step_started_ms);
+        match self.want(Effect::Copy {
+            from: path.to_owned(),
+            to: to.clone(),
+        }) {
             Outcome::Done => Ok(to),
+            Outcome::Pending(cause) if is_overdue && !cause.is_empty() => {
+                Err(Box::new(Outcome::failed(self.timed_out(&cause))))
+            }
             outcome => Err(Box::new(outcome)),
         }
     }
@@ -134,14 +184,22 @@ impl Pass<'_> {
     }
 
     pub(super) fn follow_profile(&mut self) {
-        let (state, profile) = (&self.draft.state, self.profile_of(self.draft.state.version));
+        let state = &self.draft.state;
+        // Standalone snapshots without an application have no version.
+        let named = self
+            .draft
+            .spec(state.version)
+            .map_or(&state.profile, |spec| &spec.profile);
+        let profile = effective_profile(named, self.world.has_profiles).to_owned();
         if !state.queue.is_empty() || !state.captures.is_empty() {
             return;
         }
         if state.job_active && state.profile != profile {
             return self.enqueue_move();
         }
-        self.enter_profile(&profile);
+        if profile != DEFAULT_PROFILE || self.world.has_default_profile {
+            self.enter_profile(&profile);
+        }
         let state = &self.draft.state;
         if !state.former_profiles.is_empty() && state.started_from.is_none() {
             self.move_state();
@@ -156,7 +214,12 @@ impl Pass<'_> {
             operation.requested_by == REQUESTER
                 && now_ms - operation.ended_ms <= RETRY_MS.min(self.world.leading_ms)
         };
-        if self.draft.operations.iter().any(is_recent) {
+        // Such a job would start from the beginning.
+        let program = self
+            .job()
+            .and_then(|job| job.graph.as_ref()?.hosted.as_ref());
+        let is_batch = program.is_some_and(|program| program.batch);
+        if is_batch || self.draft.operations.iter().any(is_recent) {
             return;
         }
         let operation = v1::ApplicationOperation {
@@ -193,12 +256,7 @@ impl Pass<'_> {
         let (changes, mut moves) = (state.profile_changes, Vec::new());
         for snapshot in &self.draft.snapshots {
             if snapshot.status() == Status::Ready && in_progress(snapshot, Export).is_none() {
-                let name = snapshot.name.get(..NAME_MAX).unwrap_or(&snapshot.name);
-                let to = format!(
-                    "{}/p{changes}.{}-{name}",
-                    layout::snapshots(&home),
-                    snapshot.created_ms
-                );
+                let to = layout::moved_snapshot(&home, &snapshot.path, changes);
                 moves.push((snapshot.path.clone(), to, true));
             }
         }

@@ -20,6 +20,7 @@ impl Pass<'_> {
                 directory: state.directory.clone(),
                 profile: state.profile.clone(),
                 former_profiles: state.former_profiles.clone(),
+                profile_changes: state.profile_changes,
                 created_ms: state.created_ms,
                 owner: state.owner.clone(),
                 updated_ms: self.world.now_ms,
@@ -34,7 +35,9 @@ impl Pass<'_> {
 
     pub(super) fn step_remainder(mut self, record: &v1::ApplicationRecord) -> Decision {
         self.advance_imports();
+        self.follow_profile();
         self.remove_snapshots();
+        self.remove_garbage();
         if self.draft.snapshots.is_empty() && record.snapshots.is_empty() {
             let mut homes = layout::homes(&self.draft.state).into_iter();
             if self.draft.state.keeps_files

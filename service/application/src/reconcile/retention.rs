@@ -139,7 +139,7 @@ impl Pass<'_> {
         }
     }
 
-    fn remove_garbage(&mut self) {
+    pub(super) fn remove_garbage(&mut self) {
         let mut garbage = std::mem::take(&mut self.draft.state.garbage);
         garbage.retain(|it| it.not_before_ms > self.world.now_ms || !self.is_removed(&it.path));
         self.draft.state.garbage = garbage;

@@ -26,6 +26,7 @@ impl Pass<'_> {
     pub(super) fn enter_stop(&mut self, progress: &mut v1::OperationProgress, step: Step) {
         let state = &self.draft.state;
         progress.fallback = Some(v1::Fallback {
+            without_profile: self.world.has_profiles && state.profile.is_empty(),
             version: state.version,
             previous_version: state.previous_version,
             parallelism: state.parallelism,
@@ -136,6 +137,9 @@ impl Pass<'_> {
             for home in &homes {
                 paths.push(layout::checkpoints(home));
                 paths.extend((*home != state.directory).then(|| layout::code(home)));
+            }
+            if state.profile_changes > 0 {
+                paths.extend(homes.iter().map(|home| layout::moved(home)));
             }
             paths.extend(garbage);
             let is_kept = |it: &v1::ApplicationSnapshot| match it.status() {

@@ -166,7 +166,7 @@ impl Pass<'_> {
 
     /// There is no job to replace or rescale.
     fn job_has_ended(&mut self, progress: &mut v1::OperationProgress) {
-        match progress.background {
+        match progress.background || self.is_automatic_move(progress) {
             true => self.fail(progress, &failure("the job has ended")),
             false => self.enter_launch(progress),
         }
@@ -212,7 +212,10 @@ impl Pass<'_> {
         progress: &v1::OperationProgress,
         restore: v1::Restore,
     ) -> Outcome {
+        let profile = self.target_profile(progress);
+        self.expect_code_in(&profile);
         let effect = Effect::Prepare {
+            profile,
             key: (progress.operation_id, progress.step.into()),
             version: progress.version,
             parallelism: progress.parallelism,
@@ -230,7 +233,7 @@ impl Pass<'_> {
         Effect::Reserve {
             operation: progress.operation_id,
             slots: progress.slots,
-            profile: self.profile_of(progress.version),
+            profile: self.target_profile(progress),
             dedicated: self.draft.stays_isolated(progress)
                 || spec.is_some_and(|it| it.is_dedicated()),
         }
@@ -240,6 +243,7 @@ impl Pass<'_> {
     pub(super) fn hold_slots(&mut self, progress: &v1::OperationProgress) {
         if progress.slots > 0 && progress.step() != Step::Snapshot {
             self.want(self.reservation(progress));
+            self.hold_former_slots(progress);
         }
     }
 

@@ -38,6 +38,7 @@ pub enum Effect {
         key: (u64, i64),
         version: u64,
         parallelism: u32,
+        profile: String,
         restore: v1::Restore,
     },
     /// Plans a round of a replay up to the application's newest positions. The graph of the first round is the outcome. Later
@@ -182,6 +183,7 @@ pub struct Observation<'a> {
     pub follows_interruption: bool,
     /// The cluster has profiles, so an application that names none runs in `default`.
     pub has_profiles: bool,
+    pub has_default_profile: bool,
     pub outcomes: &'a [(Effect, Outcome)],
     /// See `ApplicationState.taken_by`.
     pub taken_by: Option<&'a str>,

@@ -84,3 +84,24 @@ fn the_checkpoint_of_a_stopped_application_moves_too() {
         world.assert_consistent();
     }
 }
+
+#[test]
+fn a_failed_move_into_the_first_profile_returns_to_no_profile() {
+    let mut world = World::running(0);
+    let id = world
+        .request(in_profile("shop", Code::Fatal, false))
+        .unwrap()
+        .unwrap();
+    world.has_profiles = true;
+    world.run_until(|world| {
+        world
+            .record()
+            .operations
+            .iter()
+            .any(|operation| operation.id == id && operation.rolled_back)
+    });
+    assert_eq!(
+        (world.state().job_active, world.state().profile.as_str()),
+        (true, "")
+    );
+}

@@ -248,6 +248,7 @@ impl World {
             completed_round: replay.map_or(0, |job| job.completed_round),
             follows_interruption: false,
             has_profiles: self.has_profiles,
+            has_default_profile: self.has_profiles,
             outcomes: &self.effects,
             taken_by: self.taken_by,
             new_job_id: &format!("job-{}", self.counter),
@@ -321,8 +322,9 @@ impl World {
                 version,
                 parallelism,
                 restore,
+                profile,
                 ..
-            } => return self.prepare(*version, *parallelism, restore),
+            } => return self.prepare(*version, *parallelism, profile, restore),
             Effect::BeginRound(round) => return self.begin_round(round),
             Effect::Reserve { slots, .. } if *slots > self.slots => return pending,
             Effect::Reserve { .. } => {}
@@ -393,12 +395,16 @@ impl World {
         })
     }
 
-    fn prepare(&self, number: u64, parallelism: u32, restore: &v1::Restore) -> Outcome {
+    fn prepare(
+        &self,
+        number: u64,
+        parallelism: u32,
+        profile: &str,
+        restore: &v1::Restore,
+    ) -> Outcome {
         let Some(record) = &self.record else {
             return Outcome::failed("deleted");
         };
-        let spec = record.version(number).unwrap().spec.as_ref().unwrap();
-        let profile = weir_common::config::effective_profile(&spec.profile, self.has_profiles);
         let directory = &layout::home(&record.state().directory, profile);
         let plan = format!(
             "{}/plan",
@@ -445,7 +451,12 @@ impl World {
             kind: v1::restore::Kind::None.into(),
             ..Default::default()
         };
-        let (mut graph, contents) = match self.prepare(round.version, round.parallelism, &empty) {
+        let (mut graph, contents) = match self.prepare(
+            round.version,
+            round.parallelism,
+            &self.state().profile,
+            &empty,
+        ) {
             Outcome::Prepared { graph, contents } => (Arc::unwrap_or_clone(graph), contents),
             failed => return failed,
         };

@@ -103,11 +103,14 @@ impl<'a> Pass<'a> {
             self.report(&attempt, desired, &observed).await?;
         }
         if let Some(call) = call {
+            let sent_ms = now_ms();
             match self.send(call, &attempt).await {
                 Ok(answer) => attempt::accept(&mut attempt, answer),
                 Err(CallError::Refused(problem)) => {
+                    // A main() that hangs must not occupy a worker most of the time.
+                    let rested_ms = now_ms() + 10 * (now_ms() - sent_ms);
                     attempt.retry =
-                        retry::schedule(&attempt, problem.code, desired, &observed, now_ms());
+                        retry::schedule(&attempt, problem.code, desired, &observed, rested_ms);
                     attempt::refuse(&mut attempt, problem);
                 }
                 Err(CallError::Temporary(finding)) => return self.pause(finding).await,

@@ -44,7 +44,7 @@ pub(super) fn schedule(
         refusals,
         due_ms: now_ms.saturating_add(delay.as_millis() as i64),
         version: version(observed),
-        was_active: observed.is_active(),
+        was_active: observed.is_active() || observed.has_failed(),
     })
 }
 

@@ -2,6 +2,7 @@
 //!
 //! A resource owns only the snapshot that its own request created, and recognizes it by its path.
 
+use weir_application::reconcile::layout::snapshot_identity;
 use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status as OperationStatus};
@@ -103,7 +104,9 @@ fn progress(resource: &WeirSnapshot, observed: Option<&Observed>) -> Decision {
     let mut status = resource.status.clone().unwrap_or_default();
     let snapshot = observed.and_then(|it| it.snapshot.as_ref());
     if status.path.is_some() || status.phase == Some(SnapshotPhase::Deleted) {
-        let own = snapshot.filter(|it| status.path.as_ref() == Some(&it.path));
+        let own = snapshot.filter(|snapshot| {
+            status.path.as_deref().map(snapshot_identity) == Some(snapshot_identity(&snapshot.path))
+        });
         return taken(status, own);
     }
     let Some(operation) = observed.and_then(|it| it.operation.as_ref()) else {
