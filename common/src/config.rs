@@ -195,6 +195,9 @@ pub struct TaskManagerConfig {
     /// [`crate::memory::MemoryBudget`] divides it.
     #[serde(deserialize_with = "values::bytes")]
     pub memory_bytes: u64,
+    /// Memory for the task manager and its workers together. 0: the container's limit.
+    #[serde(deserialize_with = "values::bytes")]
+    pub memory_limit_bytes: u64,
     /// Parallel uploads and downloads of snapshot files.
     pub transfer_threads: usize,
     /// After SIGTERM it waits this long for its jobs to move to other task managers.
@@ -327,6 +330,7 @@ impl Default for TaskManagerConfig {
             shared_host: false,
             local_copies: true,
             memory_bytes: 640 << 20,
+            memory_limit_bytes: 0,
             transfer_threads: 4,
             drain_timeout_ms: 60_000,
             isolation_timeout_ms: 60_000,

@@ -1,13 +1,32 @@
 //! Checks `taskmanager.memory_bytes` against the memory that the process can have.
 
+use weir_common::config::ProvisionerBackend;
 use weir_common::platform::{container, process_memory};
+
+use crate::Hosting;
 
 /// A smaller budget works, but is probably a size without its unit.
 const SMALL_BYTES: u64 = 1 << 20;
 
+/// The memory that the task manager and its workers have to themselves.
+pub(crate) fn own_limit(hosting: &Hosting) -> Option<u64> {
+    let Hosting::Workers(config) = hosting else {
+        return None;
+    };
+    let own = &config.taskmanager;
+    let is_child =
+        own.instance.is_some() && config.provisioner.backend == ProvisionerBackend::Process;
+    // Their container's limit is for an unknown number of task managers.
+    if own.memory_limit_bytes == 0 && (own.shared_host || is_child) {
+        return None;
+    }
+    let limits = [own.memory_limit_bytes, process_memory::own().limit_bytes];
+    limits.into_iter().filter(|bytes| *bytes > 0).min()
+}
+
 /// The budget to use. Logs a warning if the configured one is implausible.
-pub(crate) fn effective(configured: u64) -> u64 {
-    let limit = container::memory_limit_bytes();
+pub(crate) fn effective(configured: u64, hosting: &Hosting) -> u64 {
+    let limit = own_limit(hosting).or_else(container::memory_limit_bytes);
     let (budget, problem) = check(configured, limit, process_memory::physical_bytes());
     if let Some(problem) = problem {
         tracing::warn!("taskmanager.memory_bytes ({configured}) {problem}");

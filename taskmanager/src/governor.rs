@@ -68,6 +68,10 @@ pub async fn run(node: Arc<Node>) {
             rocksdb: node.memory.used_bytes(),
             operators: node.working_sets.member_count() as u64,
         };
+        governor.ceiling = node
+            .account
+            .as_ref()
+            .and_then(|account| account.own_ceiling());
         let limits = governor.observe(started.elapsed(), usage);
         if applied.replace(limits) != Some(limits) {
             let working_sets = usize::try_from(limits.working_sets).unwrap_or(usize::MAX);
@@ -103,6 +107,8 @@ struct Governor {
     budget: MemoryBudget,
     /// The resident memory to aim for. The rest of the allowance is for what grows before an eviction takes effect.
     target: u64,
+    /// Lowers the target while workers need the memory.
+    ceiling: Option<u64>,
     max_eviction_bytes: u64,
     recovery_per_second: f64,
     /// The recent peak of resident memory outside the state pools.
@@ -117,6 +123,7 @@ impl Governor {
         Self {
             budget: MemoryBudget::of(memory_bytes),
             target: memory_bytes.saturating_add(ALLOWANCE_BYTES) - margin,
+            ceiling: None,
             max_eviction_bytes: memory_bytes / 4,
             recovery_per_second: memory_bytes as f64 * RECOVERY_FRACTION,
             overhead: 0,
@@ -128,6 +135,7 @@ impl Governor {
         self.measure_overhead(now, usage);
         let evictions = usage.operators.saturating_sub(COVERED_OPERATORS) * EVICTION_BYTES;
         let target = self.target - evictions.min(self.max_eviction_bytes);
+        let target = self.ceiling.map_or(target, |ceiling| target.min(ceiling));
         // In whole mebibytes, so that the limits do not change with every observation.
         let room = target.saturating_sub(self.overhead) / MIB * MIB;
         let within = |bytes: u64, most: u64| bytes.clamp(most / MIN_FRACTION, most);

@@ -39,6 +39,7 @@ use crate::hosted::HostedAttempts;
 use crate::leader::Leader;
 use crate::slot::{Slot, SlotCommand, close};
 use crate::subtask::{AttemptKey, RegionKey};
+use crate::user_code::Account;
 
 /// What a name begins with that waits to be removed; behind it are 32 hexadecimal digits, as in a job's id.
 pub const REMOVED: &str = "removed";
@@ -85,6 +86,8 @@ pub struct Node {
     pub hosted: HostedAttempts,
     /// The worker processes of hosted jobs.
     pub workers: crate::worker::Workers,
+    /// `None` without a memory limit.
+    pub account: Option<Arc<Account>>,
     attempts: Attempts,
     streams: Mutex<HashMap<StreamKey, ExpectedStream>>,
     /// Deploy, cancel and finish of a job happen one after the other.
@@ -118,6 +121,8 @@ impl Node {
             .with_upload_limit(config.upload_bytes_per_second);
         let budget = MemoryBudget::of(config.memory_bytes);
         Arc::new(Self {
+            account: crate::budget::own_limit(&parts.options.hosting)
+                .map(|limit| Account::new(limit, config.memory_bytes, parts.slots.len())),
             working_sets: MemoryPool::new(
                 usize::try_from(budget.working_set_bytes).unwrap_or(usize::MAX),
             ),

@@ -106,6 +106,11 @@ async fn register(node: &Arc<Node>, address: &str) -> Result<Registered, Status>
         task_manager_id: node.id.clone(),
         address: node.address.clone(),
         slots: node.options.config.slots,
+        memory_capacity_bytes: node
+            .account
+            .as_ref()
+            .map_or(0, |account| account.offer.capacity_bytes),
+        memory_budget_bytes: node.options.config.memory_bytes,
         running,
         draining: node.drain.is_wanted(),
         version: weir_proto::WEIR_VERSION.to_owned(),

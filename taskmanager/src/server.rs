@@ -27,11 +27,14 @@ use crate::drain::{self, Leaving};
 use crate::node::{Node, NodeParts, REMOVED};
 use crate::service::Service;
 use crate::slot::Slot;
+use crate::user_code::memory_guard;
 use crate::worker::{self, Hosting};
 use crate::{copies, governor, presence, register};
 
 /// Receive windows of streams that carry batches.
 const WINDOW_BYTES: u32 = 8 << 20;
+/// A smaller memory limit is probably a size without its unit.
+const MIN_LIMIT_BYTES: u64 = 256 << 20;
 /// A file in the data folder, locked by the process that uses the folder.
 const LOCK: &str = "lock";
 /// How long a process that was ended may take to be gone.
@@ -150,6 +153,10 @@ impl TaskManager {
             let text = format!("taskmanager.slots is {slots}, but must be between 1 and 4096");
             return Err(StartError::Config(text));
         }
+        if (1..MIN_LIMIT_BYTES).contains(&options.config.memory_limit_bytes) {
+            let text = "taskmanager.memory_limit_bytes must be 0 or at least '256 mb'";
+            return Err(StartError::Config(text.to_owned()));
+        }
         if options.config.jobmanagers.is_empty() {
             let text =
                 "taskmanager.jobmanagers is empty; list at least one job manager as HOST:PORT";
@@ -167,13 +174,18 @@ impl TaskManager {
         };
         let lock = lock(&folder, LOCK_TIMEOUT).await.map_err(unusable)?;
         let left = left_behind(&folder).map_err(unusable)?;
-        options.config.memory_bytes = budget::effective(options.config.memory_bytes);
+        options.config.memory_bytes =
+            budget::effective(options.config.memory_bytes, &options.hosting);
         let identity = Identity {
             id: uuid::Uuid::new_v4().simple().to_string(),
             address,
             credentials: access.credentials.clone(),
         };
         let node = assemble(options, identity)?;
+        if let Some(account) = &node.account {
+            memory_guard::start(account)
+                .map_err(|error| StartError::Resources(error.to_string()))?;
+        }
         for path in left {
             node.remove_later(&path);
         }

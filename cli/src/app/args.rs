@@ -202,6 +202,15 @@ pub struct Overrides {
     /// Override the field 'profile'.
     #[arg(long, value_name = "NAME")]
     pub profile: Option<String>,
+    /// Override the field 'memory'.
+    #[arg(long, value_name = "SIZE")]
+    pub memory: Option<String>,
+    /// Override the field 'jvm_options'.
+    #[arg(long, value_name = "OPTIONS", allow_hyphen_values = true)]
+    pub jvm_options: Option<String>,
+    /// Override the field 'log_level'.
+    #[arg(long, value_name = "LEVEL")]
+    pub log_level: Option<String>,
     /// Override the field 'parallelism'.
     #[arg(long, value_name = "N", value_parser = parallelism())]
     pub parallelism: Option<u32>,

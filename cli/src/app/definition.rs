@@ -297,6 +297,9 @@ fn apply(overrides: &Overrides, file: &mut ApplicationFile) -> anyhow::Result<()
     }
     file.parallelism = overrides.parallelism.or(file.parallelism);
     file.profile = overrides.profile.clone().or(file.profile.take());
+    file.memory = overrides.memory.clone().or(file.memory.take());
+    file.jvm_options = overrides.jvm_options.clone().or(file.jvm_options.take());
+    file.log_level = overrides.log_level.clone().or(file.log_level.take());
     apply_program(&overrides.program, file)?;
     let mut properties = overrides.property.iter();
     properties.try_for_each(|item| set_property(file, item))

@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// What the program takes beside its data, whatever that is.
-const PROGRAM_BYTES: u64 = 192 << 20;
+pub const PROGRAM_BYTES: u64 = 192 << 20;
 
 /// The control groups of this process: a line HIERARCHY:CONTROLLERS:PATH for each tree, as [`group_path`] reads them. See cgroups(7).
 ///
@@ -27,6 +27,54 @@ pub fn group_path<'a>(groups: &'a str, controllers: &str) -> Option<&'a str> {
 /// The memory limit of this process's control group, or of one around it; `None` without one, and where there are no control groups.
 pub fn memory_limit_bytes() -> Option<u64> {
     limit(Path::new("/sys/fs/cgroup"), &own_groups().ok()?)
+}
+
+/// The memory statistics of a control group.
+pub struct Usage {
+    file: PathBuf,
+    fields: &'static [&'static str],
+}
+
+impl Usage {
+    /// Those of the innermost group around this process that has this limit.
+    pub fn limited_to(limit_bytes: u64) -> Option<Self> {
+        let groups = own_groups().ok()?;
+        let find = |controllers: &str, limit_file: &str, fields: &'static [&'static str]| {
+            let own = Path::new("/sys/fs/cgroup")
+                .join(controllers)
+                .join(group_path(&groups, controllers)?);
+            let group = own.ancestors().find(|group| {
+                let limit = fs::read_to_string(group.join(limit_file));
+                limit.is_ok_and(|text| text.trim().parse::<u64>() == Ok(limit_bytes))
+            })?;
+            Some(Self {
+                file: group.join("memory.stat"),
+                fields,
+            })
+        };
+        find(
+            "",
+            "memory.max",
+            &["anon", "shmem", "sock", "kernel_stack", "pagetables"],
+        )
+        .or_else(|| {
+            find(
+                "memory",
+                "memory.limit_in_bytes",
+                &["total_rss", "total_shmem"],
+            )
+        })
+    }
+
+    /// Leaves out the page cache, which fills any limit without harm.
+    pub fn unreclaimable_bytes(&self) -> Option<u64> {
+        let text = fs::read_to_string(&self.file).ok()?;
+        let lines = text.lines().filter_map(|line| line.split_once(' '));
+        let counted = lines.filter(|(name, _)| self.fields.contains(name));
+        counted
+            .filter_map(|(_, bytes)| bytes.parse::<u64>().ok())
+            .reduce(u64::saturating_add)
+    }
 }
 
 /// What may be data of a process that the kernel ends when it takes more than `limit_bytes`: a fifth is for what allocators and transfers take

@@ -4,6 +4,7 @@
 
 pub mod container;
 pub mod process_memory;
+pub mod process_tree;
 
 use std::fs::{self, File};
 use std::io;

@@ -36,6 +36,11 @@ fn resident_bytes(pid: &str) -> Option<u64> {
     status_bytes(pid, "VmRSS:")
 }
 
+/// Resident memory without mapped files, which the kernel can reclaim.
+pub fn private_bytes(pid: &str) -> Option<u64> {
+    Some(status_bytes(pid, "RssAnon:")? + status_bytes(pid, "RssShmem:").unwrap_or(0))
+}
+
 /// A size in `/proc/PID/status`, such as that of the field `RssAnon:`.
 pub fn status_bytes(pid: &str, field: &str) -> Option<u64> {
     field_bytes(&format!("/proc/{pid}/status"), field)

@@ -71,8 +71,10 @@ pub fn details(leader: &Leadership, record: &v1::JobRecord) -> v1::GetJobRespons
         .as_mut()
         .filter(|it| it.accepts.is_none() && !it.waiting.is_empty())
         && record.application.is_empty()
-        && leader.backend.is_some()
-        && let Some(reason) = crate::cluster::provisioning::explain(leader, &record.job_id)
+        && let Some(reason) = match leader.backend {
+            Some(_) => crate::cluster::provisioning::explain(leader, &record.job_id),
+            None => crate::cluster::provisioning::explain_memory(leader, &record.job_id),
+        }
     {
         status.waiting = reason;
     }

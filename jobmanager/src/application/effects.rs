@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weir_application::reconcile::{Effect, Outcome, RecordExt as _, layout};
 use weir_common::backoff::Backoff;
+use weir_common::job_memory::Need;
 use weir_common::problem::{ErrorCode, Problem};
 
 use super::planning::site::plan_stored;
@@ -174,6 +175,7 @@ impl Site {
             }
             Effect::Reserve {
                 slots,
+                slot_bytes,
                 dedicated,
                 profile,
                 ..
@@ -183,7 +185,11 @@ impl Site {
                     profile,
                     is_dedicated: *dedicated,
                 };
-                *reservation = Some(self.reserve(*slots as usize, tenant).await?);
+                let need = Need {
+                    slot_bytes: *slot_bytes,
+                    ..Need::default()
+                };
+                *reservation = Some(self.reserve(*slots as usize, need, tenant).await?);
             }
             Effect::Suspend { job_id, drain } if !self.is_batch(job_id) => {
                 // Without a directory, the job stops at a checkpoint.
@@ -280,9 +286,19 @@ impl Site {
         job.is_some_and(|job| job.graph.as_ref().is_some_and(crate::job::hosted::is_batch))
     }
 
-    async fn reserve(&self, slots: usize, tenant: Tenant<'_>) -> Result<Reservation, Setback> {
+    async fn reserve(
+        &self,
+        slots: usize,
+        need: Need,
+        tenant: Tenant<'_>,
+    ) -> Result<Reservation, Setback> {
         let leader = &self.leader;
         let reserved = async {
+            // An update that can never run must not stop the running job.
+            leader
+                .members
+                .lock()
+                .check_size(tenant, need, leader.backend.is_some())?;
             let reservation = provisioning::reserve(leader, tenant, slots)?;
             reservation.ready().await.map(|()| reservation)
         };

@@ -2,18 +2,22 @@
 
 mod health;
 mod holdings;
+mod memory;
+mod packing;
 mod pools;
 mod quotas;
 mod slots;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_common::job_memory::Offer;
 use weir_proto::v1;
 use weir_provisioner::PoolName;
 
 pub use health::Avoidance;
 use health::Health;
 use holdings::Holdings;
+pub use memory::MemoryShortage;
 use pools::Pools;
 pub use pools::{Booking, Claim, Tenant};
 pub use slots::{Applicant, Resources, Wanted};
@@ -55,6 +59,8 @@ pub struct Member {
     pub pool: String,
     /// Its name at the provisioner. Empty if it was started by hand.
     pub instance: String,
+    /// `None` if it has no memory limit.
+    offer: Option<Offer>,
     /// The provisioner is emptying it, and may change its mind.
     is_retiring: bool,
     /// The provisioner does not know it, so it is emptied and told to exit.
@@ -83,6 +89,8 @@ pub struct Members {
     pools: Pools,
     /// The most slots of each profile that has a limit.
     quotas: BTreeMap<String, usize>,
+    /// The offer of each profile's latest provisioned task manager, which the next one will repeat.
+    provisioned: BTreeMap<String, Offer>,
     /// When many were silent at once.
     doubted_ms: Option<i64>,
     groups: AlignedGroups,
@@ -119,6 +127,13 @@ impl Members {
         for id in &replaced {
             self.remove(id);
         }
+        let offer = Offer::reported(request);
+        if !request.instance.is_empty() {
+            match offer {
+                Some(offer) => self.provisioned.insert(request.profile.clone(), offer),
+                None => self.provisioned.remove(&request.profile),
+            };
+        }
         let former = self.members.get(&request.task_manager_id);
         let member = Member {
             address: request.address.clone(),
@@ -139,6 +154,7 @@ impl Members {
             .joined()
             .into_owned(),
             instance: request.instance.clone(),
+            offer,
             is_retiring: former.is_some_and(|member| member.is_retiring),
             is_dismissed: false,
             is_connectable: true,

@@ -10,6 +10,7 @@ mod file;
 #[cfg(test)]
 mod tests;
 mod validate;
+mod workers;
 mod yaml;
 
 pub use defaults::{
@@ -23,3 +24,4 @@ pub use validate::{
     CHECKPOINT_INTERVAL_SETTING, MIN_PAUSE_SETTING, NAME_MAX, PARALLELISM_SETTING, check_name,
     check_snapshot_name, program_kind, validate,
 };
+pub use workers::worker_fields;

@@ -78,6 +78,8 @@ pub struct Cluster {
     pub workers: Vec<Worker>,
     /// In order of priority.
     pub demands: Vec<Demand>,
+    /// The provisioned task managers that a pool needs for its jobs' memory.
+    pub least_task_managers: BTreeMap<Pool, usize>,
 }
 
 /// The slots that each pool is to have.
@@ -94,6 +96,8 @@ struct PoolSize {
     /// Slots of task managers that were started by hand.
     manual: usize,
     granted: usize,
+    /// The slots of [`Cluster::least_task_managers`], as far as the limit allows.
+    for_memory: usize,
     spare: usize,
 }
 
@@ -118,6 +122,10 @@ impl Sizing {
             } else {
                 sizing.refused.insert(demand.owner.clone());
             }
+        }
+        for (pool, count) in &cluster.least_task_managers {
+            let count = sizing.task_managers_left(pool).min(*count);
+            sizing.pool_mut(pool).for_memory = count * limits.slots;
         }
         for demand in &cluster.demands {
             if demand.optional_slots > 0 && !sizing.is_refused(&demand.owner) {
@@ -146,13 +154,18 @@ impl Sizing {
 
     /// Slots that can still be granted in a pool. The spare does not stand in their way.
     pub fn room(&self, pool: &Pool) -> usize {
+        let task_managers = self.task_managers_left(pool);
+        let size = self.pool(pool);
+        (task_managers * self.limits.slots + size.manual).saturating_sub(size.granted)
+    }
+
+    /// Those that the other pools do not require.
+    fn task_managers_left(&self, pool: &Pool) -> usize {
         let others = self.pools.keys().filter(|other| *other != pool);
         let taken: usize = others
             .map(|other| self.required_slots(other).div_ceil(self.limits.slots))
             .sum();
-        let task_managers = self.limits.max_task_managers.saturating_sub(taken);
-        let size = self.pool(pool);
-        (task_managers * self.limits.slots + size.manual).saturating_sub(size.granted)
+        self.limits.max_task_managers.saturating_sub(taken)
     }
 
     /// Whether the owner's demand exceeds the limit.
@@ -174,7 +187,9 @@ impl Sizing {
     /// Provisioned slots that the pool's jobs need.
     pub(crate) fn needed_slots(&self, pool: &Pool) -> usize {
         let size = self.pool(pool);
-        size.granted.saturating_sub(size.manual)
+        size.granted
+            .saturating_sub(size.manual)
+            .max(size.for_memory)
     }
 
     fn required_slots(&self, pool: &Pool) -> usize {
@@ -218,7 +233,26 @@ mod tests {
 
     fn sizing(demands: Vec<Demand>) -> Sizing {
         let workers = Vec::new();
-        Sizing::new(LIMITS, &Cluster { workers, demands })
+        Sizing::new(
+            LIMITS,
+            &Cluster {
+                workers,
+                demands,
+                ..Cluster::default()
+            },
+        )
+    }
+
+    #[test]
+    fn memory_adds_task_managers_up_to_the_limit() {
+        for (count, slots) in [(2, 8), (9, 12)] {
+            let cluster = Cluster {
+                demands: vec![demand("a", None, 2)],
+                least_task_managers: BTreeMap::from([(None, count)]),
+                ..Cluster::default()
+            };
+            assert_eq!(Sizing::new(LIMITS, &cluster).needed_slots(&None), slots);
+        }
     }
 
     #[test]

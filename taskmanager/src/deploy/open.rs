@@ -139,6 +139,8 @@ pub struct Site {
     pub job_access: weir_connectors_api::JobAccess,
     /// How Python functions are run.
     pub python: crate::PythonOptions,
+    /// Grants memory to Python workers.
+    pub account: Option<Arc<crate::user_code::Account>>,
     /// Opens what is outside.
     pub connectors: Arc<dyn Connectors>,
     /// For sinks that need one.

@@ -126,6 +126,7 @@ impl Node {
             s3,
             job_access,
             python: self.options.python.clone(),
+            account: self.account.clone(),
             connectors: Arc::clone(&self.options.connectors),
             job_managers: JobManagers {
                 addresses: self.options.config.jobmanagers.clone(),

@@ -7,11 +7,13 @@ mod protocol;
 mod supervisor;
 mod worker;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use weir_common::job_memory::Need;
 use weir_common::units::{parse_bytes, parse_duration_ms};
+use weir_common::worker_settings::WorkerSettings;
 use weir_dataflow::{Error, OpenContext, Operator, Result};
 use weir_operators::python::{
     BoundCall, Calls, PythonAggregate, PythonOperator, SourceCalls, Worker,
@@ -21,6 +23,7 @@ use weir_proto::v1::operator::Kind;
 use weir_proto::v1::python_function::Code;
 
 use crate::deploy::open::Site;
+use crate::user_code::Grant;
 pub use interpreter::PythonOptions;
 use supervisor::{Launch, Limits};
 use worker::WorkerProcess;
@@ -29,6 +32,7 @@ const TIMEOUT: &str = "python.worker.timeout";
 const DEFAULT_TIMEOUT_MS: u64 = 5 * 60_000;
 const MEMORY_LIMIT: &str = "python.worker.memory-limit";
 const DEFAULT_MEMORY_BYTES: u64 = 2 << 30;
+const LOG_LEVEL_VARIABLE: &str = "PYTHON_WORKER_LOG_LEVEL";
 /// Import errors should fail the deployment. A slower worker finishes loading while the job runs.
 const START_WAIT: Duration = Duration::from_secs(5);
 /// A successor's worker should be ready when it takes over. Cancellation waits for this.
@@ -109,8 +113,12 @@ fn start_worker(
         "context": describe_context(context),
     });
     let names = calls.iter().map(|call| call.function.name.as_str());
+    let mut command = interpreter.worker_command(local.requirements.as_deref())?;
+    let level = WorkerSettings::of(&site.options).log_level;
+    command.env(LOG_LEVEL_VARIABLE, level.unwrap_or("INFO"));
     let launch = Launch {
-        command: interpreter.worker_command(local.requirements.as_deref())?,
+        command,
+        grant: grant(site),
         interpreter,
         setup: setup.to_string().into_bytes(),
         pickles,
@@ -123,6 +131,13 @@ fn start_worker(
     };
     let worker = WorkerProcess::start(launch, context.waker.clone(), wait)?;
     Ok(Box::new(worker))
+}
+
+fn grant(site: &Site) -> Option<Grant> {
+    let account = site.account.as_ref()?;
+    // A slot runs the subtasks with the same index.
+    let slots: BTreeSet<_> = site.subtasks.iter().map(|subtask| subtask.index).collect();
+    Some(account.grant(site.job.as_str(), Need::of(&site.graph), slots.len()))
 }
 
 fn describe_call(call: &BoundCall) -> Value {
@@ -164,8 +179,13 @@ fn limits(options: &BTreeMap<String, String>) -> Result<Limits> {
         let value = value.map_err(|error| Error::Config(format!("invalid '{key}': {error}")))?;
         Ok((value > 0).then_some(value))
     };
+    let stated_bytes = WorkerSettings::of(options).slot_bytes.unwrap_or(0);
     Ok(Limits {
         timeout: limit(TIMEOUT, parse_duration_ms, DEFAULT_TIMEOUT_MS)?.map(Duration::from_millis),
-        memory_bytes: limit(MEMORY_LIMIT, parse_bytes, DEFAULT_MEMORY_BYTES)?,
+        memory_bytes: limit(
+            MEMORY_LIMIT,
+            parse_bytes,
+            DEFAULT_MEMORY_BYTES.max(stated_bytes),
+        )?,
     })
 }

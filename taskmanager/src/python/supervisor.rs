@@ -16,13 +16,14 @@ use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use weir_common::platform::process_memory::private_bytes;
 use weir_dataflow::{Error, Result, SlotWaker};
 use weir_operators::python::Response;
 
 use super::interpreter::{EXIT_UNUSABLE, Interpreter};
 use super::output::Output;
 use super::{MEMORY_LIMIT, TIMEOUT, protocol};
-use crate::user_code::Process;
+use crate::user_code::{Grant, Overdraft, Process};
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 /// For the `close` methods of the functions.
@@ -49,6 +50,7 @@ pub struct Launch {
     /// Their names, for messages.
     pub functions: String,
     pub limits: Limits,
+    pub grant: Option<Grant>,
 }
 
 /// The supervisor's end of a `WorkerProcess`.
@@ -66,6 +68,7 @@ enum End {
     Exited,
     Hung(Duration),
     OutOfMemory { used: u64, limit: u64 },
+    Overdrawn(Overdraft),
 }
 
 /// Whether the worker owes a response, and since when.
@@ -82,6 +85,9 @@ pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
     let output = Output::default();
     let (mut process, socket) = spawn(launch.command, &launch.interpreter, output.clone())?;
     let pid = process.id();
+    if let Some(grant) = &launch.grant {
+        grant.cover(pid);
+    }
     tracing::info!(%pid, functions = launch.functions, "started a Python worker");
     let (reader, writer) = socket.into_split();
     let debt = Debt {
@@ -99,10 +105,14 @@ pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
         // A forked child can keep the socket open. The delay lets a last error message through.
         () = async { process.exited().await; sleep(CLOSE_TIME).await } => End::Exited,
     };
+    let end = match launch.grant.as_ref().and_then(Grant::overdraft) {
+        Some(overdraft) if !matches!(end, End::Stopped) => End::Overdrawn(overdraft),
+        _ => end,
+    };
     let grace = match end {
         End::Stopped if debt.requests.get() > 0 => SHORT_GRACE,
         End::Stopped | End::Failed(_) | End::Exited => CLOSE_TIME,
-        End::OutOfMemory { .. } => Duration::ZERO,
+        End::OutOfMemory { .. } | End::Overdrawn(_) => Duration::ZERO,
         End::Hung(_) => {
             // The worker prints its stack on this signal.
             process.signal(Signal::SIGUSR1);
@@ -211,8 +221,9 @@ async fn receive(
 async fn watch(pid: Pid, limits: Limits, debt: &Debt) -> End {
     loop {
         sleep(WATCH_INTERVAL).await;
+        // Address space limits would break the allocators of Arrow and NumPy.
         if let Some(limit) = limits.memory_bytes
-            && let Some(used) = private_bytes(pid).filter(|used| *used > limit)
+            && let Some(used) = private_bytes(&pid.to_string()).filter(|used| *used > limit)
         {
             return End::OutOfMemory { used, limit };
         }
@@ -229,11 +240,6 @@ async fn watch(pid: Pid, limits: Limits, debt: &Debt) -> End {
     }
 }
 
-/// Resident memory without mapped files. Address space limits would break the allocators of Arrow and NumPy.
-fn private_bytes(pid: Pid) -> Option<u64> {
-    weir_common::platform::process_memory::status_bytes(&pid.to_string(), "RssAnon:")
-}
-
 fn explain(end: End, functions: &str, status: Option<ExitStatus>, tail: &str) -> Result<()> {
     let what = match end {
         End::Stopped => return Ok(()),
@@ -242,6 +248,7 @@ fn explain(end: End, functions: &str, status: Option<ExitStatus>, tail: &str) ->
             Some(status) => format!("ended unexpectedly ({status})"),
             None => "closed its connection".to_owned(),
         },
+        End::Overdrawn(overdraft) => overdraft.to_string(),
         End::Hung(limit) => format!(
             "made no progress for {limit:?} and was killed; fix the function or raise '{TIMEOUT}'"
         ),

@@ -1,10 +1,13 @@
 //! What the workers for Flink programs and for Python functions have in common: their code, their
-//! environment, their process and their output.
+//! environment, their process, their memory and their output.
 
+mod account;
 pub mod artifacts;
 mod environment;
+pub mod memory_guard;
 pub mod output;
 mod process;
 
+pub use account::{Account, Grant, Overdraft};
 pub use environment::Environment;
 pub use process::Process;

@@ -4,8 +4,10 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use nix::sys::signal::Signal;
+use weir_common::worker_settings::MEMORY;
 
 use super::sizing::CRASH_REPORT;
+use crate::user_code::Overdraft;
 
 const OUT_OF_MEMORY: &str = "Terminating due to java.lang.OutOfMemoryError";
 const CRASH: &str = "# A fatal error has been detected by the Java Runtime Environment";
@@ -61,7 +63,7 @@ impl Cause {
         if let Some(detail) = line.strip_prefix(OUT_OF_MEMORY) {
             let message = format!(
                 "java.lang.OutOfMemoryError{detail} (the heap limit is {} MiB); reduce the \
-                 program's memory use, or raise taskmanager.memory_bytes or worker.min_heap_bytes",
+                 program's memory use, or raise the application's 'memory' (the setting '{MEMORY}')",
                 heap_bytes >> 20
             );
             return Some(Self::new("out_of_memory", message));
@@ -99,6 +101,10 @@ impl Cause {
             Ok(signal) => Self::new("crash", format!("it crashed with {signal}")),
             Err(_) => Self::new("crash", format!("it crashed with signal {number}")),
         }
+    }
+
+    pub fn overdrawn(overdraft: Overdraft) -> Self {
+        Self::new("out_of_memory", format!("it {overdraft}"))
     }
 
     pub fn unresponsive() -> Self {

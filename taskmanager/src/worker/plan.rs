@@ -13,6 +13,7 @@ use tonic::Status;
 use weir_common::config::Config;
 use weir_common::ids::JobId;
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
+use weir_common::worker_settings::WorkerSettings;
 use weir_proto::v1;
 use weir_snapshot::Store;
 
@@ -99,7 +100,16 @@ async fn run(
     };
     let written = tokio::fs::write(&assignment.program, program.encode_to_vec()).await;
     written.map_err(cannot_run)?;
-    run_worker(config, log_id, &directory, Assignment::Plan(assignment)).await?;
+    let settings = WorkerSettings::of(&program.settings);
+    run_worker(
+        node,
+        config,
+        log_id,
+        &directory,
+        &settings,
+        Assignment::Plan(assignment),
+    )
+    .await?;
     let bytes = read(&output.join("graph.pb"), CONTROL_MESSAGE_BYTES).await;
     let graph = v1::JobGraph::decode(&bytes.map_err(cannot_run)?[..]);
     let graph = graph.map_err(|error| refusal(log_id, &format!("invalid job graph: {error}")))?;
@@ -136,7 +146,16 @@ async fn inspect(
     };
     let written = tokio::fs::write(&assignment.sources, sources.encode_to_vec()).await;
     written.map_err(cannot_run)?;
-    run_worker(config, log_id, &directory, Assignment::Inspect(assignment)).await?;
+    let settings = WorkerSettings::default();
+    run_worker(
+        node,
+        config,
+        log_id,
+        &directory,
+        &settings,
+        Assignment::Inspect(assignment),
+    )
+    .await?;
     let bytes = read(&output.join("bundle.pb"), CONTROL_MESSAGE_BYTES).await;
     let bundle = v1::PythonBundle::decode(&bytes.map_err(cannot_run)?[..]);
     bundle.map_err(|error| refusal(log_id, &format!("invalid Python bundle: {error}")))
@@ -144,9 +163,11 @@ async fn inspect(
 
 /// Succeeds if the worker has written its result to [`OUTPUT`].
 async fn run_worker(
+    node: &Node,
     config: &Config,
     log_id: &JobId,
     directory: &Directory,
+    settings: &WorkerSettings,
     assignment: Assignment,
 ) -> Result<(), Status> {
     let output = directory.path().join(OUTPUT);
@@ -159,9 +180,14 @@ async fn run_worker(
         directory: directory.path(),
         job: log_id.as_str(),
         slots: 1,
+        settings,
         memory: Memory::for_planning(&config.worker),
     };
-    let started = Process::start(&launch, assignment).await;
+    let grant = match &node.account {
+        Some(account) => Some(account.grant_planner(log_id.as_str()).await),
+        None => None,
+    };
+    let started = Process::start(&launch, assignment, grant).await;
     let (mut process, mut socket) = started.map_err(cannot_run)?;
     let has_result = tokio::select! {
         Ok(_) = Report::read(&mut socket) => true,

@@ -212,7 +212,15 @@ async fn deploy(
                 node.workers.retire(&worker).await;
             }
             node.workers.make_room(slots, node.slots.len());
-            let worker = Worker::start(node, config, key.job.clone(), slots, Arc::clone(&attempt));
+            let graph = request.graph.as_ref();
+            let worker = Worker::start(
+                node,
+                config,
+                key.job.clone(),
+                graph,
+                slots,
+                Arc::clone(&attempt),
+            );
             let mut by_job = node.workers.by_job.lock();
             by_job.insert(key.job, Arc::clone(&worker));
             worker

@@ -12,6 +12,7 @@ use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use weir_common::config::Config;
+use weir_common::worker_settings::WorkerSettings;
 
 use super::DIRECTORY_PREFIX;
 use super::cause::Cause;
@@ -19,7 +20,7 @@ use super::output::Output;
 use super::protocol::{Assignment, WorkerSpec};
 use super::sizing::{self, Memory, TEMPORARY};
 use crate::node::Node;
-use crate::user_code::{self, Environment};
+use crate::user_code::{self, Environment, Grant};
 
 /// How long a process may take to exit after it has announced that, such as for shutdown hooks.
 const EXIT_GRACE: Duration = Duration::from_secs(5);
@@ -61,11 +62,13 @@ pub struct Launch<'a> {
     pub job: &'a str,
     pub slots: usize,
     pub memory: Memory,
+    pub settings: &'a WorkerSettings,
 }
 
 /// Dropping it kills the process group.
 pub struct Process {
     process: user_code::Process,
+    grant: Option<Grant>,
     last_words: watch::Receiver<Option<Cause>>,
 }
 
@@ -74,6 +77,7 @@ impl Process {
     pub async fn start(
         launch: &Launch<'_>,
         assignment: Assignment,
+        grant: Option<Grant>,
     ) -> io::Result<(Self, UnixStream)> {
         let (sender, last_words) = watch::channel(None);
         let output = Output {
@@ -83,12 +87,16 @@ impl Process {
         };
         let copy = |stdout, stderr| output.copy(stdout, stderr);
         let (process, mut socket) = user_code::Process::start(command(launch), copy)?;
+        if let Some(grant) = &grant {
+            grant.cover(process.id());
+        }
         let mut line = serde_json::to_vec(&spec(launch, assignment))?;
         line.push(b'\n');
         timeout(START_TIMEOUT, socket.write_all(&line)).await??;
         Ok((
             Self {
                 process,
+                grant,
                 last_words,
             },
             socket,
@@ -118,7 +126,10 @@ impl Process {
     /// Kills whatever is left, and logs the remaining output.
     pub async fn finish(self) -> Ended {
         let status = self.process.finish().await;
-        let last_words = self.last_words.borrow().clone();
+        let overdraft = self.grant.as_ref().and_then(Grant::overdraft);
+        let last_words = overdraft
+            .map(Cause::overdrawn)
+            .or(self.last_words.borrow().clone());
         Ended { status, last_words }
     }
 }
@@ -145,8 +156,10 @@ fn spec(launch: &Launch<'_>, assignment: Assignment) -> WorkerSpec {
         memory,
         ..
     } = *launch;
+    let mut config = sizing::worker_config(parent, directory, slots, memory);
+    config.java.options = sizing::java_options(&parent.java.options, launch.settings);
     WorkerSpec {
-        config: sizing::worker_config(parent, directory, slots, memory),
+        config,
         jvm_options: sizing::jvm_options(memory, directory, &parent.taskmanager.data_dir),
         assignment,
     }

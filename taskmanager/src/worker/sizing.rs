@@ -3,7 +3,11 @@
 use std::path::Path;
 
 use weir_common::config::{AuthConfig, Config, SecretsConfig, WorkerConfig};
+use weir_common::job_memory::Need;
+use weir_common::worker_settings::WorkerSettings;
 
+/// Flink's runtime needs about this much.
+const SMALLEST_HEAP_BYTES: u64 = 128 << 20;
 const MIN_NATIVE_BYTES: u64 = 64 << 20;
 /// In the task manager's data directory. Each crash replaces the previous report.
 pub const CRASH_REPORT: &str = "jvm-crash.log";
@@ -26,6 +30,33 @@ impl Memory {
         Self {
             heap_bytes: heap_bytes.max(config.min_heap_bytes),
             native_bytes: share.saturating_sub(heap_bytes).max(MIN_NATIVE_BYTES),
+        }
+    }
+
+    /// Fills the memory that the job has stated, or else shrinks to what it is granted.
+    pub fn fitted(
+        self,
+        config: &WorkerConfig,
+        need: Need,
+        slots: usize,
+        granted_bytes: Option<u64>,
+    ) -> Self {
+        let overhead = need.overhead_bytes(slots);
+        let usual = self.heap_bytes.saturating_add(self.native_bytes + overhead);
+        let Some(total) = need
+            .stated_bytes(slots)
+            .or(granted_bytes.filter(|bytes| *bytes < usual))
+        else {
+            return self;
+        };
+        let data = total.saturating_sub(overhead);
+        let most = data
+            .saturating_sub(MIN_NATIVE_BYTES)
+            .max(SMALLEST_HEAP_BYTES);
+        let heap_bytes = Self::of(config, data, 1, 1).heap_bytes.min(most);
+        Self {
+            heap_bytes,
+            native_bytes: data.saturating_sub(heap_bytes).max(MIN_NATIVE_BYTES),
         }
     }
 
@@ -85,6 +116,19 @@ pub fn worker_config(parent: &Config, directory: &Path, slots: usize, memory: Me
     config
 }
 
+/// `java.options` followed by the job's own, which therefore take precedence.
+pub fn java_options(configured: &str, job: &WorkerSettings) -> String {
+    let level = job
+        .log_level
+        .map(|level| format!("-Dweir.log.level={level}"));
+    let options = format!(
+        "{configured} {} {}",
+        level.unwrap_or_default(),
+        job.jvm_options
+    );
+    options.trim().to_owned()
+}
+
 pub fn jvm_options(memory: Memory, directory: &Path, data_directory: &Path) -> Vec<String> {
     let crash_report = data_directory.join(CRASH_REPORT);
     vec![
@@ -103,6 +147,7 @@ pub fn jvm_options(memory: Memory, directory: &Path, data_directory: &Path) -> V
 #[cfg(test)]
 mod tests {
     use weir_common::config::TlsConfig;
+    use weir_common::job_memory::Runtime;
 
     use super::*;
 
@@ -116,6 +161,25 @@ mod tests {
         assert_eq!(in_mib(Memory::of(&config, 16 << 30, 2, 4)), (6144, 2048));
         assert_eq!(in_mib(Memory::of(&config, 640 << 20, 1, 2)), (512, 80));
         assert_eq!(in_mib(Memory::for_planning(&config)), (512, 64));
+    }
+
+    #[test]
+    fn the_heap_follows_the_stated_or_granted_memory() {
+        let config = WorkerConfig::default();
+        let heap_mib = |slot_bytes: Option<u64>, granted: Option<u64>| {
+            let need = Need {
+                runtime: Runtime::Jvm,
+                slot_bytes,
+            };
+            Memory::of(&config, 640 << 20, 1, 2)
+                .fitted(&config, need, 1, granted)
+                .heap_bytes
+                >> 20
+        };
+        assert_eq!(heap_mib(None, None), 512);
+        assert_eq!(heap_mib(None, Some(4 << 30)), 512);
+        assert_eq!(heap_mib(None, Some(736 << 20)), 416);
+        assert_eq!(heap_mib(Some(2 << 30), None), 1075);
     }
 
     #[test]

@@ -13,7 +13,9 @@ use tonic::Status;
 use weir_common::config::Config;
 use weir_common::failure::FailureLocation;
 use weir_common::ids::JobId;
+use weir_common::job_memory::Need;
 use weir_common::metric_names::{WORKER_FAILURES, WORKERS};
+use weir_common::worker_settings::WorkerSettings;
 use weir_proto::transport::{Channel, Credentials};
 use weir_proto::v1;
 use weir_proto::v1::SubtaskState;
@@ -25,6 +27,7 @@ use super::sizing::Memory;
 use super::{loopback, relay};
 use crate::copies::COPIES;
 use crate::node::Node;
+use crate::user_code::Account;
 
 /// A worker without an attempt waits this long for the next one, to keep its compiled code.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -69,6 +72,9 @@ struct State {
 pub struct Worker {
     pub job: JobId,
     pub slots: usize,
+    need: Need,
+    settings: WorkerSettings,
+    account: Option<Arc<Account>>,
     token: String,
     state: Mutex<State>,
     phase: watch::Sender<Phase>,
@@ -81,6 +87,7 @@ impl Worker {
         node: &Arc<Node>,
         config: &Arc<Config>,
         job: JobId,
+        graph: Option<&v1::JobGraph>,
         slots: usize,
         attempt: Arc<Deployed>,
     ) -> Arc<Self> {
@@ -95,6 +102,11 @@ impl Worker {
         let worker = Arc::new(Self {
             job,
             slots,
+            need: graph.map(Need::of).unwrap_or_default(),
+            settings: graph
+                .map(|graph| WorkerSettings::of(&graph.options))
+                .unwrap_or_default(),
+            account: node.account.clone(),
             token: loopback::new_token(),
             state: Mutex::new(state),
             phase: watch::Sender::new(Phase::Starting),
@@ -242,12 +254,19 @@ impl Worker {
         let (listener, relay_address) = loopback::listen().await?;
         let _relay = relay::serve(node, self, listener, &self.token);
         let memory_bytes = node.options.config.memory_bytes;
+        let usual = Memory::of(&config.worker, memory_bytes, self.slots, node.slots.len());
+        let grant = self
+            .account
+            .as_ref()
+            .map(|account| account.grant(self.job.as_str(), self.need, self.slots));
+        let granted_bytes = grant.as_ref().map(|grant| grant.bytes);
         let launch = Launch {
             parent: config,
             directory: directory.path(),
             job: self.job.as_str(),
             slots: self.slots,
-            memory: Memory::of(&config.worker, memory_bytes, self.slots, node.slots.len()),
+            memory: usual.fitted(&config.worker, self.need, self.slots, granted_bytes),
+            settings: &self.settings,
         };
         let assignment = Assignment::Job(JobAssignment {
             job_id: self.job.to_string(),
@@ -257,7 +276,7 @@ impl Worker {
             token: self.token.clone(),
             state_cache_bytes: launch.memory.state_cache_bytes(),
         });
-        let (mut process, mut socket) = Process::start(&launch, assignment).await?;
+        let (mut process, mut socket) = Process::start(&launch, assignment, grant).await?;
         tracing::info!(
             job = %self.job, pid = process.id(), slots = self.slots,
             heap_mib = launch.memory.heap_bytes >> 20, "worker process started"
@@ -302,7 +321,12 @@ impl Worker {
             self.phase
                 .send_replace(Phase::Ready(report.address, channel));
         }
-        self.retire_if_idle(IDLE_TIMEOUT);
+        let is_short = self.account.as_deref().is_some_and(Account::is_short);
+        self.retire_if_idle(if is_short {
+            Duration::ZERO
+        } else {
+            IDLE_TIMEOUT
+        });
         let mut state = self.state.lock();
         state.reported_at = Instant::now();
         if let Some(metrics) = report.metrics {

@@ -13,6 +13,7 @@ const KEYS: &[(&str, Kind)] = &[
     ("parallelism.default", Parallelism),
     ("pipeline.name", Text),
     ("execution.profile", Text),
+    ("execution.memory-per-slot", Memory(u64::MAX)),
     ("pipeline.jars", Kind::Jars),
     ("pipeline.classpaths", Kind::Jars),
     ("table.exec.planner", OneOf(&["auto", "flink"])),

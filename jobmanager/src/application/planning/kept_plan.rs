@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use tonic::Status;
 use weir_application::reconcile::RecordExt as _;
-use weir_application::spec::PARALLELISM_SETTING;
+use weir_application::spec::{PARALLELISM_SETTING, worker_fields};
 use weir_common::config::ProfileGrant;
 use weir_common::problem::Action;
 use weir_proto::v1;
@@ -79,6 +79,7 @@ pub fn affects_planning(old: &v1::ApplicationSpec, new: &v1::ApplicationSpec) ->
         || old.properties != new.properties
         || settings(old) != settings(new)
         || checkpoint_fields(old).ne(checkpoint_fields(new))
+        || worker_fields(old) != worker_fields(new)
         || old.main_class != new.main_class
         || old.arguments != new.arguments
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use weir_application::spec::{
     CHECKPOINT_INTERVAL_SETTING as INTERVAL, MIN_PAUSE_SETTING as MIN_PAUSE,
-    PARALLELISM_SETTING as PARALLELISM, SpecError, SpecExt,
+    PARALLELISM_SETTING as PARALLELISM, SpecError, SpecExt, worker_fields,
 };
 use weir_common::problem::{Action, Remedy};
 use weir_common::units::parse_duration_ms;
@@ -175,6 +175,11 @@ impl Settings<'_> {
             session.set(key, &value).map_err(general)?;
             graph.options.insert(key.to_owned(), value);
         }
+        warnings.extend(apply_worker_fields(
+            self.spec,
+            &mut graph,
+            self.job_defaults,
+        ));
         graph.checkpoint = Some(session.checkpoint());
         warnings.extend(uncommitted_output(&graph, self.connectors));
         let planned = session.parallelism();
@@ -273,6 +278,24 @@ pub fn checkpoint_fields(
     ]
     .into_iter();
     fields.filter_map(|(key, value)| Some((key, format!("{} ms", value?.as_millis()))))
+}
+
+/// Returns a warning for each setting of the code that a field overrides.
+fn apply_worker_fields(
+    spec: &v1::ApplicationSpec,
+    graph: &mut v1::JobGraph,
+    job_defaults: &Options,
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (key, value) in worker_fields(spec) {
+        let former = graph.options.insert(key.clone(), value.clone());
+        if former.is_some_and(|former| former != value && job_defaults.get(&key) != Some(&former)) {
+            warnings.push(format!(
+                "'{key}' is ignored, because the application's field takes precedence"
+            ));
+        }
+    }
+    warnings
 }
 
 /// A warning if sinks commit with checkpoints and the job takes no periodic ones.

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::cell::{Ref, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_common::job_memory::Need;
 use weir_provisioner::{Cluster, Culprit, Demand, Pool, PoolName, Suspects, Worker};
 
 use super::{Member, Members};
@@ -21,6 +22,7 @@ pub struct Claim {
     pub profile: String,
     pub is_dedicated: bool,
     pub slots: usize,
+    pub memory: Need,
     /// See [`Demand`].
     pub optional_slots: usize,
     pub is_greedy: bool,
@@ -51,13 +53,15 @@ struct Returning {
 }
 
 /// Slots that other owners may not take.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Booking {
     pub owner: String,
     pub profile: String,
     pub is_dedicated: bool,
     /// Including those that the owner holds.
     pub slots: usize,
+    /// The memory that the owner held on each task manager. Set by [`Members::book`].
+    pub kept_bytes: BTreeMap<String, u64>,
 }
 
 /// What determines the pool of a job.
@@ -103,7 +107,7 @@ pub(super) struct Pools {
     silent: BTreeMap<String, BTreeSet<String>>,
 }
 
-fn optional(name: &str) -> Pool {
+pub(super) fn optional(name: &str) -> Pool {
     (!name.is_empty()).then(|| name.to_owned())
 }
 
@@ -184,10 +188,21 @@ impl Members {
         // An update that needs fewer slots may yet be rolled back.
         let held = self.held_by(&booking.owner, &self.pool_for(booking.tenant()));
         booking.slots = booking.slots.max(held);
+        let owner = booking.owner.as_str();
+        let hosts = self
+            .jobs_of(owner)
+            .flat_map(|job_id| self.held.hosts(job_id));
+        let kept =
+            hosts.filter_map(|id| Some((id.to_owned(), *self.charges(id, None).get(owner)?)));
+        booking.kept_bytes = kept.collect();
         self.version += 1;
         self.pools.last_booking += 1;
         self.pools.bookings.insert(self.pools.last_booking, booking);
         self.pools.last_booking
+    }
+
+    pub(super) fn bookings(&self) -> impl Iterator<Item = &Booking> {
+        self.pools.bookings.values()
     }
 
     pub fn unbook(&mut self, id: u64) {
@@ -242,6 +257,16 @@ impl Members {
         lacking.into_values().sum()
     }
 
+    /// The applications that are about to return to their slots.
+    pub(super) fn restarting(&self) -> Vec<&Claim> {
+        let returning = self.returning();
+        let jobs = returning
+            .turns
+            .iter()
+            .filter(|(_, turn)| **turn == Turn::Restarting);
+        jobs.filter_map(|(job_id, _)| self.claim(job_id)).collect()
+    }
+
     fn returning(&self) -> Ref<'_, Returning> {
         if self.pools.returning.borrow().version != self.version {
             let turns = self.pools.claims.iter().filter_map(|(job_id, claim)| {
@@ -272,7 +297,7 @@ impl Members {
         }
     }
 
-    fn is_serving(&self, id: &str, pool: &str) -> bool {
+    pub(super) fn is_serving(&self, id: &str, pool: &str) -> bool {
         let member = self.members.get(id);
         member.is_some_and(|member| self.serves(id, member, pool))
     }
@@ -310,6 +335,7 @@ impl Members {
         });
         Cluster {
             workers: workers.collect(),
+            least_task_managers: self.least_task_managers(),
             demands: self.within_quotas(self.demands(is_settling)),
         }
     }

@@ -127,7 +127,8 @@ impl Members {
         let free: usize = takers.keys().map(|id| self.free_slots(id) as usize).sum();
         let own = self.held.hosts(job.id).filter(|id| takers.contains_key(id));
         let slots = free.saturating_sub(self.reserved_for_others(job)) + own.count();
-        slots.min(self.quota_of_job(job.id))
+        let fitting: usize = takers.keys().map(|id| self.fitting_slots(id, job.id)).sum();
+        slots.min(fitting).min(self.quota_of_job(job.id))
     }
 
     fn reserved_for_others(&self, job: Applicant) -> usize {
@@ -147,7 +148,9 @@ impl Members {
     pub fn open_to(&self, job: Applicant) -> Resources {
         let takers = self.takers(job);
         let mut avoided: BTreeSet<String> = self.avoided().cloned().collect();
-        let is_alternative = |id: &&str| !avoided.contains(*id) && self.free_slots(id) > 0;
+        let is_alternative = |id: &&str| {
+            !avoided.contains(*id) && self.fitting_slots(id, job.id) > self.slots_on(id, job.id)
+        };
         if !avoided.is_empty() && !takers.keys().any(is_alternative) {
             avoided.clear();
         }
@@ -255,8 +258,16 @@ impl Members {
         is_free: impl Fn(&str, u32) -> bool,
     ) -> Result<Vec<v1::SlotPlace>, Shortage> {
         let mut by_rank: BTreeMap<_, Vec<FreeSlots>> = BTreeMap::new();
+        let mut free: usize = 0;
         for (id, member) in self.takers(job) {
             let mut others: Vec<u32> = (0..member.slots).filter(|it| is_free(id, *it)).collect();
+            free += others.len();
+            if member.offer.is_some() {
+                let is_kept =
+                    |slot: &u32| self.held.holder(id, *slot) == Some(job.id) && !is_free(id, *slot);
+                let kept = (0..member.slots).filter(is_kept).count();
+                others.truncate(self.fitting_slots(id, job.id).saturating_sub(kept));
+            }
             let is_provisioned = !member.instance.is_empty();
             let preference = match is_provisioned && self.free_slots(id) == member.slots {
                 true => Preference::Removable,
@@ -277,7 +288,7 @@ impl Members {
         }
         let tiers: Vec<_> = by_rank.into_values().collect();
         let there: usize = tiers.iter().flatten().map(|free| free.slots.len()).sum();
-        let there = there.saturating_sub(reserved);
+        let there = there.min(free.saturating_sub(reserved));
         if there < wanted.least {
             return Err(Shortage {
                 needed: wanted.least,

@@ -3,7 +3,7 @@
 use weir_provisioner::{Limits, Obstacle, Pool, Sizing};
 
 use crate::cluster::leadership::Leadership;
-use crate::cluster::members::{Members, Tenant};
+use crate::cluster::members::{Members, MemoryShortage, Tenant};
 use crate::cluster::scheduler::place::Shortage;
 
 /// Why slots are not available, with the remedy.
@@ -12,6 +12,8 @@ pub enum CapacityError {
     /// Without a provisioner.
     #[error("the job {0}; add task managers or choose a lower parallelism")]
     Shortage(Shortage),
+    #[error(transparent)]
+    Memory(#[from] MemoryShortage),
     #[error(
         "the job needs {needed} slots, but only {obtainable} can be provisioned with at most \
          {max_task_managers} task managers; raise provisioner.max_task_managers, stop other jobs \
@@ -159,6 +161,27 @@ pub(super) fn obstacle(leader: &Leadership, pool_name: &str) -> Option<Obstacle>
 
 /// Why a job does not have its slots, with the remedy. `None` if nothing is in its way.
 pub fn explain(leader: &Leadership, job_id: &str) -> Option<String> {
+    explain_memory(leader, job_id).or_else(|| explain_slots(leader, job_id))
+}
+
+/// Like [`explain`], if the reason is memory.
+pub fn explain_memory(leader: &Leadership, job_id: &str) -> Option<String> {
+    let members = leader.members.lock();
+    let claim = members.claim(job_id)?;
+    let shortage = members.memory_shortage(job_id, claim.slots, leader.backend.is_some())?;
+    let obstacle = obstacle(leader, &members.pool_for(claim.tenant()));
+    Some(match (shortage, obstacle) {
+        (MemoryShortage::TooLarge { .. }, _) | (_, None) => shortage.to_string(),
+        (_, Some(Obstacle::Starting(_))) => {
+            "waiting for a task manager to start, because the others lack memory".to_owned()
+        }
+        (_, Some(Obstacle::Failing(reason))) => {
+            format!("{shortage}; {}", CapacityError::Failing(reason))
+        }
+    })
+}
+
+fn explain_slots(leader: &Leadership, job_id: &str) -> Option<String> {
     let members = leader.members.lock();
     let claim = members.claim(job_id)?;
     let pool = &*members.pool_for(claim.tenant());

@@ -1,5 +1,6 @@
 //! Derives the needs of jobs from the log.
 
+use weir_common::job_memory::Need;
 use weir_proto::v1;
 
 use crate::application;
@@ -51,6 +52,7 @@ fn claim_of(record: &v1::JobRecord, is_dedicated: bool) -> Option<Claim> {
         profile: record.profile.clone(),
         is_dedicated,
         slots: widest(|_| true),
+        memory: Need::of(graph),
         optional_slots: 0,
         is_greedy: false,
         is_movable: (graph.checkpoint.as_ref()).is_some_and(|it| !it.directory.is_empty()),

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use weir_provisioner::{Planner, Sizing};
 
-pub use capacity::{check_dedicated, expects_slots, explain, obtainable};
+pub use capacity::{check_dedicated, expects_slots, explain, explain_memory, obtainable};
 pub use claims::admit;
 pub use driver::run;
 pub use reservation::{Reservation, acquire, reserve};

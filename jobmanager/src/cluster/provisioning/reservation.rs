@@ -7,7 +7,7 @@ use weir_provisioner::Obstacle;
 
 use super::capacity::{self, CapacityError};
 use crate::cluster::leadership::Leadership;
-use crate::cluster::members::{Applicant, Booking, Tenant};
+use crate::cluster::members::{Applicant, Booking, MemoryShortage, Tenant};
 
 /// Until it is dropped, the slots are provisioned and no other job gets them. Must not be dropped
 /// while `Leadership::members` is locked.
@@ -28,6 +28,7 @@ pub fn reserve(
         profile: tenant.profile.to_owned(),
         is_dedicated: tenant.is_dedicated,
         slots,
+        ..Booking::default()
     };
     let mut members = leader.members.lock();
     capacity::check(leader, &members, tenant, slots)?;
@@ -54,11 +55,37 @@ pub async fn acquire(
     let claim = claim.ok_or_else(|| CapacityError::Failing("the job has ended".to_owned()))?;
     let reservation = reserve(leader, claim.tenant(), slots)?;
     reservation.ready().await?;
+    wait_for_memory(leader, job_id, slots).await;
     check_open_slots(leader, job_id, slots)?;
     Ok(reservation)
 }
 
+fn memory_shortage(leader: &Leadership, job_id: &str, slots: usize) -> Option<MemoryShortage> {
+    leader
+        .members
+        .lock()
+        .memory_shortage(job_id, slots, leader.backend.is_some())
+}
+
+/// If the reserved slots lack memory, the provisioner starts further task managers.
+async fn wait_for_memory(leader: &Leadership, job_id: &str, slots: usize) {
+    let timeout = Duration::from_millis(leader.config.jobmanager.slot_timeout_ms);
+    let mut resources = leader.resources();
+    let is_coming = || {
+        matches!(
+            memory_shortage(leader, job_id, slots),
+            Some(MemoryShortage::Taken { .. })
+        ) && capacity::expects_slots(leader, job_id)
+    };
+    let wait = async { while is_coming() && resources.changed().await.is_ok() {} };
+    // The caller reports what is still missing.
+    let _ = tokio::time::timeout(timeout, wait).await;
+}
+
 fn check_open_slots(leader: &Leadership, job_id: &str, slots: usize) -> Result<(), CapacityError> {
+    if let Some(shortage) = memory_shortage(leader, job_id, slots) {
+        return Err(shortage.into());
+    }
     let record = leader.raft.view().read().job(job_id);
     let Some(graph) = record.as_ref().and_then(|record| record.graph.as_ref()) else {
         return Ok(());

@@ -205,18 +205,24 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
     };
     let snapshots = change.iter().flat_map(|change| &change.snapshots);
     let mut versions = change.iter().flat_map(|change| &change.versions);
-    let is_confined = |version: &v1::ApplicationVersion| {
+    let is_new_version = |version: &v1::ApplicationVersion| {
         !version.author_prefixes.is_empty()
-            || version
-                .spec
-                .as_ref()
-                .is_some_and(|spec| !spec.profile.is_empty())
+            || version.spec.as_ref().is_some_and(|spec| {
+                [
+                    &spec.profile,
+                    &spec.memory,
+                    &spec.jvm_options,
+                    &spec.log_level,
+                ]
+                .iter()
+                .any(|field| !field.is_empty())
+            })
     };
     let mut transfers = snapshots.flat_map(|snapshot| &snapshot.operations);
     if change
         .and_then(|change| change.state.as_ref())
         .is_some_and(has_new_fields)
-        || versions.any(is_confined)
+        || versions.any(is_new_version)
         || transfers.any(|operation| operation.canonical || !operation.source.is_empty())
     {
         CLUSTER_VERSION_3

@@ -63,6 +63,8 @@ fn has_same_code(left: &v1::ApplicationVersion, right: &v1::ApplicationVersion) 
             spec.arguments,
             spec.flink_version,
             spec.profile,
+            spec.memory,
+            spec.jvm_options,
         )
     };
     left.code_sha256 == right.code_sha256

@@ -234,6 +234,7 @@ impl Pass<'_> {
             operation: progress.operation_id,
             slots: progress.slots,
             profile: self.target_profile(progress),
+            slot_bytes: spec.and_then(|spec| weir_common::units::parse_bytes(&spec.memory).ok()),
             dedicated: self.draft.stays_isolated(progress)
                 || spec.is_some_and(|it| it.is_dedicated()),
         }

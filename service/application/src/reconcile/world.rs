@@ -48,6 +48,8 @@ pub enum Effect {
     Reserve {
         operation: u64,
         slots: u32,
+        /// The field `memory`.
+        slot_bytes: Option<u64>,
         dedicated: bool,
         profile: String,
     },

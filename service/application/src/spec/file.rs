@@ -64,6 +64,15 @@ pub struct ApplicationFile {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(deserialize_with = "or_empty")]
     pub settings: BTreeMap<String, String>,
+    /// Memory for each slot, such as 1gb. Default: the slot's share of its task manager.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory: Option<String>,
+    /// Options for the JVMs of a Flink program, such as "-Xss4m -Dmode=fast".
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jvm_options: Option<String>,
+    /// Log level of a Flink program or of Python functions: DEBUG, INFO, WARN or ERROR. Default: INFO.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_level: Option<String>,
     /// The profile that gives it an identity and limits what it may use. Default: 'default'.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile: Option<String>,
@@ -184,6 +193,9 @@ impl ApplicationFile {
                 .map(Snapshots::to_spec)
                 .transpose()?,
             settings: self.settings.clone(),
+            memory: self.memory.clone().unwrap_or_default(),
+            jvm_options: self.jvm_options.clone().unwrap_or_default(),
+            log_level: self.log_level.clone().unwrap_or_default(),
             profile: self.profile.clone().unwrap_or_default(),
             isolation: isolation.into(),
             automatic_rollback: self.automatic_rollback,
@@ -234,6 +246,9 @@ impl ApplicationFile {
                 standalone: nonzero(it.standalone),
             }),
             settings: spec.settings.clone(),
+            memory: nonzero(spec.memory.clone()),
+            jvm_options: nonzero(spec.jvm_options.clone()),
+            log_level: nonzero(spec.log_level.clone()),
             profile: nonzero(spec.profile.clone()),
             isolation: match spec.isolation() {
                 v1::Isolation::Unspecified => None,

@@ -71,6 +71,7 @@ pub fn validate(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
     check_autoscaling(spec)?;
     check_backups(spec)?;
     check_settings(spec)?;
+    super::workers::check(spec)?;
     if !spec.code_version.is_empty() && !spec.code.contains("://") {
         let message = "applies only if 'code' is an s3:// URL";
         return Err(SpecError::new(&["code_version"], message));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use prost::Message as _;
 use weir_application::spec::{
     CHECKPOINT_INTERVAL_SETTING as INTERVAL, DEFAULT_CHECKPOINT_INTERVAL,
-    PARALLELISM_SETTING as PARALLELISM, SpecError, SpecExt as _,
+    PARALLELISM_SETTING as PARALLELISM, SpecError, SpecExt as _, worker_fields,
 };
 use weir_common::limits::PARALLELISM_MAX;
 use weir_common::secrets::REFERENCE_START;
@@ -55,6 +55,7 @@ impl<'a> ProgramSettings<'a> {
         }
         settings.retain(|key, _| !is_managed(key));
         settings.extend(checkpoint_fields(spec).map(|(key, value)| (key.to_owned(), value)));
+        settings.extend(worker_fields(spec));
         let precedence = precedence(spec, code.kind(), earlier)?;
         if precedence == Some(PROGRAM) {
             settings.insert(PRECEDENCE.to_owned(), PROGRAM.to_owned());
@@ -129,6 +130,7 @@ impl<'a> ProgramSettings<'a> {
             return Err(SpecError::new(&[], message).marking(remedy));
         }
         hosted::normalize(&mut graph);
+        graph.options.extend(worker_fields(self.spec));
         if let Some(job) = &mut graph.hosted {
             // Both are set whenever a job starts.
             job.location.clear();

@@ -40,9 +40,8 @@ fn allocate(members: &mut Members, id: &str, slots: usize) -> Vec<String> {
 fn booking(owner: &str, slots: usize) -> Booking {
     Booking {
         owner: owner.to_owned(),
-        profile: String::new(),
-        is_dedicated: false,
         slots,
+        ..Booking::default()
     }
 }
 

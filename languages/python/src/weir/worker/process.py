@@ -30,7 +30,7 @@ def attach() -> Channel:
         stream.reconfigure(line_buffering=True, encoding="utf-8", errors="backslashreplace")  # type: ignore[union-attr]
     # The task manager asks for the stack of a worker that hangs.
     faulthandler.register(signal.SIGUSR1)
-    logging.basicConfig(level=logging.INFO, format="%(levelname)s %(name)s: %(message)s")
+    logging.basicConfig(level=os.environ.get("PYTHON_WORKER_LOG_LEVEL", "INFO"), format="%(levelname)s %(name)s: %(message)s")
     return Channel(connection)
 
 

@@ -35,6 +35,10 @@ export interface DeployForm {
   keep: Numeric;
   automaticRollback: boolean;
   dedicated: boolean;
+  profile: string;
+  memory: string;
+  jvmOptions: string;
+  logLevel: string;
   properties: string[][];
   settings: string[][];
   restore: RestoreChoice;
@@ -66,6 +70,10 @@ export function initialForm(current: ApplicationSpec | undefined, start: boolean
     keep: spec.snapshots?.keep || "",
     automaticRollback: spec.automaticRollback ?? true,
     dedicated: spec.isolation === Isolation.DEDICATED,
+    profile: spec.profile,
+    memory: spec.memory,
+    jvmOptions: spec.jvmOptions,
+    logLevel: spec.logLevel,
     properties: propertyRows(spec),
     settings: Object.entries(spec.settings),
     restore: DEFAULT_RESTORE,
@@ -103,6 +111,9 @@ export function toSpec(form: DeployForm, kind: Program_Kind, current: Applicatio
   spec.mainClass = kind === Program_Kind.JAR ? form.mainClass.trim() : "";
   spec.arguments = isProgram(kind) ? form.arguments.flat() : [];
   if (isProgram(kind)) spec.flinkVersion = form.flinkVersion.trim();
+  for (const field of ["profile", "memory", "jvmOptions", "logLevel"] as const) {
+    if (changed(field)) spec[field] = form[field].trim();
+  }
   if (changed("properties")) spec.properties = propertyGroups(form.properties);
   if (changed("automaticRollback")) spec.automaticRollback = form.automaticRollback;
   if (changed("dedicated")) spec.isolation = form.dedicated ? Isolation.DEDICATED : Isolation.SHARED;

@@ -126,7 +126,7 @@ export function CodeSection(props: SectionProps & { kind: Program_Kind }) {
 }
 
 export function ScalingSection(props: SectionProps) {
-  const { count, seconds, flag } = bind(props);
+  const { text, count, seconds, flag } = bind(props);
   return (
     <Panel title="Scaling">
       <Stack gap="sm">
@@ -149,6 +149,12 @@ export function ScalingSection(props: SectionProps) {
             <NumberInput label="Maximum" placeholder={String(DEFAULT_AUTOSCALING_MAX)} {...count("max")} />
           </SimpleGrid>
         )}
+        <SimpleGrid cols={{ base: 1, xs: 2 }}>
+          <TextInput label="Profile" placeholder="Default" {...text("profile")} />
+          <TextInput label="Memory per slot" placeholder="Such as 1gb" {...text("memory")} />
+          <TextInput label="JVM options" placeholder="None" {...text("jvmOptions")} />
+          <TextInput label="Log level" placeholder="INFO" {...text("logLevel")} />
+        </SimpleGrid>
         <Checkbox label="Dedicated task managers" {...flag("dedicated")} />
       </Stack>
     </Panel>

@@ -8,7 +8,7 @@ use super::Definition;
 use super::stored::StoredMonitoring;
 use crate::msf::error::{Error, Exception};
 use crate::msf::model::{
-    Checkpoints, ConfigurationType, FlinkConfiguration, Monitoring, Parallelism,
+    Checkpoints, ConfigurationType, FlinkConfiguration, LogLevel, Monitoring, Parallelism,
 };
 
 const DEFAULT_CHECKPOINTS: v1::CheckpointsSpec = v1::CheckpointsSpec {
@@ -150,7 +150,7 @@ impl Definition {
     }
 
     fn set_monitoring(&mut self, given: &Monitoring) -> Result<(), Error> {
-        let current = &self.stored.monitoring;
+        let current = self.monitoring();
         let has_values = given.log_level.is_some() || given.metrics_level.is_some();
         let types = (given.configuration_type, current.configuration_type);
         self.stored.monitoring = match is_default("MonitoringConfiguration", types, has_values)? {
@@ -161,7 +161,27 @@ impl Definition {
                 log_level: given.log_level.unwrap_or(current.log_level),
             },
         };
+        let level = match self.stored.monitoring.log_level {
+            LogLevel::Info => "",
+            LogLevel::Debug => "DEBUG",
+            LogLevel::Warn => "WARN",
+            LogLevel::Error => "ERROR",
+        };
+        level.clone_into(&mut self.spec.log_level);
         Ok(())
+    }
+
+    /// Earlier releases stored the level without putting it into the spec.
+    fn monitoring(&self) -> StoredMonitoring {
+        let stored = self.stored.monitoring.clone();
+        match serde_json::from_value(json!(self.spec.log_level.trim().to_uppercase())) {
+            Ok(log_level) => StoredMonitoring {
+                configuration_type: ConfigurationType::Custom,
+                log_level,
+                ..stored
+            },
+            Err(_) => stored,
+        }
     }
 
     /// Omits the durations that the spec leaves to the code or the cluster.
@@ -177,7 +197,7 @@ impl Definition {
                 "MinPauseBetweenCheckpoints":
                     checkpoints.min_pause_ms.or_else(|| setting(MIN_PAUSE_SETTING)),
             },
-            "MonitoringConfigurationDescription": self.stored.monitoring,
+            "MonitoringConfigurationDescription": self.monitoring(),
             "ParallelismConfigurationDescription": {
                 "ConfigurationType": self.parallelism_type(),
                 "Parallelism": self.parallelism(),

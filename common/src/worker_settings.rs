@@ -1,0 +1,36 @@
+//! The job settings behind the application fields `memory`, `jvm_options` and `log_level`.
+
+use std::collections::BTreeMap;
+
+use crate::units::parse_bytes;
+
+/// Flink's `taskmanager.memory.*` keys size a whole process, and scripts that carry them must keep running.
+pub const MEMORY: &str = "execution.memory-per-slot";
+pub const JVM_OPTIONS: &str = "env.java.opts.taskmanager";
+pub const LOG_LEVEL: &str = "env.log.level";
+
+/// What a job asks of the processes that run its code.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WorkerSettings {
+    pub slot_bytes: Option<u64>,
+    pub jvm_options: String,
+    pub log_level: Option<&'static str>,
+}
+
+impl WorkerSettings {
+    /// Skips invalid values, which the plans of earlier releases can contain.
+    pub fn of(options: &BTreeMap<String, String>) -> Self {
+        let slot_bytes = options.get(MEMORY).and_then(|text| parse_bytes(text).ok());
+        Self {
+            slot_bytes: slot_bytes.filter(|bytes| *bytes > 0),
+            jvm_options: options.get(JVM_OPTIONS).cloned().unwrap_or_default(),
+            log_level: options.get(LOG_LEVEL).and_then(|text| log_level(text)),
+        }
+    }
+}
+
+/// The name of a level in both Log4j and Python.
+pub fn log_level(text: &str) -> Option<&'static str> {
+    let mut levels = ["DEBUG", "INFO", "WARN", "ERROR"].into_iter();
+    levels.find(|level| level.eq_ignore_ascii_case(text.trim()))
+}
