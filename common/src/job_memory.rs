@@ -62,8 +62,20 @@ impl Need {
         }
     }
 
+    /// At least what its workers need to start.
     pub fn stated_bytes(self, slots: usize) -> Option<u64> {
-        Some(self.slot_bytes?.saturating_mul(slots as u64))
+        Some(
+            self.slot_bytes?
+                .saturating_mul(slots as u64)
+                .max(self.least_bytes(slots)),
+        )
+    }
+
+    fn least_bytes(self, slots: usize) -> u64 {
+        match self.runtime {
+            Runtime::Native | Runtime::Functions(_) => self.overhead_bytes(slots),
+            Runtime::Jvm | Runtime::PyFlink => JVM_DATA_BYTES + self.overhead_bytes(slots),
+        }
     }
 
     /// What its workers on one task manager take before they hold any data.
@@ -121,11 +133,10 @@ impl Offer {
             return 0;
         }
         let native = self.native_bytes(need, slots);
-        let least = match need.runtime {
-            Runtime::Native => return native.max(need.stated_bytes(slots).unwrap_or(0)),
-            Runtime::Functions(_) => native + need.overhead_bytes(slots),
-            Runtime::Jvm | Runtime::PyFlink => JVM_DATA_BYTES + need.overhead_bytes(slots),
-        };
+        if need.runtime == Runtime::Native {
+            return native.max(need.stated_bytes(slots).unwrap_or(0));
+        }
+        let least = native + need.least_bytes(slots);
         match need.stated_bytes(slots) {
             Some(stated) => stated.saturating_add(native),
             None => least
@@ -215,6 +226,7 @@ mod tests {
         assert_eq!(offer.worker_bytes(need(512 << 20), 2), 1 << 30);
         assert_eq!(offer.fitting_slots(need(512 << 20), 0), 2);
         assert_eq!(offer.fitting_slots(need(512 << 20), 1 << 30), 0);
+        assert_eq!(offer.worker_bytes(need(512), 1), FUNCTION_WORKER_BYTES);
         assert_eq!(offer.fitting_slots(need(u64::MAX), 0), 0);
     }
 }

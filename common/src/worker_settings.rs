@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::units::parse_bytes;
 
-/// Flink's `taskmanager.memory.*` keys size a whole process, and scripts that carry them must keep running.
+// Flink's `taskmanager.memory.*` and `env.java.opts.*` describe its own processes, and scripts that carry them must keep running.
 pub const MEMORY: &str = "execution.memory-per-slot";
-pub const JVM_OPTIONS: &str = "env.java.opts.taskmanager";
+pub const JVM_OPTIONS: &str = "execution.jvm-options";
 pub const LOG_LEVEL: &str = "env.log.level";
 
 /// What a job asks of the processes that run its code.
@@ -26,6 +26,27 @@ impl WorkerSettings {
             jvm_options: options.get(JVM_OPTIONS).cloned().unwrap_or_default(),
             log_level: options.get(LOG_LEVEL).and_then(|text| log_level(text)),
         }
+    }
+
+    /// Without the JVM options that assume the job's heap, or take a port that its running worker has.
+    pub fn for_planning(mut self) -> Self {
+        let prefixes = [
+            "-Xms",
+            "-Xmn",
+            "-agentlib:",
+            "-javaagent:",
+            "-Dcom.sun.management.jmxremote",
+        ];
+        let is_kept = |option: &&str| {
+            option.contains(['"', '\''])
+                || !prefixes.iter().any(|prefix| option.starts_with(prefix))
+        };
+        self.jvm_options = self
+            .jvm_options
+            .split_inclusive(char::is_whitespace)
+            .filter(is_kept)
+            .collect();
+        self
     }
 }
 

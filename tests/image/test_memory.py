@@ -1,4 +1,4 @@
-from harness import deploy_spec, numbers, stop_and_check, wait_for_progress
+from harness import deploy, deploy_spec, numbers, stop_and_check, wait_for_progress
 from pods import eventually
 
 FUNCTION = "SET 'python.files' = 'ballast.py'; CREATE TEMPORARY FUNCTION spell AS 'ballast.spell' LANGUAGE PYTHON;"
@@ -30,4 +30,18 @@ def test_applications_beyond_the_memory_limit_wait(cluster):
     cluster.weir("app", "stop", first)
     wait_for_progress(cluster, [second])
     stop_and_check(cluster, [second])
+    assert [pod.oom_kills() for pod in cluster.pods] == [0, 0]
+
+
+def test_a_leak_restarts_only_its_own_application(cluster):
+    cluster.install({"jobmanager": {"replicas": 1}, "taskmanager": {"replicas": 1}})
+    deploy(cluster, "sql")
+    script = (cluster.code / "sequence.sql").read_text().replace("CAST(n AS STRING)", "spell(n)").replace("out/sql", "out/leak")
+    (cluster.code / "leak.sql").write_text(FUNCTION.replace("ballast.spell", "ballast.leak") + script)
+    deploy_spec(cluster, {"name": "leak", "code": "leak.sql"}, "--no-wait")
+    eventually("the worker is killed", lambda: "within its memory limit" in str(cluster.weir_json("app", "status", "leak")))
+    wait_for_progress(cluster, ["sql"])
+    assert cluster.weir_json("app", "status", "sql")["job"]["restarts"] == 0
+    cluster.weir("app", "stop", "leak", "--force")
+    stop_and_check(cluster, ["sql"])
     assert [pod.oom_kills() for pod in cluster.pods] == [0, 0]

@@ -41,6 +41,15 @@ pub fn private_bytes(pid: &str) -> Option<u64> {
     Some(status_bytes(pid, "RssAnon:")? + status_bytes(pid, "RssShmem:").unwrap_or(0))
 }
 
+/// Like [`private_bytes`], but a page that forked processes share counts once. It is slower.
+pub fn proportional_bytes(pid: &str) -> Option<u64> {
+    let field = |name| field_bytes(&format!("/proc/{pid}/smaps_rollup"), name);
+    let shared = status_bytes(pid, "RssShmem:").unwrap_or(0);
+    field("Pss_Anon:")
+        .map(|bytes| bytes + shared)
+        .or_else(|| private_bytes(pid))
+}
+
 /// A size in `/proc/PID/status`, such as that of the field `RssAnon:`.
 pub fn status_bytes(pid: &str, field: &str) -> Option<u64> {
     field_bytes(&format!("/proc/{pid}/status"), field)

@@ -8,7 +8,6 @@ use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weir_application::reconcile::{Effect, Outcome, RecordExt as _, layout};
 use weir_common::backoff::Backoff;
-use weir_common::job_memory::Need;
 use weir_common::problem::{ErrorCode, Problem};
 
 use super::planning::site::plan_stored;
@@ -185,11 +184,7 @@ impl Site {
                     profile,
                     is_dedicated: *dedicated,
                 };
-                let need = Need {
-                    slot_bytes: *slot_bytes,
-                    ..Need::default()
-                };
-                *reservation = Some(self.reserve(*slots as usize, need, tenant).await?);
+                *reservation = Some(self.reserve(*slots as usize, *slot_bytes, tenant).await?);
             }
             Effect::Suspend { job_id, drain } if !self.is_batch(job_id) => {
                 // Without a directory, the job stops at a checkpoint.
@@ -289,17 +284,12 @@ impl Site {
     async fn reserve(
         &self,
         slots: usize,
-        need: Need,
+        slot_bytes: Option<u64>,
         tenant: Tenant<'_>,
     ) -> Result<Reservation, Setback> {
         let leader = &self.leader;
         let reserved = async {
-            // An update that can never run must not stop the running job.
-            leader
-                .members
-                .lock()
-                .check_size(tenant, need, leader.backend.is_some())?;
-            let reservation = provisioning::reserve(leader, tenant, slots)?;
+            let reservation = provisioning::reserve(leader, tenant, slots, slot_bytes)?;
             reservation.ready().await.map(|()| reservation)
         };
         // A new leader has not heard from all task managers yet.

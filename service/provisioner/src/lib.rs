@@ -16,5 +16,5 @@ mod suspects;
 pub use backend::{Backend, BackendError, Instance, InstanceSpec, InstanceState, StopMode};
 pub use planner::{Action, Event, Obstacle, Planner, Timing};
 pub use pool_name::PoolName;
-pub use sizing::{Cluster, Demand, Limits, Pool, Sizing, Worker};
+pub use sizing::{Cluster, Demand, Limits, MemoryDemand, Pool, Sizing, Worker};
 pub use suspects::{Culprit, Suspects};

@@ -78,8 +78,16 @@ pub struct Cluster {
     pub workers: Vec<Worker>,
     /// In order of priority.
     pub demands: Vec<Demand>,
-    /// The provisioned task managers that a pool needs for its jobs' memory.
-    pub least_task_managers: BTreeMap<Pool, usize>,
+    /// For the pools in which memory runs out before slots do.
+    pub memory: BTreeMap<Pool, MemoryDemand>,
+}
+
+/// The provisioned task managers that a pool needs for its jobs' memory.
+#[derive(Debug, Clone, Default)]
+pub struct MemoryDemand {
+    pub occupied: usize,
+    /// For each job that needs more. Granted in full or not at all.
+    pub further: Vec<usize>,
 }
 
 /// The slots that each pool is to have.
@@ -96,7 +104,7 @@ struct PoolSize {
     /// Slots of task managers that were started by hand.
     manual: usize,
     granted: usize,
-    /// The slots of [`Cluster::least_task_managers`], as far as the limit allows.
+    /// The slots of [`Cluster::memory`], as far as the limit allows.
     for_memory: usize,
     spare: usize,
 }
@@ -116,6 +124,10 @@ impl Sizing {
                 sizing.pool_mut(&worker.pool).manual += worker.slots;
             }
         }
+        for (pool, memory) in &cluster.memory {
+            let count = sizing.task_managers_left(pool).min(memory.occupied);
+            sizing.pool_mut(pool).for_memory = count * limits.slots;
+        }
         for demand in &cluster.demands {
             if demand.slots <= sizing.room(&demand.pool) {
                 sizing.grant(demand, demand.slots);
@@ -123,9 +135,13 @@ impl Sizing {
                 sizing.refused.insert(demand.owner.clone());
             }
         }
-        for (pool, count) in &cluster.least_task_managers {
-            let count = sizing.task_managers_left(pool).min(*count);
-            sizing.pool_mut(pool).for_memory = count * limits.slots;
+        for (pool, memory) in &cluster.memory {
+            for count in &memory.further {
+                let slots = sizing.pool(pool).for_memory + count * limits.slots;
+                if slots <= sizing.task_managers_left(pool) * limits.slots {
+                    sizing.pool_mut(pool).for_memory = slots;
+                }
+            }
         }
         for demand in &cluster.demands {
             if demand.optional_slots > 0 && !sizing.is_refused(&demand.owner) {
@@ -245,14 +261,36 @@ mod tests {
 
     #[test]
     fn memory_adds_task_managers_up_to_the_limit() {
-        for (count, slots) in [(2, 8), (9, 12)] {
+        for (count, slots) in [(1, 8), (2, 12), (9, 4)] {
             let cluster = Cluster {
                 demands: vec![demand("a", None, 2)],
-                least_task_managers: BTreeMap::from([(None, count)]),
+                memory: BTreeMap::from([(
+                    None,
+                    MemoryDemand {
+                        occupied: 1,
+                        further: vec![count],
+                    },
+                )]),
                 ..Cluster::default()
             };
             assert_eq!(Sizing::new(LIMITS, &cluster).needed_slots(&None), slots);
         }
+    }
+
+    #[test]
+    fn a_new_pool_gets_no_task_manager_whose_memory_is_in_use() {
+        let cluster = Cluster {
+            demands: vec![demand("a", None, 3), demand("new", Some("new"), 1)],
+            memory: BTreeMap::from([(
+                None,
+                MemoryDemand {
+                    occupied: 3,
+                    further: Vec::new(),
+                },
+            )]),
+            ..Cluster::default()
+        };
+        assert!(Sizing::new(LIMITS, &cluster).is_refused("new"));
     }
 
     #[test]

@@ -21,11 +21,17 @@ pub struct Overdraft {
 
 impl std::fmt::Display for Overdraft {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let remedy = if self.used_bytes > self.granted_bytes {
+            format!(
+                "reduce their memory use, or raise the application's 'memory' (the setting '{MEMORY}') or the limit"
+            )
+        } else {
+            "other processes or files in memory took the rest, so raise the limit".to_owned()
+        };
         write!(
             f,
             "was killed to keep the task manager within its memory limit of {} MiB: the job's \
-             workers used {} MiB, and {} MiB were reserved for them; reduce their memory use, or \
-             raise the application's 'memory' (the setting '{MEMORY}') or the limit",
+             workers used {} MiB, and {} MiB were reserved for them; {remedy}",
             self.limit_bytes >> 20,
             self.used_bytes >> 20,
             self.granted_bytes >> 20
@@ -139,7 +145,6 @@ impl Account {
         Grant {
             account: Arc::clone(self),
             id: ledger.last_id,
-            bytes,
         }
     }
 }
@@ -148,7 +153,6 @@ impl Account {
 pub struct Grant {
     account: Arc<Account>,
     id: u64,
-    pub bytes: u64,
 }
 
 impl Grant {

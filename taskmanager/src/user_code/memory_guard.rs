@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use weir_common::platform::container::Usage;
-use weir_common::platform::process_memory::private_bytes;
+use weir_common::platform::process_memory::{private_bytes, proportional_bytes};
 use weir_common::platform::process_tree;
 
 use super::account::{Account, Overdraft};
@@ -45,6 +45,9 @@ struct Guard {
     last_kill: Option<(Instant, u64)>,
 }
 
+/// Measures the process with this ID.
+type Size = fn(&str) -> Option<u64>;
+
 struct Measured {
     id: i32,
     job: String,
@@ -60,22 +63,22 @@ impl Guard {
         if let Some((_, used)) = self.last_kill.filter(|(at, _)| at.elapsed() < RELEASE_TIME) {
             threshold = used + margin / 2;
         }
-        let used = self.measure(account);
-        // A process that is being spawned briefly shows its parent's memory, so look twice.
-        if used > threshold && self.measure(account) > threshold {
+        let used = self.measure(account, private_bytes);
+        // The quick measurement counts a parent's memory again for each forked process.
+        if used > threshold && self.measure(account, proportional_bytes) > threshold {
             kill_one_job(account);
             self.last_kill = Some((Instant::now(), used));
         }
         (threshold.saturating_sub(used) / BYTES_PER_MS).clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS)
     }
 
-    fn measure(&self, account: &Account) -> u64 {
+    fn measure(&self, account: &Account, size: Size) -> u64 {
         let has_workers = !account.ledger.lock().entries.is_empty();
         let (mut own, mut used) = (0, 0);
         if has_workers {
             own = private_bytes("self").unwrap_or(0);
             let added = || {
-                own + processes(account)
+                own + processes(account, size)
                     .iter()
                     .map(|process| process.bytes)
                     .sum::<u64>()
@@ -93,13 +96,13 @@ impl Guard {
     }
 }
 
-fn processes(account: &Account) -> Vec<Measured> {
+fn processes(account: &Account, size: Size) -> Vec<Measured> {
     let jobs: BTreeMap<i32, String> = (account.ledger.lock().entries.values())
         .filter_map(|entry| Some((entry.group?, entry.job.clone())))
         .collect();
     let groups: Vec<i32> = jobs.keys().copied().collect();
     let measured = |(id, group): (i32, i32)| {
-        let (job, bytes) = (jobs.get(&group)?.clone(), private_bytes(&id.to_string())?);
+        let (job, bytes) = (jobs.get(&group)?.clone(), size(&id.to_string())?);
         Some(Measured { id, job, bytes })
     };
     process_tree::members(&groups)
@@ -109,7 +112,7 @@ fn processes(account: &Account) -> Vec<Measured> {
 }
 
 fn kill_one_job(account: &Account) {
-    let processes = processes(account);
+    let processes = processes(account, proportional_bytes);
     let mut ledger = account.ledger.lock();
     let Some((job, overdraft)) = victim(&processes, &ledger.grants(), account.limit_bytes) else {
         return;

@@ -63,7 +63,8 @@ impl Cause {
         if let Some(detail) = line.strip_prefix(OUT_OF_MEMORY) {
             let message = format!(
                 "java.lang.OutOfMemoryError{detail} (the heap limit is {} MiB); reduce the \
-                 program's memory use, or raise the application's 'memory' (the setting '{MEMORY}')",
+                 program's memory use, or raise the application's 'memory' (the setting '{MEMORY}') \
+                 or worker.min_heap_bytes, which also applies to main()",
                 heap_bytes >> 20
             );
             return Some(Self::new("out_of_memory", message));

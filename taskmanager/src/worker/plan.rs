@@ -100,7 +100,7 @@ async fn run(
     };
     let written = tokio::fs::write(&assignment.program, program.encode_to_vec()).await;
     written.map_err(cannot_run)?;
-    let settings = WorkerSettings::of(&program.settings);
+    let settings = WorkerSettings::of(&program.settings).for_planning();
     run_worker(
         node,
         config,

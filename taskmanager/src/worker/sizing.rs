@@ -33,23 +33,12 @@ impl Memory {
         }
     }
 
-    /// Fills the memory that the job has stated, or else shrinks to what it is granted.
-    pub fn fitted(
-        self,
-        config: &WorkerConfig,
-        need: Need,
-        slots: usize,
-        granted_bytes: Option<u64>,
-    ) -> Self {
-        let overhead = need.overhead_bytes(slots);
-        let usual = self.heap_bytes.saturating_add(self.native_bytes + overhead);
-        let Some(total) = need
-            .stated_bytes(slots)
-            .or(granted_bytes.filter(|bytes| *bytes < usual))
-        else {
+    /// Fills the memory that the job has stated, if any.
+    pub fn fitted(self, config: &WorkerConfig, need: Need, slots: usize) -> Self {
+        let Some(total) = need.stated_bytes(slots) else {
             return self;
         };
-        let data = total.saturating_sub(overhead);
+        let data = total.saturating_sub(need.overhead_bytes(slots));
         let most = data
             .saturating_sub(MIN_NATIVE_BYTES)
             .max(SMALLEST_HEAP_BYTES);
@@ -164,22 +153,21 @@ mod tests {
     }
 
     #[test]
-    fn the_heap_follows_the_stated_or_granted_memory() {
+    fn the_heap_follows_the_stated_memory() {
         let config = WorkerConfig::default();
-        let heap_mib = |slot_bytes: Option<u64>, granted: Option<u64>| {
+        let heap_mib = |slot_bytes: Option<u64>| {
             let need = Need {
                 runtime: Runtime::Jvm,
                 slot_bytes,
             };
             Memory::of(&config, 640 << 20, 1, 2)
-                .fitted(&config, need, 1, granted)
+                .fitted(&config, need, 1)
                 .heap_bytes
                 >> 20
         };
-        assert_eq!(heap_mib(None, None), 512);
-        assert_eq!(heap_mib(None, Some(4 << 30)), 512);
-        assert_eq!(heap_mib(None, Some(736 << 20)), 416);
-        assert_eq!(heap_mib(Some(2 << 30), None), 1075);
+        assert_eq!(heap_mib(None), 512);
+        assert_eq!(heap_mib(Some(736 << 20)), 416);
+        assert_eq!(heap_mib(Some(2 << 30)), 1075);
     }
 
     #[test]

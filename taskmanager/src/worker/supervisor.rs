@@ -259,13 +259,12 @@ impl Worker {
             .account
             .as_ref()
             .map(|account| account.grant(self.job.as_str(), self.need, self.slots));
-        let granted_bytes = grant.as_ref().map(|grant| grant.bytes);
         let launch = Launch {
             parent: config,
             directory: directory.path(),
             job: self.job.as_str(),
             slots: self.slots,
-            memory: usual.fitted(&config.worker, self.need, self.slots, granted_bytes),
+            memory: usual.fitted(&config.worker, self.need, self.slots),
             settings: &self.settings,
         };
         let assignment = Assignment::Job(JobAssignment {

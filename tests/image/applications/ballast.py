@@ -12,3 +12,12 @@ def ballast():
 def spell(number: int) -> str:
     ballast()
     return str(number)
+
+
+LEAKED: list[bytes] = []
+
+
+@weir.udf
+def leak(number: int) -> str:
+    LEAKED.append(b"x" * (100 << 20))
+    return str(number)

@@ -14,6 +14,7 @@ const KEYS: &[(&str, Kind)] = &[
     ("pipeline.name", Text),
     ("execution.profile", Text),
     ("execution.memory-per-slot", Memory(u64::MAX)),
+    ("execution.jvm-options", Text),
     ("pipeline.jars", Kind::Jars),
     ("pipeline.classpaths", Kind::Jars),
     ("table.exec.planner", OneOf(&["auto", "flink"])),

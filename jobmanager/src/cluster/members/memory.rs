@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use weir_common::job_memory::{Need, Offer};
 use weir_common::worker_settings::MEMORY;
 
-use super::{Members, Tenant};
+use super::{Booking, Members, Tenant};
 
 /// Why a job cannot use free slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -107,8 +107,50 @@ impl Members {
         }
     }
 
+    /// Like [`Self::fitting_slots`], for the job or for a successor with another need.
+    pub(super) fn slots_for(&self, id: &str, job_id: &str, need: Need) -> usize {
+        match self.offer_of(id).filter(|_| need != self.need_of(job_id)) {
+            Some(offer) => {
+                let open = self.slots_on(id, job_id) + self.free_slots(id) as usize;
+                offer
+                    .fitting_slots(need, self.taken_bytes(id, job_id))
+                    .min(open)
+            }
+            None => self.fitting_slots(id, job_id),
+        }
+    }
+
+    /// The running job that a booking resizes or replaces in its pool. The two jobs of a backfill
+    /// have their own claims instead.
+    pub fn booked_job(&self, booking: &Booking) -> Option<&str> {
+        let mut jobs = self.jobs_of(&booking.owner);
+        let job_id = jobs.next().filter(|_| jobs.next().is_none())?;
+        let runs = self.held.hosts(job_id).next().is_some();
+        (runs && self.pool_of(job_id) == self.pool_for(booking.tenant())).then_some(job_id)
+    }
+
+    pub(super) fn booked_need(&self, booking: &Booking) -> Need {
+        let mut need = self
+            .booked_job(booking)
+            .map(|job_id| self.need_of(job_id))
+            .unwrap_or_default();
+        need.slot_bytes = booking.slot_bytes.or(need.slot_bytes);
+        need
+    }
+
+    /// Why a running job must not yet be stopped for a booking.
+    pub fn booking_shortage(
+        &self,
+        booking: &Booking,
+        can_provision: bool,
+    ) -> Option<MemoryShortage> {
+        let need = self.booked_need(booking);
+        let too_large = self.check_size(booking.tenant(), need, can_provision).err();
+        too_large.or_else(|| self.shortage(self.booked_job(booking)?, need, booking.slots))
+    }
+
     /// Fails if one slot is known to be too large for every present and future task manager.
-    pub fn check_size(
+    fn check_size(
         &self,
         tenant: Tenant,
         need: Need,
@@ -139,26 +181,30 @@ impl Members {
         can_provision: bool,
     ) -> Option<MemoryShortage> {
         let claim = self.claim(job_id)?;
-        if let Err(shortage) = self.check_size(claim.tenant(), claim.memory, can_provision) {
-            return Some(shortage);
-        }
+        let too_large = self
+            .check_size(claim.tenant(), claim.memory, can_provision)
+            .err();
+        too_large.or_else(|| self.shortage(job_id, claim.memory, slots))
+    }
+
+    fn shortage(&self, job_id: &str, need: Need, slots: usize) -> Option<MemoryShortage> {
         let pool = &*self.pool_of(job_id);
         let (mut fitting, mut short) = (0, Vec::new());
         for (id, member) in self
             .iter()
             .filter(|(id, member)| self.serves(id, member, pool))
         {
-            let here = self.fitting_slots(id, job_id);
+            let here = self.slots_for(id, job_id, need);
             fitting += here;
             if let Some(offer) = member.offer
                 && here < self.slots_on(id, job_id) + self.free_slots(id) as usize
             {
                 let taken = self
                     .taken_bytes(id, job_id)
-                    .saturating_add(offer.charge(claim.memory, here));
+                    .saturating_add(offer.charge(need, here));
                 short.push((
                     offer.capacity_bytes.saturating_sub(taken),
-                    offer.charge(claim.memory, 1),
+                    offer.charge(need, 1),
                 ));
             }
         }

@@ -3,13 +3,20 @@
 //! Running jobs stay where they are, and the others are placed first-fit. The count is therefore
 //! the same before and after a new task manager registers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use weir_common::job_memory::{Need, Offer};
-use weir_provisioner::{Pool, PoolName};
+use weir_provisioner::{MemoryDemand, Pool, PoolName};
 
 use super::pools::optional;
 use super::{Claim, Members};
+
+/// What a job needs, or will need after the operation that has booked slots for it.
+struct Wish<'a> {
+    id: &'a str,
+    need: Need,
+    slots: usize,
+}
 
 /// A task manager during the placement. One that is yet to start has an empty ID.
 struct Bin<'a> {
@@ -40,7 +47,7 @@ impl Bin<'_> {
 
 impl Members {
     /// Has no entry for a pool in which counting slots is enough.
-    pub(super) fn least_task_managers(&self) -> BTreeMap<Pool, usize> {
+    pub(super) fn memory_demands(&self) -> BTreeMap<Pool, MemoryDemand> {
         if self.provisioned.is_empty() && self.members.values().all(|member| member.offer.is_none())
         {
             return BTreeMap::new();
@@ -50,7 +57,7 @@ impl Members {
             pools
                 .entry(self.pool_of(job_id))
                 .or_default()
-                .push((job_id.as_str(), claim));
+                .push(self.wish(job_id, claim));
         }
         pools
             .iter()
@@ -58,7 +65,7 @@ impl Members {
             .collect()
     }
 
-    fn pack(&self, pool: &str, jobs: &[(&str, &Claim)]) -> Option<usize> {
+    fn pack(&self, pool: &str, jobs: &[Wish]) -> Option<MemoryDemand> {
         let model = self.provisioned.get(PoolName::parse(pool).profile).copied();
         let mut bins = self.bins(pool);
         let mut offers: Vec<Offer> = bins
@@ -68,18 +75,28 @@ impl Members {
             .collect();
         offers.dedup();
         let is_large = |need: Need| offers.iter().any(|offer| offer.is_large(need));
-        if !jobs.iter().any(|(_, claim)| is_large(claim.memory)) {
+        if !jobs.iter().any(|job| is_large(job.need)) {
             return None;
         }
-        for (job_id, claim) in jobs {
-            let mut lacking = self.lacking_slots(job_id, claim, pool);
+        let count = |bins: &[Bin]| {
+            bins.iter()
+                .filter(|bin| bin.is_provisioned && bin.is_used)
+                .count()
+        };
+        let mut demand = MemoryDemand {
+            occupied: count(&bins),
+            further: Vec::new(),
+        };
+        for job in jobs {
+            let (job_id, before) = (job.id, count(&bins));
+            let mut lacking = self.lacking_slots(job, pool);
             for bin in &mut bins {
                 if lacking > 0 && bin.free_slots > 0 {
                     let (own, taken) = (
                         self.slots_on(bin.id, job_id),
                         self.taken_bytes(bin.id, job_id),
                     );
-                    lacking -= bin.take(claim.memory, lacking, own, taken);
+                    lacking -= bin.take(job.need, lacking, own, taken);
                 }
             }
             while lacking > 0 {
@@ -92,18 +109,17 @@ impl Members {
                     is_provisioned: true,
                     is_used: false,
                 };
-                lacking -= bin.take(claim.memory, lacking, 0, 0);
+                lacking -= bin.take(job.need, lacking, 0, 0);
                 if !bin.is_used {
                     break;
                 }
                 bins.push(bin);
             }
+            if count(&bins) > before {
+                demand.further.push(count(&bins) - before);
+            }
         }
-        Some(
-            bins.iter()
-                .filter(|bin| bin.is_provisioned && bin.is_used)
-                .count(),
-        )
+        Some(demand)
     }
 
     /// Those that could be removed come last, as in the scheduler.
@@ -127,23 +143,38 @@ impl Members {
         bins
     }
 
-    fn lacking_slots(&self, job_id: &str, claim: &Claim, pool: &str) -> usize {
-        // The booking of a backfill covers both jobs, which have their own claims.
-        let is_alone = self.jobs_of(&claim.owner).count() == 1;
-        let booked = self
+    fn wish<'a>(&self, id: &'a str, claim: &Claim) -> Wish<'a> {
+        let mut wish = Wish {
+            id,
+            need: claim.memory,
+            slots: claim.slots,
+        };
+        for booking in self
             .bookings()
-            .filter(|booking| is_alone && booking.owner == claim.owner);
-        let needed = booked
-            .map(|booking| booking.slots)
-            .fold(claim.slots, usize::max);
-        // A task manager that has not registered with this leader is expected to.
-        let hosts = self.held.hosts(job_id);
-        let held = hosts
-            .filter(|id| !self.knows(id) || self.is_serving(id, pool))
-            .count();
-        if needed <= held || needed > self.quota_of_job(job_id) {
+            .filter(|booking| booking.owner == claim.owner)
+        {
+            if self.booked_job(booking) == Some(id) {
+                wish.need = self.booked_need(booking);
+                wish.slots = wish.slots.max(booking.slots);
+            }
+        }
+        wish
+    }
+
+    fn lacking_slots(&self, job: &Wish, pool: &str) -> usize {
+        if job.slots > self.quota_of_job(job.id) {
             return 0;
         }
-        needed - held
+        // A task manager that has not registered with this leader is expected to.
+        let hosts: BTreeSet<_> = self
+            .held
+            .hosts(job.id)
+            .filter(|id| !self.knows(id) || self.is_serving(id, pool))
+            .collect();
+        let kept = hosts.into_iter().map(|id| {
+            self.slots_on(id, job.id)
+                .min(self.slots_for(id, job.id, job.need))
+        });
+        job.slots.saturating_sub(kept.sum())
     }
 }

@@ -60,6 +60,8 @@ pub struct Booking {
     pub is_dedicated: bool,
     /// Including those that the owner holds.
     pub slots: usize,
+    /// The memory of each slot, if it may differ from that of the running job.
+    pub slot_bytes: Option<u64>,
     /// The memory that the owner held on each task manager. Set by [`Members::book`].
     pub kept_bytes: BTreeMap<String, u64>,
 }
@@ -335,7 +337,7 @@ impl Members {
         });
         Cluster {
             workers: workers.collect(),
-            least_task_managers: self.least_task_managers(),
+            memory: self.memory_demands(),
             demands: self.within_quotas(self.demands(is_settling)),
         }
     }

@@ -52,7 +52,11 @@ fn claim_of(record: &v1::JobRecord, is_dedicated: bool) -> Option<Claim> {
         profile: record.profile.clone(),
         is_dedicated,
         slots: widest(|_| true),
-        memory: Need::of(graph),
+        memory: if record.reserves_memory {
+            Need::of(graph)
+        } else {
+            Need::default()
+        },
         optional_slots: 0,
         is_greedy: false,
         is_movable: (graph.checkpoint.as_ref()).is_some_and(|it| !it.directory.is_empty()),

@@ -22,12 +22,14 @@ pub fn reserve(
     leader: &Arc<Leadership>,
     tenant: Tenant,
     slots: usize,
+    slot_bytes: Option<u64>,
 ) -> Result<Reservation, CapacityError> {
     let booking = Booking {
         owner: tenant.owner.to_owned(),
         profile: tenant.profile.to_owned(),
         is_dedicated: tenant.is_dedicated,
         slots,
+        slot_bytes,
         ..Booking::default()
     };
     let mut members = leader.members.lock();
@@ -53,37 +55,18 @@ pub async fn acquire(
     }
     let claim = leader.members.lock().claim(job_id).cloned();
     let claim = claim.ok_or_else(|| CapacityError::Failing("the job has ended".to_owned()))?;
-    let reservation = reserve(leader, claim.tenant(), slots)?;
+    let reservation = reserve(leader, claim.tenant(), slots, None)?;
     reservation.ready().await?;
-    wait_for_memory(leader, job_id, slots).await;
     check_open_slots(leader, job_id, slots)?;
     Ok(reservation)
 }
 
-fn memory_shortage(leader: &Leadership, job_id: &str, slots: usize) -> Option<MemoryShortage> {
-    leader
+fn check_open_slots(leader: &Leadership, job_id: &str, slots: usize) -> Result<(), CapacityError> {
+    let shortage = leader
         .members
         .lock()
-        .memory_shortage(job_id, slots, leader.backend.is_some())
-}
-
-/// If the reserved slots lack memory, the provisioner starts further task managers.
-async fn wait_for_memory(leader: &Leadership, job_id: &str, slots: usize) {
-    let timeout = Duration::from_millis(leader.config.jobmanager.slot_timeout_ms);
-    let mut resources = leader.resources();
-    let is_coming = || {
-        matches!(
-            memory_shortage(leader, job_id, slots),
-            Some(MemoryShortage::Taken { .. })
-        ) && capacity::expects_slots(leader, job_id)
-    };
-    let wait = async { while is_coming() && resources.changed().await.is_ok() {} };
-    // The caller reports what is still missing.
-    let _ = tokio::time::timeout(timeout, wait).await;
-}
-
-fn check_open_slots(leader: &Leadership, job_id: &str, slots: usize) -> Result<(), CapacityError> {
-    if let Some(shortage) = memory_shortage(leader, job_id, slots) {
+        .memory_shortage(job_id, slots, leader.backend.is_some());
+    if let Some(shortage) = shortage {
         return Err(shortage.into());
     }
     let record = leader.raft.view().read().job(job_id);
@@ -98,13 +81,33 @@ fn check_open_slots(leader: &Leadership, job_id: &str, slots: usize) -> Result<(
 }
 
 impl Reservation {
-    /// Whether the slots are on registered task managers.
+    /// Whether the slots are on registered task managers that have memory for them.
     pub fn is_ready(&self) -> bool {
         self.leader.upgrade().is_some_and(|leader| {
             let members = leader.members.lock();
             let pool = &*members.pool_for(self.booking.tenant());
             members.available(&self.booking.owner, pool) >= self.booking.slots
+                && members
+                    .booking_shortage(&self.booking, leader.backend.is_some())
+                    .is_none()
         })
+    }
+
+    /// Fails if memory is short and no new task manager will change that.
+    fn check_memory(&self, leader: &Leadership) -> Result<(), MemoryShortage> {
+        let members = leader.members.lock();
+        let shortage = members.booking_shortage(&self.booking, leader.backend.is_some());
+        let job_id = members
+            .booked_job(&self.booking)
+            .unwrap_or_default()
+            .to_owned();
+        drop(members);
+        match shortage {
+            Some(MemoryShortage::Taken { .. }) if capacity::expects_slots(leader, &job_id) => {
+                Ok(())
+            }
+            shortage => shortage.map_or(Ok(()), Err),
+        }
     }
 
     /// Waits for [`Self::is_ready`], for at most `jobmanager.slot_timeout_ms`.
@@ -112,12 +115,14 @@ impl Reservation {
         let Some(leader) = self.leader.upgrade() else {
             return Err(CapacityError::Failing("the leader has changed".to_owned()));
         };
+        self.check_memory(&leader)?;
         let timeout = Duration::from_millis(leader.config.jobmanager.slot_timeout_ms);
         let mut resources = leader.resources();
         let wait = async { while !self.is_ready() && resources.changed().await.is_ok() {} };
         if tokio::time::timeout(timeout, wait).await.is_ok() {
             return Ok(());
         }
+        self.check_memory(&leader)?;
         let members = leader.members.lock();
         let pool = &*members.pool_for(self.booking.tenant());
         Err(match capacity::obstacle(&leader, pool) {

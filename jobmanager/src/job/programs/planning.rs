@@ -111,7 +111,7 @@ impl Planner<'_> {
     /// provisioner start a task manager, and keeps it from stopping an idle one.
     async fn task_manager(&self, task: &str) -> Result<(String, Option<Reservation>), Status> {
         let leader = self.leader;
-        let reserved = provisioning::reserve(leader, self.tenant, 1);
+        let reserved = provisioning::reserve(leader, self.tenant, 1, None);
         if let Some(address) = self.choose() {
             return Ok((address, reserved.ok()));
         }

@@ -86,6 +86,7 @@ impl Pass<'_> {
             self.want(Effect::Reserve {
                 operation: progress.operation_id,
                 slots: fallback.parallelism,
+                slot_bytes: None,
                 dedicated,
                 profile,
             });

@@ -172,7 +172,7 @@ impl Simulation {
         let mut demands = self.jobs.clone();
         demands.sort_by_key(|job| !self.is_running(&job.owner));
         Cluster {
-            least_task_managers: Default::default(),
+            memory: Default::default(),
             workers: workers.collect(),
             demands,
         }

@@ -150,7 +150,7 @@ fn nothing_is_decided_before_the_first_list_and_unknown_instances_are_dismissed(
         ..Worker::default()
     };
     let cluster = Cluster {
-        least_task_managers: Default::default(),
+        memory: Default::default(),
         workers: vec![stranger],
         demands: Vec::new(),
     };

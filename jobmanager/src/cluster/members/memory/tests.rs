@@ -10,7 +10,7 @@ fn register(members: &mut Members, id: &str) {
         address: format!("{id}:1"),
         instance: id.to_owned(),
         slots: 4,
-        memory_capacity_bytes: 1500 << 20,
+        memory_capacity_bytes: 1600 << 20,
         ..Default::default()
     };
     members.register(&request, 0, 0);
@@ -41,7 +41,11 @@ fn with_one_job() -> Members {
 }
 
 fn least(members: &Members) -> usize {
-    members.least_task_managers().into_values().sum()
+    members
+        .memory_demands()
+        .values()
+        .map(|demand| demand.occupied + demand.further.iter().sum::<usize>())
+        .sum()
 }
 
 #[test]
@@ -52,7 +56,7 @@ fn a_job_that_does_not_fit_says_why_and_gets_one_more_task_manager() {
         slots: 1,
         fitting: 0,
         needed_mib: 1000,
-        free_mib: 500,
+        free_mib: 600,
     };
     assert_eq!(members.memory_shortage("b1", 1, true), Some(shortage));
     assert_eq!(least(&members), 2);
@@ -96,4 +100,25 @@ fn an_application_keeps_its_memory_during_a_restart() {
     members.set_claim("a1", Some(claim));
     members.release("a1");
     assert!(!start(&mut members, "b1", 1000));
+}
+
+#[test]
+fn an_update_that_needs_more_memory_waits_for_another_task_manager() {
+    let mut members = with_one_job();
+    assert!(start(&mut members, "b1", 512));
+    let booking = Booking {
+        owner: "b".to_owned(),
+        slots: 1,
+        slot_bytes: Some(1000 << 20),
+        ..Booking::default()
+    };
+    members.book(booking.clone());
+    assert!(matches!(
+        members.booking_shortage(&booking, true),
+        Some(MemoryShortage::Taken { .. })
+    ));
+    assert_eq!(least(&members), 2);
+    register(&mut members, "t2");
+    assert_eq!(members.booking_shortage(&booking, true), None);
+    assert_eq!(least(&members), 2);
 }

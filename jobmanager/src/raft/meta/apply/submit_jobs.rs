@@ -5,7 +5,7 @@ use std::sync::Arc;
 use weir_proto::v1;
 
 use super::{MetaState, Outcome, Refusal};
-use crate::raft::meta::version::CLUSTER_VERSION_2;
+use crate::raft::meta::version::{CLUSTER_VERSION_2, CLUSTER_VERSION_3};
 
 pub(super) fn apply(
     state: &mut MetaState,
@@ -48,6 +48,7 @@ pub(super) fn record_of(state: &MetaState, new: &v1::NewJob, now_ms: i64) -> v1:
         restored_from,
         name: graph.name.clone(),
         profile: graph.profile.clone(),
+        reserves_memory: state.cluster_version() >= CLUSTER_VERSION_3,
         checkpoint_directory: graph
             .checkpoint
             .as_ref()
