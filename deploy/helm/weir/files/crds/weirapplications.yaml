@@ -43,7 +43,9 @@ spec:
         description: An application that Weir keeps running, scales, backs up and upgrades.
         properties:
           spec:
-            description: The fields of an application file, the desired state and the state to start from.
+            description: >-
+              The fields of an application file, the desired state and the state to start
+              from.
             properties:
               arguments:
                 description: The arguments of a Flink program.
@@ -51,7 +53,7 @@ spec:
                   type: string
                 type: array
               automatic_rollback:
-                description: 'Return to the previous version if an update fails before its first checkpoint. Default: true.'
+                description: "Return to the previous version if an update fails before its first checkpoint. Default: true."
                 nullable: true
                 type: boolean
               autoscaling:
@@ -59,22 +61,22 @@ spec:
                 nullable: true
                 properties:
                   enabled:
-                    description: 'Default: true.'
+                    description: "Default: true."
                     nullable: true
                     type: boolean
                   max:
-                    description: 'Highest parallelism. Default: 16.'
+                    description: "Highest parallelism. Default: 16."
                     format: int32
                     maximum: 4096.0
                     minimum: 1.0
                     nullable: true
                     type: integer
                   max_lag:
-                    description: 'The lag objective, such as 30s or 5min. Default: 30s.'
+                    description: "The lag objective, such as 30s or 5min. Default: 30s."
                     nullable: true
                     type: string
                   min:
-                    description: 'Lowest parallelism. Default: 1.'
+                    description: "Lowest parallelism. Default: 1."
                     format: int32
                     maximum: 4096.0
                     minimum: 1.0
@@ -82,11 +84,15 @@ spec:
                     type: integer
                 type: object
               backfill:
-                description: Replays the input for an edit that would otherwise be refused or apply only from now on. Off if absent.
+                description: >-
+                  Replays the input for an edit that would otherwise be refused or apply only
+                  from now on. Off if absent.
                 nullable: true
                 properties:
                   from:
-                    description: Accepts an inexact replay from 'oldest', an RFC 3339 time, a date in UTC, or a duration ago such as 3d.
+                    description: >-
+                      Accepts an inexact replay from 'oldest', an RFC 3339 time, a date in UTC, or a
+                      duration ago such as 3d.
                     nullable: true
                     type: string
                 type: object
@@ -95,28 +101,30 @@ spec:
                 nullable: true
                 properties:
                   enabled:
-                    description: 'If false, the job takes no periodic checkpoints. Default: true.'
+                    description: "If false, the job takes no periodic checkpoints. Default: true."
                     nullable: true
                     type: boolean
                   interval:
-                    description: 'Time between checkpoints, such as 500ms or 1min. Default: 10s.'
+                    description: "Time between checkpoints, such as 500ms or 1min. Default: 10s."
                     nullable: true
                     type: string
                   min_pause:
-                    description: 'Minimum time between the end of a checkpoint and the start of the next. Default: 0s.'
+                    description: "Minimum time between the end of a checkpoint and the start of the next. Default: 0s."
                     nullable: true
                     type: string
                 type: object
               code:
-                description: 'The SQL script, jar, or PyFlink zip or file: an s3:// URL.'
+                description: "The SQL script, jar, or PyFlink zip or file: an s3:// URL."
                 nullable: true
                 type: string
               code_version:
-                description: 'The S3 object version of `code`. Default: the latest.'
+                description: "The S3 object version of `code`. Default: the latest."
                 nullable: true
                 type: string
               config_map:
-                description: A ConfigMap key that holds the SQL script, as an alternative to `sql` and `code`.
+                description: >-
+                  A ConfigMap key that holds the SQL script, as an alternative to `sql` and
+                  `code`.
                 nullable: true
                 properties:
                   key:
@@ -136,27 +144,39 @@ spec:
                 nullable: true
                 type: string
               flink_version:
-                description: 'The Flink version of a program, such as "1.20". Default: the one that it was built for.'
+                description: "The Flink version of a program, such as \"1.20\". Default: the one that it was built for."
                 nullable: true
                 type: string
               isolation:
-                description: '''dedicated'' gives the application task managers of its own. Default: ''shared''.'
+                description: "'dedicated' gives the application task managers of its own. Default: 'shared'."
                 enum:
                 - shared
                 - dedicated
                 - null
                 nullable: true
                 type: string
+              jvm_options:
+                description: Options for the JVMs of a Flink program, such as "-Xss4m -Dmode=fast".
+                nullable: true
+                type: string
               keep_snapshots:
-                description: 'Leave the snapshots'' files in storage when this resource is deleted. Default: true.'
+                description: "Leave the snapshots' files in storage when this resource is deleted. Default: true."
                 nullable: true
                 type: boolean
+              log_level:
+                description: "Log level of a Flink program or of Python functions: DEBUG, INFO, WARN or ERROR. Default: INFO."
+                nullable: true
+                type: string
               main_class:
-                description: 'The main class of a jar. Default: the one in its manifest.'
+                description: "The main class of a jar. Default: the one in its manifest."
+                nullable: true
+                type: string
+              memory:
+                description: "Memory for each slot, such as 1gb. Default: the slot's share of its task manager."
                 nullable: true
                 type: string
               name:
-                description: 'Name of the application: up to 128 letters, digits, ''_'', ''.'' and ''-''.'
+                description: "Name of the application: up to 128 letters, digits, '_', '.' and '-'."
                 nullable: true
                 type: string
               parallelism:
@@ -166,6 +186,10 @@ spec:
                 minimum: 1.0
                 nullable: true
                 type: integer
+              profile:
+                description: "The profile that gives it an identity and limits what it may use. Default: 'default'."
+                nullable: true
+                type: string
               properties:
                 additionalProperties:
                   additionalProperties:
@@ -174,7 +198,7 @@ spec:
                 description: Runtime properties by group. SQL reads them as ${group.key} in option values.
                 type: object
               restore:
-                description: 'The state to start from. Default: the latest snapshot or checkpoint.'
+                description: "The state to start from. Default: the latest snapshot or checkpoint."
                 nullable: true
                 properties:
                   allow_non_restored_state:
@@ -186,7 +210,9 @@ spec:
                     nullable: true
                     type: string
                   from_snapshot:
-                    description: Start from this snapshot of the application. Applied once, when it is set or changed.
+                    description: >-
+                      Start from this snapshot of the application. Applied once, when it is set or
+                      changed.
                     nullable: true
                     type: string
                   no_state:
@@ -204,11 +230,11 @@ spec:
                 nullable: true
                 properties:
                   automatic:
-                    description: 'Take a snapshot on each stop and update. Default: true.'
+                    description: "Take a snapshot on each stop and update. Default: true."
                     nullable: true
                     type: boolean
                   keep:
-                    description: 'How many scheduled snapshots are kept. Default: 24.'
+                    description: "How many scheduled snapshots are kept. Default: 24."
                     format: int32
                     maximum: 500.0
                     minimum: 1.0
@@ -219,7 +245,7 @@ spec:
                     nullable: true
                     type: string
                   standalone:
-                    description: 'Automatic and scheduled snapshots outlive the application. Default: false.'
+                    description: "Automatic and scheduled snapshots outlive the application. Default: false."
                     nullable: true
                     type: boolean
                 type: object
@@ -228,7 +254,7 @@ spec:
                 nullable: true
                 type: string
               state:
-                description: 'Whether the application runs. It is stopped with a snapshot. Default: ''running''.'
+                description: "Whether the application runs. It is stopped with a snapshot. Default: 'running'."
                 enum:
                 - running
                 - stopped
@@ -238,7 +264,9 @@ spec:
             type: object
             x-kubernetes-validations:
             - message: name cannot be changed; create another WeirApplication
-              rule: has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)
+              rule: >-
+                has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name ==
+                oldSelf.name)
           status:
             nullable: true
             properties:
@@ -334,21 +362,36 @@ spec:
               conditions:
                 description: Ready, Synced and Healthy.
                 items:
-                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
                   properties:
                     lastTransitionTime:
-                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
                       format: date-time
                       type: string
                     message:
-                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
                       type: string
                     observedGeneration:
-                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
                       format: int64
                       type: integer
                     reason:
-                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
                       type: string
                     status:
                       description: status of the condition, one of True, False, Unknown.
