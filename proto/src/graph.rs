@@ -25,6 +25,17 @@ macro_rules! python_functions {
     };
 }
 
+impl crate::v1::JobGraph {
+    /// Whether it runs a Flink program or Python functions.
+    pub fn has_user_code(&self) -> bool {
+        let operators = self.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let mut kinds = operators.flat_map(|operator| &operator.kind);
+        self.hosted.is_some()
+            || self.python.is_some()
+            || kinds.any(|kind| !kind.python_functions().is_empty())
+    }
+}
+
 impl Kind {
     /// The function of each Python call that the operator makes.
     pub fn python_functions(&self) -> Vec<&PythonFunction> {

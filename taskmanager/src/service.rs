@@ -69,6 +69,21 @@ fn refusal_status(refusal: &Refusal) -> Status {
 }
 
 impl Service {
+    /// The permission may have been withdrawn since the job was submitted.
+    fn check_user_code(&self, graph: &v1::JobGraph) -> Result<(), Status> {
+        if let Hosting::Workers(config) = &self.node.options.hosting
+            && let Ok(Some(rules)) = config.profiles.get(&graph.profile)
+            && !rules.user_code
+            && graph.has_user_code()
+        {
+            return Err(Status::failed_precondition(format!(
+                "profile '{0}' no longer allows user code; deploy to another profile, or set profiles.{0}.user_code",
+                graph.profile
+            )));
+        }
+        Ok(())
+    }
+
     /// A task manager of another profile can register under this one's address.
     fn check_profile(&self, profile: &str) -> Result<(), Status> {
         if self
@@ -204,6 +219,10 @@ impl TaskManagerControl for Service {
             )));
         }
         self.check_profile(request.graph.as_ref().map_or("", |graph| &graph.profile))?;
+        request
+            .graph
+            .iter()
+            .try_for_each(|graph| self.check_user_code(graph))?;
         self.inherit_copies(&key, &request);
         let is_hosted = request.graph.as_ref().is_some_and(|it| it.hosted.is_some());
         match &self.node.options.hosting {

@@ -2,12 +2,13 @@ from harness import deploy, deploy_spec, numbers, stop_and_check, wait_for_progr
 from pods import eventually
 
 FUNCTION = "SET 'python.files' = 'ballast.py'; CREATE TEMPORARY FUNCTION spell AS 'ballast.spell' LANGUAGE PYTHON;"
+RESOURCES = {"requests": {"memory": "2Gi"}, "limits": {"memory": "2Gi"}}
 
 
 def test_applications_beyond_the_memory_limit_wait(cluster):
     # Each holds 400 MiB in its Python worker, and there are slots for all.
     names = [f"heavy-{number}" for number in range(5)]
-    task_manager = {"replicas": 1, "slots": len(names), "resources": {"requests": {"memory": "2Gi"}, "limits": {"memory": "2Gi"}}}
+    task_manager = {"replicas": 1, "slots": len(names), "resources": RESOURCES}
     cluster.install({"jobmanager": {"replicas": 1}, "taskmanager": task_manager})
     script = FUNCTION + (cluster.code / "sequence.sql").read_text().replace("CAST(n AS STRING)", "spell(n)")
     first, *others = names
@@ -34,7 +35,7 @@ def test_applications_beyond_the_memory_limit_wait(cluster):
 
 
 def test_a_leak_restarts_only_its_own_application(cluster):
-    cluster.install({"jobmanager": {"replicas": 1}, "taskmanager": {"replicas": 1}})
+    cluster.install({"jobmanager": {"replicas": 1}, "taskmanager": {"replicas": 1, "resources": RESOURCES}})
     deploy(cluster, "sql")
     script = (cluster.code / "sequence.sql").read_text().replace("CAST(n AS STRING)", "spell(n)").replace("out/sql", "out/leak")
     (cluster.code / "leak.sql").write_text(FUNCTION.replace("ballast.spell", "ballast.leak") + script)

@@ -119,11 +119,7 @@ impl<'a> Profile<'a> {
 
     /// Checks the code, the size and the tables of a job.
     pub async fn check_graph(&self, graph: &v1::JobGraph) -> Result<(), Status> {
-        let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
-        let calls_python = operators
-            .flat_map(|operator| &operator.kind)
-            .any(|kind| !kind.python_functions().is_empty());
-        if graph.hosted.is_some() || graph.python.is_some() || calls_python {
+        if graph.has_user_code() {
             self.check_user_code()?;
         }
         if let Some(named) = graph.options.get(PROFILE_SETTING)

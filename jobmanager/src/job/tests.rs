@@ -377,6 +377,7 @@ fn a_job_waits_for_slots_and_says_so() {
         needed: 2,
         free: 1,
         outdated: 0,
+        lacking_mib: None,
     };
     course.does(Input::Slots(Err(shortage)), "");
     assert_eq!(

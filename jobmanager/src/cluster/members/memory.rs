@@ -93,7 +93,37 @@ impl Members {
             let bytes = charges.entry(owner).or_default();
             *bytes = kept.max(*bytes);
         }
-        charges.into_values().fold(0, u64::saturating_add)
+        let mut taken = charges.into_values().fold(0, u64::saturating_add);
+        // Applications that have lost their task managers choose first.
+        for claim in self.displaced_before(job_id) {
+            let slots = offer.fitting_slots(claim.memory, taken).min(claim.slots);
+            // Otherwise the slots that are withheld for it have enough memory.
+            if offer.is_large(claim.memory) || offer.is_large(self.need_of(job_id)) {
+                taken = taken.saturating_add(offer.charge(claim.memory, slots));
+            }
+        }
+        taken
+    }
+
+    /// Large jobs go where the least memory is left, because spreading them would leave gaps that
+    /// none of them fits. 0 for other jobs.
+    pub(super) fn spare_bytes(&self, id: &str, job_id: &str) -> u64 {
+        let offer = self
+            .offer_of(id)
+            .filter(|offer| offer.is_large(self.need_of(job_id)));
+        offer.map_or(0, |offer| {
+            offer
+                .capacity_bytes
+                .saturating_sub(self.taken_bytes(id, job_id))
+        })
+    }
+
+    /// The MiB of one slot, if memory keeps a job from having `slots`.
+    pub(super) fn lacking_memory(&self, job_id: &str, slots: usize) -> Option<u64> {
+        let (MemoryShortage::Taken { needed_mib, .. }
+        | MemoryShortage::TooLarge { needed_mib, .. }) =
+            self.shortage(job_id, self.need_of(job_id), slots)?;
+        Some(needed_mib)
     }
 
     /// The slots of a task manager that a job holds, and the free ones that have memory for it.

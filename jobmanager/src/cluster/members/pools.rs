@@ -269,6 +269,26 @@ impl Members {
         jobs.filter_map(|(job_id, _)| self.claim(job_id)).collect()
     }
 
+    /// The displaced applications of a job's pool, if it has never run and keeps no memory of a predecessor.
+    pub(super) fn displaced_before(&self, job_id: &str) -> Vec<&Claim> {
+        let Some(own) = self.claim(job_id).filter(|claim| claim.hosts.is_empty()) else {
+            return Vec::new();
+        };
+        if self
+            .bookings()
+            .any(|booking| booking.owner == own.owner && !booking.kept_bytes.is_empty())
+        {
+            return Vec::new();
+        }
+        let (returning, pool) = (self.returning(), self.pool_of(job_id));
+        let jobs = returning.turns.iter().filter(|(other, turn)| {
+            **turn == Turn::Displaced
+                && self.owner_of(other) != other.as_str()
+                && self.pool_of(other) == pool
+        });
+        jobs.filter_map(|(other, _)| self.claim(other)).collect()
+    }
+
     fn returning(&self) -> Ref<'_, Returning> {
         if self.pools.returning.borrow().version != self.version {
             let turns = self.pools.claims.iter().filter_map(|(job_id, claim)| {

@@ -68,6 +68,7 @@ impl Resources {
             needed,
             free: self.open_slots,
             outdated: self.outdated_slots,
+            lacking_mib: None,
         }
     }
 }
@@ -208,6 +209,7 @@ impl Members {
             needed: shortage.needed + kept.len(),
             free: shortage.free + kept.len(),
             outdated: self.outdated_slots(job),
+            lacking_mib: self.lacking_memory(job.id, wanted.least),
         })?;
         self.hold(job.id, &found);
         Ok([kept, &found].concat())
@@ -279,7 +281,11 @@ impl Members {
             };
             let home = others.drain(..at_home.min(others.len())).collect();
             for (preference, slots) in [(Preference::Home, home), (preference, others)] {
-                let rank = (self.health.rank(id, job.id), preference);
+                let rank = (
+                    self.health.rank(id, job.id),
+                    preference,
+                    self.spare_bytes(id, job.id),
+                );
                 by_rank.entry(rank).or_default().push(FreeSlots {
                     task_manager_id: id.to_owned(),
                     slots,
@@ -294,6 +300,7 @@ impl Members {
                 needed: wanted.least,
                 free: there,
                 outdated: 0,
+                lacking_mib: None,
             });
         }
         let count = there.min(wanted.most).max(wanted.least);

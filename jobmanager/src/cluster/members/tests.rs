@@ -265,6 +265,7 @@ fn a_job_gets_slots_only_on_task_managers_that_can_run_its_graph() {
         needed: 3,
         free: 2,
         outdated: 4,
+        lacking_mib: None,
     };
     assert!(shortage.to_string().contains("too old to run this job"));
     assert_eq!(members.open_to(job("j")).open_slots, 6);

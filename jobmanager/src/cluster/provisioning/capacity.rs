@@ -135,6 +135,7 @@ pub(super) fn check(
             needed,
             free: obtainable,
             outdated: 0,
+            lacking_mib: None,
         }),
     })
 }
@@ -161,6 +162,12 @@ pub(super) fn obstacle(leader: &Leadership, pool_name: &str) -> Option<Obstacle>
 
 /// Why a job does not have its slots, with the remedy. `None` if nothing is in its way.
 pub fn explain(leader: &Leadership, job_id: &str) -> Option<String> {
+    let profile = leader.members.lock().claim(job_id)?.profile.clone();
+    if let Err(error) = leader.config.profiles.get(&profile) {
+        return Some(format!(
+            "{error}; restore the profile, or deploy to another one"
+        ));
+    }
     explain_memory(leader, job_id).or_else(|| explain_slots(leader, job_id))
 }
 

@@ -25,11 +25,16 @@ pub struct Shortage {
     pub free: usize,
     /// Further free slots, on task managers that cannot run the job's graph format.
     pub outdated: usize,
+    /// The MiB that a slot needs, if free slots lack them.
+    pub lacking_mib: Option<u64>,
 }
 
 impl std::fmt::Display for Shortage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "needs {} slots, {} are free", self.needed, self.free)?;
+        if let Some(mib) = self.lacking_mib {
+            write!(f, " with the {mib} MiB of memory that a slot needs")?;
+        }
         if self.outdated > 0 {
             write!(
                 f,
@@ -50,6 +55,7 @@ pub fn place(free: &[FreeSlots], needed: usize) -> Result<Vec<(String, u32)>, Sh
             needed,
             free: total,
             outdated: 0,
+            lacking_mib: None,
         });
     }
     let mut left: BinaryHeap<(usize, Reverse<usize>)> = (0..)
@@ -93,6 +99,7 @@ pub fn place_in_tiers(
             needed,
             free: places.len(),
             outdated: 0,
+            lacking_mib: None,
         });
     }
     Ok(places)

@@ -286,6 +286,7 @@ fn free(needed: usize, free: usize) -> Input {
         needed,
         free,
         outdated: 0,
+        lacking_mib: None,
     }))
 }
 

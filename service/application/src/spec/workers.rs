@@ -36,7 +36,7 @@ pub(super) fn check(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
         }
         let expected = match setting {
             MEMORY if parse_bytes(value).unwrap_or(0) < MEMORY_MIN_BYTES => {
-                "a size of at least 64mb, such as 1536mb or 2gb"
+                "a whole number with a unit, at least 64mb, such as 1536mb or 2gb"
             }
             JVM_OPTIONS if !value.trim_start_matches([' ', '"', '\'']).starts_with('-') => {
                 "JVM options such as -Xss4m"

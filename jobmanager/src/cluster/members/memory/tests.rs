@@ -122,3 +122,23 @@ fn an_update_that_needs_more_memory_waits_for_another_task_manager() {
     assert_eq!(members.booking_shortage(&booking, true), None);
     assert_eq!(least(&members), 2);
 }
+
+#[test]
+fn applications_that_lost_their_task_managers_get_memory_before_a_waiting_one() {
+    let mut members = Members::default();
+    let jobs = [("m1", 700), ("n1", 700), ("x1", 1500)];
+    for (slot, (id, mib)) in (0..).zip(jobs) {
+        assert!(!start(&mut members, id, mib));
+        let mut claim = members.claim(id).unwrap().clone();
+        claim.hosts.insert(("lost".to_owned(), slot));
+        members.set_claim(id, Some(claim));
+    }
+    register(&mut members, "t1");
+    register(&mut members, "t2");
+    for (id, _) in jobs {
+        assert!(!start(&mut members, "y1", 1000));
+        let job = Applicant::new(id, &v1::JobGraph::default());
+        members.allocate(job, Wanted::exactly(1), &[], 0).unwrap();
+    }
+    assert_eq!(members.lacking_memory("y1", 1), Some(1000));
+}
