@@ -11,6 +11,7 @@ use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use parking_lot::Mutex;
 use weir_common::ids::{CheckpointId, JobId, SubtaskId};
 use weir_common::metric_names as names;
+use weir_dataflow::row_problems::RowProblems;
 use weir_proto::v1;
 use weir_proto::v1::SubtaskState;
 use window::{Totals, Window};
@@ -86,6 +87,7 @@ pub struct Meter {
     source: Mutex<(SourceReport, u64)>,
     /// The watermarks of a source's splits, and the number of splits that are left out.
     splits: Mutex<(Vec<v1::SplitWatermark>, u32)>,
+    row_problems: RowProblems,
     barrier_checkpoint: AtomicU64,
     acknowledged_checkpoint: AtomicU64,
     watermark: AtomicI64,
@@ -153,6 +155,7 @@ impl Meter {
             window: Mutex::new(Window::new(Instant::now())),
             source: Mutex::default(),
             splits: Mutex::default(),
+            row_problems: RowProblems::default(),
             barrier_checkpoint: AtomicU64::new(0),
             acknowledged_checkpoint: AtomicU64::new(0),
             watermark: AtomicI64::new(i64::MIN),
@@ -165,6 +168,11 @@ impl Meter {
             sync: histogram!(names::CHECKPOINT_SYNC, &labels[..2]),
             labels,
         }
+    }
+
+    /// Where the subtask's operators report the rows that they drop.
+    pub fn row_problems(&self) -> RowProblems {
+        self.row_problems.clone()
     }
 
     /// Current state.
@@ -315,6 +323,7 @@ impl Meter {
             contact: source.contact,
             split_watermarks,
             omitted_splits,
+            row_problems: self.row_problems.list(),
             barrier_checkpoint_id: self.barrier_checkpoint.load(Ordering::Relaxed),
             acknowledged_checkpoint_id: self.acknowledged_checkpoint.load(Ordering::Relaxed),
             ..recent

@@ -80,6 +80,7 @@ impl ConnectorRegistry {
             let reader = self.reader(connector, options);
             watermark_options::alignment(&reader, source)?;
             watermark_options::idle_timeout_ms(&reader, source)?;
+            watermark_options::max_future_ms(&reader)?;
             self.check_partitions(connector, schema)?;
             source.describe(reader, schema, primary_key)
         })
@@ -234,6 +235,14 @@ impl ConnectorRegistry {
             Some(source) => watermark_options::idle_timeout_ms(&reader, source),
             None => Ok(None),
         }
+    }
+
+    /// The table's 'scan.watermark.max-future' in milliseconds, if it has one.
+    ///
+    /// # Errors
+    /// [`Error::Config`] for an invalid value.
+    pub fn watermark_max_future(self, connector: &str, options: &Options) -> Result<Option<u64>> {
+        watermark_options::max_future_ms(&self.reader(connector, options))
     }
 
     /// The group with which the table's watermark is aligned, if any.

@@ -31,6 +31,7 @@ pub fn info(subtask: u32, parallelism: u32) -> OperatorInfo {
         subtask,
         parallelism,
         max_parallelism: 128,
+        row_problems: Default::default(),
     }
 }
 

@@ -12,9 +12,17 @@ const GROUP: &str = "scan.watermark.alignment.group";
 const MAX_DRIFT: &str = "scan.watermark.alignment.max-drift";
 const UPDATE_INTERVAL: &str = "scan.watermark.alignment.update-interval";
 const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
+const MAX_FUTURE: &str = "scan.watermark.max-future";
 const STRATEGY: &str = "scan.watermark.emit.strategy";
 /// Connectors do not ask for them, and a table that is also written to or looked up in may have them.
-pub(crate) const OPTIONS: [&str; 5] = [GROUP, MAX_DRIFT, UPDATE_INTERVAL, IDLE_TIMEOUT, STRATEGY];
+pub(crate) const OPTIONS: [&str; 6] = [
+    GROUP,
+    MAX_DRIFT,
+    UPDATE_INTERVAL,
+    IDLE_TIMEOUT,
+    MAX_FUTURE,
+    STRATEGY,
+];
 
 /// The table's own 'table.exec.source.idle-timeout' in milliseconds, if it has one.
 pub(crate) fn idle_timeout_ms(
@@ -25,6 +33,11 @@ pub(crate) fn idle_timeout_ms(
     reader.choice(STRATEGY, &["on-periodic", "on-event"])?;
     let timeout = reader.duration(IDLE_TIMEOUT)?.map(millis);
     Ok(timeout.or(source.idle_timeout_ms(reader)?))
+}
+
+/// How far a row may be ahead of the clock and still advance the watermark.
+pub(crate) fn max_future_ms(reader: &OptionReader<'_>) -> Result<Option<u64>> {
+    Ok(reader.duration(MAX_FUTURE)?.map(millis))
 }
 
 /// With what the table's watermark is aligned, if with anything.

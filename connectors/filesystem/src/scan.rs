@@ -11,7 +11,7 @@ use weir_common::metric_names::DECODE_ERRORS;
 use weir_connectors_api::SourceContext;
 use weir_connectors_api::columns::partition_place;
 use weir_connectors_formats::container::Container;
-use weir_connectors_formats::{Decoded, Decoder, Layout};
+use weir_connectors_formats::{DecodeProblems, Decoded, Decoder, Layout};
 use weir_connectors_support::io_thread::{Closed, Outlet};
 use weir_connectors_support::portions::Portions;
 use weir_dataflow::schema::decode_schema;
@@ -161,17 +161,18 @@ impl Scan {
         let needs_all_rows = spec.watermark.is_some()
             && (options.monitor_interval.is_some() || options.time_ordered);
         let owner = Owner::of(info, &options, spec);
+        let errors = metrics::counter!(
+            DECODE_ERRORS,
+            "job" => info.job.to_string(),
+            "vertex" => info.name.to_string(),
+            "subtask" => info.subtask.to_string()
+        );
         let table = Table {
             name: spec.table.clone(),
             options,
             layout,
             columns,
-            errors: metrics::counter!(
-                DECODE_ERRORS,
-                "job" => info.job.to_string(),
-                "vertex" => info.name.to_string(),
-                "subtask" => info.subtask.to_string()
-            ),
+            problems: DecodeProblems::new(info, errors),
         };
         Ok(Self {
             table,
@@ -410,7 +411,7 @@ struct Table {
     layout: Layout,
     /// The columns that a file holds.
     columns: SchemaRef,
-    errors: metrics::Counter,
+    problems: DecodeProblems,
 }
 
 impl Table {
@@ -448,7 +449,10 @@ impl Pass<'_> {
             let columns = columns.slice(0, columns.num_rows().min(left));
             let first_end = offset + 1;
             offset += columns.num_rows() as u64;
-            self.emit(Decoded::inserts(columns), (first_end..=offset).collect())?;
+            let (decoded, url) = (Decoded::inserts(columns), &self.source.url);
+            let position = |row: usize| format!("file {url}, row {}", first_end + row as u64);
+            self.table.problems.report(&decoded, |_| None, position);
+            self.emit(decoded, (first_end..=offset).collect())?;
             if offset == offsets.end {
                 break;
             }
@@ -461,7 +465,7 @@ impl Pass<'_> {
             name,
             options,
             columns,
-            errors,
+            problems,
             ..
         } = self.table;
         let is_closed = || self.outlet.is_closed();
@@ -474,14 +478,19 @@ impl Pass<'_> {
         let may_have_header = options.format.may_have_undeclared_header();
         let mut text = TextFile::open(source, &options.text, columns, offsets)?;
         while text.advance(BATCH_ROWS)? {
-            let decoded = decoder.decode(&text.records());
+            let records = text.records();
+            let decoded = decoder.decode(&records);
             let decoded = decoded.map_err(|error| text.malformed(error, may_have_header))?;
-            if decoded.skipped > 0 {
+            if !decoded.skipped.is_empty() {
                 text.check_skipped(|record| {
-                    decoder.decode(&[record]).is_ok_and(|it| it.skipped == 0)
+                    decoder
+                        .decode(&[record])
+                        .is_ok_and(|alone| alone.skipped.is_empty())
                 })?;
             }
-            errors.increment(decoded.skipped);
+            let url = &self.source.url;
+            let position = |record| format!("file {url}, record at byte {}", text.start_of(record));
+            problems.report(&decoded, |record| records.get(record).copied(), position);
             self.emit(decoded, text.ends())?;
         }
         Ok(text.position())

@@ -17,8 +17,10 @@ mod glue;
 pub mod json;
 mod layout;
 mod maps;
+mod nulled;
 pub mod parse;
 pub mod print;
+mod problems;
 mod protobuf;
 mod raw;
 mod registry;
@@ -31,6 +33,8 @@ use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 pub use cdc::is_of_value;
 pub use layout::Layout;
+pub use nulled::NulledField;
+pub use problems::DecodeProblems;
 pub use registry::{Format, Framing};
 pub use schema_registry::{Registration, Registry};
 use weir_connectors_api::Formats;
@@ -51,7 +55,9 @@ pub struct Decoded {
     /// Index of the record that each row came from; `None`: row i came from record i.
     pub record_of_row: Option<Vec<u32>>,
     /// Records that were left out because they are broken (`ignore-parse-errors`).
-    pub skipped: u64,
+    pub skipped: Vec<DecodeError>,
+    /// Invalid fields that were read as NULL (`ignore-parse-errors`).
+    pub nulled: Vec<NulledField>,
 }
 
 impl Decoded {
@@ -61,7 +67,8 @@ impl Decoded {
             columns,
             kinds: None,
             record_of_row: None,
-            skipped: 0,
+            skipped: Vec::new(),
+            nulled: Vec::new(),
         }
     }
 

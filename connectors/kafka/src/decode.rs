@@ -85,8 +85,6 @@ impl RecordDecoder {
         };
         let keys = decode_part(key, records, RawRecords::key)?;
         let picked = self.pick(records, &keys, &values);
-        // A record without a key has no rows, as in Flink, unless the key's format has a NULL for it.
-        let missing = records.len() - distinct(&keys);
         let columns = self.assemble(&keys.columns, &values.columns, &picked);
         let columns = columns.map_err(|error| DecodeError {
             record: 0,
@@ -98,7 +96,8 @@ impl RecordDecoder {
             columns,
             kinds: has_kinds.then(|| kinds.collect()),
             record_of_row: Some(picked.iter().map(|row| row.record).collect()),
-            skipped: values.skipped + missing as u64,
+            skipped: skipped(records.len(), &keys, values.skipped),
+            nulled: keys.nulled.into_iter().chain(values.nulled).collect(),
         })
     }
 
@@ -177,11 +176,31 @@ impl RecordDecoder {
     }
 }
 
-/// Records of which there are rows, if these are in the order of their records.
-fn distinct(decoded: &Decoded) -> usize {
-    let mut records = decoded.record_of_row.clone().unwrap_or_default();
-    records.dedup();
-    records.len()
+/// Adds the records without a usable key to those whose value was skipped. As in Flink, they have no rows.
+fn skipped(records: usize, keys: &Decoded, mut errors: Vec<DecodeError>) -> Vec<DecodeError> {
+    let mut is_accounted = vec![false; records];
+    let with_key = keys
+        .record_of_row
+        .iter()
+        .flatten()
+        .map(|record| *record as usize);
+    for record in with_key.chain(errors.iter().map(|error| error.record)) {
+        is_accounted[record] = true;
+    }
+    for error in &keys.skipped {
+        if !std::mem::replace(&mut is_accounted[error.record], true) {
+            errors.push(DecodeError {
+                record: error.record,
+                reason: format!("invalid key: {}", error.reason),
+            });
+        }
+    }
+    let keyless = (0..records).filter(|record| !is_accounted[*record]);
+    errors.extend(keyless.map(|record| DecodeError {
+        record,
+        reason: "the record has no key".to_owned(),
+    }));
+    errors
 }
 
 /// Decodes one part of those records that have it, and adds NULLs for the others if the format has them.
@@ -209,6 +228,12 @@ fn decode_part(
                 reason: error.to_string(),
             }
         });
+    }
+    for error in &mut decoded.skipped {
+        error.record = record(error.record);
+    }
+    for field in &mut decoded.nulled {
+        field.record = record(field.record);
     }
     let rows = decoded.columns.num_rows();
     decoded.record_of_row = Some(match decoded.record_of_row {
@@ -245,6 +270,7 @@ fn with_nulls(
         )?,
         kinds: None,
         record_of_row: Some((0..records as u32).collect()),
-        skipped: 0,
+        skipped: Vec::new(),
+        nulled: Vec::new(),
     })
 }

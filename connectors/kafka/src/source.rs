@@ -6,7 +6,7 @@ use arrow::array::UInt32Array;
 use bytes::Bytes;
 use weir_common::metric_names;
 use weir_connectors_api::{OptionReader, SourceContext};
-use weir_connectors_formats::{Decoded, Layout};
+use weir_connectors_formats::{DecodeProblems, Decoded, Layout};
 use weir_connectors_support::portions::{Portion, Portions};
 use weir_connectors_support::start_positions::{self, StartPositions};
 use weir_dataflow::schema::decode_schema;
@@ -53,7 +53,7 @@ pub struct KafkaSource {
     commits_offsets: bool,
     /// Offsets as of each snapshot, until its checkpoint is complete.
     snapshots: VecDeque<(u64, Vec<Split>)>,
-    decode_errors: metrics::Counter,
+    problems: DecodeProblems,
     lag: Lag,
 }
 
@@ -120,7 +120,7 @@ impl KafkaSource {
             is_replay: context.replay.is_some(),
             commits_offsets,
             snapshots: VecDeque::new(),
-            decode_errors,
+            problems: DecodeProblems::new(&context.info, decode_errors),
         })
     }
 
@@ -160,17 +160,17 @@ impl KafkaSource {
                 "records of an unknown Kafka split".to_owned(),
             ));
         };
-        let decoded = self.decoder.decode(&records).map_err(|error| {
-            let offset = records.offsets.get(error.record).copied().unwrap_or(-1);
-            error.at(
-                &self.table,
-                &format!(
-                    "topic '{}', partition {}, offset {offset}",
-                    split.topic, split.partition
-                ),
+        let position = |record: usize| {
+            let offset = records.offsets.get(record).copied().unwrap_or(-1);
+            format!(
+                "topic '{}', partition {}, offset {offset}",
+                split.topic, split.partition
             )
-        })?;
-        self.decode_errors.increment(decoded.skipped);
+        };
+        let decoded = self.decoder.decode(&records);
+        let decoded = decoded.map_err(|error| error.at(&self.table, &position(error.record)))?;
+        self.problems
+            .report(&decoded, |record| records.payload(record), position);
         let origins = decoded.record_of_row.clone();
         let rows = Portions::new(self.assemble(split, &records, decoded)?, origins);
         self.remainder = Some(Remainder { records, rows });

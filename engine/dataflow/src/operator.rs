@@ -13,6 +13,7 @@ use crate::batch::Batch;
 use crate::error::Result;
 use crate::memory::{MemoryLease, MemoryPool};
 use crate::pipeline::Pipeline;
+use crate::row_problems::RowProblems;
 use crate::state::KeyedState;
 use crate::waker::SlotWaker;
 
@@ -222,6 +223,8 @@ pub struct OperatorInfo {
     pub parallelism: u32,
     /// Number of key groups of the job.
     pub max_parallelism: u32,
+    /// Shared by the operators of the subtask.
+    pub row_problems: RowProblems,
 }
 
 impl OperatorInfo {

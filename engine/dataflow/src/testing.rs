@@ -181,6 +181,7 @@ pub fn open_context(
             subtask,
             parallelism,
             max_parallelism: 128,
+            row_problems: Default::default(),
         },
         input_schemas: inputs,
         output_schema: output,

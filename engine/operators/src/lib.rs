@@ -11,6 +11,7 @@ mod conform;
 mod every_change;
 mod input;
 mod key_table;
+mod late;
 mod progress;
 mod state;
 #[cfg(test)]

@@ -10,25 +10,15 @@ use arrow::array::{BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use bytes::Bytes;
 use weir_common::key_group::{KeyGroup, KeyGroupRange, key_group_of_hash};
-use weir_common::metric_names::LATE_RECORDS;
 use weir_dataflow::key::KeyEncoder;
-use weir_dataflow::{OpenContext, OperatorInfo, OperatorStates, Result};
+use weir_dataflow::{OpenContext, OperatorStates, Result};
 use weir_proto::v1::operator_state::Redistribution;
 
 use crate::codec::{Reader, VERSION};
+use crate::late::LateRows;
 use crate::window::is_complete;
 
 const PROGRESS: &str = "progress";
-
-/// Counts the rows that a subtask drops because they come too late.
-pub fn late_records(info: &OperatorInfo) -> metrics::Counter {
-    metrics::counter!(
-        LATE_RECORDS,
-        "job" => info.job.to_string(),
-        "operator" => info.name.to_string(),
-        "subtask" => info.subtask.to_string()
-    )
-}
 
 /// See the module.
 pub struct Progress {
@@ -153,10 +143,10 @@ impl Progress {
         window_end_ms: i64,
         rows: RecordBatch,
         keys: &KeyEncoder,
-        late: &metrics::Counter,
+        late: &LateRows,
     ) -> Result<RecordBatch> {
         if is_complete(window_end_ms, self.watermark_ms) {
-            late.increment(rows.num_rows() as u64);
+            late.all(&rows, self.watermark_ms);
             return Ok(rows.slice(0, 0));
         }
         if self.restored.is_empty() {
@@ -164,7 +154,7 @@ impl Progress {
         }
         let last_ms = window_end_ms.saturating_sub(1);
         let in_time = BooleanArray::from(self.in_time(&rows, keys, |_| last_ms)?);
-        late.increment(in_time.false_count() as u64);
+        late.except(&rows, &in_time, self.furthest_ms());
         Ok(filter_record_batch(&rows, &in_time)?)
     }
 }

@@ -121,6 +121,7 @@ impl SinkOperator {
 impl Operator for SinkOperator {
     /// Commits what the restored snapshot holds, then aborts what earlier attempts left open; neither if it takes over. Blocks: runs before the first row.
     fn open(&mut self, context: OpenContext, _: &mut dyn KeyedState) -> Result<()> {
+        self.constraints.open(&context.info);
         let Some(committer) = self.writer.committer() else {
             return Ok(());
         };

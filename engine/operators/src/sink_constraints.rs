@@ -9,8 +9,9 @@ use arrow::array::{
 use arrow::compute::{and, is_not_null, take};
 use arrow::datatypes::{Field, SchemaRef};
 use weir_dataflow::nested::is_nested;
+use weir_dataflow::row_problems::{Occurrence, ProblemKind, Record, Reporter};
 use weir_dataflow::types::{LogicalField, LogicalType};
-use weir_dataflow::{Batch, Error, Result};
+use weir_dataflow::{Batch, Error, OperatorInfo, Result};
 use weir_expr::eval::conform;
 use weir_proto::v1;
 use weir_proto::v1::sink::{LengthEnforcer, NestedEnforcer};
@@ -25,6 +26,7 @@ pub(crate) struct Constraints {
     not_null: Vec<usize>,
     /// Rows with a NULL there are left out; else they fail the job.
     drops_null: bool,
+    dropped: Reporter,
     lengths: Vec<(usize, LogicalType)>,
     /// Values of another length fail the job; else they are cut and padded.
     length_fails: bool,
@@ -48,6 +50,7 @@ impl Constraints {
             schema: Arc::clone(schema),
             not_null: spec.not_null.iter().map(|index| *index as usize).collect(),
             drops_null: spec.drop_null_rows,
+            dropped: Reporter::default(),
             lengths: types
                 .filter_map(|(index, field)| Some((index, LogicalType::from_field(field)?)))
                 .filter(|(_, logical_type)| enforced(logical_type))
@@ -61,6 +64,10 @@ impl Constraints {
                 }),
             },
         }
+    }
+
+    pub(crate) fn open(&mut self, info: &OperatorInfo) {
+        self.dropped = Reporter::new(info, ProblemKind::Rejected, None);
     }
 
     /// The rows as they are written, under the table's names.
@@ -84,6 +91,17 @@ impl Constraints {
         batch.with_data(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
 
+    fn keep(&self, batch: &Batch, kept: &BooleanArray) -> Result<Batch> {
+        let dropped = Vec::from_iter((0..kept.len()).filter(|row| !kept.value(*row)));
+        self.dropped
+            .report(None, dropped.len(), |index| Occurrence {
+                reason: "a NOT NULL column is NULL".to_owned(),
+                record: Record::Row(batch.data(), dropped[index]),
+                ..Default::default()
+            });
+        batch.filter(kept)
+    }
+
     fn without_nulls(&self, batch: Batch) -> Result<Batch> {
         let mut kept: Option<BooleanArray> = None;
         for index in &self.not_null {
@@ -103,7 +121,7 @@ impl Constraints {
             });
         }
         match kept {
-            Some(kept) => batch.filter(&kept),
+            Some(kept) => self.keep(&batch, &kept),
             None => Ok(batch),
         }
     }
@@ -135,7 +153,7 @@ impl Constraints {
             }
         }
         match kept.contains(&false) {
-            true => batch.filter(&BooleanArray::from(kept)),
+            true => self.keep(&batch, &BooleanArray::from(kept)),
             false => Ok(batch),
         }
     }

@@ -1,6 +1,7 @@
 //! The head of a source chain: polls the reader, computes columns, generates the watermark, filters.
 
 mod first_positions;
+mod future_rows;
 mod stored_watermark;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use weir_proto::v1;
 use weir_proto::v1::operator_state::Redistribution;
 
 use self::first_positions::FirstPositions;
+use self::future_rows::FutureRows;
 use self::stored_watermark::StoredWatermark;
 use crate::calc::{SourceFinish, SourceSteps, expression_error};
 use crate::python::SourceCalls;
@@ -43,6 +45,7 @@ pub struct SourceOperator {
     projector: Option<Projector>,
     finish: SourceFinish,
     watermark_expr: Option<Arc<dyn PhysicalExpr>>,
+    future_rows: Option<FutureRows>,
     watermarks: SplitWatermarks,
     stored: Option<StoredWatermark>,
     first_positions: FirstPositions,
@@ -103,6 +106,7 @@ impl SourceOperator {
             projector: None,
             finish: SourceFinish::default(),
             watermark_expr: None,
+            future_rows: None,
             watermarks: SplitWatermarks::new(idle_timeout_ms),
             eager_interval_ms,
             eager: BTreeMap::new(),
@@ -139,6 +143,8 @@ impl SourceOperator {
         let steps = SourceSteps::new(&self.spec, &read, &context.output_schema)?;
         self.projector = steps.projector;
         self.watermark_expr = steps.watermark;
+        let watermark = self.spec.watermark.as_ref();
+        self.future_rows = watermark.and_then(|spec| FutureRows::of(spec, context));
         self.finish = steps.finish;
         self.first_positions = FirstPositions::new(context, self.reader.as_mut());
         if let Some(stored) = &self.stored {
@@ -221,7 +227,10 @@ impl SourceOperator {
         };
         let watermarks =
             weir_expr::eval::evaluate(expr.as_ref(), projected.data()).map_err(expression_error)?;
-        let watermarks = millis(&watermarks)?;
+        let mut watermarks = millis(&watermarks)?;
+        if let Some(future_rows) = &self.future_rows {
+            watermarks = future_rows.mask(projected.data(), watermarks)?;
+        }
         if let Some(interval_ms) = self.eager_interval_ms {
             let every_step = self.spec.watermark.as_ref().is_some_and(|w| w.every_step);
             let start = || EagerWatermarks::new(interval_ms, self.watermarks.taken(), every_step);

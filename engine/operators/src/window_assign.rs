@@ -6,7 +6,7 @@ use arrow::datatypes::SchemaRef;
 use weir_dataflow::{Batch, Context, Error, KeyedState, OpenContext, Operator, Result};
 use weir_proto::v1;
 
-use crate::progress::late_records;
+use crate::late::LateRows;
 use crate::window::{WindowClock, millis, window_start};
 use crate::window_aggregate::emit::times_of;
 
@@ -15,7 +15,7 @@ pub struct WindowAssignOperator {
     spec: v1::WindowSpec,
     clock: WindowClock,
     output: Option<SchemaRef>,
-    late: metrics::Counter,
+    late: LateRows,
 }
 
 impl WindowAssignOperator {
@@ -44,7 +44,7 @@ impl WindowAssignOperator {
             spec: window,
             clock: WindowClock::new(&spec.time_zone)?,
             output: None,
-            late: metrics::Counter::noop(),
+            late: LateRows::default(),
         })
     }
 
@@ -81,7 +81,7 @@ impl WindowAssignOperator {
 
 impl Operator for WindowAssignOperator {
     fn open(&mut self, context: OpenContext, _: &mut dyn KeyedState) -> Result<()> {
-        self.late = late_records(&context.info);
+        self.late = LateRows::new(&context.info);
         self.output = Some(context.output_schema);
         Ok(())
     }
@@ -100,7 +100,10 @@ impl Operator for WindowAssignOperator {
             })?)?,
         };
         let (mut rows, mut starts, mut ends) = (Vec::new(), Vec::new(), Vec::new());
-        self.late.increment(times.null_count() as u64);
+        if times.null_count() > 0 {
+            let timeless = Vec::from_iter((0..times.len()).filter(|row| times.is_null(*row)));
+            self.late.without_time(batch.data(), &timeless);
+        }
         for row in (0..times.len()).filter(|row| times.is_valid(*row)) {
             self.windows_of(self.clock.local_ms(times.value(row)), |start, end| {
                 rows.push(row as u32);

@@ -15,6 +15,7 @@ use weir_common::key_group::{KeyGroupRange, hash_key};
 use weir_connectors_api::{
     ConnectorRegistry, JobManagers, LookupContext, SinkContext, SourceContext, latency,
 };
+use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::state::SPLITS_LIST;
 use weir_dataflow::{
@@ -109,6 +110,8 @@ pub struct Site {
     pub graph: v1::JobGraph,
     /// All subtasks of the job that run here, also those of other regions.
     pub subtasks: Vec<SubtaskId>,
+    /// Of the region's subtasks.
+    pub row_problems: BTreeMap<SubtaskId, RowProblems>,
     /// Of the graph.
     pub options: Arc<BTreeMap<String, String>>,
     /// The snapshot to start from.
@@ -331,6 +334,10 @@ impl Site {
     }
 
     fn info(&self, vertex: &v1::Vertex, operator: &v1::Operator, index: u32) -> OperatorInfo {
+        let subtask = SubtaskId::from(v1::SubtaskId {
+            vertex: vertex.id,
+            index,
+        });
         OperatorInfo {
             job: self.job.clone(),
             job_name: self.graph.name.as_str().into(),
@@ -340,6 +347,7 @@ impl Site {
             subtask: index,
             parallelism: vertex.parallelism,
             max_parallelism: max_parallelism(&self.graph, vertex),
+            row_problems: self.row_problems.get(&subtask).cloned().unwrap_or_default(),
         }
     }
 

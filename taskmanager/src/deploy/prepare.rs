@@ -45,9 +45,10 @@ impl Node {
         wakers: BTreeMap<SubtaskId, SlotWaker>,
         checkpoint_base: &str,
     ) -> Result<Prepared> {
+        let members = plan.members(&key.job, &self.address, wakers.keys())?;
         Ok(Prepared {
-            members: plan.members(&key.job, &self.address, wakers.keys())?,
-            site: self.site(&key, plan, checkpoint_base)?,
+            site: self.site(&key, plan, &members, checkpoint_base)?,
+            members,
             wiring: Wiring::new(&WiringInput {
                 job: &key.job,
                 attempt: key.attempt,
@@ -73,7 +74,13 @@ impl Node {
         }
     }
 
-    fn site(&self, key: &RegionKey, plan: &Plan, checkpoint_base: &str) -> Result<Site> {
+    fn site(
+        &self,
+        key: &RegionKey,
+        plan: &Plan,
+        members: &BTreeMap<SubtaskId, Member>,
+        checkpoint_base: &str,
+    ) -> Result<Site> {
         let s3 = self.options.s3.clone();
         let job_access = self.options.job_access.clone();
         // Released setups keep checkpoints in the data directory.
@@ -111,6 +118,10 @@ impl Node {
         Ok(Site {
             job: key.job.clone(),
             attempt: key.attempt,
+            row_problems: members
+                .iter()
+                .map(|(id, member)| (*id, member.meter.row_problems()))
+                .collect(),
             options: Arc::new(plan.graph.options.clone()),
             restore,
             targets: Arc::new(targets),

@@ -94,6 +94,7 @@ fn source_that_tells(
         watermark: Some(v1::WatermarkSpec {
             every_step: false,
             one_reader: false,
+            max_future_ms: None,
             time_column: 0,
             expr: Some(weir_expr::codec::encode(&column, "ts").unwrap()),
             idle_timeout_ms: IDLE_TIMEOUT_MS,

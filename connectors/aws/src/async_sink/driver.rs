@@ -15,7 +15,8 @@ use weir_common::metric_names;
 use weir_connectors_api::Established;
 use weir_connectors_support::aws::{Class, Failure};
 use weir_dataflow::debloat::Throughput;
-use weir_dataflow::{Error, Result, SlotWaker};
+use weir_dataflow::row_problems::{Occurrence, ProblemKind, Record, Reporter};
+use weir_dataflow::{Error, OperatorInfo, Result, SlotWaker};
 
 use super::buffer::{Buffer, Repeat};
 use super::congestion::{self, Congestion};
@@ -77,18 +78,22 @@ pub(super) struct Metrics {
     sent: Counter,
     bytes: Counter,
     errors: Counter,
-    refused: Counter,
+    refused: Reporter,
     send_time: Gauge,
 }
 
 impl Metrics {
-    pub(super) fn new(labels: &[(&'static str, String)]) -> Self {
+    pub(super) fn new(info: &OperatorInfo, labels: &[(&'static str, String)]) -> Self {
         let labels = &labels.to_vec();
         Self {
             sent: metrics::counter!(metric_names::SENT_RECORDS, labels),
             bytes: metrics::counter!(metric_names::SENT_BYTES, labels),
             errors: metrics::counter!(metric_names::SEND_ERRORS, labels),
-            refused: metrics::counter!(metric_names::REFUSED_RECORDS, labels),
+            refused: Reporter::new(
+                info,
+                ProblemKind::Rejected,
+                Some(metrics::counter!(metric_names::REFUSED_RECORDS, labels)),
+            ),
             send_time: metrics::gauge!(metric_names::SEND_TIME, labels),
         }
     }
@@ -375,7 +380,13 @@ impl<D: Destination> Driver<D> {
                 first.reason
             )));
         }
-        self.start.metrics.refused.increment(refused.len() as u64);
+        let letters = Vec::from_iter(refused.iter().map(|letter| letter.record.to_string()));
+        let reporter = &self.start.metrics.refused;
+        reporter.report(None, refused.len(), |index| Occurrence {
+            reason: refused[index].reason.clone(),
+            record: Record::Bytes(letters[index].as_bytes()),
+            ..Default::default()
+        });
         tracing::warn!(
             system = self.start.system,
             records = refused.len(),

@@ -87,7 +87,7 @@ impl<E: Encode + 'static> AsyncSink<E> {
             commands: receiver,
             dead_letters,
             established: Established::new(&context.info),
-            metrics: Metrics::new(&labels),
+            metrics: Metrics::new(&context.info, &labels),
             clock: context.clock.clone(),
             shared: Arc::clone(&shared),
         };

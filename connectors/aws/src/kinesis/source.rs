@@ -11,7 +11,7 @@ use weir_common::clock::Clock;
 use weir_common::key_group::hash_key;
 use weir_common::metric_names;
 use weir_connectors_api::{Established, OptionReader, SourceContext};
-use weir_connectors_formats::{Decoder, Format, Layout};
+use weir_connectors_formats::{DecodeProblems, Decoder, Format, Layout};
 use weir_connectors_support::portions::Portions;
 use weir_connectors_support::start_positions::{self, StartPositions};
 use weir_dataflow::schema::decode_schema;
@@ -73,7 +73,7 @@ pub(super) struct KinesisSource {
     established: Established,
     clock: Clock,
     expired_positions: metrics::Counter,
-    decode_errors: metrics::Counter,
+    problems: DecodeProblems,
 }
 
 impl KinesisSource {
@@ -113,7 +113,10 @@ impl KinesisSource {
         ];
         Ok(Self {
             table: spec.table.clone(),
-            decode_errors: metrics::counter!(metric_names::DECODE_ERRORS, labels.clone()),
+            problems: DecodeProblems::new(
+                info,
+                metrics::counter!(metric_names::DECODE_ERRORS, labels.clone()),
+            ),
             expired_positions: metrics::counter!(metric_names::EXPIRED_POSITIONS, labels.clone()),
             labels,
             layout,
@@ -281,15 +284,16 @@ impl KinesisSource {
             return Ok(None);
         }
         let payloads: Vec<&[u8]> = records.iter().map(|record| &*record.data).collect();
-        let decoded = self.decoder.decode(&payloads).map_err(|error| {
-            let record = records.get(error.record);
-            let sequence_number = record.map_or("?", |record| &record.sequence_number);
-            error.at(
-                &self.table,
-                &format!("shard '{shard}', sequence number {sequence_number}"),
-            )
-        })?;
-        self.decode_errors.increment(decoded.skipped);
+        let position = |index: usize| {
+            let sequence_number = records
+                .get(index)
+                .map_or("?", |record| &record.sequence_number);
+            format!("shard '{shard}', sequence number {sequence_number}")
+        };
+        let decoded = self.decoder.decode(&payloads);
+        let decoded = decoded.map_err(|error| error.at(&self.table, &position(error.record)))?;
+        self.problems
+            .report(&decoded, |index| payloads.get(index).copied(), position);
         let rows = decoded.columns.num_rows();
         let origins = decoded.record_of_row.clone();
         let of_rows = (0..rows).map(|row| match &origins {

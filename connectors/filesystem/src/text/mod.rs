@@ -207,6 +207,12 @@ impl<'a> TextFile<'a> {
         ranges.map(|range| self.framer.bytes(*range)).collect()
     }
 
+    /// The position of one of [`Self::records`].
+    pub(super) fn start_of(&self, record: usize) -> u64 {
+        let range = self.frames.ranges.get(record).copied().unwrap_or_default();
+        self.original(self.framer.position_of(range.0))
+    }
+
     /// The position after each of [`Self::records`].
     pub(super) fn ends(&self) -> Vec<u64> {
         self.frames

@@ -56,7 +56,7 @@ impl Decoder for ChangeDecoder {
         };
         let sides = [field(self.dialect.before)?, field(self.dialect.after)?];
         let mut picker = Picker::new(self.dialect, &self.schema, sides, changes);
-        let mut skipped = events.skipped;
+        let mut skipped = events.skipped.clone();
         let mut event = Event::default();
         for (index, operation) in operations.into_iter().enumerate() {
             event = event.next(index, events.record_of(index));
@@ -65,7 +65,10 @@ impl Decoder for ChangeDecoder {
             }
             match operation.and_then(|operation| picker.pick(event, operation)) {
                 Ok(()) => {}
-                Err(_) if self.ignore_errors => skipped += 1,
+                Err(reason) if self.ignore_errors => {
+                    let record = event.record;
+                    skipped.push(DecodeError { record, reason });
+                }
                 Err(reason) => {
                     let record = event.record;
                     return Err(DecodeError { record, reason });
@@ -81,6 +84,7 @@ impl Decoder for ChangeDecoder {
             record_of_row: Some(record_of_row.collect()),
             kinds: Some(picker.kinds),
             skipped,
+            nulled: events.nulled.clone(),
         })
     }
 }

@@ -104,7 +104,7 @@ fn incomplete_events_are_refused_or_skipped() {
     let records = ["nonsense", broken[0].0, EVENTS[0]];
     let decoded = decode(&ignore, &records).unwrap();
     assert_eq!(
-        (decoded.skipped, decoded.record_of_row.clone()),
+        (decoded.skipped.len(), decoded.record_of_row.clone()),
         (2, Some(vec![2]))
     );
     assert_eq!(rows(decoded), ["+I 1 x"]);
@@ -197,7 +197,7 @@ fn excluded_tables_are_not_converted() {
     ];
     let decoded = decode_as("canal-json", &filter, &records[..4]).unwrap();
     assert_eq!(
-        (decoded.skipped, decoded.record_of_row.clone()),
+        (decoded.skipped.len(), decoded.record_of_row.clone()),
         (0, Some(vec![1, 3]))
     );
     assert_eq!(rows(decoded), ["+I 1 null", "+I 3 null"]);
@@ -236,7 +236,7 @@ fn broken_events_yield_no_rows() {
         );
         let lenient = [("ignore-parse-errors", "true")];
         let decoded = decode_as("canal-json", &lenient, &records).unwrap();
-        assert_eq!(decoded.skipped, 1);
+        assert_eq!(decoded.skipped.len(), 1);
         assert_eq!(rows(decoded), ["-D 1 null"]);
     }
 }

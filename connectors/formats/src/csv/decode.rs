@@ -8,6 +8,7 @@ use super::split::{Fields, is_line_end, next_line};
 use crate::charset::{unicode_text, utf8_text};
 use crate::column::{Column, Values};
 use crate::json::Origins;
+use crate::nulled::NulledFields;
 use crate::parse::{TimestampStandard, java_trim, out_of_range};
 use crate::scalar::{self, OtherTimestamp, Scalar, ScalarRules};
 use crate::{DecodeError, Decoded, Decoder};
@@ -37,6 +38,7 @@ pub(crate) struct CsvDecoder {
     options: CsvOptions,
     fields: Fields,
     rows: usize,
+    nulled: NulledFields,
 }
 
 impl CsvDecoder {
@@ -70,37 +72,43 @@ impl CsvDecoder {
             options,
             fields: Fields::default(),
             rows: 0,
+            nulled: NulledFields::default(),
         })
     }
 
-    /// Appends a row for each line of a record, and returns the number of malformed lines that it skipped.
+    /// Appends a row for each line of a record, and calls `skip` with the reason for each line that it skips.
     fn read_record(
         &mut self,
         record: &[u8],
         buffer: &mut String,
-    ) -> std::result::Result<u64, String> {
+        mut skip: impl FnMut(String),
+    ) -> std::result::Result<(), String> {
         // With NUL as the delimiter, short fields look like UTF-16.
         let text = match self.options.delimiter == "\0" {
             true => utf8_text(record),
             false => unicode_text(record, buffer),
         };
         let mut rest = match text {
-            Err(_) if self.options.ignore_parse_errors => return Ok(1),
+            Err(reason) if self.options.ignore_parse_errors => {
+                skip(reason);
+                return Ok(());
+            }
             text => text?,
         };
-        let mut skipped = 0;
         loop {
+            let nulled = self.nulled.fields.len();
             let before = self.rows;
             match self.read_line(&mut rest) {
                 Ok(()) => {}
-                Err(Fault::Malformed(_)) if self.options.ignore_parse_errors => {
+                Err(Fault::Malformed(reason)) if self.options.ignore_parse_errors => {
                     self.truncate(before);
-                    skipped += 1;
+                    self.nulled.fields.truncate(nulled);
+                    skip(reason);
                 }
                 Err(Fault::Malformed(reason) | Fault::OutOfRange(reason)) => return Err(reason),
             }
             if rest.is_empty() {
-                return Ok(skipped);
+                return Ok(());
             }
         }
     }
@@ -141,7 +149,14 @@ impl CsvDecoder {
             )));
         }
         for (column, position) in self.columns.iter_mut().zip(&self.positions) {
-            append(column, self.fields.get(*position), &self.options)?;
+            let text = self.fields.get(*position);
+            if text.is_none() {
+                self.nulled.add(
+                    column.name(),
+                    format!("{expected} fields expected, found {found}"),
+                );
+            }
+            append(column, text, &self.options, &mut self.nulled)?;
         }
         self.rows += 1;
         Ok(())
@@ -160,6 +175,7 @@ fn append(
     column: &mut Column,
     text: Option<&str>,
     options: &CsvOptions,
+    nulled: &mut NulledFields,
 ) -> std::result::Result<(), Fault> {
     let before = column.len();
     let is_null = |text: &&str| {
@@ -178,17 +194,25 @@ fn append(
     };
     let appended = match &mut column.values {
         Values::List(offsets, element) => {
-            let appended =
-                elements(text, options).try_for_each(|text| append(element, Some(text), options));
+            let first = nulled.fields.len();
+            let appended = elements(text, options)
+                .try_for_each(|text| append(element, Some(text), options, nulled));
             offsets.push(element.len() as i32);
+            if nulled.fields.len() > first {
+                nulled.nest(first, column.name());
+            }
             column.set_valid();
             appended
         }
         Values::Row(fields) => {
+            let first = nulled.fields.len();
             let mut elements = elements(text, options);
             let appended = fields
                 .iter_mut()
-                .try_for_each(|field| append(field, elements.next(), options));
+                .try_for_each(|field| append(field, elements.next(), options, nulled));
+            if nulled.fields.len() > first {
+                nulled.nest(first, column.name());
+            }
             column.set_valid();
             appended
         }
@@ -199,6 +223,10 @@ fn append(
         && options.ignore_parse_errors
         && column.is_nullable()
     {
+        // An empty field is how most files spell NULL.
+        if !text.is_empty() {
+            nulled.add(column.name(), format!("not a valid {}", column.type_name()));
+        }
         column.truncate(before);
         column.append_null();
         return Ok(());
@@ -240,13 +268,20 @@ fn elements<'a>(text: &'a str, options: &'a CsvOptions) -> impl Iterator<Item = 
 impl Decoder for CsvDecoder {
     fn decode(&mut self, records: &[&[u8]]) -> std::result::Result<Decoded, DecodeError> {
         let mut origins = Origins::default();
-        let mut skipped = 0;
+        let mut skipped = Vec::new();
+        self.nulled.fields.clear();
         let mut transcoded = String::new();
         self.rows = 0;
         for (index, record) in records.iter().enumerate() {
             let before = self.rows;
-            skipped += self
-                .read_record(record, &mut transcoded)
+            self.nulled.record = index;
+            let skip = |reason| {
+                skipped.push(DecodeError {
+                    record: index,
+                    reason,
+                })
+            };
+            self.read_record(record, &mut transcoded, skip)
                 .map_err(|reason| {
                     self.truncate(0);
                     let record = index;
@@ -262,6 +297,7 @@ impl Decoder for CsvDecoder {
         Ok(Decoded {
             record_of_row: origins.into_inner(),
             skipped,
+            nulled: std::mem::take(&mut self.nulled.fields),
             ..crate::decoded(&self.schema, arrays, self.rows)?
         })
     }

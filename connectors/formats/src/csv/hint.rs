@@ -20,6 +20,9 @@ impl CsvOptions {
 
     /// For a record that is malformed in no recognizable way.
     fn general_hint(&self) -> String {
+        if self.ignore_parse_errors {
+            return "compare the line with the table's columns".to_owned();
+        }
         let setting = self.setting("ignore-parse-errors", "true");
         format!("to tolerate malformed records, set {setting}")
     }

@@ -261,7 +261,7 @@ fn every_line_of_a_record_is_a_row() {
         .decode(&records)
         .unwrap();
     assert_eq!(
-        (decoded.record_of_row, decoded.skipped),
+        (decoded.record_of_row, decoded.skipped.len()),
         (Some(vec![0, 0, 1]), 1)
     );
     let rows = format_rows(&Batch::inserts(decoded.columns)).unwrap();

@@ -11,6 +11,7 @@ use super::options::JsonOptions;
 use super::parser::{Extent, Fault, Parsed, Parser, Token};
 use crate::charset::unicode_text;
 use crate::column::{Column, Values, map_fields};
+use crate::nulled::NulledFields;
 use crate::parse::out_of_range;
 use crate::scalar::{self, OtherTimestamp, Scalar, ScalarRules};
 use crate::{DecodeError, Decoded, Decoder};
@@ -29,6 +30,7 @@ struct Reader {
     fail_on_missing: bool,
     has_decimals: bool,
     scratch: String,
+    nulled: NulledFields,
 }
 
 /// Which record each row came from, kept only once a record did not give exactly one row.
@@ -68,6 +70,7 @@ impl JsonDecoder {
                 fail_on_missing: options.fail_on_missing_field,
                 has_decimals,
                 scratch: String::new(),
+                nulled: NulledFields::default(),
             },
         })
     }
@@ -78,6 +81,7 @@ impl JsonDecoder {
         let mut parser = Parser::new(text, self.reader.has_decimals);
         while let Some(first) = parser.next_value() {
             let before = self.root.len();
+            let nulled = self.reader.nulled.fields.len();
             let read = match first {
                 b'n' => parser.literal("null"),
                 b'[' => self.read_rows(&mut parser),
@@ -85,6 +89,7 @@ impl JsonDecoder {
             };
             if let Err(fault) = read {
                 self.root.truncate(before);
+                self.reader.nulled.fields.truncate(nulled);
                 return Err((describe(&fault), fault.extent));
             }
         }
@@ -120,18 +125,23 @@ impl JsonDecoder {
 impl Decoder for JsonDecoder {
     fn decode(&mut self, records: &[&[u8]]) -> std::result::Result<Decoded, DecodeError> {
         let mut origins = Origins::default();
-        let mut skipped = 0;
+        let mut skipped = Vec::new();
+        self.reader.nulled.fields.clear();
         let mut transcoded = String::new();
         for (index, record) in records.iter().enumerate() {
             let before = self.root.len();
+            self.reader.nulled.record = index;
             let text = unicode_text(record, &mut transcoded).map_err(|it| (it, Extent::Record));
             if let Err((reason, extent)) = text.and_then(|text| self.read_record(text)) {
+                let error = DecodeError {
+                    record: index,
+                    reason,
+                };
                 if !self.reader.ignore_errors || extent == Extent::Job {
                     self.root.truncate(0);
-                    let record = index;
-                    return Err(DecodeError { record, reason });
+                    return Err(error);
                 }
-                skipped += 1;
+                skipped.push(error);
             }
             origins.add(index, before, self.root.len());
         }
@@ -144,6 +154,7 @@ impl Decoder for JsonDecoder {
             kinds: None,
             record_of_row: origins.into_inner(),
             skipped,
+            nulled: std::mem::take(&mut self.reader.nulled.fields),
         })
     }
 }
@@ -202,6 +213,7 @@ impl Reader {
             Err(fault)
                 if fault.extent == Extent::Value && self.ignore_errors && column.is_nullable() =>
             {
+                self.nulled.add(column.name(), fault.reason);
                 column.truncate(before);
                 column.append_null();
                 Ok(())
@@ -266,6 +278,7 @@ impl Reader {
     ) -> Parsed<()> {
         let position = parser.position();
         let row = column.len();
+        let nulled = self.nulled.fields.len();
         match &mut column.values {
             Values::Row(fields) if first == b'{' => {
                 self.read_row(parser, fields, row)?;
@@ -285,6 +298,9 @@ impl Reader {
                 parser.skip(&mut self.scratch)?;
                 return Err(mismatch(column, position, first));
             }
+        }
+        if self.nulled.fields.len() > nulled {
+            self.nulled.nest(nulled, column.name());
         }
         column.set_valid();
         Ok(())

@@ -260,7 +260,7 @@ fn a_broken_value_after_the_first_is_an_error() {
     }
     let ignore = [("json.ignore-parse-errors", "true")];
     let decoded = try_decode(&one(LogicalType::Int), &ignore, &records).unwrap();
-    assert_eq!(decoded.skipped, 2);
+    assert_eq!(decoded.skipped.len(), 2);
     assert_eq!(rows(decoded), ["+I 1", "+I 3"]);
 }
 
@@ -274,7 +274,7 @@ fn ignored_errors_make_fields_null_and_broken_records_vanish() {
         "{\"id\":4,\"row\":{\"x\":\"\",\"y\":5}}",
     ];
     let decoded = try_decode(&wide(), &ignore, &records).unwrap();
-    assert_eq!(decoded.skipped, 2);
+    assert_eq!(decoded.skipped.len(), 2);
     assert_eq!(decoded.record_of_row, Some(vec![0, 3]));
     assert_eq!(
         rows(decoded),

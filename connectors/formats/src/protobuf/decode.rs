@@ -70,6 +70,7 @@ impl ProtobufDecoder {
 impl Decoder for ProtobufDecoder {
     fn decode(&mut self, records: &[&[u8]]) -> Result<Decoded, DecodeError> {
         let mut record_of_row = Vec::with_capacity(records.len());
+        let mut skipped = Vec::new();
         for (index, bytes) in records.iter().enumerate() {
             let record = Record {
                 bytes,
@@ -81,14 +82,17 @@ impl Decoder for ProtobufDecoder {
             }];
             match record.row(&self.message, &whole, &mut self.columns, &mut self.levels) {
                 Ok(()) => record_of_row.push(index as u32),
-                Err(_) if self.ignore_errors => self.truncate(record_of_row.len()),
                 Err(reason) => {
-                    self.truncate(0);
-                    let reason = format!("invalid Protobuf message: {reason}");
-                    return Err(DecodeError {
+                    let error = DecodeError {
                         record: index,
-                        reason,
-                    });
+                        reason: format!("invalid Protobuf message: {reason}"),
+                    };
+                    if !self.ignore_errors {
+                        self.truncate(0);
+                        return Err(error);
+                    }
+                    self.truncate(record_of_row.len());
+                    skipped.push(error);
                 }
             }
         }
@@ -97,9 +101,8 @@ impl Decoder for ProtobufDecoder {
             .collect::<weir_dataflow::Result<_>>()
             .map_err(DecodeError::of_batch)?;
         let rows = decoded(&self.schema, arrays, record_of_row.len())?;
-        let skipped = (records.len() - record_of_row.len()) as u64;
         Ok(Decoded {
-            record_of_row: (skipped > 0).then_some(record_of_row),
+            record_of_row: (!skipped.is_empty()).then_some(record_of_row),
             skipped,
             ..rows
         })

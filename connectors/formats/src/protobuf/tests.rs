@@ -204,7 +204,10 @@ fn malformed_messages_are_reported_or_skipped() {
         .decoder(&table, &table)
         .unwrap();
     let decoded = decoder.decode(&records).unwrap();
-    assert_eq!((decoded.skipped, decoded.record_of_row), (7, Some(vec![4])));
+    assert_eq!(
+        (decoded.skipped.len(), decoded.record_of_row),
+        (7, Some(vec![4]))
+    );
 }
 
 #[test]
@@ -351,6 +354,6 @@ fn arbitrary_bytes_leave_the_columns_consistent() {
     proptest!(|(records in records)| {
         let records: Vec<&[u8]> = records.iter().map(Vec::as_slice).collect();
         let decoded = format.decoder(&table, &table).unwrap().decode(&records).unwrap();
-        prop_assert_eq!(decoded.columns.num_rows() + decoded.skipped as usize, records.len());
+        prop_assert_eq!(decoded.columns.num_rows() + decoded.skipped.len(), records.len());
     });
 }

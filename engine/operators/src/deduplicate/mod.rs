@@ -15,7 +15,8 @@ use weir_proto::v1;
 
 use crate::codec::{Reader, ordered};
 use crate::input::check_kinds;
-use crate::progress::{Progress, late_records};
+use crate::late::LateRows;
+use crate::progress::Progress;
 use crate::state::{
     BatchKeys, Context, KeyedOperator, RowId, RowTable, State, Table, TimerSource, Timers, rows_of,
 };
@@ -31,7 +32,7 @@ pub struct Deduplicate {
     emitted: Option<Emitted>,
     output: SchemaRef,
     progress: Progress,
-    late: metrics::Counter,
+    late: LateRows,
     keys: BatchKeys,
 }
 
@@ -66,7 +67,7 @@ impl KeyedOperator for Deduplicate {
             emitted,
             output: context.output_schema.clone(),
             progress: Progress::restore(context)?,
-            late: late_records(&context.info),
+            late: LateRows::new(&context.info),
             keys: BatchKeys::default(),
         })
     }
@@ -109,7 +110,7 @@ impl KeyedOperator for Deduplicate {
             .time_column
             .map(|column| millis(batch.data().columns(), column));
         let times = times.transpose()?;
-        let winners = UInt32Array::from(self.winners(times.as_deref()));
+        let winners = UInt32Array::from(self.winners(batch.data(), times.as_deref()));
         if winners.is_empty() {
             return Ok(());
         }
@@ -195,10 +196,11 @@ impl Deduplicate {
     }
 
     /// The rows of the batch that replace their key's row.
-    fn winners(&self, times: Option<&[i64]>) -> Vec<u32> {
+    fn winners(&self, rows: &RecordBatch, times: Option<&[i64]>) -> Vec<u32> {
         const NO_ROW: u32 = u32::MAX;
         let keep_last = self.spec.keep_last;
         let beats = |new: i64, old: i64| (new >= old) == keep_last;
+        let mut late = Vec::new();
         let mut best = vec![NO_ROW; self.keys.distinct.len()];
         for (row, group) in self.keys.groups.iter().enumerate() {
             let best = &mut best[*group as usize];
@@ -206,7 +208,7 @@ impl Deduplicate {
                 Some(times)
                     if !keep_last && times[row] < self.progress.of_hash(self.keys.hashes[row]) =>
                 {
-                    self.late.increment(1);
+                    late.push(row);
                     false
                 }
                 _ if *best == NO_ROW => true,
@@ -217,6 +219,7 @@ impl Deduplicate {
                 *best = row as u32;
             }
         }
+        self.late.at(rows, &late, self.progress.furthest_ms());
         best.retain(|row| {
             let row = *row as usize;
             row != NO_ROW as usize

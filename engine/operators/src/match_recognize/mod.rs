@@ -25,7 +25,8 @@ use weir_proto::v1::match_recognize::Skip as SkipKind;
 
 use crate::calc::{decode_projection, expression_error};
 use crate::input::{check_kinds, schemas};
-use crate::progress::{Progress, late_records};
+use crate::late::LateRows;
+use crate::progress::Progress;
 use crate::rank::order::comparable;
 use crate::state::{
     BatchKeys, Context, KeyedOperator, State, Table, TimeBuffer, TimerSource, Timers, ValueTable,
@@ -57,7 +58,7 @@ pub struct MatchRecognize {
     order: Vec<v1::SortColumn>,
     /// The last watermark that was forwarded, if it is held back.
     forwarded_ms: i64,
-    late: metrics::Counter,
+    late: LateRows,
     keys: BatchKeys,
     rows: EncodedKeys,
     /// Matches that were found: partition, and values.
@@ -147,7 +148,7 @@ impl KeyedOperator for MatchRecognize {
             progress: Progress::restore(context)?,
             order: spec.order.clone(),
             forwarded_ms: i64::MIN,
-            late: late_records(&context.info),
+            late: LateRows::new(&context.info),
             keys: BatchKeys::default(),
             rows: EncodedKeys::default(),
             found: Vec::new(),
@@ -222,7 +223,8 @@ impl MatchRecognize {
             .progress
             .in_time(rows, &self.encoder, |row| times.value(row))?;
         let in_time = BooleanArray::from(in_time);
-        self.late.increment(in_time.false_count() as u64);
+        self.late
+            .except(rows, &in_time, self.progress.furthest_ms());
         let rows = filter_record_batch(rows, &in_time)?;
         pending.add(&rows, millis(rows.column(time))?.values())
     }

@@ -20,7 +20,8 @@ use weir_layout::tables::{self, Declare, OverFrames, OverTables};
 use weir_proto::v1;
 
 use crate::input::{check_kinds, schemas};
-use crate::progress::{Progress, late_records};
+use crate::late::LateRows;
+use crate::progress::Progress;
 use crate::state::{
     BatchKeys, Context, KeyedOperator, State, Table, TimeBuffer, TimerSource, rows_of,
 };
@@ -41,7 +42,7 @@ pub struct Over {
     /// In event time.
     pending: Option<TimeBuffer>,
     progress: Progress,
-    late: metrics::Counter,
+    late: LateRows,
     keys: BatchKeys,
 }
 
@@ -115,7 +116,7 @@ impl KeyedOperator for Over {
             frames,
             pending: pending.transpose()?,
             progress: Progress::restore(context)?,
-            late: late_records(&context.info),
+            late: LateRows::new(&context.info),
             keys: BatchKeys::default(),
         })
     }
@@ -225,7 +226,7 @@ impl Over {
             .progress
             .in_time(rows, &self.encoder, |row| times.value(row))?;
         let kept = self.admit(rows, times.values(), in_time, state)?;
-        self.late.increment(kept.false_count() as u64);
+        self.late.except(rows, &kept, self.progress.furthest_ms());
         let rows = filter_record_batch(rows, &kept)?;
         let times = millis(rows.column(time))?;
         match &mut self.pending {

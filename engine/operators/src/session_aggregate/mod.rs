@@ -23,7 +23,8 @@ use weir_proto::v1::window_aggregate::Phase;
 use crate::accumulator::{AggregatePlan, results};
 use crate::codec::{Reader, ordered};
 use crate::input::check_kinds;
-use crate::progress::{Progress, late_records};
+use crate::late::LateRows;
+use crate::progress::Progress;
 use crate::state::{
     AggregateTable, BatchKeys, Context, KeyedOperator, State, Table, TimerSource, Timers,
     ValueTable,
@@ -59,7 +60,7 @@ pub struct SessionAggregate {
     timed: SchemaRef,
     /// More sessions may have ended by this time than were emitted.
     firing_until_ms: Option<i64>,
-    late: metrics::Counter,
+    late: LateRows,
     keys: BatchKeys,
     /// Keys with the name of a session in front.
     named: BatchKeys,
@@ -94,7 +95,7 @@ impl KeyedOperator for SessionAggregate {
             emitter: Emitter::new(spec, &groups.key, context)?,
             timed,
             firing_until_ms: None,
-            late: late_records(&context.info),
+            late: LateRows::new(&context.info),
             keys: BatchKeys::default(),
             named: BatchKeys::default(),
         })
@@ -231,6 +232,7 @@ impl SessionAggregate {
         let local = self.emitter.clock.local(Cow::Borrowed(times));
         // Both passes of a repeated hour are stored as the first, so that the stored order is that of local times.
         let times = self.emitter.clock.instants(&local);
+        let mut late = Vec::new();
         let mut watermark = (i64::MIN, i64::MIN);
         for (row, (time, instant)) in local.iter().zip(times.iter()).enumerate() {
             let watermark_ms = self.progress.of_hash(self.keys.hashes[row]);
@@ -248,7 +250,10 @@ impl SessionAggregate {
                     .sessions
                     .update(slot, |open| open.place(own, watermark.1))
                 {
-                    Placed::Late => continue,
+                    Placed::Late => {
+                        late.push(row);
+                        continue;
+                    }
                     Placed::Opened => {
                         if self.sessions.get(slot).due_ms() == Some(own.due_ms()) {
                             self.timers
@@ -264,7 +269,8 @@ impl SessionAggregate {
             );
             kept.push(row as u32);
         }
-        self.late.increment((times.len() - kept.len()) as u64);
+        self.late
+            .at(batch.data(), &late, self.progress.furthest_ms());
         self.follow(&merges, &kept, &mut ids);
         self.named.clear();
         for (row, id) in kept.iter().zip(&ids) {

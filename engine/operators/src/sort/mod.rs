@@ -16,7 +16,7 @@ use weir_proto::v1;
 use weir_proto::v1::operator_state::Redistribution;
 
 use crate::input::{check_kinds, schemas};
-use crate::progress::late_records;
+use crate::late::LateRows;
 use crate::rank::order::SortOrder;
 use crate::state::{BufferTable, Context, KeyedOperator, SparseBuffer, State, Table};
 use crate::window::{WindowKey, split_by_window};
@@ -44,7 +44,7 @@ pub struct Sort {
     /// More rows up to this time may be due than were emitted.
     due_ms: Option<i64>,
     has_ended: bool,
-    late: metrics::Counter,
+    late: LateRows,
 }
 
 /// The rows that are left when some of them are taken back.
@@ -171,7 +171,7 @@ impl KeyedOperator for Sort {
             external: None,
             due_ms: None,
             has_ended: false,
-            late: late_records(&context.info),
+            late: LateRows::new(&context.info),
         })
     }
 
@@ -187,7 +187,7 @@ impl KeyedOperator for Sort {
         // Each time is a window of its own.
         for (key, rows) in split_by_window(batch.data(), (time, time))? {
             match key.0 <= self.emitted_ms {
-                true => self.late.increment(rows.num_rows() as u64),
+                true => self.late.all(&rows, self.emitted_ms),
                 false => self.waiting.add(key, rows, &mut context.state)?,
             }
         }

@@ -19,7 +19,7 @@ use super::slicing::Slicing;
 use super::{millis, slices};
 use crate::accumulator::{AggregatePlan, results};
 use crate::group_aggregate::changelog::{Emission, Touched};
-use crate::progress::late_records;
+use crate::late::LateRows;
 use crate::state::{
     AggregateTable, BatchKeys, Context, KeyedOperator, Table, WindowReader, WindowTable,
 };
@@ -37,7 +37,7 @@ pub struct Firing {
     /// The output without the window's properties.
     grouped: SchemaRef,
     keys: BatchKeys,
-    late: metrics::Counter,
+    late: LateRows,
 }
 
 /// The rows of a window that wait for its next firing.
@@ -76,7 +76,7 @@ impl KeyedOperator for Firing {
             emitter: Emitter::new(spec, &groups.key, context)?,
             grouped: context.output_schema.project(&grouped)?.into(),
             keys: BatchKeys::default(),
-            late: late_records(&context.info),
+            late: LateRows::new(&context.info),
         })
     }
 
@@ -164,12 +164,13 @@ impl Firing {
         let mut hashes = Vec::new();
         self.emitter.encoder.hashes(batch.data(), &mut hashes)?;
         let mut windows: BTreeMap<Span, Vec<u32>> = BTreeMap::new();
+        let mut late = Vec::new();
         for (row, (time, hash)) in (0u32..).zip(times.iter().zip(hashes)) {
             let slice = self.slicing.slice_of(*time);
             let expiry_ms = self.expiry(progress.of_hash(hash));
             let mut next = self.slicing.next_window(slice, expiry_ms);
             if next.is_none() && self.slicing.next_window(slice, i64::MIN).is_some() {
-                self.late.increment(1);
+                late.push(row as usize);
             }
             while let Some(window) = next {
                 windows.entry(window).or_default().push(row);
@@ -177,6 +178,7 @@ impl Firing {
                 next = later.filter(|later| *later > window);
             }
         }
+        self.late.at(batch.data(), &late, progress.furthest_ms());
         Ok(windows)
     }
 

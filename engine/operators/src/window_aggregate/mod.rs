@@ -4,6 +4,7 @@
 
 pub(crate) mod emit;
 mod firing;
+mod late;
 mod slices;
 mod slicing;
 
@@ -23,7 +24,7 @@ use weir_proto::v1::window_aggregate::Phase;
 
 use crate::accumulator::AggregatePlan;
 use crate::input::{check_kinds, schemas};
-use crate::progress::late_records;
+use crate::late::LateRows;
 use crate::state::{BatchKeys, Context, KeyedOperator, Table, WindowTable};
 use crate::window::{Span, split};
 use emit::Emitter;
@@ -49,7 +50,9 @@ pub struct WindowAggregate {
     slices: Slices,
     emitter: Emitter,
     time_from: TimeFrom,
-    late: metrics::Counter,
+    late: LateRows,
+    /// LOCAL: the latest watermark, in local time.
+    forwarded_ms: i64,
     keys: BatchKeys,
 }
 
@@ -134,7 +137,8 @@ impl KeyedOperator for WindowAggregate {
             },
             emitter: Emitter::new(spec, &groups.key, context)?,
             time_from: Self::time_from(spec, input)?,
-            late: late_records(&context.info),
+            late: LateRows::new(&context.info),
+            forwarded_ms: i64::MIN,
             keys: BatchKeys::default(),
         })
     }
@@ -167,7 +171,10 @@ impl KeyedOperator for WindowAggregate {
         let local_ms = self.emitter.clock.watermark(watermark_ms);
         match (self.spec.phase(), self.time_from) {
             (_, TimeFrom::Clock) => {}
-            (Phase::Local, _) => self.emit_partials(local_ms, context)?,
+            (Phase::Local, _) => {
+                self.forwarded_ms = local_ms;
+                self.emit_partials(local_ms, context)?;
+            }
             _ => {
                 self.fire(local_ms, context)?;
                 return Ok(self.emitter.clock.output_watermark(watermark_ms));
@@ -242,13 +249,20 @@ impl WindowAggregate {
             let length = if whole { batch.num_rows() } else { rows.len() };
             let part = sorted.slice(offset, length);
             offset += length;
-            if self.slices.is_late(slice) {
-                if !self.slices.is_in_no_window(slice) {
-                    self.late.increment(length as u64);
-                }
+            if self.slices.is_in_no_window(slice) {
                 continue;
             }
-            if self.slices.is_in_no_window(slice) {
+            if self
+                .slices
+                .is_late(slice, self.slices.table.progress.watermark_ms())
+            {
+                self.report_late(part.data());
+                continue;
+            }
+            if self.is_local() && self.slices.is_late(slice, self.forwarded_ms) {
+                context
+                    .out
+                    .emit(self.partial_per_row(slice, part.data())?)?;
                 continue;
             }
             self.keys.encode(&self.emitter.encoder, part.data())?;

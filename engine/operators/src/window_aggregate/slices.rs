@@ -29,9 +29,8 @@ pub fn count(
 }
 
 impl Slices {
-    /// All windows that a slice is in have fired.
-    pub fn is_late(&self, slice: Span) -> bool {
-        let watermark = self.table.progress.watermark_ms();
+    /// All windows that a slice is in have fired at `watermark`.
+    pub fn is_late(&self, slice: Span, watermark: i64) -> bool {
         slice.end.saturating_sub(1) <= watermark
             && self.slicing.next_window(slice, watermark).is_none()
     }

@@ -112,6 +112,31 @@ fn a_window_fires_when_the_watermark_passes_its_last_millisecond() {
 }
 
 #[test]
+fn two_phases_count_late_rows_and_not_partial_aggregates() {
+    // In the second case, the GLOBAL phase is ahead, as after a restore.
+    for (call, local_ms) in [("SUM 2", 5000), ("COUNT", 0)] {
+        let [local, global] = phases(spec(window(v1::WindowKind::Tumble, 1000, 0), &[call]));
+        let context = global.context(0, 1);
+        let problems = context.info.row_problems.clone();
+        let mut global = Harness::open_with(global.operator(), context).unwrap();
+        let mut local = local.open();
+        local.watermark(local_ms).unwrap();
+        global.watermark(5000).unwrap();
+        local
+            .push(0, rows(&[(1, 10, 1), (1, 20, 1), (1, 6000, 1), (1, 30, 1)]))
+            .unwrap();
+        local.end().unwrap();
+        for partials in local.take() {
+            global.push(0, partials).unwrap();
+        }
+        global.end().unwrap();
+        assert_eq!(global.rows().unwrap(), [result("1", 6000, 7000)]);
+        let late = &problems.list()[0];
+        assert_eq!((late.count, late.event_time_ms), (3, Some(5000)), "{call}");
+    }
+}
+
+#[test]
 fn rows_that_are_taken_back_leave_their_windows() {
     let mut spec = spec(
         window(v1::WindowKind::Hop, 2000, 1000),

@@ -11,7 +11,8 @@ use weir_proto::v1;
 use crate::calc::decode;
 use crate::input::{indexes, schemas};
 use crate::join::probe::joined_schema;
-use crate::progress::{Progress, late_records};
+use crate::late::LateRows;
+use crate::progress::Progress;
 use crate::state::{BufferTable, Context, KeyedOperator, Table};
 use crate::window::{WindowClock, is_complete, split_by_window};
 use pairs::{PairJoiner, Run};
@@ -27,7 +28,7 @@ pub struct WindowJoin {
     run: Run,
     /// By the clock.
     progress: Progress,
-    late: metrics::Counter,
+    late: LateRows,
 }
 
 impl KeyedOperator for WindowJoin {
@@ -84,7 +85,7 @@ impl KeyedOperator for WindowJoin {
             )?,
             run: Run::default(),
             progress: Progress::restore(context)?,
-            late: late_records(&context.info),
+            late: LateRows::new(&context.info),
         })
     }
 

@@ -16,7 +16,8 @@ use weir_proto::v1;
 use crate::codec::{Reader, put_bytes};
 use crate::input::{check_kinds, schemas};
 use crate::key_table::KeyTable;
-use crate::progress::{Progress, late_records};
+use crate::late::LateRows;
+use crate::progress::Progress;
 use crate::rank::check_start;
 use crate::rank::order::SortOrder;
 use crate::state::{BufferTable, Context, KeyedOperator, Sorter, State, Table, rows_of};
@@ -34,7 +35,7 @@ pub struct WindowRank {
     waiting: BufferTable,
     large: Option<LargeGroup>,
     clock: WindowClock,
-    late: metrics::Counter,
+    late: LateRows,
     /// By the clock.
     progress: Progress,
 }
@@ -88,7 +89,7 @@ impl KeyedOperator for WindowRank {
             waiting: BufferTable::new(&waiting, context)?,
             large: None,
             clock: WindowClock::new(&spec.time_zone)?,
-            late: late_records(&context.info),
+            late: LateRows::new(&context.info),
             progress: Progress::restore(context)?,
         })
     }

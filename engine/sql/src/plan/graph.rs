@@ -72,7 +72,7 @@ pub(super) fn format_version(nodes: &[Node]) -> u32 {
         Kind::Source(spec) => spec
             .watermark
             .as_ref()
-            .is_some_and(|watermark| watermark.one_reader),
+            .is_some_and(|watermark| watermark.one_reader || watermark.max_future_ms.is_some()),
         Kind::GroupAggregate(spec) => spec.row_key.is_some(),
         Kind::Rank(spec) => spec.upsert_key.is_some(),
         Kind::OverAggregate(spec) => spec.upsert_key.is_some(),

@@ -322,6 +322,7 @@ impl Lowering {
                 eager_interval_ms: (connector(&scan.table)? != "kafka")
                     .then_some(self.settings.watermark_interval_ms),
                 alignment: option(&scan.table, ConnectorRegistry::watermark_alignment)?,
+                max_future_ms: option(&scan.table, ConnectorRegistry::watermark_max_future)?,
                 every_step: false,
                 one_reader: connector(&scan.table)? == "filesystem"
                     && scan.table.options.contains_key("source.monitor-interval"),

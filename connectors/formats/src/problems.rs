@@ -1,0 +1,78 @@
+//! Reports what a source's decoder has skipped or read as NULL, for every format and connector.
+
+mod null_columns;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use metrics::Counter;
+use null_columns::{NullColumns, similar_key};
+use parking_lot::Mutex;
+use weir_common::metric_names::NULLED_FIELDS;
+use weir_dataflow::OperatorInfo;
+use weir_dataflow::row_problems::{Occurrence, ProblemKind, Record, Reporter};
+
+use crate::{Decoded, NulledField};
+
+/// Follows the batches of one source subtask.
+pub struct DecodeProblems {
+    skipped: Reporter,
+    nulled: Reporter,
+    always_null: Reporter,
+    null_columns: Mutex<NullColumns>,
+}
+
+impl DecodeProblems {
+    /// The caller registers `skipped`, because its labels differ between connectors.
+    pub fn new(info: &OperatorInfo, skipped: Counter) -> Self {
+        Self {
+            skipped: Reporter::new(info, ProblemKind::Skipped, Some(skipped)),
+            nulled: Reporter::with_metric(info, ProblemKind::Nulled, NULLED_FIELDS),
+            always_null: Reporter::new(info, ProblemKind::AlwaysNull, None),
+            null_columns: Mutex::default(),
+        }
+    }
+
+    /// `bytes` and `position` describe the record with an index.
+    pub fn report<'a>(
+        &self,
+        decoded: &Decoded,
+        bytes: impl Fn(usize) -> Option<&'a [u8]>,
+        position: impl Fn(usize) -> String,
+    ) {
+        let occurrence = |record: usize, reason: String| Occurrence {
+            reason,
+            record: bytes(record).map_or(Record::Unknown, Record::Bytes),
+            position: position(record),
+            event_time_ms: None,
+        };
+        self.skipped.report(None, decoded.skipped.len(), |index| {
+            let error = &decoded.skipped[index];
+            occurrence(error.record, error.reason.clone())
+        });
+        let mut nulled: BTreeMap<&str, Vec<&NulledField>> = BTreeMap::new();
+        for field in &decoded.nulled {
+            nulled.entry(&field.column).or_default().push(field);
+        }
+        for (column, fields) in &nulled {
+            self.nulled.report(Some(*column), fields.len(), |index| {
+                occurrence(fields[index].record, fields[index].reason.clone())
+            });
+        }
+        let rows = &decoded.columns;
+        let mut null_columns = self.null_columns.lock();
+        for column in null_columns.take_matched(rows, |column| nulled.contains_key(column)) {
+            self.always_null.withdraw(&column);
+        }
+        for column in null_columns.remaining() {
+            self.always_null
+                .report(Some(&column.path), rows.num_rows(), |row| {
+                    let record = decoded.record_of(row);
+                    let key = bytes(record).and_then(|text| similar_key(text, column));
+                    let reason = key.map(|key| format!("the records have a field '{key}'"));
+                    occurrence(record, reason.unwrap_or_default())
+                });
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Finds columns that never get a value. It reads only the NULL counts of batches, and no longer
+//! looks at a column once that has had a value.
+
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use arrow::datatypes::Fields;
+
+/// How much of a record is searched for a similar key.
+const SEARCHED_BYTES: usize = 64 << 10;
+
+/// A column, or a field of a ROW.
+#[derive(Default)]
+pub(super) struct NullColumn {
+    /// Names from the outermost one, with dots between them.
+    pub path: String,
+    name: String,
+    indexes: Vec<usize>,
+    siblings: Fields,
+}
+
+impl NullColumn {
+    fn children(&self, fields: &Fields) -> Vec<Self> {
+        let dot = if self.indexes.is_empty() { "" } else { "." };
+        let children = fields.iter().enumerate().map(|(index, field)| Self {
+            path: format!("{}{dot}{}", self.path, field.name()),
+            name: field.name().clone(),
+            indexes: self.indexes.iter().copied().chain([index]).collect(),
+            siblings: fields.clone(),
+        });
+        children.collect()
+    }
+
+    fn values<'a>(&self, rows: &'a RecordBatch) -> Option<&'a ArrayRef> {
+        let (first, nested) = self.indexes.split_first()?;
+        nested
+            .iter()
+            .try_fold(rows.columns().get(*first)?, |parent, index| {
+                parent.as_struct_opt()?.columns().get(*index)
+            })
+    }
+}
+
+/// The columns without a value so far. `None` before the first batch.
+#[derive(Default)]
+pub(super) struct NullColumns(Option<Vec<NullColumn>>);
+
+impl NullColumns {
+    /// Removes the columns that have a value in `rows` or an invalid one, and returns their paths.
+    pub fn take_matched(
+        &mut self,
+        rows: &RecordBatch,
+        is_invalid: impl Fn(&str) -> bool,
+    ) -> Vec<String> {
+        let all = || NullColumn::default().children(rows.schema_ref().fields());
+        let mut unchecked = self.0.take().unwrap_or_else(all);
+        let (mut matched, mut remaining) = (Vec::new(), Vec::new());
+        while let Some(column) = unchecked.pop() {
+            let values = column
+                .values(rows)
+                .filter(|values| values.null_count() < values.len());
+            if let Some(row) = values.and_then(|values| values.as_struct_opt()) {
+                unchecked.extend(column.children(row.fields()));
+            }
+            if values.is_some() || is_invalid(&column.path) {
+                matched.push(column.path);
+            } else {
+                remaining.push(column);
+            }
+        }
+        self.0 = Some(remaining);
+        matched
+    }
+
+    pub fn remaining(&self) -> &[NullColumn] {
+        self.0.as_deref().unwrap_or_default()
+    }
+}
+
+/// An unused JSON key that differs from the column's name only in case and punctuation.
+pub(super) fn similar_key(record: &[u8], column: &NullColumn) -> Option<String> {
+    let text = String::from_utf8_lossy(&record[..record.len().min(SEARCHED_BYTES)]);
+    let pieces = text.split('"');
+    let mut keys = pieces
+        .clone()
+        .zip(pieces.skip(1))
+        .filter(|(key, next)| next.trim_start().starts_with(':') && !key.ends_with('\\'))
+        .map(|(key, _)| key);
+    if keys.clone().any(|key| key == column.name) {
+        return None;
+    }
+    keys.find(|key| letters(key).eq(letters(&column.name)) && column.siblings.find(key).is_none())
+        .map(str::to_owned)
+}
+
+fn letters(name: &str) -> impl Iterator<Item = char> {
+    name.chars()
+        .filter(|letter| letter.is_alphanumeric())
+        .flat_map(char::to_lowercase)
+}

@@ -1,0 +1,182 @@
+//! Accounts for the rows that a subtask drops or reads only in part. All pass through [`Reporter::report`].
+
+mod example;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+pub use example::Record;
+use metrics::Counter;
+use parking_lot::Mutex;
+use weir_proto::v1;
+pub use weir_proto::v1::row_problem::Kind as ProblemKind;
+
+use crate::OperatorInfo;
+
+const RATE_WINDOW: Duration = Duration::from_secs(10);
+/// A problem's example is renewed at most this often.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// Bounds the heartbeat of a wide table.
+const MAX_LISTED: usize = 32;
+
+/// One affected row or record.
+#[derive(Default)]
+pub struct Occurrence<'a> {
+    /// Viewers see it, so it must not quote the record.
+    pub reason: String,
+    pub record: Record<'a>,
+    /// Where the source has read it. Empty if unknown.
+    pub position: String,
+    /// The event time that made it late.
+    pub event_time_ms: Option<i64>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    kind: ProblemKind,
+    operator: Arc<str>,
+    column: String,
+}
+
+#[derive(Default)]
+struct Tally {
+    problem: v1::RowProblem,
+    /// The start and the count of recent sample intervals, oldest first.
+    intervals: VecDeque<(Instant, u64)>,
+}
+
+impl Tally {
+    fn add<'a>(&mut self, count: u64, now: Instant, latest: impl FnOnce() -> Occurrence<'a>) {
+        self.problem.count += count;
+        if let Some((start, sum)) = self.intervals.back_mut()
+            && now.duration_since(*start) < SAMPLE_INTERVAL
+        {
+            *sum += count;
+            return;
+        }
+        self.intervals
+            .retain(|(start, _)| now.duration_since(*start) < RATE_WINDOW);
+        self.intervals.push_back((now, count));
+        let latest = latest();
+        self.problem.reason = example::excerpt(latest.reason.as_bytes());
+        self.problem.event_time_ms = latest.event_time_ms;
+        self.problem.example = Some(v1::RowExample {
+            record: latest.record.excerpt(),
+            position: latest.position,
+        });
+    }
+
+    fn summary(&self, key: &Key, now: Instant) -> v1::RowProblem {
+        let recent = self
+            .intervals
+            .iter()
+            .filter(|(start, _)| now.duration_since(*start) < RATE_WINDOW);
+        let recent: u64 = recent.map(|(_, count)| count).sum();
+        let latest = self.intervals.back().map_or(now, |(start, _)| *start);
+        v1::RowProblem {
+            kind: key.kind.into(),
+            operator: key.operator.to_string(),
+            column: key.column.clone(),
+            per_second: recent as f64 / RATE_WINDOW.as_secs_f64(),
+            age_ms: now.duration_since(latest).as_millis() as u64,
+            ..self.problem.clone()
+        }
+    }
+}
+
+/// The problems of one subtask. Clones share them.
+#[derive(Clone, Default)]
+pub struct RowProblems(Arc<Mutex<BTreeMap<Key, Tally>>>);
+
+/// Keeps the examples out of logs.
+impl std::fmt::Debug for RowProblems {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter
+            .debug_struct("RowProblems")
+            .finish_non_exhaustive()
+    }
+}
+
+impl RowProblems {
+    /// The most important problems so far, by kind.
+    pub fn list(&self) -> Vec<v1::RowProblem> {
+        let tallies = self.0.lock();
+        let mut ranked = Vec::from_iter(tallies.iter());
+        ranked.sort_by_key(|(key, tally)| (key.kind, tally.problem.reason.is_empty()));
+        let now = Instant::now();
+        ranked
+            .into_iter()
+            .take(MAX_LISTED)
+            .map(|(key, tally)| tally.summary(key, now))
+            .collect()
+    }
+}
+
+/// Reports one kind of problem of one operator. The default reports to nobody.
+#[derive(Default)]
+pub struct Reporter {
+    problems: RowProblems,
+    kind: ProblemKind,
+    operator: Arc<str>,
+    counter: Option<Counter>,
+}
+
+impl Reporter {
+    /// Also increments `counter`.
+    pub fn new(info: &OperatorInfo, kind: ProblemKind, counter: Option<Counter>) -> Self {
+        Self {
+            problems: info.row_problems.clone(),
+            kind,
+            operator: Arc::clone(&info.name),
+            counter,
+        }
+    }
+
+    /// Also increments a metric with the labels `job`, `operator` and `subtask`.
+    pub fn with_metric(info: &OperatorInfo, kind: ProblemKind, metric: &'static str) -> Self {
+        let counter = metrics::counter!(
+            metric,
+            "job" => info.job.to_string(),
+            "operator" => info.name.to_string(),
+            "subtask" => info.subtask.to_string()
+        );
+        Self::new(info, kind, Some(counter))
+    }
+
+    /// Accounts for `count` occurrences. `describe` must accept every index below `count`, and is
+    /// called only for those that are needed.
+    pub fn report<'a>(
+        &self,
+        column: Option<&str>,
+        count: usize,
+        describe: impl Fn(usize) -> Occurrence<'a>,
+    ) {
+        let Some(last) = count.checked_sub(1) else {
+            return;
+        };
+        if let Some(counter) = &self.counter {
+            counter.increment(count as u64);
+        }
+        let mut tallies = self.problems.0.lock();
+        let tally = tallies
+            .entry(self.key(column.unwrap_or_default()))
+            .or_default();
+        tally.add(count as u64, Instant::now(), || describe(last));
+    }
+
+    /// Forgets a column's problem, because it has turned out not to be one.
+    pub fn withdraw(&self, column: &str) {
+        self.problems.0.lock().remove(&self.key(column));
+    }
+
+    fn key(&self, column: &str) -> Key {
+        Key {
+            kind: self.kind,
+            operator: Arc::clone(&self.operator),
+            column: column.to_owned(),
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Counts late rows across two phases.
+//!
+//! Only the GLOBAL phase knows whether a row is late, but it receives partial aggregates. The LOCAL
+//! phase therefore does not combine rows that its own watermark has passed.
+
+use std::iter::repeat_n;
+
+use arrow::array::{AsArray, RecordBatch};
+use arrow::datatypes::Int64Type;
+use weir_dataflow::agg::{Primitive, PrimitiveKind};
+use weir_dataflow::{Batch, Result};
+
+use super::WindowAggregate;
+use super::emit::{Emitter, times_of};
+use crate::accumulator::Accumulators;
+use crate::state::rows_of;
+use crate::window::Span;
+
+const COUNT_ROWS: Primitive = Primitive {
+    kind: PrimitiveKind::Count,
+    argument: None,
+    filter: None,
+    distinct: false,
+};
+
+impl WindowAggregate {
+    pub(super) fn partial_per_row(&self, slice: Span, rows: &RecordBatch) -> Result<Batch> {
+        let (plan, count) = (self.slices.table.plan(), rows.num_rows());
+        let slots = Vec::from_iter(0..count as u32);
+        let mut accumulators = Accumulators::new(plan)?;
+        accumulators.grow(count);
+        let prepared = accumulators.prepare(plan, rows, None, &slots)?;
+        accumulators.apply(plan, rows, &prepared, &slots)?;
+        let Emitter {
+            encoder, output, ..
+        } = &self.emitter;
+        let encoded = encoder.encode_batch(rows)?;
+        let keys: Vec<&[u8]> = encoded.iter().collect();
+        let mut columns = encoder.decode(&keys)?;
+        let data_type = output.field(columns.len()).data_type();
+        columns.push(times_of(repeat_n(slice.end, count), data_type)?);
+        columns.extend(accumulators.partials(&slots)?);
+        Ok(Batch::inserts(rows_of(output, columns, count)?))
+    }
+
+    pub(super) fn report_late(&self, rows: &RecordBatch) {
+        let event_time_ms = self.slices.table.progress.watermark_ms();
+        match self.row_counts(rows) {
+            Some(counts) => self.late.partials(rows, counts, event_time_ms),
+            None => self.late.all(rows, event_time_ms),
+        }
+    }
+
+    /// The partial COUNT(*), if the query has one. Combined rows can still be late after idleness or a restore.
+    fn row_counts<'a>(&self, partials: &'a RecordBatch) -> Option<&'a [i64]> {
+        let declared = &self.slices.table.plan().declared;
+        let index = declared
+            .parts
+            .primitives
+            .iter()
+            .position(|primitive| *primitive == COUNT_ROWS)?;
+        let column = partials
+            .columns()
+            .get(*declared.partials.as_ref()?.get(index)?)?;
+        Some(&column.as_primitive_opt::<Int64Type>()?.values()[..])
+    }
+}
