@@ -2,6 +2,7 @@
 
 mod findings;
 pub mod json;
+pub mod row_problems;
 mod tables;
 pub mod units;
 

@@ -190,6 +190,20 @@ tests:
           - labels: ALERTS{alertstate="firing", alertname="WeirApplicationWatermarkStalled", severity="warning", application="b"}
             value: 1
 
+  - name: only lasting drops alert
+    interval: 1m
+    input_series:
+      - series: weir_application_health{application="a", condition="DROPPING_DATA"}
+        values: 1x10
+      - series: weir_application_health{application="b", condition="DROPPING_DATA"}
+        values: 0x4 1x5
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing", alertname!="WeirNoLeader"}
+        eval_time: 6m
+        exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="WeirApplicationDroppingData", severity="warning", application="a"}
+            value: 1
+
   - name: lag is compared with each application's objective
     interval: 1m
     input_series:

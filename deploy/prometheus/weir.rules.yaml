@@ -111,6 +111,13 @@ groups:
         annotations:
           summary: "A watermark of application {{ $labels.application }} has stalled"
           description: "Windows emit nothing until it advances. `weir app status {{ $labels.application }}` names the partition."
+      - alert: WeirApplicationDroppingData
+        expr: max by (application) (weir_application_health{condition="DROPPING_DATA"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Application {{ $labels.application }} drops rows or reads fields as NULL"
+          description: "`weir app status {{ $labels.application }}` shows the counts and an example."
       - alert: WeirApplicationOperationFailed
         expr: time() - max by (application, kind) (weir_application_operation_failure_timestamp_seconds) < 900
         labels: {severity: warning}

@@ -7,6 +7,7 @@ use weir_proto::v1::watermark_hold;
 use super::units::{duration, percent};
 use crate::jobs::state_name;
 use crate::listing::time;
+use crate::terminal::printable;
 
 /// Subtasks that are named in a list; the others are counted.
 const NAMED_SUBTASKS: usize = 4;
@@ -53,6 +54,8 @@ pub fn lines(answer: &v1::GetJobResponse) -> Vec<String> {
     lines.extend(answer.bottleneck.iter().map(bottleneck));
     lines.extend(answer.watermarks.iter().flat_map(watermark));
     lines.extend(checkpoints(answer));
+    let problems = super::row_problems::fields(answer).into_iter();
+    lines.extend(problems.map(|(label, value)| format!("{label}: {}", printable(&value))));
     lines.extend(answer.findings.iter().flat_map(finding));
     lines
 }

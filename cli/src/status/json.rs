@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use weir_common::ids::SubtaskId;
 use weir_proto::v1;
 
-use super::subtask_state;
+use super::{row_problems, subtask_state};
 use crate::commands::summary_json;
 
 pub fn status(answer: &v1::GetJobResponse) -> Value {
@@ -18,6 +18,11 @@ pub fn status(answer: &v1::GetJobResponse) -> Value {
     json["waiting"] = answer.waiting.clone().into();
     json["failure"] = answer.failure.as_ref().map(failure).into();
     json["findings"] = answer.findings.iter().map(finding).collect();
+    json["row_problems"] = answer
+        .row_problems
+        .iter()
+        .map(row_problems::to_json)
+        .collect();
     json["bottleneck"] = answer.bottleneck.as_ref().map(bottleneck).into();
     json["watermarks"] = answer.watermarks.iter().map(watermark).collect();
     json["failed_checkpoints"] = answer.failed_checkpoints.into();

@@ -96,7 +96,8 @@ impl JobService for Jobs {
             return former_job(&leader, &record, profile).map(Response::new);
         }
         check_job(&caller, &record)?;
-        Ok(Response::new(job_status::details(&leader, &record)))
+        let details = job_status::details(&leader, &record);
+        Ok(Response::new(job_status::shown_to(&caller, details)))
     }
 
     async fn cancel_job(

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use weir_access::Principal;
+use weir_common::config::Role;
 use weir_common::ids::SubtaskId;
 use weir_proto::v1;
 
@@ -9,7 +11,9 @@ use crate::checkpoint::retention;
 use crate::cluster::leadership::Leadership;
 use crate::job::execution::vertex_name;
 use crate::job::status::JobStatus;
-use crate::monitor::diagnosis::{Diagnosis, findings, last_failure, skewed_subtasks};
+use crate::monitor::diagnosis::{
+    Diagnosis, findings, last_failure, skewed_subtasks, take_row_problems,
+};
 use crate::raft::meta::vertices;
 
 /// One line of a list.
@@ -63,7 +67,17 @@ fn subtask_counts(
     counts
 }
 
-/// Everything about a job.
+/// `details` for a caller with access to the job. Only those who could deploy a query of its tables see their rows.
+pub fn shown_to(caller: &Principal, mut details: v1::GetJobResponse) -> v1::GetJobResponse {
+    if !caller.has_role(Role::Operator) {
+        for problem in &mut details.row_problems {
+            problem.example = None;
+        }
+    }
+    details
+}
+
+/// Everything about a job. Pass it through [`shown_to`] before it leaves the process.
 pub fn details(leader: &Leadership, record: &v1::JobRecord) -> v1::GetJobResponse {
     let mut status = leader.job(&record.job_id).map(|job| job.status());
     // For an application, the provisioner's reason is the next step of its health.
@@ -113,11 +127,13 @@ pub fn details(leader: &Leadership, record: &v1::JobRecord) -> v1::GetJobRespons
         fallbacks: record.fallbacks,
         last_fallback: record.last_fallback.clone(),
         findings: Vec::new(),
+        row_problems: Vec::new(),
         skewed_subtasks: Vec::new(),
         state_times,
         batch,
     };
     details.skewed_subtasks = skewed_subtasks(&details);
+    details.row_problems = take_row_problems(&mut details);
     details.findings = findings(&details, failed_in_row);
     details
 }
@@ -181,4 +197,28 @@ fn subtasks(
         }
     };
     status.subtasks.iter().map(info).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_operators_and_admins_see_example_rows() {
+        let problem = v1::RowProblem {
+            example: Some(v1::RowExample::default()),
+            ..Default::default()
+        };
+        let job = v1::GetJobResponse {
+            row_problems: vec![problem],
+            ..Default::default()
+        };
+        let sees = |role| {
+            shown_to(&Principal::new("caller", role), job.clone()).row_problems[0]
+                .example
+                .is_some()
+        };
+        let roles = [Role::Viewer, Role::Member, Role::Operator, Role::Admin];
+        assert_eq!(roles.map(sees), [false, false, true, true]);
+    }
 }

@@ -21,6 +21,7 @@ use watermarks::Watermarks;
 use weir_proto::v1::application_health::Condition;
 use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::restore::Kind as RestoreKind;
+use weir_proto::v1::row_problem::Severity;
 use weir_proto::v1::{self, ApplicationHealth, JobState};
 use wording::{Deployment, duration};
 
@@ -31,6 +32,8 @@ const UNREACHABLE_AFTER_MS: i64 = 10_000;
 const LAGGING_AFTER_MS: i64 = 5_000;
 const BACKPRESSURED_AFTER_MS: i64 = 10_000;
 const RECOVERED_AFTER_MS: i64 = 10_000;
+/// Bad rows often come in bursts.
+const DROPS_ENDED_AFTER_MS: i64 = 60_000;
 
 /// What the leader knows about an application's active job at one moment.
 #[derive(Debug, Clone, Copy)]
@@ -86,6 +89,7 @@ pub struct HealthTracker {
     unreachable: Latch,
     stalled: Latch,
     lagging: Latch,
+    dropping: Latch,
     backpressured: Latch,
 }
 
@@ -115,8 +119,16 @@ impl HealthTracker {
                 UNREACHABLE_AFTER_MS,
                 RECOVERED_AFTER_MS,
             ),
+            // A future event time also stalls the watermark, but an idle timeout would not help.
+            row_problem(seen, Severity::Blocking),
             self.stalled.update(stall, now_ms, 0, RECOVERED_AFTER_MS),
             (self.lagging).update(lag, now_ms, LAGGING_AFTER_MS, RECOVERED_AFTER_MS),
+            self.dropping.update(
+                row_problem(seen, Severity::Serious),
+                now_ms,
+                0,
+                DROPS_ENDED_AFTER_MS,
+            ),
             self.backpressured.update(
                 load::backpressure(seen),
                 now_ms,
@@ -224,6 +236,16 @@ fn unreachable_source(seen: &Observation<'_>) -> Option<ApplicationHealth> {
             "check the table's connection options, and that the task managers can reach its system",
         ))
     })
+}
+
+fn row_problem(seen: &Observation<'_>, severity: Severity) -> Option<ApplicationHealth> {
+    let mut problems = seen.job.row_problems.iter();
+    let problem = problems.find(|problem| problem.severity() == severity)?;
+    Some(health(
+        Condition::DroppingData,
+        &problem.cause,
+        &problem.next_step,
+    ))
 }
 
 /// Shortens a Java stack trace to its exceptions, on one line. Other text stays as it is.

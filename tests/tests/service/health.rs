@@ -1,6 +1,7 @@
 //! Each health condition appears with its cause and ends again; logs and metrics follow.
 
 mod logs;
+mod row_problems;
 mod unreachable;
 
 use std::path::Path;

@@ -73,7 +73,7 @@ pub fn details(
             .current_version()
             .map(|it| shown_to(leader, caller, it)),
         operation: operation.cloned(),
-        job: job.map(|job| job_status::details(leader, &job)),
+        job: job.map(|job| job_status::shown_to(caller, job_status::details(leader, &job))),
         latest_snapshot: ready.max_by_key(|it| it.created_ms).cloned(),
         autoscaling: report.map(|it| it.decision).unwrap_or_default(),
         progress: record

@@ -37,7 +37,12 @@ pub fn findings(job: &v1::GetJobResponse, failed_checkpoints: u64) -> Vec<v1::Fi
         .watermarks
         .iter()
         .filter_map(|it| stall(job, it, deployment));
-    let serious = [shortage(job, summary), restart(job, summary), checkpoints];
+    let serious = [
+        shortage(job, summary),
+        restart(job, summary),
+        checkpoints,
+        lost_data(job),
+    ];
     let serious = serious.into_iter().flatten();
     serious
         .chain(stalls)
@@ -120,6 +125,19 @@ fn restart(job: &v1::GetJobResponse, summary: &v1::JobSummary) -> Option<v1::Fin
         next_step,
         failed_subtask(job, failure),
     ))
+}
+
+/// Only the worst problem, because the status lists them all.
+fn lost_data(job: &v1::GetJobResponse) -> Option<v1::Finding> {
+    let worst = job.row_problems.first()?;
+    (worst.severity() > v1::row_problem::Severity::Minor).then(|| {
+        finding(
+            Kind::DroppingData,
+            worst.cause.clone(),
+            &worst.next_step,
+            None,
+        )
+    })
 }
 
 fn stall(

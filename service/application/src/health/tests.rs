@@ -397,3 +397,21 @@ fn a_cause_has_the_exceptions_of_a_stack_trace_but_not_its_frames() {
     assert_eq!(cause, "a.Outer: failed; caused by b.Inner: refused [here]");
     assert_eq!(without_stack_frames("two\n  lines"), "two\n  lines");
 }
+
+#[test]
+fn dropped_rows_are_reported_until_a_minute_after_the_last_burst() {
+    let mut scene = Scene::running();
+    scene.job.row_problems = vec![v1::RowProblem::default()];
+    for (severity, seconds, expected) in [
+        (Severity::Minor, 5, Condition::Healthy),
+        (Severity::Serious, 1, Condition::DroppingData),
+        (Severity::Minor, 55, Condition::DroppingData),
+        (Severity::Minor, 10, Condition::Healthy),
+    ] {
+        scene.job.row_problems[0].set_severity(severity);
+        assert_eq!(scene.run(seconds).condition(), expected);
+    }
+    scene.job.row_problems[0].set_severity(Severity::Blocking);
+    scene.job.activity[0].records_in_per_second = 5.0;
+    assert_eq!(scene.stall(60, None).condition(), Condition::DroppingData);
+}

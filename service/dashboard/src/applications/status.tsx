@@ -16,6 +16,7 @@ const CONDITIONS: [Condition, Tone][] = [
   [Condition.WAITING_FOR_CAPACITY, "warning"],
   [Condition.WATERMARK_STALLED, "warning"],
   [Condition.LAGGING, "warning"],
+  [Condition.DROPPING_DATA, "warning"],
   [Condition.BACKPRESSURED, "warning"],
   [Condition.HEALTHY, "good"],
   [Condition.NOT_RUNNING, "neutral"],

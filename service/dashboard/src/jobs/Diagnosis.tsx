@@ -7,20 +7,23 @@ import { Finding_Kind, JobState, type Finding, type GetJobResponse, type JobSumm
 import { jobPath } from "../paths";
 import { styleOf } from "./findings";
 import { vertexPath } from "./model";
+import { RowProblems } from "./RowProblems";
 
 /** What holds up the job, in words, with links to the evidence. */
 export function Diagnosis({ job, summary }: { job: GetJobResponse; summary: JobSummary }) {
+  const isClear = job.findings.length === 0 && job.rowProblems.length === 0;
   return (
     <Stack component="section" aria-label="Diagnosis" gap="xs">
       {job.findings.map((finding) => (
         <FindingAlert key={`${finding.kind}/${finding.subtask?.vertex}`} finding={finding} jobId={summary.jobId} />
       ))}
-      {job.findings.length === 0 && <NoFinding summary={summary} measured={job.activity.length > 0} />}
+      {isClear && <NoFinding summary={summary} measured={job.activity.length > 0} />}
       {job.lastFallback && (
         <Alert role="note" color="orange" icon={<AlertIcon />} title="A restart skipped an unusable checkpoint">
           <Prose>{job.lastFallback}</Prose>
         </Alert>
       )}
+      <RowProblems problems={job.rowProblems} />
     </Stack>
   );
 }

@@ -23,6 +23,7 @@ const STYLES: Partial<Record<Finding_Kind, FindingStyle>> = {
     color: "orange",
     tab: { value: "watermarks", label: "Show watermarks" },
   },
+  [Finding_Kind.DROPPING_DATA]: { title: "Dropping data", color: "orange" },
   [Finding_Kind.BUSY]: { title: "Bottleneck: busy vertex", color: "orange" },
   [Finding_Kind.SKEW]: { title: "Bottleneck: data skew", color: "orange" },
   [Finding_Kind.EXTERNAL_WAIT]: { title: "Bottleneck: external system", color: "orange" },

@@ -9,6 +9,7 @@ import { ABSENT, formatBytes, formatCount, formatDuration, formatRate, formatTim
 import type { CheckpointInfo } from "../../gen/weir/v1/api_pb";
 import type { ApplicationSummary, GetApplicationResponse } from "../../gen/weir/v1/application_pb";
 import type { MetricSample } from "../../gen/weir/v1/monitor_pb";
+import { RowProblems } from "../../jobs/RowProblems";
 import { useRecentHistory } from "../../metrics/charts";
 import { MetricCharts } from "../../metrics/MetricCharts";
 import { applicationPath, jobPath } from "../../paths";
@@ -28,6 +29,7 @@ export function OverviewTab({ application, detail }: DetailProps) {
   return (
     <Stack>
       <Figures application={application} detail={detail} latest={latest} />
+      <RowProblems problems={detail.job?.rowProblems ?? []} />
       <MetricCharts subject={subject} />
       <SimpleGrid cols={{ base: 1, md: 2 }}>
         <Details application={application} detail={detail} />

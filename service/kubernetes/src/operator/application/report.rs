@@ -205,6 +205,7 @@ fn healthy(desired: &Desired, observed: &Observed) -> Finding {
         Health::Unspecified | Health::NotRunning => return Finding::unknown("NotRunning", message),
         // Part of every start that needs a new pod.
         Health::WaitingForCapacity => return Finding::waiting("WaitingForCapacity", message),
+        Health::DroppingData => "DroppingData",
         Health::Lagging => "Lagging",
         Health::Backpressured => "Backpressured",
         Health::WatermarkStalled => "WatermarkStalled",

@@ -1,0 +1,111 @@
+//! Adds up the row problems of a job's subtasks, and judges how serious each one is.
+
+#[cfg(test)]
+mod tests;
+mod wording;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use weir_proto::v1;
+use weir_proto::v1::row_problem::{Kind, Severity};
+
+use super::id;
+
+/// Most streams have a few late or bad rows. From this share of the input on, they are a fault.
+const SERIOUS_SHARE: f64 = 0.01;
+/// No time zone explains an event time that is this far ahead of the clock.
+const IMPLAUSIBLE_MS: i64 = 24 * 3_600_000;
+
+/// Moves the problems out of the job's activity, so that examples remain in one place only. Most serious first.
+pub fn take_row_problems(job: &mut v1::GetJobResponse) -> Vec<v1::RowProblem> {
+    let mut groups: BTreeMap<_, Vec<v1::RowProblem>> = BTreeMap::new();
+    for activity in &mut job.activity {
+        let vertex_id = id(activity).vertex;
+        for problem in std::mem::take(&mut activity.row_problems) {
+            let key = (
+                problem.kind,
+                vertex_id,
+                problem.operator.clone(),
+                problem.column.clone(),
+            );
+            groups.entry(key).or_default().push(v1::RowProblem {
+                vertex_id,
+                ..problem
+            });
+        }
+    }
+    let mut problems = Vec::from_iter(groups.values().filter_map(|parts| combine(job, parts)));
+    problems.sort_by_key(|problem| Reverse(problem.severity));
+    problems
+}
+
+fn combine(job: &v1::GetJobResponse, parts: &[v1::RowProblem]) -> Option<v1::RowProblem> {
+    let latest = parts.iter().min_by_key(|part| part.age_ms)?;
+    // A subtask that has read rows and does not report the column has seen a value.
+    if latest.kind() == Kind::AlwaysNull && parts.len() < subtasks_with_rows(job, latest.vertex_id)
+    {
+        return None;
+    }
+    let mut problem = v1::RowProblem {
+        count: parts
+            .iter()
+            .map(|part| part.count)
+            .fold(0, u64::saturating_add),
+        per_second: parts.iter().map(|part| part.per_second).sum(),
+        ..latest.clone()
+    };
+    problem.severity = severity(job, &problem).into();
+    problem.cause = wording::cause(&problem);
+    problem.next_step = wording::next_step(&problem).to_owned();
+    Some(problem)
+}
+
+fn subtasks_with_rows(job: &v1::GetJobResponse, vertex: u32) -> usize {
+    job.subtasks
+        .iter()
+        .filter_map(|subtask| subtask.status)
+        .filter(|status| {
+            status
+                .subtask
+                .is_some_and(|subtask| subtask.vertex == vertex)
+        })
+        .filter(|status| status.metrics.is_some_and(|metrics| metrics.records_in > 0))
+        .count()
+}
+
+fn severity(job: &v1::GetJobResponse, problem: &v1::RowProblem) -> Severity {
+    if problem.event_time_ms > Some(job.now_ms.saturating_add(IMPLAUSIBLE_MS)) {
+        return Severity::Blocking;
+    }
+    let is_serious = if problem.kind() == Kind::AlwaysNull {
+        // Without a sign of misspelling, the field may only be rare.
+        !problem.reason.is_empty()
+    } else {
+        problem.per_second > SERIOUS_SHARE * source_rate(job, problem.vertex_id)
+    };
+    if is_serious {
+        Severity::Serious
+    } else {
+        Severity::Minor
+    }
+}
+
+/// Rows per second of the sources that feed a vertex. Its own input may be partial aggregates.
+fn source_rate(job: &v1::GetJobResponse, vertex: u32) -> f64 {
+    let (mut visited, mut sources) = (BTreeSet::new(), BTreeSet::new());
+    let mut pending = vec![vertex];
+    while let Some(next) = pending.pop() {
+        if visited.insert(next)
+            && let Some(vertex) = job.vertices.iter().find(|vertex| vertex.id == next)
+        {
+            pending.extend(vertex.inputs.iter().map(|input| input.vertex_id));
+            sources.extend(vertex.inputs.is_empty().then_some(next));
+        }
+    }
+    job.activity
+        .iter()
+        .filter(|activity| sources.contains(&id(activity).vertex))
+        .map(|activity| activity.records_in_per_second)
+        .sum()
+}

@@ -1,0 +1,75 @@
+use super::*;
+
+/// A source whose two subtasks read 500 rows per second each. The first `reporters` have the problem.
+fn judged(problem: &v1::RowProblem, reporters: u32) -> Vec<v1::RowProblem> {
+    let mut job = v1::GetJobResponse {
+        vertices: vec![v1::VertexInfo::default()],
+        ..Default::default()
+    };
+    for index in 0..2 {
+        let subtask = Some(v1::SubtaskId { vertex: 0, index });
+        job.activity.push(v1::SubtaskActivity {
+            subtask,
+            records_in_per_second: 500.0,
+            row_problems: Vec::from_iter((index < reporters).then(|| problem.clone())),
+            ..Default::default()
+        });
+        let metrics = Some(v1::SubtaskMetrics {
+            records_in: 1,
+            ..Default::default()
+        });
+        let status = Some(v1::SubtaskStatus {
+            subtask,
+            metrics,
+            ..Default::default()
+        });
+        job.subtasks.push(v1::SubtaskInfo {
+            status,
+            ..Default::default()
+        });
+    }
+    let problems = take_row_problems(&mut job);
+    assert!(
+        job.activity
+            .iter()
+            .all(|activity| activity.row_problems.is_empty())
+    );
+    problems
+}
+
+fn problem(kind: Kind) -> v1::RowProblem {
+    v1::RowProblem {
+        kind: kind.into(),
+        operator: "Window".to_owned(),
+        count: 20,
+        per_second: 6.0,
+        ..Default::default()
+    }
+}
+
+#[test]
+fn the_share_of_the_input_decides() {
+    let late = problem(Kind::Late);
+    assert_eq!(judged(&late, 1)[0].severity(), Severity::Minor);
+    let both = &judged(&late, 2)[0];
+    assert_eq!(both.severity(), Severity::Serious);
+    assert_eq!(both.cause, "'Window' has dropped 40 late rows");
+}
+
+#[test]
+fn a_future_event_time_blocks_at_any_rate() {
+    let mut late = problem(Kind::Late);
+    (late.per_second, late.event_time_ms) = (0.0, Some(2 * IMPLAUSIBLE_MS + 61_000));
+    let found = &judged(&late, 1)[0];
+    assert_eq!(found.severity(), Severity::Blocking);
+    assert!(found.cause.ends_with("1970-01-03 00:01:01"), "{found:?}");
+}
+
+#[test]
+fn a_column_must_be_null_in_every_subtask() {
+    let mut column = problem(Kind::AlwaysNull);
+    assert!(judged(&column, 1).is_empty());
+    assert_eq!(judged(&column, 2)[0].severity(), Severity::Minor);
+    column.reason = "the records have a field 'orderId'".to_owned();
+    assert_eq!(judged(&column, 2)[0].severity(), Severity::Serious);
+}

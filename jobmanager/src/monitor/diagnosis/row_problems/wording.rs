@@ -1,0 +1,53 @@
+//! A row problem in words. Viewers, logs and Kubernetes events get these, so they omit the example.
+
+use weir_common::calendar;
+use weir_proto::v1;
+use weir_proto::v1::row_problem::{Kind, Severity};
+
+pub fn cause(problem: &v1::RowProblem) -> String {
+    let (count, column) = (problem.count, &problem.column);
+    let s = if count == 1 { "" } else { "s" };
+    let what = match problem.kind() {
+        Kind::Late => format!("dropped {count} late row{s}"),
+        Kind::Skipped => format!("skipped {count} undecodable record{s}"),
+        Kind::Rejected => format!("dropped {count} rejected row{s}"),
+        Kind::Future => format!("kept {count} future row{s} from advancing the watermark"),
+        Kind::Nulled => format!("read {count} invalid value{s} of column '{column}' as NULL"),
+        Kind::AlwaysNull => format!("found no value for column '{column}' in {count} row{s}"),
+        Kind::Unspecified => format!("had a problem with {count} row{s}"),
+    };
+    let detail = match problem.event_time_ms {
+        Some(time_ms) => format!("; its event time had reached {}", timestamp(time_ms)),
+        None if problem.reason.is_empty() => String::new(),
+        None => format!(": {}", problem.reason),
+    };
+    format!("'{}' has {what}{detail}", problem.operator)
+}
+
+pub fn next_step(problem: &v1::RowProblem) -> &'static str {
+    match problem.kind() {
+        Kind::Late if problem.severity() == Severity::Blocking => {
+            "a future timestamp has advanced the event time, which is part of the state; set \
+             `scan.watermark.max-future` on the source table, and start from a snapshot taken \
+             before that row, or without state"
+        }
+        Kind::Late => "check the rows' timestamps, or increase the delay in the WATERMARK clause",
+        Kind::Skipped => "correct the producer, or the table's format options",
+        Kind::Rejected => "correct or filter these rows in the query",
+        Kind::Future => "check the producer's clock, and the unit and time zone of the timestamps",
+        Kind::Nulled => {
+            "correct the column's type, or declare it as STRING and convert it in the query"
+        }
+        Kind::AlwaysNull => "unless the field is optional, name the column exactly like it",
+        Kind::Unspecified => "",
+    }
+}
+
+/// Also for years after 9999, which a timestamp in the wrong unit produces.
+fn timestamp(time_ms: i64) -> String {
+    let seconds = time_ms.div_euclid(1000);
+    let (year, month, day) = calendar::civil(seconds.div_euclid(86_400));
+    let of_day = seconds.rem_euclid(86_400);
+    let (hour, minute, second) = (of_day / 3600, of_day / 60 % 60, of_day % 60);
+    format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
+}
