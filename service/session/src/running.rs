@@ -65,7 +65,7 @@ pub struct RunningQuery {
     pub job: SubmittedJob,
     watch: JobWatch,
     stream: ResultStream,
-    /// Until the LIMIT of a job that does not end by itself.
+    /// Until the LIMIT of an append-only result.
     rows_left: Option<u64>,
     ended: Option<v1::JobSummary>,
 }
@@ -78,8 +78,7 @@ impl RunningQuery {
         row_limit: Option<u64>,
         id_prefix: &str,
     ) -> Result<Option<Self>, Problem> {
-        let rows_left = row_limit.filter(|_| !graph.bounded);
-        if rows_left == Some(0) {
+        if row_limit == Some(0) {
             return Ok(None);
         }
         let stream = ResultStream::open(&cluster.client).await?;
@@ -90,7 +89,7 @@ impl RunningQuery {
             watch: JobWatch::new(cluster, &job.id),
             job,
             stream,
-            rows_left,
+            rows_left: row_limit,
             ended: None,
         }))
     }

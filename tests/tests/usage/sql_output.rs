@@ -92,6 +92,17 @@ fn limit_ends_an_unbounded_append_only_query_and_cancels_its_job() {
 }
 
 #[test]
+fn limit_ends_a_bounded_query_before_its_input_ends() {
+    let table = ENDLESS.replace("'200'", "'200', 'number-of-rows' = '1000000'");
+    for mode in ["streaming", "batch"] {
+        let script = format!(
+            "SET 'execution.runtime-mode' = '{mode}'; {table} SELECT n FROM endless LIMIT 3;"
+        );
+        assert_eq!(output(&[], &script), "n\n7\n7\n7\n", "{mode}");
+    }
+}
+
+#[test]
 fn limit_does_not_end_an_updating_query() {
     let directory = tempfile::tempdir().unwrap();
     let mut command = weir();

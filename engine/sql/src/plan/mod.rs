@@ -307,7 +307,8 @@ fn optimized(options: &SessionOptions, rel: &RelRef) -> Result<RelRef> {
 /// The plan that returns a query's rows to the client.
 fn collected(options: &SessionOptions, query: &RelRef) -> Result<SinkPlan> {
     determinism::resolved(options, query, |query| {
-        Ok(sink::collect(optimized(options, query)?))
+        let rel = row_limit::without_idle_sort(optimized(options, query)?);
+        Ok(sink::collect(rel))
     })
 }
 
