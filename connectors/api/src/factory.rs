@@ -10,6 +10,7 @@ use weir_common::local_paths::LocalPaths;
 use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
+use crate::connection::ConnectionCheck;
 use crate::context::{SinkContext, SourceContext};
 use crate::description::{SinkDescription, SourceDescription};
 use crate::lookup::{LookupContext, LookupOptions};
@@ -42,6 +43,11 @@ pub trait ConnectorFactory: Sync {
 
     /// `None` if its tables cannot be used in a lookup join.
     fn lookup(&self) -> Option<&dyn LookupFactory> {
+        None
+    }
+
+    /// `None` if there is no external system, or no harmless request to it.
+    fn connection_check(&self) -> Option<ConnectionCheck> {
         None
     }
 

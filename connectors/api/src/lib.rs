@@ -5,6 +5,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 pub mod columns;
+mod connection;
 mod context;
 mod description;
 mod established;
@@ -23,6 +24,7 @@ mod throttle;
 mod unbuilt;
 mod watermark_options;
 
+pub use connection::{CheckContext, ConnectionCheck};
 pub use context::{JobManagers, SinkContext, SourceContext};
 pub use description::{Accepts, SinkDescription, SourceDescription};
 pub use established::Established;

@@ -11,8 +11,10 @@ use weir_dataflow::{Error, LookupTable, OperatorInfo, Result, SinkWriter, Source
 use weir_proto::v1;
 
 use crate::columns::refuse_partitions;
+use crate::connection::CheckContext;
 use crate::context::{SinkContext, SourceContext};
 use crate::description::{SinkDescription, SourceDescription};
+use crate::established::Established;
 use crate::factory::{
     ConnectorFactory, Formats, LookupFactory, Options, Partitioning, SinkFactory, SourceFactory,
 };
@@ -194,7 +196,8 @@ impl ConnectorRegistry {
     pub fn open_sink(self, spec: &v1::Sink, context: SinkContext) -> Result<Box<dyn SinkWriter>> {
         let (factory, access) = (self.find(&spec.connector), &context.access);
         let mut spec = spec.clone();
-        spec.options = access.resolve(factory, &spec.options, Direction::Write, &context.info)?;
+        let established = Established::new(&context.info);
+        spec.options = access.resolve(factory, &spec.options, Direction::Write, &established)?;
         let limit = throttle::rows_per_second(&self.reader(&spec.connector, &spec.options))?;
         spec.options.remove(throttle::ROWS_PER_SECOND);
         let reader = self.reader(&spec.connector, &spec.options);
@@ -223,6 +226,31 @@ impl ConnectorRegistry {
         let factory = self.lookup(&source.connector)?;
         let (table, options) = factory.open(reader, source, context)?;
         lookup::with_options(table, &options, spec, context)
+    }
+
+    /// Whether the connector has a [`crate::ConnectionCheck`].
+    pub fn can_check_connection(self, connector: &str) -> bool {
+        self.find(connector)
+            .is_some_and(|factory| factory.connection_check().is_some())
+    }
+
+    /// Runs a table's [`crate::ConnectionCheck`]. Blocks.
+    ///
+    /// # Errors
+    /// As [`Self::open_source`].
+    pub fn check_connection(self, context: &CheckContext) -> Result<()> {
+        let CheckContext { table, access, .. } = context;
+        let connector = &table.connector;
+        let check = self.usable(connector, "checked", |factory| factory.connection_check())?;
+        let direction = if table.is_sink {
+            Direction::Write
+        } else {
+            Direction::Read
+        };
+        let (factory, established) = (self.find(connector), Established::default());
+        let mut options = access.resolve(factory, &table.options, direction, &established)?;
+        options.remove(throttle::ROWS_PER_SECOND);
+        check(self.reader(connector, &options), context)
     }
 
     /// The table's own 'table.exec.source.idle-timeout' in milliseconds, if it has one.
@@ -405,7 +433,12 @@ impl ConnectorRegistry {
     ) -> Result<v1::Source> {
         let factory = self.find(&spec.connector);
         Ok(v1::Source {
-            options: access.resolve(factory, &spec.options, Direction::Read, info)?,
+            options: access.resolve(
+                factory,
+                &spec.options,
+                Direction::Read,
+                &Established::new(info),
+            )?,
             ..spec.clone()
         })
     }

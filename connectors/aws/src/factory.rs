@@ -6,9 +6,9 @@ use arrow::datatypes::Schema;
 use bytes::Bytes;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions, OptionReader,
-    Options, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
-    SourceDescription, SourceFactory,
+    ConnectionCheck, ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions,
+    OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory,
+    SourceContext, SourceDescription, SourceFactory,
 };
 use weir_connectors_support::aws;
 use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
@@ -48,6 +48,10 @@ impl ConnectorFactory for DynamoDb {
 
     fn partitioning(&self) -> Partitioning {
         Partitioning::InRecords
+    }
+
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(dynamodb::check_connection)
     }
 
     fn secrets(&self) -> Vec<SecretOption> {
@@ -105,6 +109,10 @@ impl ConnectorFactory for Firehose {
         Some(firehose::refuse_source())
     }
 
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(firehose::check_connection)
+    }
+
     fn secrets(&self) -> Vec<SecretOption> {
         aws::SECRETS.to_vec()
     }
@@ -149,6 +157,10 @@ impl ConnectorFactory for Kinesis {
 
     fn partitioning(&self) -> Partitioning {
         Partitioning::InRecords
+    }
+
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(kinesis::check_connection)
     }
 
     fn secrets(&self) -> Vec<SecretOption> {
@@ -227,6 +239,10 @@ impl ConnectorFactory for Lambda {
 
     fn sink(&self) -> Option<&dyn SinkFactory> {
         Some(self)
+    }
+
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(lambda::check_connection)
     }
 
     fn secrets(&self) -> Vec<SecretOption> {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use arrow::datatypes::Schema;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions, OptionReader,
-    Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
-    SourceDescription, SourceFactory,
+    ConnectionCheck, ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions,
+    OptionReader, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory,
+    SourceContext, SourceDescription, SourceFactory,
 };
 use weir_connectors_support::aws;
 use weir_dataflow::{LookupTable, Result, SinkWriter, SourceReader};
@@ -37,6 +37,10 @@ impl ConnectorFactory for FileSystem {
 
     fn partitioning(&self) -> Partitioning {
         Partitioning::Apart
+    }
+
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(crate::check::connection)
     }
 
     fn secrets(&self) -> Vec<SecretOption> {

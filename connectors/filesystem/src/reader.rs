@@ -89,12 +89,20 @@ impl Files {
     /// The files of a table that is read once: there must be a folder, or objects below the prefix.
     pub(super) fn list_existing(&self) -> Result<Vec<Listed>> {
         let files = self.list()?;
-        if !files.is_empty() || self.only.is_some() || matches!(self.object, Object::Empty) {
-            return Ok(files);
+        if files.is_empty() {
+            self.check_exists()?;
+        }
+        Ok(files)
+    }
+
+    /// Fails unless the path is a file or a folder. Does not list the files.
+    pub(super) fn check_exists(&self) -> Result<()> {
+        if self.only.is_some() || matches!(self.object, Object::Empty) {
+            return Ok(());
         }
         let exists = self.runtime.block_on(self.store.folder_exists());
         let message = match (exists.map_err(external)?, &self.object) {
-            (true, _) => return Ok(files),
+            (true, _) => return Ok(()),
             (false, Object::Denied(reason)) => {
                 format!("no such directory: {}, and {reason}", self.store.url())
             }

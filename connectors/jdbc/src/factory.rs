@@ -5,9 +5,9 @@ use std::sync::Arc;
 use arrow::datatypes::Schema;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectorFactory, Factories, LocalPath, LookupContext, LookupFactory, LookupOptions,
-    OptionReader, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
-    SourceDescription, SourceFactory,
+    ConnectionCheck, ConnectorFactory, Factories, LocalPath, LookupContext, LookupFactory,
+    LookupOptions, OptionReader, SecretOption, SinkContext, SinkDescription, SinkFactory,
+    SourceContext, SourceDescription, SourceFactory,
 };
 use weir_dataflow::{LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
@@ -32,6 +32,10 @@ impl ConnectorFactory for Jdbc {
 
     fn lookup(&self) -> Option<&dyn LookupFactory> {
         Some(self)
+    }
+
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(crate::check_connection)
     }
 
     fn secrets(&self) -> Vec<SecretOption> {

@@ -27,10 +27,11 @@ use arrow::datatypes::Schema;
 use weir_connectors_api::columns::check_metadata;
 use weir_connectors_api::secrets::is_sensitive;
 use weir_connectors_api::{
-    Accepts, CacheKind, LookupContext, LookupOptions, OptionReader, SecretOption, SinkContext,
-    SinkDescription, SourceContext, SourceDescription,
+    Accepts, CacheKind, CheckContext, LookupContext, LookupOptions, OptionReader, SecretOption,
+    SinkContext, SinkDescription, SourceContext, SourceDescription,
 };
 use weir_connectors_support::whole_table::WholeTable;
+use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
@@ -77,6 +78,13 @@ pub(crate) fn describe_sink(
         [] => Accepts::InsertOnly,
         _ => Accepts::Upsert,
     }))
+}
+
+pub(crate) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+    let options = JdbcOptions::read(reader)?;
+    let schema = decode_schema(&context.table.schema)?;
+    let keys = context.table.primary_key.iter().map(|key| *key as usize);
+    context.wait(database::Database::open(&options, &schema, keys.collect()))
 }
 
 pub(crate) fn open_source(

@@ -39,6 +39,12 @@ pub fn producer_config(options: &SinkOptions) -> Result<ClientConfig> {
     Ok(config(&options.client, &options.send.producer))
 }
 
+/// The table's settings for a consumer that only looks up topics, and creates none.
+pub fn metadata_config(client: &ClientSettings) -> ClientConfig {
+    let own = Native::from([("allow.auto.create.topics", "false".to_owned())]);
+    config(client, &own)
+}
+
 fn config(client: &ClientSettings, own: &Native) -> ClientConfig {
     let mut config = ClientConfig::new();
     // librdkafka reports a connection that the broker closed at this level.

@@ -6,8 +6,8 @@ use arrow::datatypes::Schema;
 use bytes::Bytes;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectorFactory, Factories, LocalPath, OptionReader, Options, SecretOption, SinkContext,
-    SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
+    ConnectionCheck, ConnectorFactory, Factories, LocalPath, OptionReader, Options, SecretOption,
+    SinkContext, SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
 };
 use weir_connectors_support::aws;
 use weir_dataflow::{Result, SinkWriter, SourceReader};
@@ -41,6 +41,10 @@ impl ConnectorFactory for Kafka {
 
     fn sink(&self) -> Option<&dyn SinkFactory> {
         Some(self)
+    }
+
+    fn connection_check(&self) -> Option<ConnectionCheck> {
+        Some(crate::check::connection)
     }
 
     fn secrets(&self) -> Vec<SecretOption> {

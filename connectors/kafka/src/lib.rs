@@ -6,6 +6,7 @@
 //! The source keeps its offsets in checkpoints. The sink is at-least-once, or exactly-once with one transaction per checkpoint.
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod check;
 mod client;
 mod consumer;
 mod coordinator;

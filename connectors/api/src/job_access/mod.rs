@@ -9,7 +9,7 @@ mod references;
 use weir_common::config::Config;
 use weir_common::local_paths::LocalPaths;
 use weir_common::secrets::SecretStore;
-use weir_dataflow::{OperatorInfo, Result};
+use weir_dataflow::Result;
 
 use crate::established::Established;
 use crate::factory::{ConnectorFactory, Options};
@@ -43,12 +43,12 @@ impl JobAccess {
         factory: Option<&dyn ConnectorFactory>,
         options: &Options,
         direction: Direction,
-        info: &OperatorInfo,
+        established: &Established,
     ) -> Result<Options> {
         references::check_placement(options, direction)?;
         // A secret that an earlier attempt has found is probably being replaced.
         let resolved = references::resolve(options, &self.secrets)
-            .map_err(|error| Established::new(info).classify("secrets", error))?;
+            .map_err(|error| established.classify("secrets", error))?;
         paths::check(factory, &resolved, &self.local_paths)?;
         Ok(resolved)
     }

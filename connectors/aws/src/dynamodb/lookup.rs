@@ -82,6 +82,16 @@ impl LookupTable for Lookup {
     }
 }
 
+/// Unlike a sink, a lookup cannot do without the table's description.
+pub(super) async fn check_table(table: &str, aws: &AwsOptions) -> Result<()> {
+    let client = Client::new(&aws.load().await?);
+    let answer = ask(|| client.describe_table().table_name(table).send()).await;
+    let action = format!("cannot access table '{table}'");
+    answer
+        .map(drop)
+        .map_err(|failure| failure.into_error(super::SYSTEM, &action))
+}
+
 impl Asked {
     async fn connect(&self) -> Result<Service> {
         let config = self.aws.load().await?;

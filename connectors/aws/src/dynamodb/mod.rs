@@ -13,7 +13,8 @@ use std::time::Duration;
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_connectors_api::columns::{check_metadata, partition_place};
 use weir_connectors_api::{
-    Accepts, CacheKind, LookupContext, LookupOptions, OptionReader, SinkContext, SinkDescription,
+    Accepts, CacheKind, CheckContext, LookupContext, LookupOptions, OptionReader, SinkContext,
+    SinkDescription,
 };
 use weir_connectors_support::aws::AwsOptions;
 use weir_dataflow::schema::decode_schema;
@@ -96,6 +97,25 @@ pub(crate) fn describe_sink(
         [] => Accepts::InsertOnly,
         _ => Accepts::Upsert,
     }))
+}
+
+pub(crate) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+    let options = Options::read(reader)?;
+    let schema = decode_schema(&context.table.schema)?;
+    if !context.table.is_sink {
+        return context.wait(lookup::check_table(&options.table, &options.aws));
+    }
+    let key = key_columns(&schema, &context.table.primary_key)?;
+    let key = key
+        .iter()
+        .map(|column| KeyColumn::new(schema.field(*column)));
+    let timeout = options.requests.request_timeout();
+    context.wait(Table::connect(
+        options.table,
+        options.aws,
+        key.collect(),
+        timeout,
+    ))
 }
 
 pub(crate) fn open_sink(

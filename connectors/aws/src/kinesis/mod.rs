@@ -26,7 +26,7 @@ mod state;
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
-use weir_connectors_api::{OptionReader, SourceContext, SourceDescription};
+use weir_connectors_api::{CheckContext, OptionReader, SourceContext, SourceDescription};
 use weir_connectors_formats::{Format, Layout};
 use weir_dataflow::types::LogicalType;
 use weir_dataflow::{Result, SourceReader};
@@ -61,6 +61,20 @@ pub(crate) fn describe_source(
         emits_updates: format.emits_updates(),
         emits_upserts: false,
         metadata: metadata(),
+    })
+}
+
+pub(crate) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+    if context.table.is_sink {
+        return sink::check_connection(reader, context);
+    }
+    let options = SourceOptions::read(&reader)?;
+    context.wait(async {
+        let kinesis = client::Kinesis::new(&options.aws).await?;
+        for stream in &options.streams {
+            kinesis.shards(stream, &client::Shards::All).await?;
+        }
+        Ok(())
     })
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_connectors_api::columns::check_metadata;
-use weir_connectors_api::{OptionReader, SinkContext, SinkDescription};
+use weir_connectors_api::{CheckContext, OptionReader, SinkContext, SinkDescription};
 use weir_connectors_formats::Format;
 use weir_connectors_support::aws::AwsOptions;
 use weir_dataflow::{Error, Result, SinkWriter};
@@ -120,6 +120,12 @@ pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<Sink
     check_metadata(SYSTEM, schema, &[])?;
     options.messages(&SchemaRef::new(schema.clone()), Numbers::default())?;
     Ok(SinkDescription::new(options.format.accepts()))
+}
+
+pub(crate) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+    let options = Options::read(reader)?;
+    let timeout = options.requests.request_timeout();
+    context.wait(Function::connect(options.invocation, options.aws, timeout))
 }
 
 pub(crate) fn open(

@@ -1,0 +1,52 @@
+//! Checks a table's connection before a job uses it.
+
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use weir_common::config::S3Config;
+use weir_dataflow::{Error, Result};
+use weir_proto::v1;
+
+use crate::job_access::JobAccess;
+use crate::options::OptionReader;
+
+/// Connects, and looks for what the options name. Their secret references are resolved. Blocks.
+///
+/// It must not read rows or change anything, because a running job may be using the table.
+pub type ConnectionCheck = fn(OptionReader<'_>, &CheckContext) -> Result<()>;
+
+/// For [`crate::ConnectorRegistry::check_connection`].
+pub struct CheckContext {
+    /// What to check.
+    pub table: v1::TableUse,
+    /// Access to object stores.
+    pub s3: S3Config,
+    /// The secrets and local paths of this process.
+    pub access: JobAccess,
+    /// Where asynchronous I/O runs.
+    pub runtime: Handle,
+}
+
+impl CheckContext {
+    /// Longer than most connectors try their first contact, because their errors say more.
+    const TIMEOUT: Duration = Duration::from_secs(15);
+
+    /// Gives `call` the time of one check.
+    pub async fn in_time<T>(call: impl Future<Output = Result<T>>) -> Result<T> {
+        let answer = tokio::time::timeout(Self::TIMEOUT, call).await;
+        answer.map_err(|_| Error::External {
+            system: "network",
+            message: format!(
+                "no answer within {} s; check the address, and that the task managers can reach it",
+                Self::TIMEOUT.as_secs()
+            ),
+        })?
+    }
+
+    /// Blocks until `call` has succeeded, failed or timed out.
+    pub fn wait<T>(&self, call: impl Future<Output = Result<T>>) -> Result<()> {
+        // A connection may need the runtime to close.
+        self.runtime
+            .block_on(async { Self::in_time(call).await.map(drop) })
+    }
+}
