@@ -13,6 +13,7 @@ mod budget;
 mod chain;
 mod channel;
 mod checkpoint;
+mod connections;
 mod copies;
 mod deploy;
 mod drain;

@@ -20,6 +20,7 @@ use weir_proto::v1::edit_verdict::Kind as VerdictKind;
 
 pub use error::BackfillError;
 pub use exactness::contents_after_edit;
+pub use location::shared_destination;
 
 use checkpoint::Checkpoint;
 use error::Result;

@@ -76,3 +76,63 @@ impl<'a> Location<'a> {
         self.options.get(key)?.trim().split('?').next()
     }
 }
+
+/// What both sinks write to, such as "topic 'orders'". It is taken from `sink`, and has no secrets.
+pub fn shared_destination(sink: &v1::Sink, other: &v1::Sink) -> Option<String> {
+    let (own, other) = (Location::of_sink(sink), Location::of_sink(other));
+    let may_share_server = ADDRESSES.iter().all(|key| {
+        // An address that is not set has a default, which may be the other one.
+        let both = own.address(key).zip(other.address(key));
+        both.is_none_or(|(left, right)| {
+            let mut servers = left.split(',').map(str::trim);
+            servers.any(|server| right.split(',').any(|peer| peer.trim() == server))
+        })
+    });
+    let mut names = own.names.into_iter();
+    names.find(|name| may_share_server && other.names.contains(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sink(connector: &str, options: &[(&str, &str)]) -> v1::Sink {
+        let options = options
+            .iter()
+            .map(|&(key, value)| (key.to_owned(), value.to_owned()));
+        v1::Sink {
+            connector: connector.to_owned(),
+            options: options.collect(),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn a_destination_is_shared_by_name_and_server() {
+        let kafka = |topic: &str, brokers: &str| {
+            sink(
+                "kafka",
+                &[("topic", topic), ("properties.bootstrap.servers", brokers)],
+            )
+        };
+        let files = |path: &str| sink("filesystem", &[("path", path)]);
+        for (own, other, expected) in [
+            (
+                kafka("t", "a:1, b:1"),
+                kafka("u;t", "b:1"),
+                Some("topic 't'"),
+            ),
+            (kafka("t", "a:1"), kafka("t", "b:1"), None),
+            (kafka("t", "a:1"), kafka("u", "a:1"), None),
+            (
+                files("s3a://b/t/"),
+                files("s3://b/t"),
+                Some("path 's3://b/t'"),
+            ),
+            (files("/t"), files("/t2"), None),
+            (sink("print", &[]), sink("print", &[]), None),
+        ] {
+            assert_eq!(shared_destination(&own, &other).as_deref(), expected);
+        }
+    }
+}

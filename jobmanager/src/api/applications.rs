@@ -1,7 +1,9 @@
 //! ApplicationService. It checks each request, then passes it to the application's driver.
 
 mod backfill;
+mod connections;
 mod deploy;
+mod other_writers;
 mod preconditions;
 mod read;
 mod resume;

@@ -46,6 +46,13 @@ pub async fn plan(
             "this is cluster '{own}'"
         )));
     }
+    // This runs no user code, and a worker has no secrets.
+    if !request.tables.is_empty() {
+        return Ok(v1::PlanProgramResponse {
+            connections: crate::connections::check(node, request.tables).await,
+            ..Default::default()
+        });
+    }
     let log_id = request.log_id.parse::<JobId>();
     let log_id = log_id.map_err(|error| Status::invalid_argument(error.to_string()))?;
     let (program, python) = (request.program, request.python);

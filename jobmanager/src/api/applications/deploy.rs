@@ -14,7 +14,7 @@ use weir_proto::v1::deploy_application_response::Change;
 use super::backfill::RUN_BACKFILL;
 use super::preconditions::check_preconditions;
 use super::resume::check_isolation;
-use super::{Call, backfill, refused, snapshots};
+use super::{Call, backfill, connections, other_writers, refused, snapshots};
 use crate::application::planning::candidate::{Latest, Planned, invalid};
 use crate::application::planning::compatibility::{State, effects, is_latest, with_settings};
 use crate::application::planning::kept_plan::{Verdict, affects_planning};
@@ -38,6 +38,7 @@ struct Checked {
     effects: Vec<v1::StateEffect>,
     verdict: Option<v1::EditVerdict>,
     backfill: Option<(v1::Backfill, v1::BackfillPlan)>,
+    connections: Vec<v1::TableConnection>,
     warnings: Vec<String>,
 }
 
@@ -58,6 +59,10 @@ pub async fn deploy(
     let leader = &call.leader;
     spec::validate(&spec).map_err(invalid)?;
     backfill::check_request(&request, leader.clock.now_ms())?;
+    if request.require_connections && request.defer_checks {
+        let message = "require_connections: cannot be combined with defer_checks";
+        return Err(refused(Refusal::Invalid(message.to_owned())));
+    }
     let record = leader.raft.view().read().application(&spec.name);
     let site = Site {
         leader,
@@ -86,7 +91,7 @@ pub async fn deploy(
     if request.defer_checks {
         carry_plan_over(&site, &source, &mut checked, request.code_from_version).await?;
     } else {
-        check(&site, &source, &mut checked, &request).await?;
+        check(call, &site, &source, &mut checked, &request).await?;
     }
     if checked.version.plan_sha256.is_empty() {
         checked.artifacts = source.artifacts;
@@ -172,12 +177,14 @@ async fn unchecked(
         effects: Vec::new(),
         verdict: None,
         backfill: None,
+        connections: Vec::new(),
         warnings: Vec::new(),
     })
 }
 
 /// Plans the code, and compares the plan with the application's state and latest version.
 async fn check(
+    call: &Call,
     site: &Site<'_>,
     source: &Source,
     checked: &mut Checked,
@@ -233,6 +240,16 @@ async fn check(
         let discarded = latest.iter().flatten().flat_map(State::discarded);
         checked.effects.extend(discarded);
     }
+    if request.dry_run || request.require_connections {
+        let planner = site.task_managers(&spec);
+        let results = connections::check(planner, &plan.graph, request.require_connections).await?;
+        checked.warnings.extend(connections::failures(&results));
+        checked.connections = results;
+    }
+    // A controller sees all profiles, but shows the warnings to one team.
+    let only_profile = (!request.owner.is_empty()).then_some(&*site.profile.name);
+    let writers = other_writers::warnings(call, &plan.graph, only_profile);
+    checked.warnings.extend(writers);
     checked.set_plan(planned, latest.as_ref());
     Ok(())
 }
@@ -301,6 +318,7 @@ async fn submit(
             .filter(|_| restarts || matches!(checked.change, Change::Update | Change::Create)),
         warnings: checked.warnings,
         backfill: backfill_plan,
+        connections: checked.connections,
     };
     if request.dry_run {
         return Ok(response);

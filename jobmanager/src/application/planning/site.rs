@@ -40,15 +40,20 @@ impl<'a> Site<'a> {
     /// Chooses the task managers for all user code that planning runs.
     pub fn planner<'s>(&'s self, spec: &'s v1::ApplicationSpec) -> Result<Planner<'s>, Status> {
         self.profile.check_user_code()?;
+        Ok(self.task_managers(spec))
+    }
+
+    /// Those that would run the application's job.
+    pub fn task_managers<'s>(&'s self, spec: &'s v1::ApplicationSpec) -> Planner<'s> {
         let is_isolated = self.record.is_some_and(|record| record.state().dedicated);
-        Ok(Planner {
+        Planner {
             leader: self.leader,
             tenant: Tenant {
                 owner: &spec.name,
                 profile: &self.profile.name,
                 is_dedicated: spec.is_dedicated() || is_isolated,
             },
-        })
+        }
     }
 
     pub fn version(

@@ -1,5 +1,5 @@
-//! Has a task manager run a program's main() or inspect Python functions, because no user code runs
-//! in a job manager.
+//! Has a task manager run a program's main(), inspect Python functions or check connections, because
+//! a job manager runs no user code and connects to no table.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,16 +49,21 @@ pub async fn inspect(
         python: Some(sources),
         ..Default::default()
     };
-    match send(planner, "inspect the Python functions", request).await {
-        Ok(response) => Ok(response.python.unwrap_or_default()),
-        // The answer of a release that does not know the field.
-        Err(status) if status.message().ends_with("the request has no program") => {
-            Err(Status::failed_precondition(
-                "the task managers are too old to inspect Python functions; upgrade them",
-            ))
-        }
-        Err(status) => Err(status),
-    }
+    let response = send(planner, "inspect the Python functions", request).await?;
+    Ok(response.python.unwrap_or_default())
+}
+
+/// One result for each table, of which there must be at least one.
+pub async fn check_connections(
+    planner: Planner<'_>,
+    tables: Vec<v1::TableUse>,
+) -> Result<Vec<v1::TableConnection>, Status> {
+    let request = v1::PlanProgramRequest {
+        tables,
+        ..Default::default()
+    };
+    let response = send(planner, "check connections", request).await?;
+    Ok(response.connections)
 }
 
 async fn send(
@@ -92,6 +97,12 @@ async fn send(
             Err(status) => status,
         };
         match status.code() {
+            // The answer of a release that does not know the request's field.
+            _ if status.message().ends_with("the request has no program") => {
+                return Err(Status::failed_precondition(format!(
+                    "the task managers are too old to {task}; upgrade them"
+                )));
+            }
             Code::InvalidArgument | Code::FailedPrecondition => return Err(status),
             Code::Unavailable | Code::Unknown | Code::Cancelled if tries < TRIES => {
                 tokio::time::sleep(Backoff::CALLS.delay_jittered(tries + 2)).await;
@@ -121,9 +132,7 @@ impl Planner<'_> {
         };
         let reason = match (ready.await, self.choose()) {
             (reserved, Some(address)) => return Ok((address, reserved.ok())),
-            (Ok(_), None) => {
-                "the task managers are too old for Flink programs; upgrade them".into()
-            }
+            (Ok(_), None) => "the task managers are too old; upgrade them".into(),
             (Err(error), None) => error.to_string(),
         };
         let message = format!("no task manager can {task}: {reason}");

@@ -1,0 +1,112 @@
+//! Checks the connections of a deployment's tables, on a task manager of its profile.
+
+use std::time::Duration;
+
+use tonic::Status;
+use weir_proto::v1;
+use weir_proto::v1::operator::Kind;
+
+use crate::job::programs::{Planner, check_connections};
+
+/// Includes the start of a task manager.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// If `is_required`, any failure refuses the deployment.
+pub async fn check(
+    planner: Planner<'_>,
+    graph: &v1::JobGraph,
+    is_required: bool,
+) -> Result<Vec<v1::TableConnection>, Status> {
+    if is_required && graph.hosted.is_some() {
+        return Err(Status::failed_precondition(
+            "only the connections of native SQL can be checked, but this is a Flink program; \
+             deploy it without requiring connections",
+        ));
+    }
+    let mut tables = tables(graph);
+    let connectors = planner.leader.connectors;
+    tables.retain(|table| connectors.can_check_connection(&table.connector));
+    if tables.is_empty() {
+        return Ok(Vec::new());
+    }
+    let checking = check_connections(planner, tables.clone());
+    let connections = per_table(match tokio::time::timeout(TIMEOUT, checking).await {
+        Ok(Ok(connections)) => connections,
+        Ok(Err(status)) => unchecked(tables, status.message()),
+        Err(_) => unchecked(tables, "no task manager has answered in time"),
+    });
+    let failures = failures(&connections);
+    if is_required && !failures.is_empty() {
+        return Err(Status::failed_precondition(format!(
+            "the connection check failed, so nothing was changed:\n{}",
+            failures.join("\n")
+        )));
+    }
+    Ok(connections)
+}
+
+/// One sentence for each table that has not passed.
+pub fn failures(connections: &[v1::TableConnection]) -> Vec<String> {
+    connections
+        .iter()
+        .filter(|connection| !connection.error.is_empty())
+        .map(|connection| format!("table '{}': {}", connection.table, connection.error))
+        .collect()
+}
+
+fn tables(graph: &v1::JobGraph) -> Vec<v1::TableUse> {
+    let read = |source: &v1::Source| v1::TableUse {
+        table: source.table.clone(),
+        connector: source.connector.clone(),
+        options: source.options.clone(),
+        schema: source.read_schema.clone(),
+        ..Default::default()
+    };
+    let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+    let tables = operators.filter_map(|operator| match operator.kind.as_ref()? {
+        Kind::Source(source) => Some(read(source)),
+        Kind::LookupJoin(join) => join.table.as_ref().map(read),
+        Kind::Sink(sink) => Some(v1::TableUse {
+            table: sink.table.clone(),
+            connector: sink.connector.clone(),
+            options: sink.options.clone(),
+            schema: sink.schema.clone(),
+            is_sink: true,
+            primary_key: sink.primary_key.clone(),
+        }),
+        _ => None,
+    });
+    tables.collect()
+}
+
+fn unchecked(tables: Vec<v1::TableUse>, reason: &str) -> Vec<v1::TableConnection> {
+    let connections = tables.into_iter().map(|table| v1::TableConnection {
+        table: table.table,
+        error: format!("not checked: {reason}"),
+    });
+    connections.collect()
+}
+
+/// A table that is used several times passes only if all of its uses do.
+fn per_table(mut connections: Vec<v1::TableConnection>) -> Vec<v1::TableConnection> {
+    connections.sort_by_key(|connection| (connection.table.clone(), connection.error.is_empty()));
+    connections.dedup_by(|later, first| later.table == first.table);
+    connections
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_failed_use_fails_the_table() {
+        let uses = [("a", ""), ("b", ""), ("a", "denied"), ("b", "")];
+        let uses = uses.map(|(table, error)| v1::TableConnection {
+            table: table.to_owned(),
+            error: error.to_owned(),
+        });
+        let connections = per_table(uses.to_vec());
+        assert_eq!(connections.len(), 2);
+        assert_eq!(failures(&connections), ["table 'a': denied"]);
+    }
+}

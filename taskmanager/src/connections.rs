@@ -1,0 +1,42 @@
+//! Checks the connections of tables with the network, credentials and secrets that a job has here.
+
+use std::sync::Arc;
+
+use futures::StreamExt as _;
+use tokio::runtime::Handle;
+use weir_common::secrets::redact;
+use weir_connectors_api::CheckContext;
+use weir_dataflow::Error;
+use weir_proto::v1;
+
+use crate::node::Node;
+
+/// Each one takes a thread.
+const CONCURRENT_CHECKS: usize = 16;
+
+/// One result for each table, in the same order.
+pub async fn check(node: &Node, tables: Vec<v1::TableUse>) -> Vec<v1::TableConnection> {
+    let checks = futures::stream::iter(tables).map(|table| check_table(node, table));
+    checks.buffered(CONCURRENT_CHECKS).collect().await
+}
+
+async fn check_table(node: &Node, table: v1::TableUse) -> v1::TableConnection {
+    let name = table.table.clone();
+    let context = CheckContext {
+        table,
+        s3: node.options.s3.clone(),
+        access: node.options.job_access.clone(),
+        runtime: Handle::current(),
+    };
+    let connectors = Arc::clone(&node.options.connectors);
+    let checking = tokio::task::spawn_blocking(move || connectors.check_connection(&context));
+    let checked = CheckContext::in_time(async {
+        let joined = checking.await;
+        joined.unwrap_or_else(|error| Err(Error::Internal(error.to_string())))
+    });
+    let error = checked.await.err().map(|error| error.to_string());
+    v1::TableConnection {
+        table: name,
+        error: redact(&error.unwrap_or_default()).into_owned(),
+    }
+}

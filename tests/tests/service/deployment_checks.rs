@@ -1,0 +1,90 @@
+//! Connection checks, and warnings about jobs that write to the same destination.
+
+use weir_tests::cluster::free_port;
+use weir_tests::kafka::create_topic;
+use weir_tests::service::Service;
+use weir_tests::services::SharedKafka;
+
+const GENERATOR: &str = "'connector' = 'datagen', 'rows-per-second' = '1'";
+
+fn copy(source: &str, sink: &str) -> String {
+    format!(
+        "CREATE TABLE origin (n INT) WITH ({source});
+         CREATE TABLE replica (n INT) WITH ({sink});
+         INSERT INTO replica SELECT n FROM origin;"
+    )
+}
+
+fn files(service: &Service, name: &str) -> String {
+    let path = service.path(name).display().to_string();
+    format!("'connector' = 'filesystem', 'path' = '{path}', 'format' = 'csv'")
+}
+
+/// The warnings of a dry run of the application `copy`.
+fn dry_run(service: &Service, source: &str, sink: &str) -> String {
+    service.write("copy.sql", copy(source, sink));
+    service.app_json(&["deploy", "copy.sql", "--dry-run"])["warnings"].to_string()
+}
+
+#[track_caller]
+fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "no '{part}' in {text}");
+}
+
+#[test]
+fn a_failed_connection_is_a_warning_unless_it_is_required() {
+    let service = Service::start().unwrap();
+    let (input, output) = (files(&service, "in.csv"), files(&service, "out"));
+    assert_has(&dry_run(&service, &input, &output), "no such file");
+    let required = ["deploy", "copy.sql", "--require-connections", "--no-start"];
+    service.app(&required).refuses(&["origin", "no such file"]);
+    assert!(service.app_json_lines(&["list"]).is_empty());
+
+    let database = format!(
+        "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://127.0.0.1:{}/shop',
+         'table-name' = 't', 'username' = 'weir', 'password' = 'unused'",
+        free_port().unwrap()
+    );
+    assert_has(&dry_run(&service, GENERATOR, &database), "cannot connect");
+    let with_secret = database.replace("unused", "${secret:absent}");
+    assert_has(&dry_run(&service, GENERATOR, &with_secret), "absent");
+
+    service.write("in.csv", "1\n");
+    assert_has(&dry_run(&service, GENERATOR, &input), "is a file");
+    assert_eq!(dry_run(&service, &input, &output), "[]");
+    let deployed = service.app_json(&required);
+    assert_eq!(deployed["connections"].as_array().unwrap().len(), 2);
+    assert!(!service.path("out").exists());
+}
+
+#[test]
+fn a_dry_run_finds_a_missing_topic_and_does_not_create_it() {
+    let kafka = SharedKafka::connect().unwrap();
+    let brokers = kafka.address();
+    let service = Service::start().unwrap();
+    let topic = format!("checked-{}", std::process::id());
+    let table = format!(
+        "'connector' = 'kafka', 'topic' = '{topic}', 'properties.bootstrap.servers' = '{brokers}',
+         'scan.startup.mode' = 'earliest-offset', 'format' = 'json'"
+    );
+    for _ in 0..2 {
+        let warnings = dry_run(&service, &table, &table);
+        assert_eq!(warnings.matches("does not exist").count(), 2, "{warnings}");
+    }
+    create_topic(&brokers, &topic, 1).unwrap();
+    service.app(&["deploy", "copy.sql", "--dry-run", "--require-connections"]).fine();
+}
+
+#[test]
+fn a_deployment_names_other_jobs_with_its_destination() {
+    let service = Service::start().unwrap();
+    let output = files(&service, "out");
+    service.deploy("first", &copy(GENERATOR, &output), "").fine();
+    let warnings = |file: &str| service.app_json(&["deploy", file, "--no-start"])["warnings"].to_string();
+    assert_eq!(warnings("first.yaml"), "[]");
+    let expected = "application 'first' also writes to path";
+    assert_has(&dry_run(&service, GENERATOR, &output), expected);
+    assert_has(&warnings("copy.sql"), expected);
+    service.app(&["stop", "first", "--force"]).fine();
+    assert_eq!(warnings("copy.sql"), "[]");
+}
