@@ -37,9 +37,17 @@ export function ChangePreview({ response, onBackfill }: PreviewProps) {
       <Verdict verdict={response.verdict} />
       <BackfillPreview response={response} onBackfill={onBackfill} />
       <StateEffects effects={obvious || response.backfill ? [] : response.effects} />
+      <Connected response={response} />
       <Warnings warnings={response.warnings} />
     </Stack>
   );
+}
+
+/** The failed connections are among the warnings. */
+function Connected({ response }: { response: DeployApplicationResponse }) {
+  const tables = response.connections.filter(({ error }) => !error).map(({ table }) => table);
+  if (tables.length === 0) return null;
+  return <Text size="sm">Connection check passed: {tables.join(", ")}</Text>;
 }
 
 /** How the results relate to those of a run over all input. */

@@ -15,6 +15,7 @@ import { OperationDialog } from "../actions/OperationDialog";
 import { BackfillInput } from "../backfill/BackfillInput";
 import { EXACT_BACKFILL } from "../backfill/choice";
 import { ChangePreview } from "../ChangePreview";
+import { deployLabel } from "../deployLabel";
 import { NoSuchApplication } from "../Notices";
 import { isStopped } from "../status";
 import { codeKind, duplicateKey, initialForm, isProgram, type DeployForm } from "./form";
@@ -128,7 +129,7 @@ function Form({ existing }: { existing?: GetApplicationResponse }) {
           name={name}
           title={`Deploy ${name}`}
           size={640}
-          confirmLabel="Deploy"
+          confirmLabel={deployLabel(review.data.preview)}
           onConfirm={(requestId) => api.applications.deployApplication({ ...review.data.request, requestId })}
           onClose={review.reset}
           onLeave={() => void navigate(applicationPath(name))}

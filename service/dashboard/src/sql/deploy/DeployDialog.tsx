@@ -7,6 +7,7 @@ import { api } from "../../api/clients";
 import { usePoll } from "../../api/usePoll";
 import { EXACT_BACKFILL, NO_BACKFILL, type BackfillChoice } from "../../applications/backfill/choice";
 import { ChangePreview } from "../../applications/ChangePreview";
+import { deployLabel } from "../../applications/deployLabel";
 import { OperationProgress } from "../../applications/OperationProgress";
 import { ConfirmForm, Dialog } from "../../components/ConfirmDialog";
 import { ErrorAlert } from "../../components/states";
@@ -120,7 +121,7 @@ function Confirmation({
   const [accepted, setAccepted] = useState(false);
   return (
     <ConfirmForm
-      confirmLabel="Deploy"
+      confirmLabel={deployLabel(preview)}
       cancelLabel="Back"
       danger={losesState}
       disabled={losesState && !accepted}

@@ -1,0 +1,6 @@
+import type { DeployApplicationResponse } from "../gen/weir/v1/application_pb";
+
+/** The label of the button that confirms a dry run. */
+export function deployLabel({ connections }: DeployApplicationResponse): string {
+  return connections.some(({ error }) => error !== "") ? "Deploy anyway" : "Deploy";
+}
