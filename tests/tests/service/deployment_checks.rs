@@ -1,8 +1,9 @@
 //! Connection checks, and warnings about jobs that write to the same destination.
 
 use weir_tests::cluster::free_port;
+use weir_tests::eventually::eventually;
 use weir_tests::kafka::create_topic;
-use weir_tests::service::Service;
+use weir_tests::service::{Service, TIMEOUT};
 use weir_tests::services::SharedKafka;
 
 const GENERATOR: &str = "'connector' = 'datagen', 'rows-per-second' = '1'";
@@ -43,7 +44,7 @@ fn a_failed_connection_is_a_warning_unless_it_is_required() {
     let database = format!(
         "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://127.0.0.1:{}/shop',
          'table-name' = 't', 'username' = 'weir', 'password' = 'unused'",
-        free_port().unwrap()
+        free_port()
     );
     assert_has(&dry_run(&service, GENERATOR, &database), "cannot connect");
     let with_secret = database.replace("unused", "${secret:absent}");
@@ -72,7 +73,7 @@ fn a_dry_run_finds_a_missing_topic_and_does_not_create_it() {
         assert_eq!(warnings.matches("does not exist").count(), 2, "{warnings}");
     }
     create_topic(&brokers, &topic, 1).unwrap();
-    service.app(&["deploy", "copy.sql", "--dry-run", "--require-connections"]).fine();
+eventually("the topic is found", TIMEOUT, || (dry_run(&service, &table, &table) == "[]").then_some(())).unwrap();
 }
 
 #[test]

@@ -89,7 +89,7 @@ pub(super) async fn check_table(table: &str, aws: &AwsOptions) -> Result<()> {
     let action = format!("cannot access table '{table}'");
     answer
         .map(drop)
-        .map_err(|failure| failure.into_error(super::SYSTEM, &action))
+        .map_err(|failure| failure.into_error(SYSTEM, &action))
 }
 
 impl Asked {

@@ -101,10 +101,10 @@ pub(crate) fn describe_sink(
 
 pub(crate) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
     let options = Options::read(reader)?;
-    let schema = decode_schema(&context.table.schema)?;
     if !context.table.is_sink {
         return context.wait(lookup::check_table(&options.table, &options.aws));
     }
+    let schema = decode_schema(&context.table.schema)?;
     let key = key_columns(&schema, &context.table.primary_key)?;
     let key = key
         .iter()
