@@ -2,6 +2,8 @@
 
 use arrow::datatypes::TimeUnit;
 use weir_common::calendar;
+use weir_connectors_api::OptionReader;
+use weir_dataflow::Result;
 
 /// How a TIMESTAMP is written in a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -11,6 +13,37 @@ pub enum TimestampStandard {
     Sql,
     /// `2026-03-31T18:40:01.3`
     Iso8601,
+}
+
+impl TimestampStandard {
+    /// Its value in the option `timestamp-format.standard`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Sql => "SQL",
+            Self::Iso8601 => "ISO-8601",
+        }
+    }
+
+    /// What stands between the date and the time.
+    pub(crate) fn separator(self) -> u8 {
+        match self {
+            Self::Sql => b' ',
+            Self::Iso8601 => b'T',
+        }
+    }
+
+    /// Reads `timestamp-format.standard` of the format whose keys start with `prefix`.
+    pub fn read(options: &OptionReader<'_>, prefix: &str) -> Result<Option<Self>> {
+        let key = format!("{prefix}timestamp-format.standard");
+        let name = options.choice(&key, &["SQL", "ISO-8601"])?;
+        Ok(name.map(|name| {
+            if name == "SQL" {
+                Self::Sql
+            } else {
+                Self::Iso8601
+            }
+        }))
+    }
 }
 
 /// `String.trim()`: blanks and control characters at both ends.
@@ -205,7 +238,23 @@ pub fn time_ms(text: &str, short: bool) -> Option<i32> {
     Some((seconds * 1000 + nanos / 1_000_000) as i32)
 }
 
-/// A TIMESTAMP, or a TIMESTAMP_LTZ (`zoned`), which ends in `Z`, in `unit` since 1970; what is finer is cut off.
+/// Removes a final `+HH:MM`, `+HHMM` or `+HH`, and returns it as seconds east of UTC.
+fn split_offset(bytes: &[u8]) -> Option<(&[u8], i64)> {
+    let sign = bytes.iter().rposition(|byte| matches!(byte, b'+' | b'-'))?;
+    let (local, offset) = bytes.split_at(sign);
+    let hours = two_digits(offset, 1)?;
+    let minutes = match offset.get(3..)? {
+        [] => 0,
+        [_, _] => two_digits(offset, 3)?,
+        [b':', _, _] => two_digits(offset, 4)?,
+        _ => return None,
+    };
+    let seconds = i64::from(hours * 3600 + minutes * 60);
+    let east = if offset[0] == b'-' { -seconds } else { seconds };
+    (hours < 24 && minutes < 60).then_some((local, east))
+}
+
+/// A TIMESTAMP, or a TIMESTAMP_LTZ (`zoned`), which ends in `Z` or an offset, in `unit` since 1970; what is finer is cut off.
 pub fn timestamp(
     text: &str,
     standard: TimestampStandard,
@@ -214,11 +263,11 @@ pub fn timestamp(
 ) -> Option<i64> {
     let bytes = text.as_bytes();
     let iso = standard == TimestampStandard::Iso8601;
-    let bytes = match (zoned, bytes.split_last()) {
-        (true, Some((b'Z', rest))) => rest,
-        (true, Some((b'z', rest))) if iso => rest,
-        (true, _) => return None,
-        (false, _) => bytes,
+    let (bytes, offset) = match (zoned, bytes.split_last()) {
+        (true, Some((b'Z', rest))) => (rest, 0),
+        (true, Some((b'z', rest))) if iso => (rest, 0),
+        (true, _) => split_offset(bytes)?,
+        (false, _) => (bytes, 0),
     };
     let smart = !iso || zoned;
     let (days, length) = date_prefix(bytes, smart)?;
@@ -232,7 +281,7 @@ pub fn timestamp(
         None if smart && is_end_of_day(time, iso) => (86_400, 0),
         read => read?,
     };
-    let seconds = days * 86_400 + i64::from(seconds);
+    let seconds = days * 86_400 + i64::from(seconds) - offset;
     let nanos = i64::from(nanos);
     match unit {
         TimeUnit::Second => Some(seconds),
@@ -281,6 +330,16 @@ mod tests {
             ("1970-13-01 00:00:00", Sql, false, None),
             ("1970-01-01 00:00:00.1234567890", Sql, false, None),
             ("", Sql, false, None),
+            ("1970-01-01T02:00:00.123456+02:00", Iso8601, true, Some(123)),
+            ("1969-12-31T20:30:00-03:30", Iso8601, true, Some(0)),
+            ("1970-01-01T05:45:00+0545", Iso8601, true, Some(0)),
+            ("1970-01-01 01:00:00+01", Sql, true, Some(0)),
+            ("1970-01-01T02:00:00+02:00", Iso8601, false, None),
+            ("1970-01-01T00:00:00+24:00", Iso8601, true, None),
+            ("1970-01-01T00:00:00+01:60", Iso8601, true, None),
+            ("1970-01-01T00:00:00+1", Iso8601, true, None),
+            ("1970-01-01", Iso8601, true, None),
+            ("+01:00", Iso8601, true, None),
         ];
         for (text, standard, zoned, expected) in cases {
             assert_eq!(ms(text, standard, zoned), expected, "{text}");

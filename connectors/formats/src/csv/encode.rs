@@ -86,6 +86,10 @@ fn write_scalar(out: &mut Vec<u8>, column: &Column<'_>, row: usize, options: &Cs
         Cells::Decimal(values, scale) if options.scientific_decimals => {
             print::decimal_stripped(out, values.value(row), *scale);
         }
+        Cells::Timestamp(values, unit, zoned) => {
+            let separator = options.timestamps.separator();
+            print::timestamp(out, values[row], *unit, separator, *zoned);
+        }
         Cells::List(list, element) => {
             let elements = entries(list.value_offsets(), row).map(|entry| (&**element, entry));
             write_elements(out, elements, options);

@@ -8,7 +8,7 @@ const DELIMITERS: &[(char, &str)] = &[(',', ","), (';', ";"), ('\t', "\\t"), ('|
 const NULL_LITERALS: &[&str] = &["", "\\N", "NULL", "null", "NA", "N/A"];
 
 impl CsvOptions {
-    fn setting(&self, name: &str, value: &str) -> String {
+    pub(super) fn setting(&self, name: &str, value: &str) -> String {
         format!("'{}{name}' = '{value}'", self.prefix)
     }
 

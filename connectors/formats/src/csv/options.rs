@@ -4,6 +4,9 @@ use arrow::datatypes::{DataType, Field};
 use weir_connectors_api::OptionReader;
 use weir_dataflow::{Error, Result};
 
+use crate::parse::TimestampStandard;
+use crate::scalar::ScalarRules;
+
 /// Of reading and writing.
 #[derive(Debug, Clone)]
 pub(crate) struct CsvOptions {
@@ -21,6 +24,7 @@ pub(crate) struct CsvOptions {
     /// Of each file.
     pub ignore_first_line: bool,
     pub scientific_decimals: bool,
+    pub timestamps: TimestampStandard,
 }
 
 impl CsvOptions {
@@ -61,7 +65,15 @@ impl CsvOptions {
             ignore_parse_errors: flag("ignore-parse-errors")?.unwrap_or(false),
             ignore_first_line: options.boolean(&first_line)?.unwrap_or(false),
             scientific_decimals: flag("write-bigdecimal-in-scientific-notation")?.unwrap_or(true),
+            timestamps: TimestampStandard::read(options, prefix)?.unwrap_or_default(),
         })
+    }
+
+    pub(super) fn scalar_rules(&self) -> ScalarRules {
+        ScalarRules {
+            timestamps: self.timestamps,
+            lenient_dates: true,
+        }
     }
 }
 

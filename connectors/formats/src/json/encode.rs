@@ -9,7 +9,6 @@ use weir_dataflow::{Batch, Error, Result};
 use super::decode::check_type;
 use super::options::{JsonOptions, NullKey};
 use crate::cells::{Cells, Column, entries};
-use crate::parse::TimestampStandard;
 use crate::{EncodedRecords, Encoder, print};
 
 /// Writes one object a row; row kinds are not written.
@@ -176,10 +175,7 @@ fn write_value(
             quoted_if(out, true, |out| print::time(out, seconds, 0));
         }
         Cells::Timestamp(values, unit, zoned) => {
-            let separator = match options.timestamps {
-                TimestampStandard::Sql => b' ',
-                TimestampStandard::Iso8601 => b'T',
-            };
+            let separator = options.timestamps.separator();
             quoted_if(out, true, |out| {
                 print::timestamp(out, values[row], *unit, separator, *zoned);
             });

@@ -1,7 +1,6 @@
 //! Names the change to a table that most likely makes a JSON value readable.
 
 use crate::column::{Column, Values};
-use crate::parse::TimestampStandard;
 use crate::scalar::{OtherTimestamp, Scalar, ScalarRules, zone_hint};
 
 /// For a scalar that does not fit its column. `prefix` is that of the options, or empty if the table has none.
@@ -31,10 +30,7 @@ pub(super) fn value_hint(
         return (!column.name().is_empty())
             .then(|| format!("to convert it with {function}, declare the column as STRING"));
     };
-    let name = match standard {
-        TimestampStandard::Sql => "SQL",
-        TimestampStandard::Iso8601 => "ISO-8601",
-    };
+    let name = standard.name();
     let option = (standard != rules.timestamps && !prefix.is_empty())
         .then(|| format!("set '{prefix}timestamp-format.standard' = '{name}'"));
     let changes: Vec<&str> = option

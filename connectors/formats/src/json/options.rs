@@ -60,7 +60,6 @@ impl JsonOptions {
     /// Without `fail-on-missing-field`, which the changelog formats do not have.
     pub fn read_common(options: &OptionReader<'_>, prefix: &str) -> Result<Self> {
         let key = |name: &str| format!("{prefix}{name}");
-        let standard = options.choice(&key("timestamp-format.standard"), &["SQL", "ISO-8601"])?;
         let mode = options.choice(&key("map-null-key.mode"), &["FAIL", "DROP", "LITERAL"])?;
         let literal = options.text(&key("map-null-key.literal")).unwrap_or("null");
         let flag = |name: &str| Ok::<_, Error>(options.boolean(&key(name))?.unwrap_or(false));
@@ -68,10 +67,7 @@ impl JsonOptions {
             prefix: prefix.to_owned(),
             ignore_parse_errors: flag("ignore-parse-errors")?,
             fail_on_missing_field: false,
-            timestamps: match standard {
-                Some("ISO-8601") => TimestampStandard::Iso8601,
-                _ => TimestampStandard::Sql,
-            },
+            timestamps: TimestampStandard::read(options, prefix)?.unwrap_or_default(),
             null_key: match mode {
                 Some("DROP") => NullKey::Drop,
                 Some("LITERAL") => NullKey::Literal(literal.to_owned()),
