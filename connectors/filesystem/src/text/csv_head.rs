@@ -306,7 +306,7 @@ fn setting(delimiter: char) -> String {
 }
 
 /// The delimiter that a line such as `sep=;` names.
-fn excel_delimiter(line: &str) -> Option<char> {
+pub fn excel_delimiter(line: &str) -> Option<char> {
     let unquoted = line.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
     let (key, value) = unquoted.unwrap_or(line).split_once('=')?;
     let mut characters = value.chars();

@@ -10,6 +10,7 @@ mod prune;
 mod resolve;
 mod schema;
 mod types;
+mod written;
 
 use arrow::datatypes::SchemaRef;
 use arrow_avro::compression::CompressionCodec;
@@ -20,6 +21,7 @@ pub(crate) use names::spelled_out;
 pub(super) use schema::projected;
 use weir_connectors_api::OptionReader;
 use weir_dataflow::{Error, Result};
+pub(crate) use written::written_type;
 
 use super::{Decoder, Encoder};
 

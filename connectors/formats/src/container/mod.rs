@@ -7,6 +7,7 @@ mod blocks;
 mod int96;
 mod page_spill;
 mod parquet;
+mod schema;
 mod sql_timestamp;
 
 use std::fs::File;
@@ -17,6 +18,7 @@ use weir_dataflow::{Error, Result};
 
 pub use self::avro::AvroFiles;
 pub use self::parquet::ParquetFiles;
+pub use self::schema::FileSchema;
 
 /// A format of files.
 #[derive(Debug, Clone)]

@@ -5,6 +5,7 @@
 mod decode;
 mod encode;
 mod hint;
+mod lines;
 mod options;
 mod split;
 #[cfg(test)]
@@ -12,4 +13,5 @@ mod tests;
 
 pub(crate) use decode::CsvDecoder;
 pub(crate) use encode::CsvEncoder;
+pub use lines::{CsvLine, CsvLines};
 pub(crate) use options::CsvOptions;

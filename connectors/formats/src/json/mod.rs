@@ -11,8 +11,10 @@ mod options;
 mod parser;
 #[cfg(test)]
 mod tests;
+mod tree;
 
 pub use decode::{JsonDecoder, Origins};
 pub use encode::JsonEncoder;
 pub use encode::{columns_of, write_row};
 pub use options::JsonOptions;
+pub use tree::{Json, JsonRows};

@@ -12,6 +12,7 @@ mod wire;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
+use arrow::datatypes::DataType;
 pub(super) use decode::RegistryDecoder;
 pub(super) use encode::RegistryEncoder;
 use parking_lot::Mutex;
@@ -21,6 +22,7 @@ use tokio::runtime::Handle;
 use weir_dataflow::{Error, Result};
 pub(super) use wire::Wire;
 
+use super::avro::written_type;
 use super::confluent::ConfluentClient;
 use super::glue::GlueClient;
 
@@ -110,6 +112,20 @@ impl Registry {
             Some(id) => runtime.block_on(Box::pin(self.fetch(id))),
             None => Ok(()),
         }
+    }
+
+    /// The record types of all cached schemas, in the order of their IDs.
+    ///
+    /// # Errors
+    /// For an invalid schema.
+    pub fn written_types(&self) -> Result<Vec<DataType>> {
+        let mut schemas = Vec::from_iter(self.schemas.lock().clone());
+        schemas.sort_by_key(|(id, _)| *id);
+        let records = schemas.iter().flat_map(|(_, schema)| &schema.records);
+        records
+            .flatten()
+            .map(|record| written_type(record))
+            .collect()
     }
 
     async fn register_schema(&self) -> Result<()> {

@@ -1,0 +1,137 @@
+//! Parses JSON without a table, for schema inference. serde_json would lose the order of fields and the digits of long numbers.
+
+use std::borrow::Cow;
+
+use super::parser::{Parsed, Parser, Token};
+
+const MAX_DEPTH: usize = 16;
+
+/// A value, as far as it determines a type.
+#[derive(Debug)]
+pub enum Json<'a> {
+    Null,
+    Boolean,
+    Number(&'a str),
+    Text(Cow<'a, str>),
+    Array(Vec<Json<'a>>),
+    Object(Vec<(Cow<'a, str>, Json<'a>)>),
+    /// An object or array that is nested too deeply.
+    Deep,
+}
+
+impl Json<'_> {
+    /// A field of an object.
+    pub fn get(&self, name: &str) -> Option<&Self> {
+        let Self::Object(fields) = self else {
+            return None;
+        };
+        let field = fields.iter().rfind(|field| field.0 == name)?;
+        Some(&field.1)
+    }
+}
+
+/// The objects of a record or file that the decoder takes for rows.
+#[derive(Debug, Default)]
+pub struct JsonRows<'a> {
+    pub rows: Vec<Json<'a>>,
+    /// The position of each error. Reading resumes at the next line that starts with an object.
+    pub malformed_at: Vec<usize>,
+}
+
+impl<'a> JsonRows<'a> {
+    /// Unless `is_whole`, the text may end in the middle of a value.
+    pub fn read(text: &'a str, is_whole: bool) -> Self {
+        let (mut read, mut base) = (Self::default(), 0);
+        let mut parser = Parser::new(text, false);
+        while parser.next_value().is_some() {
+            let (start, before) = (base + parser.position(), read.rows.len());
+            let Err(fault) = read.record(&mut parser) else {
+                continue;
+            };
+            let position = base + fault.position;
+            let mut rest = text.bytes().skip(position);
+            if !is_whole && !rest.any(|byte| byte == b'\n') {
+                break;
+            }
+            read.rows.truncate(before);
+            read.malformed_at.push(position);
+            let Some(length) = text[start..].find("\n{") else {
+                break;
+            };
+            base = start + length;
+            parser = Parser::new(&text[base..], false);
+        }
+        read
+    }
+
+    fn record(&mut self, parser: &mut Parser<'a>) -> Parsed<()> {
+        match parser.peek() {
+            b'n' => parser.literal("null"),
+            b'[' => items(parser, *b"[]", |parser| self.row(parser)),
+            _ => self.row(parser),
+        }
+    }
+
+    fn row(&mut self, parser: &mut Parser<'a>) -> Parsed<()> {
+        if parser.peek() != b'{' {
+            return parser.broken("expected an object");
+        }
+        self.rows.push(value(parser, 0)?);
+        Ok(())
+    }
+}
+
+fn items<'a>(
+    parser: &mut Parser<'a>,
+    [open, close]: [u8; 2],
+    mut item: impl FnMut(&mut Parser<'a>) -> Parsed<()>,
+) -> Parsed<()> {
+    parser.expect(open, "expected a bracket")?;
+    let mut is_first = true;
+    while !parser.take(close) {
+        if !is_first {
+            parser.expect(b',', "expected ','")?;
+        }
+        is_first = false;
+        item(parser)?;
+    }
+    Ok(())
+}
+
+fn string<'a>(parser: &mut Parser<'a>) -> Parsed<Cow<'a, str>> {
+    let mut unescaped = String::new();
+    Ok(match parser.string(&mut unescaped)? {
+        Token::Borrowed(text) => Cow::Borrowed(text),
+        Token::Unescaped => Cow::Owned(unescaped),
+    })
+}
+
+fn value<'a>(parser: &mut Parser<'a>, depth: usize) -> Parsed<Json<'a>> {
+    match parser.peek() {
+        b'n' => parser.literal("null").map(|()| Json::Null),
+        b't' => parser.literal("true").map(|()| Json::Boolean),
+        b'f' => parser.literal("false").map(|()| Json::Boolean),
+        b'"' => string(parser).map(Json::Text),
+        b'[' | b'{' if depth >= MAX_DEPTH => parser.skip(&mut String::new()).map(|()| Json::Deep),
+        b'[' => {
+            let mut elements = Vec::new();
+            items(parser, *b"[]", |parser| {
+                elements.push(value(parser, depth + 1)?);
+                Ok(())
+            })?;
+            Ok(Json::Array(elements))
+        }
+        b'{' => {
+            let mut fields = Vec::new();
+            items(parser, *b"{}", |parser| {
+                parser.open_key()?;
+                let name = string(parser)?;
+                parser.expect(b':', "expected ':'")?;
+                fields.push((name, value(parser, depth + 1)?));
+                Ok(())
+            })?;
+            Ok(Json::Object(fields))
+        }
+        _ => parser.number().map(|(number, _)| Json::Number(number)),
+    }
+}

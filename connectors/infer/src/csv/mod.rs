@@ -1,0 +1,139 @@
+//! Infers columns from CSV.
+
+mod dialect;
+mod header;
+
+pub use dialect::is_delimited;
+use weir_connectors_formats::CsvLine;
+use weir_dataflow::types::LogicalType;
+use weir_dataflow::{Error, Result};
+
+use crate::scalars::{Number, Scalars, Temporal};
+use crate::table::{MAX_COLUMNS, Table, column, identifier};
+use crate::text::Text;
+
+const NULL_LITERAL: &str = "csv.null-literal";
+/// In order of preference.
+const NULL_LITERALS: [&str; 7] = ["", "\\N", "NULL", "null", "NA", "N/A", "#N/A"];
+
+pub fn infer(table: &mut Table, texts: &[Text]) -> Result<()> {
+    let prefix = table.propose_format("csv");
+    let mut files = dialect::read(table, texts)?;
+    let names = if table.is_stream() {
+        Vec::new()
+    } else {
+        header::take(table, texts, &mut files)?
+    };
+    let rows: Vec<CsvLine> = files.into_iter().flat_map(|file| file.lines).collect();
+    let width = width_of(&names, &rows);
+    if width > MAX_COLUMNS {
+        return Err(Error::Data(format!(
+            "a line has more than {MAX_COLUMNS} fields; set the option 'format' or 'csv.field-delimiter'"
+        )));
+    }
+    let short = rows.iter().filter(|row| row.fields.len() < width).count();
+    if short > 0 {
+        table.tolerate(&prefix, &format!("Lines with fewer than {width} fields: {short}. Check for unquoted delimiters and footers."));
+    }
+    let columns: Vec<Vec<&str>> = (0..width)
+        .map(|index| cells(&rows, index).collect())
+        .collect();
+    if table.option(NULL_LITERAL).is_none() {
+        choose_null_literal(table, &columns);
+    }
+    let mut scalars = Scalars::new(table, &prefix)?;
+    for (index, cells) in columns.iter().enumerate() {
+        let name = names.get(index).filter(|name| !name.is_empty()).cloned();
+        let name = name.unwrap_or_else(|| format!("column_{}", index + 1));
+        let name = scalars.table.unused_name(&name);
+        let logical_type = type_of(&mut scalars, &identifier(&name), cells);
+        scalars.table.columns.push(column(&name, logical_type));
+    }
+    Ok(())
+}
+
+/// The fields of the longest line. A delimiter at the end of every line adds none.
+fn width_of(names: &[String], rows: &[CsvLine]) -> usize {
+    let width = |fields: &[String]| {
+        let ends_empty = fields.last().is_some_and(|last| trimmed(last).is_empty());
+        fields.len() - usize::from(ends_empty)
+    };
+    rows.iter()
+        .map(|row| width(&row.fields))
+        .fold(width(names), usize::max)
+}
+
+fn cells(rows: &[CsvLine], index: usize) -> impl Iterator<Item = &str> {
+    rows.iter()
+        .filter_map(move |row| row.fields.get(index))
+        .map(String::as_str)
+}
+
+/// As the decoder trims everything but strings.
+fn trimmed(cell: &str) -> &str {
+    cell.trim_matches(|character| character <= ' ')
+}
+
+fn is_boolean(value: &str) -> bool {
+    value.eq_ignore_ascii_case("true") || value.eq_ignore_ascii_case("false")
+}
+
+fn is_typed(value: &str) -> bool {
+    is_boolean(value) || Number::of(value).is_some() || Temporal::of(value).is_some()
+}
+
+/// A table has one literal: the first that keeps a column from being a STRING.
+fn choose_null_literal(table: &mut Table, columns: &[Vec<&str>]) {
+    for literal in NULL_LITERALS {
+        let (mut in_typed, mut in_text) = (false, false);
+        for cells in columns.iter().filter(|cells| cells.contains(&literal)) {
+            let mut others = cells.iter().filter(|cell| **cell != literal).peekable();
+            if others.peek().is_some() && others.all(|cell| is_typed(trimmed(cell))) {
+                in_typed = true;
+            } else {
+                in_text = true;
+            }
+        }
+        if !in_typed {
+            continue;
+        }
+        // Among strings, NA can be Namibia.
+        if !in_text || matches!(literal, "" | "\\N") {
+            table.propose(NULL_LITERAL, literal);
+            return;
+        }
+        table.note(format!("If '{literal}' means NULL in all columns, infer again with '{NULL_LITERAL}' = '{literal}'."));
+    }
+}
+
+fn type_of(scalars: &mut Scalars<'_>, path: &str, cells: &[&str]) -> LogicalType {
+    let null = scalars.table.option(NULL_LITERAL);
+    let values: Vec<&str> = cells
+        .iter()
+        .copied()
+        .filter(|cell| Some(*cell) != null)
+        .map(trimmed)
+        .collect();
+    let all = |test: fn(&str) -> bool| !values.is_empty() && values.iter().copied().all(test);
+    if all(is_boolean) {
+        LogicalType::Boolean
+    } else if !all(|value| Number::of(value).is_some()) {
+        scalars.strings(path, &values)
+    } else if dialect::has_semicolons(scalars.table) && may_group_thousands(&values) {
+        scalars.string_because(
+            path,
+            "its periods could be decimal points or thousands separators",
+        )
+    } else {
+        scalars.numbers(path, &values)
+    }
+}
+
+fn may_group_thousands(numbers: &[&str]) -> bool {
+    let parts = numbers
+        .iter()
+        .filter_map(|number| number.trim_start_matches('-').split_once('.'));
+    let mut parts = parts.peekable();
+    parts.peek().is_some()
+        && parts.all(|(whole, fraction)| whole != "0" && whole.len() <= 3 && fraction.len() == 3)
+}

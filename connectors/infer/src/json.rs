@@ -1,0 +1,225 @@
+//! Infers columns from JSON objects, or from the rows within change events.
+
+use std::mem::discriminant;
+
+use weir_connectors_formats::json::{Json, JsonRows};
+use weir_dataflow::types::LogicalType;
+use weir_dataflow::{Error, Result};
+
+use crate::scalars::Scalars;
+use crate::table::{Columns, MAX_COLUMNS, STRING, Table, by_name, column, element, field_path};
+use crate::text::Text;
+
+/// With more distinct keys, those of a nested object are taken for data.
+const MAX_ROW_FIELDS: usize = 200;
+
+/// The events of a change data capture format.
+struct Envelope {
+    format: &'static str,
+    /// The field that names the operation, and its values.
+    operation: &'static str,
+    operations: &'static [&'static str],
+    /// Further fields that every event has.
+    required: &'static [&'static str],
+    /// The fields that hold rows.
+    rows: [&'static str; 2],
+}
+
+const DEBEZIUM: Envelope = Envelope {
+    format: "debezium-json",
+    operation: "op",
+    operations: &["c", "r", "u", "d"],
+    required: &[],
+    rows: ["after", "before"],
+};
+const ENVELOPES: &[Envelope] = &[
+    DEBEZIUM,
+    Envelope {
+        format: "canal-json",
+        operation: "type",
+        operations: &["INSERT", "UPDATE", "DELETE"],
+        required: &["database", "table"],
+        rows: ["data", "old"],
+    },
+    Envelope {
+        format: "maxwell-json",
+        operation: "type",
+        operations: &["insert", "update", "delete"],
+        required: &["database", "table"],
+        rows: ["data", "old"],
+    },
+];
+
+impl Envelope {
+    fn rows_of<'a>(&self, event: &'a Json<'a>) -> Vec<&'a Json<'a>> {
+        let values = self.rows.iter().filter_map(|name| event.get(name));
+        let rows = values.flat_map(|value| match value {
+            Json::Array(rows) => rows.as_slice(),
+            row => std::slice::from_ref(row),
+        });
+        rows.filter(|row| matches!(row, Json::Object(_))).collect()
+    }
+
+    fn wraps(&self, event: &Json<'_>) -> bool {
+        let operation = event.get(self.operation).and_then(text_of);
+        self.operations
+            .iter()
+            .any(|known| operation == Some(*known))
+            && self.required.iter().all(|name| event.get(name).is_some())
+            && !self.rows_of(event).is_empty()
+    }
+
+    fn wraps_most(&self, events: &[&Json<'_>]) -> bool {
+        events.iter().filter(|event| self.wraps(event)).count() * 2 > events.len()
+    }
+}
+
+/// `parsed` has the rows of each of `texts`.
+pub fn infer(table: &mut Table, texts: &[Text], parsed: &[JsonRows<'_>]) -> Result<()> {
+    for (text, json) in texts.iter().zip(parsed) {
+        if text.url.is_some() && json.rows.is_empty() {
+            if let Some(position) = json.malformed_at.first() {
+                return Err(
+                    text.error_at(*position, "expected valid JSON objects or an array of them")
+                );
+            }
+            if !text.is_whole {
+                return Err(text.error_at(
+                    0,
+                    "the sample has no complete JSON object; raise the sample size",
+                ));
+            }
+        }
+    }
+    let rows = unwrap_changes(table, parsed.iter().flat_map(|json| &json.rows).collect());
+    let prefix = table.propose_format("json");
+    let malformed: usize = parsed.iter().map(|json| json.malformed_at.len()).sum();
+    if malformed > 0 {
+        table.tolerate(
+            &prefix,
+            &format!("Records that are not JSON objects: at least {malformed}."),
+        );
+    }
+    let fields = fields_of(&rows);
+    if fields.len() > MAX_COLUMNS {
+        return Err(Error::Data(format!(
+            "the records have more than {MAX_COLUMNS} different keys; set the option 'format' to 'raw'"
+        )));
+    }
+    let columns = columns_of(&mut Scalars::new(table, &prefix)?, "", fields);
+    table.columns = columns;
+    Ok(())
+}
+
+/// If the records are change events, sets their format and returns the changed rows instead.
+fn unwrap_changes<'a>(table: &mut Table, mut records: Vec<&'a Json<'a>>) -> Vec<&'a Json<'a>> {
+    let payloads: Vec<&Json<'_>> = records
+        .iter()
+        .copied()
+        .map(|record| record.get("payload").unwrap_or(&Json::Null))
+        .collect();
+    if table
+        .option("format")
+        .is_none_or(|format| format == DEBEZIUM.format)
+        && DEBEZIUM.wraps_most(&payloads)
+    {
+        table.propose("debezium-json.schema-include", "true");
+        records = payloads;
+    }
+    let envelope = ENVELOPES
+        .iter()
+        .find(|envelope| match table.option("format") {
+            Some(given) => given == envelope.format,
+            None => envelope.wraps_most(&records),
+        });
+    let Some(envelope) = envelope else {
+        return records;
+    };
+    table.propose("format", envelope.format);
+    if envelope.format == DEBEZIUM.format {
+        table.note("By default, Debezium writes decimals as Base64 and times as numbers. They are read as written.");
+    }
+    records
+        .into_iter()
+        .flat_map(|event| envelope.rows_of(event))
+        .collect()
+}
+
+fn text_of<'a>(value: &'a Json<'a>) -> Option<&'a str> {
+    match value {
+        Json::Number(text) => Some(*text),
+        Json::Text(text) => Some(text.as_ref()),
+        _ => None,
+    }
+}
+
+/// All values of each key.
+type Fields<'a> = Vec<(&'a str, Vec<&'a Json<'a>>)>;
+
+fn fields_of<'a>(objects: &[&'a Json<'a>]) -> Fields<'a> {
+    let fields = objects.iter().copied().flat_map(|object| match object {
+        Json::Object(fields) => fields.as_slice(),
+        _ => &[],
+    });
+    by_name(fields.map(|(name, value)| (&**name, value)))
+}
+
+fn columns_of(scalars: &mut Scalars<'_>, path: &str, fields: Fields<'_>) -> Columns {
+    fields
+        .into_iter()
+        .map(|(name, values)| column(name, type_of(scalars, &field_path(path, name), values)))
+        .collect()
+}
+
+/// The parser's nesting limit bounds the recursion.
+fn type_of<'a>(
+    scalars: &mut Scalars<'_>,
+    path: &str,
+    mut values: Vec<&'a Json<'a>>,
+) -> LogicalType {
+    values.retain(|value| !matches!(value, Json::Null));
+    if values
+        .windows(2)
+        .any(|pair| discriminant(pair[0]) != discriminant(pair[1]))
+    {
+        return scalars.string_because(path, "its values have different JSON types");
+    }
+    let texts: Vec<&str> = values.iter().copied().filter_map(text_of).collect();
+    match values.first() {
+        None | Some(Json::Null | Json::Text(_)) => scalars.strings(path, &texts),
+        Some(Json::Number(_)) => scalars.numbers(path, &texts),
+        Some(Json::Boolean) => LogicalType::Boolean,
+        Some(Json::Deep) => {
+            scalars.string_because(path, "it is nested too deeply; read it with JSON_VALUE")
+        }
+        Some(Json::Array(_)) => {
+            let elements = values.iter().copied().flat_map(|array| match array {
+                Json::Array(elements) => elements.as_slice(),
+                _ => &[],
+            });
+            LogicalType::Array(element(type_of(
+                scalars,
+                &format!("{path}[]"),
+                elements.collect(),
+            )))
+        }
+        Some(Json::Object(_)) => object_type(scalars, path, fields_of(&values)),
+    }
+}
+
+fn object_type(scalars: &mut Scalars<'_>, path: &str, fields: Fields<'_>) -> LogicalType {
+    let has_names = fields
+        .iter()
+        .any(|(name, _)| name.contains(char::is_alphabetic));
+    if has_names && fields.len() <= MAX_ROW_FIELDS {
+        return LogicalType::Row(columns_of(scalars, path, fields));
+    }
+    scalars.table.note(format!(
+        "{path} is a MAP because it has no fixed field names."
+    ));
+    let values = fields.into_iter().flat_map(|(_, values)| values).collect();
+    LogicalType::Map(
+        element(STRING),
+        element(type_of(scalars, &format!("{path}[]"), values)),
+    )
+}

@@ -1,0 +1,165 @@
+//! Reads the start of a table through its connector, without a job.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use arrow::array::RecordBatch;
+use crossbeam_utils::sync::Parker;
+use tokio::runtime::Handle;
+use weir_common::clock::Clock;
+use weir_common::config::S3Config;
+use weir_common::ids::{AttemptId, JobId};
+use weir_connectors_api::{ConnectorRegistry, JobAccess, OptionReader, Options, SourceContext};
+use weir_connectors_formats::Format;
+use weir_dataflow::schema::encode_schema;
+use weir_dataflow::{Error, OperatorInfo, Result, SlotWaker, SourceEvent, SourceReader};
+use weir_proto::v1;
+
+use crate::table::Table;
+
+const FIRST_ROW_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long reading goes on after the first row, for each MiB of the sample.
+const TIME_PER_MIB: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How sources are reached, and how much of them is read.
+pub struct Sampler {
+    pub connectors: ConnectorRegistry,
+    pub access: JobAccess,
+    pub s3: S3Config,
+    pub runtime: Handle,
+    pub sample_mib: u16,
+}
+
+/// Consecutive rows of one file, partition or shard.
+pub(crate) struct Part {
+    pub split: u32,
+    pub rows: RecordBatch,
+}
+
+/// The outcome of reading the sample with the inferred table.
+pub(crate) type Trial = Result<Vec<Part>>;
+
+impl Sampler {
+    pub(crate) fn sample_bytes(&self) -> usize {
+        usize::from(self.sample_mib) << 20
+    }
+
+    pub(crate) fn context(&self, table: &Table, waker: SlotWaker) -> SourceContext {
+        SourceContext {
+            info: operator(),
+            schema: table.schema(),
+            restored: Vec::new(),
+            replay: None,
+            sinks: Vec::new(),
+            wait: Duration::ZERO,
+            buffer_bytes: 32 << 20,
+            waker,
+            clock: Clock::System,
+            s3: self.s3.clone(),
+            access: self.access.clone(),
+            job_options: Arc::default(),
+            runtime: self.runtime.clone(),
+        }
+    }
+
+    /// The table's options with the values of their secret references.
+    pub(crate) fn resolved(&self, table: &Table) -> Result<Options> {
+        let source = self
+            .connectors
+            .resolved(&source_of(table), &self.access, &operator())?;
+        Ok(source.options)
+    }
+
+    pub(crate) fn format(&self, table: &Table) -> Result<Format> {
+        Format::required(
+            &OptionReader::new(table.connector, &self.resolved(table)?),
+            "",
+        )
+    }
+
+    pub(crate) fn validate(&self, table: &Table) -> Result<()> {
+        if table.columns.is_empty() {
+            return Err(Error::Data(
+                "the sample has no field that can be a column".to_owned(),
+            ));
+        }
+        self.connectors
+            .describe_source(table.connector, &table.options, &table.schema(), &[])?;
+        Ok(())
+    }
+
+    /// Reads until the table ends, the time is up, or the batches fill the sample according to `bytes_of`.
+    pub(crate) fn read(
+        &self,
+        table: &Table,
+        bytes_of: fn(&RecordBatch) -> usize,
+    ) -> Result<Vec<Part>> {
+        let mut source = source_of(table);
+        self.connectors.disable_side_effects(&mut source);
+        let parker = Parker::new();
+        let context = self.context(table, SlotWaker::new(parker.unparker().clone()));
+        let mut reader = self.connectors.open_source(&source, context)?;
+        let parts = self.poll(reader.as_mut(), &parker, bytes_of);
+        let outage = reader.outage();
+        reader.close();
+        match (parts?, outage) {
+            (parts, Some(outage)) if parts.is_empty() => Err(Error::External {
+                system: table.connector,
+                message: format!("{outage}; check the address, the name and the security options"),
+            }),
+            (parts, _) => Ok(parts),
+        }
+    }
+
+    fn poll(
+        &self,
+        reader: &mut dyn SourceReader,
+        parker: &Parker,
+        bytes_of: fn(&RecordBatch) -> usize,
+    ) -> Result<Vec<Part>> {
+        let (mut parts, mut bytes) = (Vec::new(), 0);
+        let mut deadline = Instant::now() + FIRST_ROW_TIMEOUT;
+        while bytes < self.sample_bytes() && Instant::now() < deadline {
+            match reader.poll()? {
+                SourceEvent::Batch { split, batch, .. } => {
+                    if parts.is_empty() {
+                        deadline = Instant::now() + TIME_PER_MIB * u32::from(self.sample_mib);
+                    }
+                    let rows = batch.data().clone();
+                    bytes += bytes_of(&rows);
+                    parts.push(Part { split, rows });
+                }
+                SourceEvent::Pending => parker.park_timeout(POLL_INTERVAL),
+                SourceEvent::EndOfData => break,
+                _ => {}
+            }
+        }
+        Ok(parts)
+    }
+}
+
+fn source_of(table: &Table) -> v1::Source {
+    let schema = encode_schema(&table.schema());
+    v1::Source {
+        table: table.name.clone(),
+        connector: table.connector.to_owned(),
+        options: table.options.clone(),
+        read_schema: schema.clone(),
+        table_schema: schema,
+        ..Default::default()
+    }
+}
+
+fn operator() -> OperatorInfo {
+    OperatorInfo {
+        job: JobId::random(),
+        job_name: "infer".into(),
+        attempt: AttemptId(1),
+        uid: "infer".into(),
+        name: "infer".into(),
+        subtask: 0,
+        parallelism: 1,
+        max_parallelism: 1,
+    }
+}

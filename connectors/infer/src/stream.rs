@@ -1,0 +1,171 @@
+//! Infers a table from the records of a Kafka topic or a Kinesis stream.
+
+use arrow::array::{AsArray, RecordBatch};
+use weir_connectors_formats::Format;
+use weir_dataflow::{Error, Result};
+
+use crate::declared;
+use crate::sampler::{Part, Sampler, Trial};
+use crate::table::{BYTES, Table, is_format_option};
+use crate::text::{self, Text};
+
+const CONFLUENT: &str = "avro-confluent";
+const DEBEZIUM: &str = "debezium-avro-confluent";
+const GLUE: &str = "avro-glue";
+/// Added to the size of each record, which limits the number of tiny ones.
+const RECORD_OVERHEAD: usize = 32;
+
+pub fn infer(table: &mut Table, sampler: &Sampler) -> Result<Trial> {
+    let parts = sample(table, sampler)?;
+    let records: Vec<&[u8]> = parts
+        .iter()
+        .flat_map(|part| records_of(&part.rows))
+        .collect();
+    if records.is_empty() {
+        return Err(Error::Data(
+            "there are no records to sample; write some and try again".to_owned(),
+        ));
+    }
+    table.note(format!(
+        "Sampled records: {}. Later ones may have other fields or need wider types.",
+        records.len()
+    ));
+    let given = table.option("format").map(str::to_owned);
+    match given.as_deref().or_else(|| registry_format(&records)) {
+        Some(format @ (CONFLUENT | DEBEZIUM | GLUE)) => {
+            from_registry(table, format, &records, sampler)?
+        }
+        _ => from_content(table, &records)?,
+    }
+    sampler.validate(table)?;
+    let format = with_schemas(table, &records, sampler)?;
+    let schema = table.schema();
+    let mut decoder = format.decoder(&schema, &schema)?;
+    let decode = |part: &Part| match decoder.decode(&records_of(&part.rows)) {
+        Ok(decoded) => Ok(Part {
+            split: part.split,
+            rows: decoded.columns,
+        }),
+        Err(error) => Err(error.at(&table.name, "in the sample")),
+    };
+    Ok(parts.iter().map(decode).collect())
+}
+
+/// Reads the records as bytes.
+fn sample(table: &Table, sampler: &Sampler) -> Result<Vec<Part>> {
+    let mut raw = table.clone();
+    raw.options.retain(|key, _| !is_format_option(key));
+    raw.read_raw(BYTES);
+    if raw.connector == "kafka" && raw.option("scan.startup.mode") != Some("latest-offset") {
+        raw.propose("scan.bounded.mode", "latest-offset");
+    }
+    sampler.validate(&raw)?;
+    sampler.read(&raw, |rows| {
+        records_of(rows)
+            .iter()
+            .map(|record| record.len() + RECORD_OVERHEAD)
+            .sum()
+    })
+}
+
+/// Leaves out tombstones.
+fn records_of(rows: &RecordBatch) -> Vec<&[u8]> {
+    let records = rows.column(0).as_binary::<i32>().iter().flatten();
+    records.filter(|record| !record.is_empty()).collect()
+}
+
+/// The format whose header most records have.
+fn registry_format(records: &[&[u8]]) -> Option<&'static str> {
+    let format_of = |record: &[u8]| match record {
+        [0, 0, _, _, _, ..] => Some(CONFLUENT),
+        [3, 0 | 5, rest @ ..] if rest.len() >= 16 => Some(GLUE),
+        _ => None,
+    };
+    [CONFLUENT, GLUE].into_iter().find(|format| {
+        let matching = records
+            .iter()
+            .filter(|record| format_of(record) == Some(*format));
+        matching.count() * 2 > records.len()
+    })
+}
+
+fn from_content(table: &mut Table, records: &[&[u8]]) -> Result<()> {
+    let texts: Vec<Text> = records
+        .iter()
+        .map(|record| Text::of_record(record))
+        .collect();
+    let binary = texts.iter().filter(|text| text.is_binary()).count();
+    if binary * 2 > texts.len() && matches!(table.option("format"), None | Some("raw")) {
+        table.read_raw(BYTES);
+        table.note("The records are binary and name no schema. For Protobuf or plain Avro, declare the format and the columns.");
+        return Ok(());
+    }
+    text::infer(table, &texts)
+}
+
+/// The table's format, with the registry schemas of `records` in its cache.
+fn with_schemas(table: &Table, records: &[&[u8]], sampler: &Sampler) -> Result<Format> {
+    let format = sampler.format(table)?;
+    if let Some(registry) = format.schema_registry() {
+        for record in records {
+            registry.look_up(&sampler.runtime, record)?;
+        }
+    }
+    Ok(format)
+}
+
+fn from_registry(
+    table: &mut Table,
+    name: &str,
+    records: &[&[u8]],
+    sampler: &Sampler,
+) -> Result<()> {
+    let is_given = table.option("format").is_some();
+    let prefix = table.propose_format(name);
+    if name == GLUE {
+        propose_glue_options(table);
+    } else if !table.options.keys().any(|key| key.starts_with(&prefix)) {
+        return Err(Error::Config(format!(
+            "the records refer to a Confluent schema registry; set the option '{prefix}url' to its URL"
+        )));
+    }
+    let types = match with_schemas(table, records, sampler)?.schema_registry() {
+        Some(registry) => registry.written_types()?,
+        None => Vec::new(),
+    };
+    let mut rows = Vec::from_iter(&types);
+    if (name == DEBEZIUM || (name == CONFLUENT && !is_given))
+        && let Some(changed) = declared::debezium_rows(&types)
+    {
+        rows = changed;
+        for (key, value) in std::mem::take(&mut table.options) {
+            let key = if key.starts_with(CONFLUENT) {
+                format!("debezium-{key}")
+            } else {
+                key
+            };
+            table.options.insert(key, value);
+        }
+        table
+            .options
+            .insert("format".to_owned(), DEBEZIUM.to_owned());
+    }
+    declared::infer_avro(table, &rows);
+    Ok(())
+}
+
+fn propose_glue_options(table: &mut Table) {
+    let has_credentials = table
+        .options
+        .keys()
+        .any(|key| key.starts_with("avro-glue.aws.credentials."));
+    for (key, value) in table.options.clone() {
+        if key == "aws.region" || (key.starts_with("aws.credentials.") && !has_credentials) {
+            table.propose(&format!("{GLUE}.{key}"), &value);
+        }
+    }
+    let name = table.name.clone();
+    table.propose("avro-glue.registry.name", "default-registry");
+    table.propose("avro-glue.schema.name", &name);
+    table.note("Check the names of the Glue registry and schema before writing to the table. Reading does not use them.");
+}

@@ -1,0 +1,264 @@
+use std::fs::File;
+use std::path::Path;
+
+use arrow::datatypes::{DataType, Field, TimeUnit};
+use weir_common::config::S3Config;
+use weir_connectors_api::testing::{options, runtime};
+use weir_connectors_api::{ConnectorRegistry, JobAccess};
+use weir_dataflow::types::LogicalType;
+
+use super::*;
+use crate::table::{STRING, Table, column, element};
+
+const CONNECTORS: ConnectorRegistry = ConnectorRegistry::new(
+    &[weir_connectors_filesystem::FACTORIES],
+    weir_connectors_formats::FORMATS,
+);
+
+fn sampler() -> Sampler {
+    Sampler {
+        connectors: CONNECTORS,
+        access: JobAccess::default(),
+        s3: S3Config::default(),
+        runtime: runtime(),
+        sample_mib: 1,
+    }
+}
+
+/// The statement, if its table reads the data.
+fn statement(path: &Path, given: &[(&str, &str)]) -> Result<String> {
+    let request = Request {
+        source: path.display().to_string(),
+        name: None,
+        options: options(given),
+    };
+    let inferred = infer(request, &sampler())?;
+    inferred.failure.map_or(Ok(inferred.statement), Err)
+}
+
+fn of_files<T: AsRef<[u8]>>(files: &[(&str, T)], given: &[(&str, &str)]) -> Result<String> {
+    let directory = tempfile::tempdir().unwrap();
+    for (name, content) in files {
+        let path = directory.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, content).unwrap();
+    }
+    statement(directory.path(), given)
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no {part} in:\n{text}");
+    }
+}
+
+#[track_caller]
+fn check(content: impl AsRef<[u8]>, parts: &[&str]) {
+    assert_has(&of_files(&[("data", content)], &[]).unwrap(), parts);
+}
+
+#[test]
+fn json_types_preserve_every_value() {
+    for (first, second, expected) in [
+        ("1", "null", "BIGINT"),
+        ("1", "0.30000000000000004", "DOUBLE"),
+        ("9007199254740993", "0.5", "DECIMAL(38, 1)"),
+        ("1", "18446744073709551615", "DECIMAL(38, 0)"),
+        ("1", "1e999", "STRING"),
+        ("true", "1", "STRING"),
+        ("null", "null", "STRING"),
+        ("[]", "[true]", "ARRAY<BOOLEAN>"),
+        ("{}", r#"{"17":1}"#, "MAP<STRING, BIGINT>"),
+        (r#"{"z":1}"#, r#"{"a":"1"}"#, "ROW<`z` BIGINT, `a` STRING>"),
+        (r#""2026-01-31""#, "null", "DATE"),
+        (r#""2026-02-30 10:00:00""#, "null", "STRING"),
+        (
+            r#""2026-01-01T10:00:00Z""#,
+            r#""2026-01-01T10:00:00""#,
+            "STRING",
+        ),
+        (
+            r#""2026-01-01T10:00:00Z""#,
+            r#""2026-01-01T12:00:00.123456+02:00""#,
+            "TIMESTAMP_LTZ(6)",
+        ),
+    ] {
+        check(
+            format!("{{\"v\":{first}}}\n{{\"v\":{second}}}\n"),
+            &[&format!("  `v` {expected}")],
+        );
+    }
+}
+
+#[test]
+fn change_events_are_unwrapped() {
+    let event = r#"{"before":null,"after":{"id":1},"op":"c"}"#;
+    check(event, &[".\n  `id` BIGINT\n)", "'debezium-json'"]);
+    check(
+        format!(r#"{{"schema":{{}},"payload":{event}}}"#),
+        &[".\n  `id` BIGINT\n)", "schema-include"],
+    );
+    check(r#"{"op":"c","after":3}"#, &["'json'"]);
+    assert_has(
+        &of_files(&[("a", event)], &[("format", "json")]).unwrap(),
+        &["`op` STRING"],
+    );
+}
+
+#[test]
+fn malformed_records_are_reported_but_the_end_of_the_sample_is_not_one() {
+    check(
+        "{\"a\":1}\noops\n{\"b\":2}\n",
+        &["`b` BIGINT", "'json.ignore-parse-errors' = 'true'"],
+    );
+    let long = "é".repeat(500);
+    for line in [
+        format!("{{\"a\":\"{long}\"}}\n"),
+        format!("\"a\n{long}\",1\n"),
+    ] {
+        let statement = of_files(&[("a", line.repeat(1100))], &[]).unwrap();
+        assert_has(&statement, &["the start of the data"]);
+        assert!(
+            !statement.contains("parse-errors") && !statement.contains("charset"),
+            "{statement}"
+        );
+    }
+}
+
+#[test]
+fn csv_is_read_as_spreadsheets_save_it() {
+    let columns = ".\n  `id` BIGINT,\n  `café` STRING\n)";
+    for text in [
+        "\u{feff}id,café\r\n1,\"a\r\nb\"\r\n",
+        "sep=;\nid;café\n1;a\n",
+        "Report;\n;\nid;café\n1;1,5\n;\n",
+        "\nid\tcafé\t\n1\t007\t\n",
+        "id,café\r1,\"a\\\"b\"\r",
+    ] {
+        check(text, &[columns]);
+        check(
+            Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes)),
+            &[columns],
+        );
+    }
+    check(b"id,caf\xe9\n1,a\n", &[columns, "'windows-1252'"]);
+}
+
+#[test]
+fn ambiguous_csv_stays_text_with_a_comment() {
+    check("a;b\n1.234;01/02/2026\n", &["thousands", "day and month"]);
+    check("land,n\nNA,1\nDE,NA\n", &["`n` STRING", "If 'NA' means"]);
+    check("land,n\nFR,1\nDE,NA\n", &["`n` BIGINT"]);
+    check("1,a\n2,b\n", &["`column_1` BIGINT", "taken for a row"]);
+    check(
+        "a,,A\nx,y,z\n",
+        &["`column_2`", "`A_2`", "taken for a header"],
+    );
+    check("a,b\n1,2\n3,4,5\n", &["`column_3` BIGINT", "fewer than 3"]);
+}
+
+#[test]
+fn the_watermark_covers_the_disorder_of_the_sample() {
+    check(
+        "id,t\n1,2026-01-01T10:01:00Z\n2,2026-01-01T12:00:00+02:00\n",
+        &["\n  WATERMARK FOR `t` AS `t` - INTERVAL '2' MINUTE"],
+    );
+    check(
+        "id,t\n1,2026-01-01 10:00:00\n2,2020-01-01 10:00:00\n",
+        &["--   WATERMARK"],
+    );
+    check("id,t\n1,2026-01-01 10:00:00\n2,\n", &["No watermark"]);
+    check(
+        r#"{"ts":1767261600000}"#,
+        &["`event_time` AS TO_TIMESTAMP_LTZ(`ts`, 3)"],
+    );
+    check(r#"{"id":1767261600000}"#, &["No watermark"]);
+}
+
+#[test]
+fn the_files_of_a_directory_form_one_table() {
+    let files = [("day=1/a", r#"{"a":1}"#), ("day=2/b", r#"{"b":1}"#)];
+    assert_has(
+        &of_files(&files, &[]).unwrap(),
+        &["`a` BIGINT", "`b` BIGINT", "PARTITIONED BY (`day`)"],
+    );
+    let error = of_files(&[("a", "x,y\n1,2\n"), ("b", "y,x\n1,2\n")], &[]).unwrap_err();
+    assert_has(&error.to_string(), &["/b, line 1: the header differs"]);
+}
+
+#[test]
+fn unusable_sources_are_refused_with_the_cause() {
+    for (name, content, cause) in [
+        ("a", "", "no data"),
+        ("a.json", "{}", "no field"),
+        ("a.json", "[{\"a\":1},\n]", "line 2"),
+        ("a", "PAR1", "cannot read file"),
+    ] {
+        assert_has(
+            &of_files(&[(name, content)], &[]).unwrap_err().to_string(),
+            &[cause],
+        );
+    }
+    let error = statement(Path::new("kafka://orders"), &[]).unwrap_err();
+    assert_has(&error.to_string(), &["kafka://HOST:PORT/TOPIC"]);
+}
+
+#[test]
+fn avro_and_parquet_files_declare_their_columns() {
+    for format in ["avro", "parquet"] {
+        let table = Table {
+            connector: "filesystem",
+            options: options(&[
+                ("format", format),
+                ("avro.timestamp_mapping.legacy", "false"),
+            ]),
+            columns: vec![
+                column("d", LogicalType::Decimal(9, 2)),
+                column(
+                    "m",
+                    LogicalType::Map(element(STRING), element(LogicalType::TimestampLtz(6))),
+                ),
+            ],
+            ..Table::default()
+        };
+        let directory = tempfile::tempdir().unwrap();
+        let file = File::create(directory.path().join("a")).unwrap();
+        let format = weir_connectors_formats::Format::required(&table.reader(), "").unwrap();
+        format
+            .container()
+            .unwrap()
+            .create(file, &table.schema())
+            .unwrap()
+            .finish()
+            .unwrap();
+        assert_has(
+            &statement(directory.path(), &[]).unwrap(),
+            &["`d` DECIMAL(9, 2)", "`m` MAP<STRING, TIMESTAMP_LTZ(6)>"],
+        );
+    }
+}
+
+#[test]
+fn writer_schemas_are_merged() {
+    let row = |types: [DataType; 3]| {
+        let fields = ["a", "b", "c"].into_iter().zip(types);
+        DataType::Struct(
+            fields
+                .map(|(name, data_type)| Field::new(name, data_type, true))
+                .collect(),
+        )
+    };
+    let old = row([DataType::Int32, DataType::Null, DataType::Utf8]);
+    let new = row([
+        DataType::Int64,
+        DataType::Time64(TimeUnit::Microsecond),
+        old.clone(),
+    ]);
+    let mut table = Table::default();
+    declared::infer_avro(&mut table, &[&old, &new]);
+    assert_has(
+        &table.to_string(),
+        &["`a` BIGINT,\n  `b` STRING\n", "`c` is left out"],
+    );
+}
