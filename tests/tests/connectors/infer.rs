@@ -1,0 +1,133 @@
+//! The statement that `weir infer` prints reads its source.
+
+use serde_json::{Value, json};
+use weir_tests::kafka::{create_topic, produce, produce_bytes};
+use weir_tests::said::{Said, sql, weir_says};
+use weir_tests::schema_registry::SchemaRegistry;
+use weir_tests::services::SharedKafka;
+
+use super::pipeline::{kinesis, put};
+
+const BOUNDED: &str = "scan.bounded.mode=latest-offset";
+
+fn infer(source: &str, options: &[&str]) -> Said {
+    let mut arguments = vec!["infer", source, "--name", "t"];
+    arguments.extend(options.iter().flat_map(|option| ["--option", *option]));
+    weir_says(&arguments)
+}
+
+fn only_row(inferred: &Said, query: &str) -> Value {
+    let script = format!("{}{query}", inferred.fine());
+    let said = weir_says(&["sql", "--quiet", "--format", "json", "-e", &script]);
+    serde_json::from_str(said.fine()).unwrap()
+}
+
+fn new_topic(brokers: &str) -> String {
+    let topic = format!("infer-{}", rand::random::<u32>());
+    create_topic(brokers, &topic, 1).unwrap();
+    topic
+}
+
+#[test]
+fn field_names_and_paths_stay_text() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("it's.json");
+    let row = json!({"a`b": {"select": [1]}, "two\nlines; --": null, "": true});
+    std::fs::write(&path, row.to_string()).unwrap();
+    let inferred = infer(path.to_str().unwrap(), &[]);
+    assert_eq!(only_row(&inferred, "SELECT * FROM t"), row);
+}
+
+#[test]
+fn csv_is_written_and_read_with_iso_timestamps() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().to_str().unwrap();
+    sql(&format!(
+        "CREATE TABLE t (n INT, ts TIMESTAMP(3)) WITH ('connector' = 'filesystem', 'path' = '{path}',
+           'format' = 'csv', 'csv.timestamp-format.standard' = 'ISO-8601');
+         INSERT INTO t VALUES (1, TIMESTAMP '2026-01-02 03:04:05');"
+    )).fine();
+    let inferred = infer(path, &[]);
+    assert!(inferred.fine().contains("'ISO-8601'"), "{inferred:?}");
+    assert_eq!(
+        only_row(&inferred, "SELECT HOUR(column_2) AS h FROM t"),
+        json!({"h": 3})
+    );
+}
+
+#[test]
+fn a_topic_is_sampled_without_moving_its_group() {
+    let kafka = SharedKafka::connect().unwrap();
+    let brokers = kafka.address();
+    let topic = new_topic(&brokers);
+    let source = format!("kafka://{brokers}/{topic}");
+    infer(&source, &[]).refuses(&["no records"]);
+    let record = json!({"ts": "2026-12-27T12:00:00.123456+02:00"});
+    produce(&brokers, &topic, 1, std::iter::once(record.to_string())).unwrap();
+    let group = format!("properties.group.id={topic}");
+    let inferred = infer(
+        &source,
+        &[
+            BOUNDED,
+            &group,
+            "scan.startup.mode=group-offsets",
+            "properties.enable.auto.commit=true",
+        ],
+    );
+    let query =
+        "SELECT ts FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(event_time), INTERVAL '1' MINUTE))";
+    assert_eq!(
+        only_row(&inferred, query),
+        json!({"ts": "2026-12-27 10:00:00.123456Z"})
+    );
+}
+
+#[test]
+fn a_debezium_envelope_comes_from_the_registry() {
+    let kafka = SharedKafka::connect().unwrap();
+    let (brokers, registry) = (kafka.address(), SchemaRegistry::start().unwrap());
+    let topic = new_topic(&brokers);
+    let row = json!({"type": "record", "name": "Row", "fields": [{"name": "id", "type": "int"}]});
+    let envelope = json!({"type": "record", "name": "Envelope", "fields": [
+        {"name": "before", "type": ["null", row]},
+        {"name": "after", "type": ["null", "Row"]},
+        {"name": "op", "type": "string"},
+    ]});
+    let id = registry.register("changes-value", &envelope);
+    let insert_of_7 = vec![0, 2, 14, 2, b'c'];
+    let record = [vec![0], id.to_be_bytes().to_vec(), insert_of_7].concat();
+    produce_bytes(&brokers, &topic, &[record]).unwrap();
+    let source = format!("kafka://{brokers}/{topic}");
+    infer(&source, &[]).refuses(&["'avro-confluent.url'"]);
+    let url = format!("avro-confluent.url=http://{}", registry.address);
+    let inferred = infer(
+        &source,
+        &[
+            BOUNDED,
+            &url,
+            "avro-confluent.basic-auth.user-info=alice:secret",
+        ],
+    );
+    assert_eq!(only_row(&inferred, "SELECT * FROM t"), json!({"id": 7}));
+}
+
+#[test]
+fn a_kinesis_stream_is_sampled_from_its_oldest_record() {
+    let kinesis = kinesis(&[("in", 1)]);
+    put(&kinesis, "in", 7..9);
+    let endpoint = format!("aws.endpoint={}", kinesis.endpoint);
+    let inferred = infer(
+        "kinesis://in",
+        &[
+            "format=csv",
+            &endpoint,
+            "aws.region=us-east-1",
+            "aws.credentials.basic.accesskeyid=test",
+            "aws.credentials.basic.secretkey=test",
+        ],
+    );
+    assert_eq!(
+        only_row(&inferred, "SELECT * FROM t LIMIT 1"),
+        json!({"column_1": 7})
+    );
+}
