@@ -7,6 +7,7 @@ mod blocks;
 mod int96;
 mod page_spill;
 mod parquet;
+mod row_count;
 mod schema;
 mod sql_timestamp;
 

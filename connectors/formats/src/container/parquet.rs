@@ -17,7 +17,7 @@ use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_dataflow::{Error, Result};
 
 use super::page_spill::PageSpill;
-use super::{Rows, failed, int96, sql_timestamp};
+use super::{Rows, failed, int96, row_count, sql_timestamp};
 use crate::conform::{self, Purpose};
 
 /// A row group is complete when it is that large. Hadoop's default is 128 MB.
@@ -68,7 +68,8 @@ impl ParquetFiles {
         read: &SchemaRef,
         skip: u64,
     ) -> std::result::Result<Rows, String> {
-        let metadata = ArrowReaderMetadata::load(&file, Default::default());
+        let metadata =
+            ArrowReaderMetadata::load(&file, Default::default()).and_then(row_count::corrected);
         let metadata = metadata.map_err(|error| error.to_string())?;
         refuse_lzo(&metadata)?;
         let metadata = int96::in_column_units(&file, metadata, read)?;
