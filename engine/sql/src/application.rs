@@ -5,13 +5,14 @@ mod tests;
 
 use sqlparser::tokenizer::Location;
 use weir_proto::v1::JobGraph;
+use weir_proto::v1::operator::Kind;
 
 use crate::budget::Budget;
 use crate::catalog::Catalog;
 use crate::error::{Result, SqlError};
 use crate::options::{SessionOptions, current_key};
 use crate::properties::Properties;
-use crate::session::{Session, SessionDefaults};
+use crate::session::{Session, SessionDefaults, StatementResult};
 use crate::statement::{Insert, Spanned, Statement};
 use crate::submitted::{self, Environment};
 use crate::{parse, stack};
@@ -34,6 +35,68 @@ pub fn plan_application(
         let statements = parse::parse_within(text, Some(properties), &mut budget)?;
         merge(environment.session(defaults, budget)?, &statements)
     })?
+}
+
+/// Like [`plan_application`], but the script may end with a query instead of having INSERT statements. The query's
+/// sink is named `result`.
+///
+/// # Errors
+/// As [`plan_application`].
+pub fn plan_application_or_query(
+    text: &str,
+    defaults: SessionDefaults,
+    properties: &Properties,
+    environment: Environment,
+) -> Result<JobGraph> {
+    stack::with_large(|| {
+        let mut budget = Budget::script(environment.cancellation.clone());
+        let statements = parse::parse_within(text, Some(properties), &mut budget)?;
+        let session = environment.session(defaults, budget)?;
+        match statements.split_last() {
+            Some((last, definitions)) if matches!(last.statement, Statement::Query(_)) => {
+                query_job(session, definitions, last)
+            }
+            _ => merge(session, &statements),
+        }
+    })?
+}
+
+fn query_job(mut session: Session, definitions: &[Spanned], query: &Spanned) -> Result<JobGraph> {
+    let mixed = || {
+        let message = "expected either INSERT statements or one query at the end of the script";
+        SqlError::new(message).at_location(query.start)
+    };
+    for statement in definitions {
+        if let Some(error) = refusal(&statement.statement) {
+            return Err(error.at_location(statement.start));
+        }
+        if !session.execute_or_defer(statement)?.is_empty() {
+            return Err(mixed());
+        }
+    }
+    let StatementResult::Query(planned) = session.execute(query)? else {
+        return Err(mixed());
+    };
+    let mut graph = planned.graph;
+    graph.warnings.splice(..0, session.take_warnings());
+    for operator in graph
+        .vertices
+        .iter_mut()
+        .flat_map(|vertex| &mut vertex.chain)
+    {
+        if let Some(Kind::Sink(sink)) = &mut operator.kind {
+            "result".clone_into(&mut sink.table);
+        }
+    }
+    Ok(graph)
+}
+
+/// Parses a script, and replaces its references to properties.
+///
+/// # Errors
+/// A syntax error or an undefined property.
+pub fn parse_with_properties(text: &str, properties: &Properties) -> Result<Vec<Spanned>> {
+    stack::with_large(|| parse::parse_within(text, Some(properties), &mut Budget::interactive()))?
 }
 
 /// The INSERT statements so far.

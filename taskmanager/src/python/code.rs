@@ -10,8 +10,8 @@ use sha2::{Digest as _, Sha256};
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 
+use super::PythonHost;
 use super::interpreter::Interpreter;
-use crate::deploy::open::Site;
 use crate::user_code::artifacts;
 use cache::Cache;
 
@@ -30,15 +30,15 @@ pub struct LocalCode {
 
 /// Makes the job's code available on this machine. Blocks.
 pub fn localize(
-    site: &Site,
+    host: &PythonHost<'_>,
     environment: &v1::PythonEnvironment,
     interpreter: &Interpreter,
 ) -> Result<LocalCode> {
-    let cache = Cache::for_region(&site.folder);
+    let cache = Cache::for_region(host.folder);
     let mut local = LocalCode::default();
     for file in &environment.files {
         let key = key([file.name.as_str(), file.sha256.as_str()]);
-        let build = |_: &Path, target: &Path| unpack(site, file, interpreter, target);
+        let build = |_: &Path, target: &Path| unpack(host, file, interpreter, target);
         local.paths.push(cache.get(&key, build)?);
     }
     if !environment.requirements.is_empty() {
@@ -53,7 +53,7 @@ pub fn localize(
         ];
         let key = key(parts.into_iter().chain(packages));
         let build = |scratch: &Path, target: &Path| {
-            install(site, environment, interpreter, scratch, target)
+            install(host, environment, interpreter, scratch, target)
         };
         local.requirements = Some(cache.get(&key, build)?);
     }
@@ -61,13 +61,13 @@ pub fn localize(
 }
 
 /// The content of a pickled function. Blocks.
-pub fn pickle(site: &Site, artifact: &v1::Artifact) -> Result<Vec<u8>> {
+pub fn pickle(host: &PythonHost<'_>, artifact: &v1::Artifact) -> Result<Vec<u8>> {
     // The name of a function need not be a file name.
     let named = v1::Artifact {
         name: "function.pickle".to_owned(),
         ..artifact.clone()
     };
-    let path = fetch(site, &named)?;
+    let path = fetch(host, &named)?;
     std::fs::read(&path)
         .map_err(|error| Error::io(format!("cannot read {}", path.display()), error))
 }
@@ -82,33 +82,35 @@ fn key<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
 }
 
 fn unpack(
-    site: &Site,
+    host: &PythonHost<'_>,
     file: &v1::Artifact,
     interpreter: &Interpreter,
     target: &Path,
 ) -> Result<()> {
     let extension = Path::new(&file.name).extension().unwrap_or_default();
     if !ARCHIVES.iter().any(|it| extension.eq_ignore_ascii_case(it)) {
-        return copy(site, file, target);
+        return copy(host, file, target);
     }
-    let archive = fetch(site, file)?;
+    let archive = fetch(host, file)?;
     let unpacked = tool::run(interpreter, "unpack", &archive, target, UNPACK_TIMEOUT)?;
     unpacked.map_err(Error::Config)
 }
 
 fn install(
-    site: &Site,
+    host: &PythonHost<'_>,
     environment: &v1::PythonEnvironment,
     interpreter: &Interpreter,
     scratch: &Path,
     target: &Path,
 ) -> Result<()> {
     for package in &environment.packages {
-        copy(site, package, scratch)?;
+        copy(host, package, scratch)?;
     }
     let requirements = scratch.join("requirements.txt");
     write(&requirements, environment.requirements.as_bytes())?;
-    tracing::info!(job = %site.job, "installing Python requirements");
+    if let Some(site) = host.site {
+        tracing::info!(job = %site.job, "installing Python requirements");
+    }
     let installed = tool::run(
         interpreter,
         "install",
@@ -117,7 +119,8 @@ fn install(
         INSTALL_TIMEOUT,
     )?;
     // A job that has run before has valid requirements, so the package index may be down.
-    installed.map_err(|message| match site.attempt.0 > 1 {
+    let has_run = host.site.is_some_and(|site| site.attempt.0 > 1);
+    installed.map_err(|message| match has_run {
         true => Error::External {
             system: "pip",
             message,
@@ -132,19 +135,19 @@ fn write(path: &Path, content: &[u8]) -> Result<()> {
 }
 
 /// A verified local copy, which lasts as long as the failover region.
-fn fetch(site: &Site, artifact: &v1::Artifact) -> Result<PathBuf> {
-    let location = site
+fn fetch(host: &PythonHost<'_>, artifact: &v1::Artifact) -> Result<PathBuf> {
+    let location = host
         .graph
         .python
         .as_ref()
         .map_or("", |python| &python.location);
-    let cache = site.folder.join("artifacts");
-    site.runtime
-        .block_on(artifacts::fetch(artifact, location, &cache, &site.s3))
+    let cache = host.folder.join("artifacts");
+    host.runtime
+        .block_on(artifacts::fetch(artifact, location, &cache, host.s3))
 }
 
-fn copy(site: &Site, artifact: &v1::Artifact, directory: &Path) -> Result<()> {
-    let (source, target) = (fetch(site, artifact)?, directory.join(&artifact.name));
+fn copy(host: &PythonHost<'_>, artifact: &v1::Artifact, directory: &Path) -> Result<()> {
+    let (source, target) = (fetch(host, artifact)?, directory.join(&artifact.name));
     let copied = std::fs::copy(source, &target).map(drop);
     copied.map_err(|error| Error::io(format!("cannot write {}", target.display()), error))
 }

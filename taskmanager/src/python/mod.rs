@@ -8,9 +8,12 @@ mod supervisor;
 mod worker;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use tokio::runtime::Handle;
+use weir_common::config::S3Config;
 use weir_common::job_memory::Need;
 use weir_common::units::{parse_bytes, parse_duration_ms};
 use weir_common::worker_settings::WorkerSettings;
@@ -38,66 +41,109 @@ const START_WAIT: Duration = Duration::from_secs(5);
 /// A successor's worker should be ready when it takes over. Cancellation waits for this.
 const HANDOVER_WAIT: Duration = Duration::from_secs(15);
 
-/// Creates an operator that calls Python functions, and starts its worker. Blocks.
-///
-/// # Errors
-/// If the job's code is unavailable, or the worker fails to load it.
-pub(crate) fn open(
-    site: &Site,
-    kind: &Kind,
-    every_change: bool,
-    context: &OpenContext,
-) -> Result<Box<dyn Operator>> {
-    let [input] = context.input_schemas.as_slice() else {
-        return Err(Error::Config(
-            "a Python operator needs exactly one input".to_owned(),
-        ));
-    };
-    let (output, start) = (&context.output_schema, |calls: &[BoundCall]| {
-        start_worker(site, calls, context)
-    });
-    if let Kind::GroupAggregate(spec) = kind {
-        return Ok(Box::new(PythonAggregate::new(
-            spec,
-            every_change,
-            input,
-            output,
-            &start,
-        )?));
-    }
-    let calls = Calls::new(kind, input, output)?;
-    let worker = start(calls.bound())?;
-    Ok(Box::new(PythonOperator::new(calls, worker)))
+/// What the Python workers of one job need of this process.
+pub struct PythonHost<'a> {
+    graph: &'a v1::JobGraph,
+    python: &'a PythonOptions,
+    folder: &'a Path,
+    s3: &'a S3Config,
+    runtime: &'a Handle,
+    site: Option<&'a Site>,
 }
 
-/// As [`open`], for the functions on which a watermark depends.
-pub(crate) fn open_in_source(
-    site: &Site,
-    source: &v1::Source,
-    context: &OpenContext,
-) -> Result<SourceCalls> {
-    SourceCalls::new(source, &|calls| start_worker(site, calls, context))
+impl<'a> PythonHost<'a> {
+    /// For operators that run outside of a task manager. Code is cached in `folder` and its parent.
+    pub fn new(
+        graph: &'a v1::JobGraph,
+        python: &'a PythonOptions,
+        folder: &'a Path,
+        s3: &'a S3Config,
+        runtime: &'a Handle,
+    ) -> Self {
+        Self {
+            graph,
+            python,
+            folder,
+            s3,
+            runtime,
+            site: None,
+        }
+    }
+
+    pub(crate) fn of(site: &'a Site) -> Self {
+        Self {
+            site: Some(site),
+            ..Self::new(
+                &site.graph,
+                &site.python,
+                &site.folder,
+                &site.s3,
+                &site.runtime,
+            )
+        }
+    }
+
+    /// Creates an operator that calls Python functions, and starts its worker. Blocks.
+    ///
+    /// # Errors
+    /// If the job's code is unavailable, or the worker fails to load it.
+    pub fn open(
+        &self,
+        kind: &Kind,
+        every_change: bool,
+        context: &OpenContext,
+    ) -> Result<Box<dyn Operator>> {
+        let [input] = context.input_schemas.as_slice() else {
+            return Err(Error::Config(
+                "a Python operator needs exactly one input".to_owned(),
+            ));
+        };
+        let (output, start) = (&context.output_schema, |calls: &[BoundCall]| {
+            start_worker(self, calls, context)
+        });
+        if let Kind::GroupAggregate(spec) = kind {
+            return Ok(Box::new(PythonAggregate::new(
+                spec,
+                every_change,
+                input,
+                output,
+                &start,
+            )?));
+        }
+        let calls = Calls::new(kind, input, output)?;
+        let worker = start(calls.bound())?;
+        Ok(Box::new(PythonOperator::new(calls, worker)))
+    }
+
+    /// As [`Self::open`], for the functions on which a watermark depends.
+    pub fn open_in_source(
+        &self,
+        source: &v1::Source,
+        context: &OpenContext,
+    ) -> Result<SourceCalls> {
+        SourceCalls::new(source, &|calls| start_worker(self, calls, context))
+    }
 }
 
 fn start_worker(
-    site: &Site,
+    host: &PythonHost<'_>,
     calls: &[BoundCall],
     context: &OpenContext,
 ) -> Result<Box<dyn Worker>> {
-    let environment = match &site.graph.replay {
+    let environment = match &host.graph.replay {
         Some(replay) if context.info.uid.starts_with(weir_layout::REPLAY_UID_PREFIX) => {
             &replay.previous_python
         }
-        _ => &site.graph.python,
+        _ => &host.graph.python,
     };
     let environment = environment.clone().unwrap_or_default();
-    let interpreter = site.python.interpreter(&environment.executable);
-    let local = code::localize(site, &environment, &interpreter)?;
+    let interpreter = host.python.interpreter(&environment.executable);
+    let local = code::localize(host, &environment, &interpreter)?;
     let mut pickles = Vec::new();
     for call in calls {
         match &call.function.code {
             Some(Code::Pickled(bytes)) => pickles.push(bytes.to_vec()),
-            Some(Code::PickledArtifact(artifact)) => pickles.push(code::pickle(site, artifact)?),
+            Some(Code::PickledArtifact(artifact)) => pickles.push(code::pickle(host, artifact)?),
             Some(Code::ImportPath(_)) => {}
             None => {
                 let name = &call.function.name;
@@ -114,18 +160,18 @@ fn start_worker(
     });
     let names = calls.iter().map(|call| call.function.name.as_str());
     let mut command = interpreter.worker_command(local.requirements.as_deref())?;
-    let level = WorkerSettings::of(&site.options).log_level;
+    let level = WorkerSettings::of(&context.job_options).log_level;
     command.env(LOG_LEVEL_VARIABLE, level.unwrap_or("INFO"));
     let launch = Launch {
         command,
-        grant: grant(site),
+        grant: host.site.and_then(grant),
         interpreter,
         setup: setup.to_string().into_bytes(),
         pickles,
         functions: names.collect::<Vec<_>>().join(", "),
         limits: limits(&context.job_options)?,
     };
-    let wait = match site.predecessors {
+    let wait = match host.site.and_then(|site| site.predecessors.as_ref()) {
         Some(_) => HANDOVER_WAIT,
         None => START_WAIT,
     };

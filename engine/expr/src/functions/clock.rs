@@ -21,6 +21,16 @@ const ZONE: &[Param] = &[Param::Text];
 
 thread_local! {
     static WATERMARK_MS: Cell<Option<i64>> = const { Cell::new(None) };
+    static NOW_MS: Cell<Option<i64>> = const { Cell::new(None) };
+}
+
+/// Stops the time that functions such as PROCTIME see on this thread. `None` returns to the system's clock.
+pub fn set_processing_time(now_ms: Option<i64>) {
+    NOW_MS.set(now_ms);
+}
+
+pub(super) fn now_ms() -> i64 {
+    NOW_MS.get().unwrap_or_else(|| Clock::System.now_ms())
 }
 
 /// Says what CURRENT_WATERMARK gives on this thread, until the next operator does. `i64::MIN`: there was no watermark yet.
@@ -67,7 +77,7 @@ fn current_watermark(call: &Call) -> Result<ArrayRef> {
 }
 
 fn current(call: &Call) -> Result<ArrayRef> {
-    let now = Point::from_units(Clock::System.now_ms(), 1000);
+    let now = Point::from_units(now_ms(), 1000);
     let field = arrow::datatypes::Field::new("", call.returns.clone(), false);
     let target = LogicalType::from_field(&field).unwrap_or(T::TimestampLtz(3));
     let zone = match call.len() {

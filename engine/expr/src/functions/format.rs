@@ -10,7 +10,6 @@ use arrow::datatypes::{DataType, Date32Type, Float64Type, Int32Type, Int64Type};
 use arrow::datatypes::{TimeUnit, TimestampMillisecondType};
 use datafusion_common::{DataFusionError, Result, exec_datafusion_err, plan_err};
 use lru::LruCache;
-use weir_common::clock::Clock;
 use weir_dataflow::types::LogicalType;
 
 use super::call::{Call, Text, numbers, texts};
@@ -340,7 +339,7 @@ fn from_unixtime(call: &Call) -> Result<ArrayRef> {
 /// The time now without arguments. What can't be read is the smallest BIGINT.
 fn unix_timestamp(call: &Call) -> Result<ArrayRef> {
     if call.len() == 0 {
-        let seconds = Clock::System.now_ms().div_euclid(1000);
+        let seconds = super::clock::now_ms().div_euclid(1000);
         return numbers::<Int64Type>(call.rows, |_| Some(seconds));
     }
     let text = call.text(0)?;

@@ -89,6 +89,12 @@ fn choice(rows: &[&Vec<Expr>], column: usize) -> Expr {
     }
 }
 
+/// If the source stands for VALUES and not for a table: how many row numbers, from 0, it delivers.
+pub fn values_row_count(source: &weir_proto::v1::Source) -> Option<i32> {
+    source.options.get("fields.#row.kind")?;
+    source.options.get("number-of-rows")?.parse().ok()
+}
+
 /// 0, 1 ... up to `count` - 1.
 fn numbers(count: usize) -> Result<RelRef> {
     let field = LogicalField {
