@@ -6,9 +6,10 @@ use anyhow::Context;
 use weir_common::config::{AuthConfig, Config};
 use weir_connectors::CONNECTORS;
 use weir_jobmanager::{JobManager, JobManagerHandle};
+use weir_session::Cluster;
 use weir_taskmanager::{TaskManager, TaskManagerHandle, TaskManagerOptions};
 
-use crate::{metrics_http, terminal};
+use crate::{client, metrics_http, terminal};
 
 /// More than any script on a laptop asks for; a slot that is not used costs nothing.
 const SLOTS: u32 = 64;
@@ -62,6 +63,16 @@ impl EmbeddedCluster {
             task_manager,
             folder,
             slots,
+        })
+    }
+
+    /// A client. Removes TLS and authentication from `config`, because this cluster has neither.
+    pub fn connect(&self, config: &mut Config) -> anyhow::Result<Cluster> {
+        config.tls = None;
+        config.auth = AuthConfig::default();
+        Ok(Cluster {
+            temporary_checkpoints: Some(self.checkpoint_directory()),
+            ..client::connect(config, &[self.address()])?
         })
     }
 

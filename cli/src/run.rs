@@ -14,7 +14,7 @@ use crate::jobs::{absolute, has_ended, state_name};
 use crate::python::Packer;
 use crate::settings::{self, Preamble};
 use crate::terminal::notice;
-use crate::{program, sql};
+use crate::{app, program, sql};
 
 pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
     // --local does override a cluster that the environment names.
@@ -24,7 +24,18 @@ pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
         !command.local || cluster.is_empty() || cluster == from_environment,
         "--local runs without a cluster; remove either it or --jobmanager"
     );
-    if program::kind_of(&command.file).is_some() {
+    let is_program = program::kind_of(&command.file).is_some();
+    let has_properties =
+        !command.property.is_empty() || (command.program.properties.is_some() && !is_program);
+    if app::is_application_file(&command.file) || has_properties {
+        ensure!(
+            command.local,
+            "{}: an application runs with --local, or on a cluster with `weir app deploy`",
+            command.file.display()
+        );
+        return app::run_locally(&config, command).await;
+    }
+    if is_program {
         return program::run_file(&config, command).await;
     }
     let script = weir_common::text::read(&command.file)
@@ -53,12 +64,12 @@ pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
     }
 }
 
-/// `weir sql` is what runs a script in this process.
-fn as_sql_command(command: RunCommand) -> anyhow::Result<SqlCommand> {
+/// `--set`, and the settings that other flags stand for in a local SQL job.
+pub fn local_settings(command: &RunCommand) -> anyhow::Result<Vec<String>> {
     let recovery = |key: &str, value: &str| format!("execution.state-recovery.{key}={value}");
-    let mut settings = command.settings;
+    let mut settings = command.settings.clone();
     if command.from_savepoint.is_some() {
-        settings.push(recovery("path", &absolute(command.from_savepoint)?));
+        settings.push(recovery("path", &absolute(command.from_savepoint.clone())?));
     }
     if command.allow_non_restored_state {
         settings.push(recovery("ignore-unclaimed-state", "true"));
@@ -67,7 +78,18 @@ fn as_sql_command(command: RunCommand) -> anyhow::Result<SqlCommand> {
         ClaimMode::NoClaim => recovery("claim-mode", "NO_CLAIM"),
         ClaimMode::Claim => recovery("claim-mode", "CLAIM"),
     }));
-    settings.extend(command.name.map(|name| format!("pipeline.name={name}")));
+    settings.extend(
+        command
+            .name
+            .iter()
+            .map(|name| format!("pipeline.name={name}")),
+    );
+    Ok(settings)
+}
+
+/// `weir sql` is what runs a script in this process.
+fn as_sql_command(command: RunCommand) -> anyhow::Result<SqlCommand> {
+    let settings = local_settings(&command)?;
     Ok(SqlCommand {
         file: Some(command.file),
         execute: None,
@@ -76,6 +98,7 @@ fn as_sql_command(command: RunCommand) -> anyhow::Result<SqlCommand> {
         format: command.cluster.format.into(),
         parallelism: command.parallelism,
         settings,
+        property: Vec::new(),
         jobmanager: Vec::new(),
         flink: command.program.flink,
         quiet: false,

@@ -56,8 +56,7 @@ impl Definition {
             notebook: None,
             overrides,
         };
-        let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
-        let is_yaml = ["yaml", "yml", "json"].iter().any(|it| extension == *it);
+        let is_yaml = is_application_file(path);
         if is_remote(&location) {
             anyhow::ensure!(!is_yaml, "{location}: an application file must be local");
             anyhow::ensure!(!is_notebook(path), "{location}: a notebook must be local");
@@ -271,6 +270,23 @@ pub fn properties(spec: &v1::ApplicationSpec) -> weir_sql::Properties {
     groups
         .map(|(name, group)| (name.clone(), group.values.clone()))
         .collect()
+}
+
+/// The values of `--property` flags. `None` if there is none.
+pub fn property_flags(items: &[String]) -> anyhow::Result<Option<weir_sql::Properties>> {
+    let mut file = ApplicationFile::default();
+    items
+        .iter()
+        .try_for_each(|item| set_property(&mut file, item))?;
+    Ok((!items.is_empty()).then_some(file.properties))
+}
+
+/// By its name.
+pub fn is_application_file(path: &Path) -> bool {
+    let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
+    ["yaml", "yml", "json"]
+        .iter()
+        .any(|known| extension == *known)
 }
 
 fn is_remote(location: &str) -> bool {

@@ -5,12 +5,10 @@ use weir_connectors_api::OptionReader;
 use weir_connectors_formats::{EncodedRecords, Encoder, Format};
 use weir_dataflow::Batch;
 use weir_expr::Zone;
+pub use weir_session::result_table::Row;
 use weir_session::values;
 
 use crate::args::RowFormat;
-
-/// One text per column; `None` is NULL.
-pub type Row = Vec<Option<String>>;
 
 /// Cells as text, or a row as one JSON object (a single cell).
 pub enum RowEncoder {

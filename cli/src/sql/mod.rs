@@ -10,7 +10,6 @@ mod layout;
 mod progress;
 mod prompt;
 mod render;
-mod result_table;
 mod shell;
 mod view;
 
@@ -35,7 +34,7 @@ use crate::roles::Interrupts;
 use crate::settings;
 use background::BackgroundJobs;
 pub use job::{Job, JobRunner};
-pub use render::{Display, Renderer};
+pub use render::{Display, Renderer, print_rows};
 pub use shell::SqlShell;
 
 /// The statements to run, read before anything starts.
@@ -86,6 +85,10 @@ async fn run_on(
             () = interrupts.next() => anyhow::bail!(Interrupted("interrupted while waiting for the shared catalog")),
         };
         if let Some(found) = found {
+            anyhow::ensure!(
+                command.property.is_empty(),
+                "the script needs Java; pass --property to `weir run --local` instead"
+            );
             return hosted::run(&config, command, found, (client, embedded), interrupts).await;
         }
     }
@@ -105,15 +108,10 @@ fn connect(
     command: &SqlCommand,
     embedded: Option<&EmbeddedCluster>,
 ) -> anyhow::Result<Cluster> {
-    let Some(cluster) = embedded else {
-        return client::connect(config, &command.jobmanager);
-    };
-    config.tls = None;
-    config.auth = Default::default();
-    Ok(Cluster {
-        temporary_checkpoints: Some(cluster.checkpoint_directory()),
-        ..client::connect(config, &[cluster.address()])?
-    })
+    match embedded {
+        Some(cluster) => cluster.connect(config),
+        None => client::connect(config, &command.jobmanager),
+    }
 }
 
 /// Starts the embedded cluster, unless the command names job managers.
@@ -195,6 +193,7 @@ pub async fn open_shell(
         format: command.format,
         result: command.result,
         interactive,
+        properties: crate::app::property_flags(&command.property)?,
         detached: BackgroundJobs::default(),
         attached: BackgroundJobs::default(),
     })

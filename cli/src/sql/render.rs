@@ -7,11 +7,11 @@ use serde_json::json;
 use weir_dataflow::{Batch, RowKind};
 use weir_expr::Zone;
 use weir_session::executor::Table;
+use weir_session::result_table::ResultTable;
 
 use super::cells::{Row, RowEncoder};
 use super::layout;
 use super::progress::grouped;
-use super::result_table::ResultTable;
 use crate::args::{ResultMode, RowFormat};
 use crate::terminal::{Size, Stream};
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use weir_dataflow::RowKind;
 
-use super::cells::Row;
+/// One text per column; `None` is NULL.
+pub type Row = Vec<Option<String>>;
 
 pub struct ResultTable {
     /// By arrival number.
@@ -16,6 +17,11 @@ pub struct ResultTable {
 enum Retention {
     /// All rows, with the arrival numbers of equal rows to find the target of a retraction.
     Updating(HashMap<Row, Vec<u64>>),
+    /// The last row of each key.
+    Upserting {
+        key: Vec<u32>,
+        arrivals: HashMap<Row, u64>,
+    },
     /// At most this many of the newest rows.
     Appending(usize),
 }
@@ -23,6 +29,12 @@ enum Retention {
 impl ResultTable {
     pub fn updating() -> Self {
         Self::new(Retention::Updating(HashMap::new()))
+    }
+
+    /// For a table in which a row replaces the one with the same values in the columns `key`.
+    pub fn upserting(key: Vec<u32>) -> Self {
+        let arrivals = HashMap::new();
+        Self::new(Retention::Upserting { key, arrivals })
     }
 
     /// For an append-only result, of which the newest `capacity` rows are kept.
@@ -53,6 +65,17 @@ impl ResultTable {
                 return;
             }
             Retention::Updating(index) => index.entry(row.clone()).or_default().push(self.arrivals),
+            Retention::Upserting { key, arrivals } => {
+                let cells = key.iter().filter_map(|column| row.get(*column as usize));
+                let key: Row = cells.cloned().collect();
+                if let Some(replaced) = arrivals.remove(&key) {
+                    self.rows.remove(&replaced);
+                }
+                if kind.is_retraction() {
+                    return;
+                }
+                arrivals.insert(key, self.arrivals);
+            }
             Retention::Appending(capacity) if self.rows.len() >= *capacity => {
                 self.rows.pop_first();
             }
@@ -70,7 +93,7 @@ impl ResultTable {
     /// The number of rows in the result, including those that are no longer kept.
     pub fn total(&self) -> u64 {
         match self.retention {
-            Retention::Updating(_) => self.rows.len() as u64,
+            Retention::Updating(_) | Retention::Upserting { .. } => self.rows.len() as u64,
             Retention::Appending(_) => self.arrivals,
         }
     }

@@ -1,0 +1,146 @@
+//! `weir app preview`. Doc comments of the arguments are the `--help` texts.
+
+use std::io::{Write, stdout};
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use clap::ValueHint::FilePath;
+use serde_json::json;
+use weir_common::config::Config;
+use weir_expr::Zone;
+use weir_session::executor::Table;
+use weir_trial::{SinkTable, Sinks, Style};
+
+use super::plan_preview;
+use super::sample::{End, sample};
+use crate::app::args::{Overrides, duration};
+use crate::args::{OutputFormat, RowFormat};
+use crate::program::ProgramArgs;
+use crate::roles::Interrupts;
+use crate::sql::print_rows;
+use crate::terminal::{notice, printable};
+
+/// Bounds the memory for one table.
+const ROWS_MAX: u32 = 100_000;
+
+#[derive(Debug, Clone, Args)]
+pub struct PreviewArgs {
+    /// Application file (YAML), SQL script or notebook.
+    #[arg(value_hint = FilePath)]
+    file: PathBuf,
+    /// Rows to show for each sink.
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=i64::from(ROWS_MAX)))]
+    rows: u32,
+    /// Stop reading after this time.
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration)]
+    duration: Duration,
+    /// Override a job setting. Can be repeated.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    settings: Vec<String>,
+    /// Override a runtime property, for example input.topic=orders. Can be repeated.
+    #[arg(long, value_name = "GROUP.KEY=VALUE")]
+    property: Vec<String>,
+    /// Replace all runtime properties with those of a JSON file in MSF's format.
+    #[arg(long, value_name = "FILE", value_hint = FilePath)]
+    properties: Option<PathBuf>,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
+    format: OutputFormat,
+}
+
+pub async fn run(config: &Config, args: PreviewArgs) -> anyhow::Result<()> {
+    let overrides = Overrides {
+        settings: args.settings,
+        property: args.property,
+        program: ProgramArgs {
+            properties: args.properties,
+            ..ProgramArgs::default()
+        },
+        ..Overrides::default()
+    };
+    let plan = plan_preview(config, &args.file, overrides).await?;
+    let zone = plan.graph.options.get("table.local-time-zone");
+    let style = match args.format {
+        OutputFormat::Text => {
+            Style::Text(zone.and_then(|name| Zone::parse(name)).unwrap_or(Zone::Utc))
+        }
+        OutputFormat::Json => Style::Json,
+    };
+    let mut sinks = Sinks::new(&plan.sinks, style)?;
+    let mut interrupts = Interrupts::catch()?;
+    notice(&format!(
+        "Reading the sources for up to {:?}. Nothing is written.",
+        args.duration
+    ));
+    let wanted = args.rows;
+    let end = sample(
+        config,
+        plan.graph,
+        args.duration,
+        interrupts.next(),
+        |rows| {
+            if let Some(table) = sinks.table_of(rows.sink as usize)
+                && !is_full(table, wanted)
+            {
+                rows.batches
+                    .iter()
+                    .try_for_each(|batch| table.apply(batch))?;
+            }
+            Ok(if sinks.tables.iter().all(|table| is_full(table, wanted)) {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            })
+        },
+    )
+    .await?;
+    for table in &sinks.tables {
+        let is_complete = end == End::InputEnded && table.content.total() <= u64::from(wanted);
+        print(table, wanted as usize, is_complete, args.format)?;
+    }
+    if end == End::Stopped && sinks.tables.iter().any(|table| table.content.total() == 0) {
+        notice(
+            "A sink has no rows yet. A window emits only when time has passed its end; raise \
+             --duration, or check where the sources start reading.",
+        );
+    }
+    Ok(())
+}
+
+/// The first rows of an updating table can still change.
+fn is_full(table: &SinkTable, wanted: u32) -> bool {
+    let limit = if table.updating { ROWS_MAX } else { wanted };
+    table.content.total() > u64::from(limit)
+}
+
+fn print(
+    table: &SinkTable,
+    wanted: usize,
+    is_complete: bool,
+    format: OutputFormat,
+) -> anyhow::Result<()> {
+    if format == OutputFormat::Json {
+        let rows = Vec::from_iter(table.json_rows().take(wanted)).join(", ");
+        let name = json!(table.name);
+        writeln!(
+            stdout(),
+            r#"{{"table": {name}, "complete": {is_complete}, "rows": [{rows}]}}"#
+        )?;
+        return Ok(());
+    }
+    let extent = if is_complete { "complete" } else { "partial" };
+    writeln!(stdout(), "{} ({extent})", printable(&table.name))?;
+    let shown = Table {
+        columns: table
+            .schema
+            .fields()
+            .iter()
+            .map(|field| field.name().clone())
+            .collect(),
+        boolean: None,
+        rows: table.content.rows().take(wanted).cloned().collect(),
+    };
+    print_rows(RowFormat::Text, &shown)
+}

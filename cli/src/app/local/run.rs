@@ -1,0 +1,85 @@
+//! `weir run --local` for an application file, or for code with properties.
+
+use anyhow::Context;
+use serde_json::{Value, json};
+use weir_common::config::Config;
+use weir_proto::v1;
+use weir_session::Cluster;
+
+use super::{LocalApplication, start_cluster};
+use crate::app::args::Overrides;
+use crate::app::text::warn;
+use crate::args::RunCommand;
+use crate::program::{self, LocalProgram, ProgramArgs};
+use crate::roles::Interrupts;
+use crate::settings;
+use crate::sql::{Job, JobRunner};
+
+pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
+    let overrides = Overrides {
+        parallelism: command.parallelism,
+        settings: command.settings.clone(),
+        property: command.property.clone(),
+        program: command.program.clone(),
+        ..Overrides::default()
+    };
+    let mut application = LocalApplication::read(config, &command.file, overrides)?;
+    if let Some(program) = as_program(&application).await? {
+        return program::run_loaded(config, command, program).await;
+    }
+    let flags = settings::parse(&crate::run::local_settings(&command)?)?;
+    application.spec.settings.extend(flags);
+    let mut graph = application.plan(config, weir_sql::plan_application)?;
+    // As in the service, the script does not choose where an application keeps its checkpoints.
+    graph.checkpoint.get_or_insert_default().directory.clear();
+    let interrupts = Interrupts::catch()?;
+    let (embedded, client) = start_cluster(config, &graph).await?;
+    let result = run_job(client, graph, interrupts).await;
+    embedded.shutdown().await;
+    result
+}
+
+async fn run_job(
+    client: Cluster,
+    graph: v1::JobGraph,
+    interrupts: Interrupts,
+) -> anyhow::Result<()> {
+    let submitted = client.submit_graph(graph, "").await?;
+    warn(&submitted.warnings);
+    let mut job = Job::new(submitted, &client);
+    let mut runner = JobRunner {
+        client,
+        interrupts,
+        quiet: false,
+    };
+    runner.wait(&mut job).await
+}
+
+/// `None` for native SQL.
+async fn as_program(application: &LocalApplication) -> anyhow::Result<Option<LocalProgram>> {
+    let spec = &application.spec;
+    let mut local = if application.is_program() {
+        let code = application.definition.local_code();
+        program::load(
+            &ProgramArgs::default(),
+            &code.context("the code must be a local file")?,
+        )?
+    } else if let Some(hosted) = application.hosted().await? {
+        warn(&[hosted.warning]);
+        hosted.program
+    } else {
+        return Ok(None);
+    };
+    let groups = spec.properties.iter();
+    let groups =
+        groups.map(|(name, group)| json!({ "PropertyGroupId": name, "PropertyMap": group.values }));
+    local.program = v1::Program {
+        main_class: spec.main_class.clone(),
+        arguments: spec.arguments.clone(),
+        flink_version: spec.flink_version.clone(),
+        properties_json: groups.collect::<Value>().to_string(),
+        settings: application.settings(),
+        ..local.program
+    };
+    Ok(Some(local))
+}

@@ -1,0 +1,221 @@
+//! `weir test`. Doc comments of the arguments are the `--help` texts.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::io::{Write, stdout};
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use clap::ValueHint::FilePath;
+use serde_json::json;
+use weir_common::config::Config;
+use weir_connectors::CONNECTORS;
+use weir_session::preview::Preview;
+use weir_taskmanager::{PythonHost, PythonOptions};
+use weir_trial::{Case, CaseReport, Outcome, TestFile, Trial, json_lines, junit};
+
+use super::plan_preview;
+use super::sample::sample;
+use crate::app::args::{Overrides, duration};
+use crate::args::OutputFormat;
+use crate::errors;
+use crate::terminal::{notice, printable};
+
+#[derive(Debug, Clone, Args)]
+pub struct TestArgs {
+    /// Test files (YAML).
+    #[arg(value_name = "FILE", value_hint = FilePath, required = true)]
+    files: Vec<PathBuf>,
+    /// Run only the cases whose names contain this text.
+    #[arg(long, value_name = "TEXT")]
+    case: Option<String>,
+    /// Write a report in JUnit XML.
+    #[arg(long, value_name = "FILE", value_hint = FilePath)]
+    junit: Option<PathBuf>,
+    /// Override a runtime property, for example input.topic=orders. Can be repeated.
+    #[arg(long, value_name = "GROUP.KEY=VALUE")]
+    property: Vec<String>,
+    /// Create the missing .jsonl files of 'given' from the real sources.
+    #[arg(long)]
+    record: bool,
+    /// Rows to record for each file.
+    #[arg(long, value_name = "N", default_value_t = 100, requires = "record", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    rows: u32,
+    /// Stop recording a file after this time.
+    #[arg(long, value_name = "DURATION", default_value = "10s", requires = "record", value_parser = duration)]
+    duration: Duration,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
+    format: OutputFormat,
+}
+
+pub async fn run(config: &Config, args: TestArgs) -> anyhow::Result<()> {
+    let mut runner = Runner {
+        config,
+        args: &args,
+        directory: tempfile::tempdir().context("cannot create a temporary directory")?,
+        reports: Vec::new(),
+    };
+    for path in &args.files {
+        runner.run_file(path).await?;
+    }
+    let reports = &runner.reports;
+    if let Some(path) = &args.junit {
+        write(path, &junit(reports))?;
+    }
+    ensure!(
+        !reports.is_empty(),
+        "no case has a name that matches --case"
+    );
+    let total = reports.len();
+    let passed = reports
+        .iter()
+        .filter(|report| report.outcome == Outcome::Passed)
+        .count();
+    ensure!(
+        passed == total,
+        "{} of {total} cases failed",
+        total - passed
+    );
+    notice(&format!("{passed} of {total} cases passed."));
+    Ok(())
+}
+
+struct Runner<'a> {
+    config: &'a Config,
+    args: &'a TestArgs,
+    /// For the code of Python functions.
+    directory: tempfile::TempDir,
+    reports: Vec<CaseReport>,
+}
+
+impl Runner<'_> {
+    /// Fails only if it cannot print. An invalid file counts as one case.
+    async fn run_file(&mut self, path: &Path) -> anyhow::Result<()> {
+        let file = match TestFile::read(path) {
+            Ok(file) => file,
+            Err(error) => return self.report(path, "(file)", Err(error.into()), Duration::ZERO),
+        };
+        let wanted = self.args.case.clone().unwrap_or_default();
+        let mut plans = HashMap::new();
+        for case in file.cases.iter().filter(|case| case.name.contains(&wanted)) {
+            let started = Instant::now();
+            let result = self.run_case(&file, case, &mut plans).await;
+            self.report(path, &case.name, result, started.elapsed())?;
+        }
+        Ok(())
+    }
+
+    async fn run_case(
+        &self,
+        file: &TestFile,
+        case: &Case,
+        plans: &mut HashMap<PathBuf, Preview>,
+    ) -> anyhow::Result<Outcome> {
+        let plan: &Preview = match plans.entry(case.application.clone()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => {
+                let overrides = Overrides {
+                    settings: file.settings.clone(),
+                    property: [file.properties.as_slice(), self.args.property.as_slice()].concat(),
+                    ..Overrides::default()
+                };
+                new.insert(plan_preview(self.config, &case.application, overrides).await?)
+            }
+        };
+        let trial = Trial {
+            case,
+            plan,
+            connectors: CONNECTORS,
+        };
+        while self.args.record
+            && let Some((path, scan)) = trial.missing_recording()?
+        {
+            let recorded = self.record(Preview::of(scan, CONNECTORS)?, path).await;
+            recorded.with_context(|| format!("cannot record {}", path.display()))?;
+        }
+        let (options, runtime) = (
+            PythonOptions::new(self.config),
+            tokio::runtime::Handle::current(),
+        );
+        let folder = self.directory.path().join("job");
+        let python = PythonHost::new(&plan.graph, &options, &folder, &self.config.s3, &runtime);
+        Ok(tokio::task::block_in_place(|| trial.run(&python))?)
+    }
+
+    async fn record(&self, scan: Preview, path: &Path) -> anyhow::Result<()> {
+        let sink = scan.sinks.first().context("the job has no sink")?;
+        let (wanted, duration) = (self.args.rows as usize, self.args.duration);
+        let mut lines: Vec<String> = Vec::new();
+        sample(
+            self.config,
+            scan.graph,
+            duration,
+            std::future::pending(),
+            |rows| {
+                for batch in &rows.batches {
+                    let count = batch.num_rows().min(wanted - lines.len());
+                    lines.extend(json_lines(&batch.slice(0, count), &sink.schema)?);
+                }
+                Ok(if lines.len() < wanted {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                })
+            },
+        )
+        .await?;
+        ensure!(
+            !lines.is_empty(),
+            "table '{}' delivered no rows; raise --duration, or check where it starts reading",
+            sink.table
+        );
+        write(path, &lines.concat())?;
+        notice(&format!(
+            "Recorded {} rows in {}.",
+            lines.len(),
+            path.display()
+        ));
+        Ok(())
+    }
+
+    fn report(
+        &mut self,
+        path: &Path,
+        name: &str,
+        result: anyhow::Result<Outcome>,
+        duration: Duration,
+    ) -> anyhow::Result<()> {
+        let file = path.display().to_string();
+        let outcome = result.unwrap_or_else(|error| Outcome::Error(errors::message(&error)));
+        let (status, message) = (outcome.status(), outcome.message());
+        if self.args.format == OutputFormat::Json {
+            let duration_ms = duration.as_millis() as u64;
+            let object = json!({ "file": file, "name": name, "status": status, "message": message, "duration_ms": duration_ms });
+            writeln!(stdout(), "{object}")?;
+        } else {
+            writeln!(stdout(), "{status:6}  {file}: {}", printable(name))?;
+            match outcome {
+                Outcome::Passed => {}
+                Outcome::Failed(_) => writeln!(stdout(), "{}", printable(message))?,
+                Outcome::Error(_) => notice(&format!("error: {}", printable(message))),
+            }
+        }
+        self.reports.push(CaseReport {
+            file,
+            name: name.to_owned(),
+            outcome,
+            duration,
+        });
+        Ok(())
+    }
+}
+
+fn write(path: &Path, content: &str) -> anyhow::Result<()> {
+    let created = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+    let written = created.and_then(|()| std::fs::write(path, content));
+    written.with_context(|| format!("cannot write {}", path.display()))
+}

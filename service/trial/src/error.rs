@@ -1,0 +1,66 @@
+//! Why a case cannot be run to its end.
+
+use std::path::{Path, PathBuf};
+
+use weir_session::values::ValueError;
+
+pub(crate) type Result<T, E = TrialError> = std::result::Result<T, E>;
+
+#[derive(Debug, thiserror::Error)]
+pub enum TrialError {
+    #[error("{}: line {line}: {message}", .file.display())]
+    Invalid {
+        file: PathBuf,
+        line: usize,
+        message: String,
+    },
+    #[error("cannot read {}: {cause}", .file.display())]
+    Unreadable {
+        file: PathBuf,
+        cause: std::io::Error,
+    },
+    #[error("the script uses different tables that are named '{0}'; rename one of them")]
+    Ambiguous(String),
+    #[error(transparent)]
+    Job(#[from] weir_dataflow::Error),
+    #[error(transparent)]
+    Value(#[from] ValueError),
+}
+
+/// A mistake in a file that the caller knows.
+#[derive(Debug)]
+pub(crate) struct Mistake {
+    pub line: usize,
+    pub message: String,
+}
+
+impl Mistake {
+    pub fn new(line: usize, message: impl Into<String>) -> Self {
+        let message = message.into();
+        Self { line, message }
+    }
+
+    /// `what` is a noun such as "column".
+    pub fn unknown<'a>(
+        line: usize,
+        what: &str,
+        name: &str,
+        known: impl IntoIterator<Item = &'a str>,
+    ) -> Self {
+        let known: Vec<&str> = known.into_iter().collect();
+        let advice = match weir_sql::error::nearest(name, known.iter().copied()) {
+            Some(nearest) => format!("did you mean '{nearest}'?"),
+            None if known.is_empty() => "there is none".to_owned(),
+            None => format!("expected one of {}", known.join(", ")),
+        };
+        Self::new(line, format!("unknown {what} '{name}'; {advice}"))
+    }
+
+    pub fn in_file(self, file: &Path) -> TrialError {
+        TrialError::Invalid {
+            file: file.to_owned(),
+            line: self.line,
+            message: self.message,
+        }
+    }
+}

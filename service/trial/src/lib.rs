@@ -1,0 +1,24 @@
+//! Tries a planned SQL application with its tables replaced: test files, their execution and their reports.
+//!
+//! Must never open a connector or know a cluster.
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
+mod case;
+mod columns;
+mod diff;
+mod error;
+mod file;
+mod job;
+mod replacements;
+mod report;
+mod rows;
+mod sinks;
+mod sources;
+mod tree;
+
+pub use case::Trial;
+pub use error::TrialError;
+pub use file::{Case, TestFile};
+pub use report::{CaseReport, Outcome, junit};
+pub use rows::json_lines;
+pub use sinks::{SinkTable, Sinks, Style};

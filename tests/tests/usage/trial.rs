@@ -1,0 +1,160 @@
+//! `weir test`, `weir app preview` and local runs of application files.
+
+use std::path::Path;
+
+use tempfile::TempDir;
+use weir_tests::process::weir;
+use weir_tests::said::{Said, said};
+
+const SCRIPT: &str = "
+CREATE TABLE orders (shop INT, amount INT, note STRING)
+  WITH ('connector' = 'filesystem', 'path' = '${input.path}', 'format' = 'csv');
+CREATE TABLE big (amount INT) WITH ('connector' = 'filesystem', 'path' = 'big', 'format' = 'csv');
+CREATE TABLE totals (shop INT, total INT) WITH ('connector' = 'print');
+INSERT INTO big SELECT amount FROM orders WHERE amount > 2;
+INSERT INTO totals SELECT shop, SUM(amount) FROM orders GROUP BY shop;";
+
+struct Project(TempDir);
+
+impl Project {
+    /// The first of `cases` is on line 3 of `test.yaml`.
+    fn new(cases: &[&str]) -> Self {
+        let project = Self(tempfile::tempdir().unwrap());
+        project.write("app.sql", SCRIPT);
+        project.write(
+            "app.yaml",
+            "name: a\ncode: app.sql\nproperties: {input: {path: orders.csv}}",
+        );
+        project.write("orders.csv", "1,2,a\n1,3,b\n");
+        project.write(
+            "test.yaml",
+            &format!("application: app.yaml\ncases:\n- {}", cases.join("\n- ")),
+        );
+        project
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.0.path().join(name), text).unwrap();
+    }
+
+    fn read(&self, name: &str) -> String {
+        std::fs::read_to_string(self.0.path().join(name)).unwrap()
+    }
+
+    fn has_output(&self) -> bool {
+        self.0.path().join("big").exists()
+    }
+
+    fn run(&self, line: &str) -> Said {
+        said(weir().current_dir(self.0.path()).args(line.split(' ')))
+    }
+}
+
+#[test]
+fn every_sql_example_has_a_test_that_passes() {
+    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples");
+    let files = |directory: &str, ending: &str| -> Vec<_> {
+        let entries = examples.join(directory).read_dir().unwrap();
+        let paths = entries.map(|entry| entry.unwrap().path());
+        paths
+            .filter(|path| path.to_string_lossy().ends_with(ending))
+            .collect()
+    };
+    let tests = files(".", ".sql")
+        .into_iter()
+        .map(|script| script.with_extension("test.yaml"));
+    said(weir().arg("test").args(tests)).fine();
+    let nexmark = said(weir().arg("test").args(files("nexmark", ".test.yaml")));
+    assert_eq!(
+        nexmark.fine().lines().count(),
+        files("nexmark", ".sql").len()
+    );
+}
+
+#[test]
+fn differences_and_mistakes_are_reported_at_their_lines() {
+    let project = Project::new(&[
+        "{name: a, given: {orders: [{shop: 1, amount: 2}]}, expect: {totals: [{total: 3}]}}",
+        "{name: b, given: {order: []}, expect: {totals: []}}",
+        "{name: c, expect: {totals: [{totl: 1}]}}",
+        "{name: d, given: {orders: [{amount: 1.5}]}, expect: {totals: []}}",
+        "{name: e, given: {orders: [{$op: -D}]}, expect: {totals: []}}",
+        "{name: f, given: {orders: [{amount: 3}]}, expect: {big: [{amount: 3}]}}",
+    ]);
+    let result = project.run("test test.yaml --junit report.xml");
+    result.refuses(&[
+        "line 4: unknown source table 'order'; did you mean 'orders'?",
+        "line 5: unknown column 'totl'",
+        "line 6: column 'amount': expected INT",
+        "line 7: table 'orders' is not read as a changelog",
+    ]);
+    assert!(
+        result.out.contains("- {\"total\": 3}\n+ {\"total\": 2}\n"),
+        "{result:?}"
+    );
+    assert!(
+        project
+            .read("report.xml")
+            .contains(r#"tests="6" failures="1" errors="4""#)
+    );
+    assert!(!project.has_output());
+}
+
+#[test]
+fn a_changelog_is_joined_with_values() {
+    let project = Project::new(&[
+        "{name: a, given: {stock: [{id: 1}, {id: 2}, {$op: -D, id: 1}]}, expect: {result: [{label: two}]}}",
+    ]);
+    project.write(
+        "app.sql",
+        "CREATE TABLE stock (id INT) WITH ('connector' = 'filesystem', 'path' = 'none', 'format' = 'debezium-json');
+         SELECT label FROM stock JOIN (VALUES (1, 'one'), (2, 'two')) AS v (n, label) ON id = n;",
+    );
+    project.run("test test.yaml").fine();
+}
+
+#[test]
+fn a_recording_has_all_columns_and_is_made_once() {
+    let project =
+        Project::new(&["{name: a, given: {orders: orders.jsonl}, expect: {totals: [{total: 2}]}}"]);
+    project
+        .run("test test.yaml --record --rows 1 --duration 60s")
+        .fine();
+    project.run("test test.yaml --record").fine();
+    assert_eq!(
+        project.read("orders.jsonl"),
+        "{\"shop\": 1, \"amount\": 2, \"note\": \"a\"}\n"
+    );
+    assert!(!project.has_output());
+}
+
+#[test]
+fn a_preview_writes_nothing() {
+    let project = Project::new(&[]);
+    let result = project.run("app preview app.yaml --format json --duration 60s");
+    for table in [
+        r#"{"table": "big", "complete": true, "rows": [{"amount": 3}]}"#,
+        r#"{"table": "totals", "complete": true, "rows": [{"shop": 1, "total": 5}]}"#,
+    ] {
+        assert!(result.fine().contains(table), "{result:?}");
+    }
+    assert!(!project.has_output());
+}
+
+#[test]
+fn an_application_runs_locally_with_its_properties() {
+    for line in [
+        "run --local app.yaml",
+        "run --local app.sql --properties groups.json",
+        "sql app.sql --property input.path=orders.csv",
+    ] {
+        let project = Project::new(&[]);
+        project.write(
+            "groups.json",
+            r#"[{"PropertyGroupId": "input", "PropertyMap": {"path": "orders.csv"}}]"#,
+        );
+        let result = project.run(line);
+        assert!(result.fine().contains("[1, 5]"), "{line}: {result:?}");
+        assert!(project.has_output(), "{line}");
+    }
+}
