@@ -8,6 +8,7 @@ mod definition;
 mod deploy;
 mod inspect;
 mod json;
+mod local;
 mod notebook;
 mod program;
 mod progress;
@@ -19,11 +20,15 @@ mod wait;
 use weir_common::config::Config;
 
 pub use args::AppCommand;
+pub use definition::{is_application_file, property_flags};
+pub use local::run::run as run_locally;
+pub use local::test::{TestArgs, run as run_tests};
 pub use recover::{RecoverArgs, recover};
 
 pub async fn run(config: &Config, command: AppCommand) -> anyhow::Result<()> {
     match command {
         AppCommand::Deploy(args) => deploy::run(config, *args).await,
+        AppCommand::Preview(args) => local::preview::run(config, args).await,
         AppCommand::Cancel(args) => backfill::cancel(config, args).await,
         AppCommand::Import(args) => notebook::import(config, args),
         AppCommand::List(args) => inspect::list(config, args).await,

@@ -71,6 +71,8 @@ impl Cli {
             | Command::Run(RunCommand { local: true, .. })
             | Command::Session(_)
             | Command::Plan(_)
+            | Command::Test(_)
+            | Command::App(AppCommand::Preview(_))
             | Command::Jobmanager(JobManagerCommand { change: None, .. })
             | Command::Taskmanager(TaskManagerCommand { action: None }) => {
                 Config::load_checked(file, &flags, check)?
@@ -113,10 +115,14 @@ pub enum Command {
     /// Deploy and manage applications.
     #[command(subcommand)]
     App(AppCommand),
+    /// Test SQL applications with given and expected rows. Needs no service.
+    Test(crate::app::TestArgs),
     /// Take over the applications and the catalog of a lost cluster from the storage.
     Recover(crate::app::RecoverArgs),
     /// Run SQL from a script or an interactive prompt.
     Sql(SqlCommand),
+    /// Sample files, a Kafka topic or a Kinesis stream, and print a CREATE TABLE statement.
+    Infer(crate::infer::InferArgs),
     /// Start JupyterLab, connected to a service.
     Studio(StudioArgs),
     /// Start a job manager, or list, add and remove job managers.
@@ -257,6 +263,9 @@ pub struct SqlCommand {
     /// Apply a setting as SET does, for example "pipeline.name=orders". Can be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// Define a runtime property, for example input.topic=orders. Can be repeated.
+    #[arg(long, value_name = "GROUP.KEY=VALUE")]
+    pub property: Vec<String>,
     /// Comma-separated job managers of the cluster to use. Default: an embedded cluster.
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
     pub jobmanager: Vec<String>,
@@ -321,6 +330,7 @@ pub struct ClusterCommand {
 #[derive(Debug, Clone, Args)]
 pub struct RunCommand {
     /// A .jar, a PyFlink .zip or .py, or a SQL script, where each INSERT or STATEMENT SET becomes one job.
+    /// With --local, also an application file.
     pub file: PathBuf,
     /// Run in this process instead of on a cluster. Implies --wait.
     #[arg(long)]
@@ -333,6 +343,9 @@ pub struct RunCommand {
     /// Apply a setting, as a SET at the start of a script does. Can be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// With --local: set a runtime property, for example input.topic=orders. Can be repeated.
+    #[arg(long, value_name = "GROUP.KEY=VALUE")]
+    pub property: Vec<String>,
     /// Restore state from this savepoint or checkpoint (path or URL). A program also takes Flink's savepoints.
     #[arg(long, value_name = "PATH", value_hint = FilePath)]
     pub from_savepoint: Option<String>,

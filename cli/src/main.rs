@@ -13,6 +13,7 @@ mod embedded;
 mod errors;
 mod flink;
 mod gateway;
+mod infer;
 mod jobs;
 mod listing;
 mod members;
@@ -104,6 +105,8 @@ fn run(cli: Cli) -> anyhow::Result<()> {
 fn start_logging(cli: &Cli, config: &Config) {
     // A prompt or a result on the screen is not to be torn apart by progress reports of the engine.
     let has_output = match &cli.command {
+        Command::Infer(_) => true,
+        Command::Test(_) | Command::App(app::AppCommand::Preview(_)) => true,
         Command::Run(command) => command.local || program::kind_of(&command.file).is_some(),
         command => matches!(command, Command::Sql(_) | Command::Session(_)),
     };
@@ -130,10 +133,12 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     match cli.command {
         Command::Serve(args) => serve::run(config, args).await,
         Command::App(command) => app::run(&config, command).await,
+        Command::Test(args) => app::run_tests(&config, args).await,
         Command::Recover(args) => app::recover(&config, args).await,
         Command::Operator(args) => operator::run(config, args).await,
         Command::Sql(command) => sql::run(config, command).await,
         Command::Session(args) => session::run(config, args).await,
+        Command::Infer(args) => infer::run(&config, args).await,
         Command::Studio(args) => studio::run(&config, &cli.shared, args),
         Command::Jobmanager(command) => match command.change {
             None => roles::job_manager(config).await,

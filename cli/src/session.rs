@@ -78,6 +78,7 @@ pub async fn run(mut config: Config, args: SessionArgs) -> anyhow::Result<()> {
         format: RowFormat::Json,
         parallelism: args.parallelism,
         settings: args.settings,
+        property: Vec::new(),
         jobmanager: args.jobmanager,
         quiet: true,
     };

@@ -47,7 +47,7 @@ mod worker;
 pub use deploy::open::Connectors;
 pub use governor::{Allocator, limit_resident_memory};
 pub use hosted::{HostedOptions, Stuck};
-pub use python::PythonOptions;
+pub use python::{PythonHost, PythonOptions};
 pub use server::{StartError, TaskManager, TaskManagerHandle, TaskManagerOptions};
 pub use worker::{
     Assignment, Hosting, InspectAssignment, JobAssignment, Parent, PlanAssignment, WorkerError,

@@ -18,6 +18,8 @@ use crate::program::ProgramArgs;
 pub enum AppCommand {
     /// Create or update an application, start it and wait until it runs.
     Deploy(Box<DeployArgs>),
+    /// Show what each sink would receive. Writes nothing and needs no service.
+    Preview(super::local::preview::PreviewArgs),
     /// Cancel the backfill in progress. The current version keeps running.
     Cancel(NameArgs),
     /// Convert a Zeppelin note of MSF Studio (.zpln) to a Jupyter notebook.
@@ -73,7 +75,7 @@ pub struct WaitArgs {
 }
 
 /// A number without a unit means seconds.
-fn duration(text: &str) -> Result<Duration, String> {
+pub(super) fn duration(text: &str) -> Result<Duration, String> {
     let seconds = text.parse::<u32>().map(|it| u64::from(it) * 1000);
     let millis = seconds.or_else(|_| parse_duration_ms(text));
     let millis = millis.map_err(|expected| format!("expected {expected}"))?;
@@ -165,9 +167,12 @@ pub struct DeployArgs {
     /// do not run.
     #[arg(long)]
     pub execute: bool,
-    /// Check the new version and print its effect on state, but change nothing.
+    /// Check the new version and its connections, and print its effect on state, but change nothing.
     #[arg(long)]
     pub dry_run: bool,
+    /// Check the tables' connections, and fail without changing anything unless all pass.
+    #[arg(long)]
+    pub require_connections: bool,
     /// Store the version, but do not start an application that is not running.
     #[arg(long)]
     pub no_start: bool,

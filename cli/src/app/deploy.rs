@@ -45,6 +45,7 @@ pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
     let request = v1::DeployApplicationRequest {
         request_id: request_id(),
         dry_run: args.dry_run,
+        require_connections: args.require_connections,
         restore: Some(args.restore.to_proto()?),
         backfill: args.replay.to_proto(),
         no_start: args.no_start,

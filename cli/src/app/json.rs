@@ -139,6 +139,10 @@ pub fn standalone_snapshot(listed: &v1::StandaloneSnapshot) -> Value {
 }
 
 pub fn deployment(name: &str, response: &v1::DeployApplicationResponse, dry_run: bool) -> Value {
+    let connection = |connection: &v1::TableConnection| {
+        let error = (!connection.error.is_empty()).then_some(&connection.error);
+        json!({ "table": connection.table, "error": error })
+    };
     let effect = |effect: &v1::StateEffect| json!({ "operator": effect.operator, "action": effect.action, "reason": effect.reason });
     let fields = json!({
         "name": name,
@@ -146,6 +150,7 @@ pub fn deployment(name: &str, response: &v1::DeployApplicationResponse, dry_run:
         "change": short(response.change().as_str_name()),
         "version": response.version,
         "dry_run": dry_run,
+        "connections": response.connections.iter().map(connection).collect::<Value>(),
         "effects": response.effects.iter().map(effect).collect::<Value>(),
         "warnings": response.warnings,
         "backfill": response.backfill.as_ref().map(|plan| json!({ "sinks": plan.sinks })),

@@ -13,6 +13,7 @@ use super::backfill;
 use super::json::{self, condition_name, short, status_name};
 use crate::jobs::state_name;
 use crate::listing::{fit, lines, table, time};
+use crate::status::row_problems;
 use crate::status::units::{bytes, duration};
 use crate::status::wrap;
 use crate::terminal::{Stream, notice, printable};
@@ -92,6 +93,7 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
         ("autoscaler", response.autoscaling.clone()),
         ("job", job.map(job_line).unwrap_or_default()),
     ];
+    fields.extend(response.job.iter().flat_map(row_problems::fields));
     fields.extend(backups(response, &spec));
     if let Some(operation) = &response.operation {
         let (title, result) = (title(operation), result(operation));
@@ -322,6 +324,14 @@ pub fn dry_run(name: &str, response: &v1::DeployApplicationResponse) -> String {
         );
     }
     for line in backfill::plan_or_hint(response) {
+        headline = format!("{headline}\n{}", wrapped(&line));
+    }
+    let connected: Vec<&str> = (response.connections.iter())
+        .filter(|connection| connection.error.is_empty())
+        .map(|connection| connection.table.as_str())
+        .collect();
+    if !connected.is_empty() {
+        let line = format!("Connection check passed: {}", connected.join(", "));
         headline = format!("{headline}\n{}", wrapped(&line));
     }
     // A backfill rebuilds the state of every operator.

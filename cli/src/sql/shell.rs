@@ -26,6 +26,8 @@ pub struct SqlShell {
     pub format: RowFormat,
     pub result: ResultMode,
     pub interactive: bool,
+    /// Without any, `${...}` is ordinary text.
+    pub properties: Option<weir_sql::Properties>,
     /// Jobs that the session does not wait for.
     pub detached: BackgroundJobs,
     /// Jobs that a script waits for at its end.
@@ -35,7 +37,11 @@ pub struct SqlShell {
 impl SqlShell {
     /// Runs statements until one fails. Nothing runs if one of them cannot be parsed.
     pub async fn run_statements(&mut self, script: &str) -> anyhow::Result<()> {
-        for statement in weir_sql::parse_script(script)? {
+        let statements = match &self.properties {
+            Some(properties) => weir_sql::parse_with_properties(script, properties)?,
+            None => weir_sql::parse_script(script)?,
+        };
+        for statement in statements {
             let planned = self.plan(&statement).await?;
             self.runner.warn(&planned.warnings);
             let (zone, waits) = (planned.zone, planned.waits_for_job);

@@ -425,7 +425,11 @@ impl ConnectorRegistry {
         OptionReader::new(connector, options).with_secrets(self.secrets(connector))
     }
 
-    fn resolved(
+    /// The source with the values of its secret references. Blocks.
+    ///
+    /// # Errors
+    /// If a secret is missing or a local path is not allowed.
+    pub fn resolved(
         self,
         spec: &v1::Source,
         access: &JobAccess,

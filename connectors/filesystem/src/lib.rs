@@ -31,6 +31,7 @@ mod positions;
 mod pruning;
 mod reader;
 mod replay;
+mod sample;
 mod scan;
 mod sink;
 mod source;
@@ -58,6 +59,8 @@ use weir_snapshot::SnapshotError;
 pub use factory::FACTORIES;
 use options::{Gathering, SinkOptions, SourceOptions};
 use partition::Partitioner;
+pub use sample::{ListedFile, Listing};
+pub use text::excel_delimiter;
 
 /// Metadata columns of a file.
 fn metadata() -> Vec<(String, LogicalType)> {

@@ -32,6 +32,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 pub use cdc::is_of_value;
+pub use csv::{CsvLine, CsvLines};
 pub use layout::Layout;
 pub use nulled::NulledField;
 pub use problems::DecodeProblems;

@@ -161,5 +161,6 @@ fn operator() -> OperatorInfo {
         subtask: 0,
         parallelism: 1,
         max_parallelism: 1,
+        row_problems: Default::default(),
     }
 }

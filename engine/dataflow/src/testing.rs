@@ -15,6 +15,7 @@ use weir_proto::v1;
 use crate::batch::{Batch, RowKind};
 use crate::error::{Error, Result};
 use crate::operator::{Context, OpenContext, Operator, OperatorInfo, OperatorStates};
+use crate::pipeline::Emitted;
 use crate::state::{KeyedState, StateTable, StateWrites, Visit};
 use crate::waker::SlotWaker;
 
@@ -266,6 +267,26 @@ impl Harness {
     /// Rows on an input.
     pub fn push(&mut self, input: usize, batch: Batch) -> Result<()> {
         self.run(|operator, context| operator.process(input, batch, context))
+    }
+
+    /// Emits what is left of the pushed batches. `false` if the operator still waits for another thread or process.
+    pub fn finish_batch(&mut self) -> Result<bool> {
+        self.run(|operator, context| {
+            operator.advance(context)?;
+            if let Some(pipeline) = operator.pipeline() {
+                pipeline.check()?;
+                while pipeline.emit_next(context)? != Emitted::Nothing {}
+            }
+            while operator.has_more() {
+                operator.emit_more(context)?;
+            }
+            operator.can_be_cut()
+        })
+    }
+
+    /// The end of the attempt.
+    pub fn close(&mut self) {
+        self.operator.close();
     }
 
     /// Whether the operator takes a batch now.

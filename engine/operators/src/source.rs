@@ -339,6 +339,11 @@ impl SourceOperator {
         self.watermarks.taken()
     }
 
+    /// Raises [`Self::watermark`] without a row. The caller forwards it.
+    pub fn advance_watermark(&mut self, watermark_ms: i64) {
+        self.watermarks.resume_at(Some(watermark_ms));
+    }
+
     /// Whether the table declares a watermark.
     pub fn has_watermark(&self) -> bool {
         self.watermark_expr.is_some()

@@ -23,6 +23,8 @@ pub struct ReplacedSink {
     pub primary_key: Vec<u32>,
     /// The sink accepts updates and deletions.
     pub updating: bool,
+    /// A row replaces the one with the same primary key.
+    pub upserts: bool,
 }
 
 impl Preview {
@@ -70,15 +72,21 @@ fn replace(
     let schema = decode_schema(&sink.schema)?;
     // The planner has added it, and a table may not have it.
     sink.options.remove(OVERWRITE_OPTION);
-    let description =
-        connectors.describe_sink(&sink.connector, &sink.options, &schema, &sink.primary_key)?;
+    let accepts = if sink.connector == COLLECT {
+        Accepts::All
+    } else {
+        connectors
+            .describe_sink(&sink.connector, &sink.options, &schema, &sink.primary_key)?
+            .accepts
+    };
     COLLECT.clone_into(&mut sink.connector);
     sink.options.clear();
     Ok(ReplacedSink {
         table: sink.table.clone(),
         schema,
         primary_key: sink.primary_key.clone(),
-        updating: description.accepts != Accepts::InsertOnly,
+        updating: accepts != Accepts::InsertOnly,
+        upserts: accepts == Accepts::Upsert && !sink.primary_key.is_empty(),
     })
 }
 

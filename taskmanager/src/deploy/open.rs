@@ -13,7 +13,8 @@ use weir_common::config::S3Config;
 use weir_common::ids::{AttemptId, JobId, SubtaskId};
 use weir_common::key_group::{KeyGroupRange, hash_key};
 use weir_connectors_api::{
-    ConnectorRegistry, JobManagers, LookupContext, SinkContext, SourceContext, latency,
+    CheckContext, ConnectorRegistry, JobManagers, LookupContext, SinkContext, SourceContext,
+    latency,
 };
 use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::schema::decode_schema;
@@ -47,6 +48,11 @@ pub trait Connectors: Send + Sync {
         Duration::ZERO
     }
 
+    /// See [`ConnectorRegistry::check_connection`].
+    fn check_connection(&self, context: &CheckContext) -> Result<()> {
+        ConnectorRegistry::EMPTY.check_connection(context)
+    }
+
     /// A reader for one subtask.
     fn open_source(
         &self,
@@ -68,6 +74,10 @@ pub trait Connectors: Send + Sync {
 }
 
 impl Connectors for ConnectorRegistry {
+    fn check_connection(&self, context: &CheckContext) -> Result<()> {
+        ConnectorRegistry::check_connection(*self, context)
+    }
+
     fn source_wait(&self, graph: &v1::JobGraph, uid: &str) -> Duration {
         latency::source_wait(graph, uid, *self)
     }
@@ -404,7 +414,7 @@ impl Site {
             buffer_bytes: self.connector_bytes,
             ..SourceContext::new(context, schema, splits, &self.graph, wait, access, runtime)
         };
-        let python = crate::python::open_in_source(self, spec, context)?;
+        let python = crate::PythonHost::of(self).open_in_source(spec, context)?;
         let reader = self.connectors.open_source(spec, source)?;
         let replay = self
             .graph
@@ -482,7 +492,7 @@ impl Site {
                 Box::new(LookupJoinOperator::new(join.clone(), table)?)
             }
             Some(kind) if !kind.python_functions().is_empty() => {
-                crate::python::open(self, kind, spec.every_change, context)?
+                crate::PythonHost::of(self).open(kind, spec.every_change, context)?
             }
             _ => weir_operators::create(spec)?,
         };

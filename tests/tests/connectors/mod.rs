@@ -12,6 +12,7 @@ mod files;
 mod firehose;
 mod formats;
 mod http;
+mod infer;
 mod interop;
 mod jdbc;
 mod kafka_brokers;

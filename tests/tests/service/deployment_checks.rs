@@ -73,15 +73,21 @@ fn a_dry_run_finds_a_missing_topic_and_does_not_create_it() {
         assert_eq!(warnings.matches("does not exist").count(), 2, "{warnings}");
     }
     create_topic(&brokers, &topic, 1).unwrap();
-eventually("the topic is found", TIMEOUT, || (dry_run(&service, &table, &table) == "[]").then_some(())).unwrap();
+    eventually("the topic is found", TIMEOUT, || {
+        (dry_run(&service, &table, &table) == "[]").then_some(())
+    })
+    .unwrap();
 }
 
 #[test]
 fn a_deployment_names_other_jobs_with_its_destination() {
     let service = Service::start().unwrap();
     let output = files(&service, "out");
-    service.deploy("first", &copy(GENERATOR, &output), "").fine();
-    let warnings = |file: &str| service.app_json(&["deploy", file, "--no-start"])["warnings"].to_string();
+    service
+        .deploy("first", &copy(GENERATOR, &output), "")
+        .fine();
+    let warnings =
+        |file: &str| service.app_json(&["deploy", file, "--no-start"])["warnings"].to_string();
     assert_eq!(warnings("first.yaml"), "[]");
     let expected = "application 'first' also writes to path";
     assert_has(&dry_run(&service, GENERATOR, &output), expected);

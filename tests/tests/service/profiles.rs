@@ -280,6 +280,34 @@ fn user_code_reads_the_files_of_the_service() {
     };
     assert!(read("shop").fine().contains(&token("admin")));
     read("pay").refuses(&["profile 'pay' does not allow user code"]);
+
+    let call = format!(
+        "SELECT n + CHAR_LENGTH(content('{}'))",
+        service.path("files.py").display()
+    );
+    let script = format!(
+        "SET 'python.files' = 'files.py'; CREATE TEMPORARY FUNCTION content AS 'files.content' LANGUAGE PYTHON; {}",
+        IDLE.replace("SELECT n", &call)
+    );
+    service.write("a.sql", script);
+    said(
+        service
+            .command(&["app", "deploy", "a.sql", "--profile", "shop"])
+            .envs(environment),
+    )
+    .fine();
+    service.kill_all();
+    let config = std::fs::read_to_string(service.path("weir.yaml")).unwrap();
+    service.write(
+        "weir.yaml",
+        config.replace(r#""user_code":true"#, r#""user_code":false"#),
+    );
+    service.restart().unwrap();
+    service
+        .wait_until("a", "its code is refused", |status| {
+            status.to_string().contains("no longer allows user code")
+        })
+        .unwrap();
 }
 
 #[test]

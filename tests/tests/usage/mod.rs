@@ -16,3 +16,4 @@ mod prompt;
 mod sql_output;
 mod submission;
 mod tls;
+mod trial;

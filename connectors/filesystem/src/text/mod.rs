@@ -17,6 +17,7 @@ use weir_dataflow::{Error, Result};
 use weir_snapshot::Listed;
 
 use self::charset::Transcoder;
+pub use self::csv_head::excel_delimiter;
 use self::csv_head::{CsvHead, Preamble};
 use self::framing::{BYTE_ORDER_MARK, Framer, Frames, Rules, Unframed};
 use self::json_values::{JsonValues, is_one_object};

@@ -9,14 +9,9 @@ use crate::charset::{unicode_text, utf8_text};
 use crate::column::{Column, Values};
 use crate::json::Origins;
 use crate::nulled::NulledFields;
-use crate::parse::{TimestampStandard, java_trim, out_of_range};
-use crate::scalar::{self, OtherTimestamp, Scalar, ScalarRules};
+use crate::parse::{java_trim, out_of_range};
+use crate::scalar::{self, OtherTimestamp, Scalar};
 use crate::{DecodeError, Decoded, Decoder};
-
-const RULES: ScalarRules = ScalarRules {
-    timestamps: TimestampStandard::Sql,
-    lenient_dates: true,
-};
 
 /// Why a line cannot be read.
 enum Fault {
@@ -216,7 +211,7 @@ fn append(
             column.set_valid();
             appended
         }
-        _ => scalar::append(column, Scalar::Text(text), RULES)
+        _ => scalar::append(column, Scalar::Text(text), options.scalar_rules())
             .map_err(|_| mismatch(column, text, options)),
     };
     if matches!(appended, Err(Fault::Malformed(_)))
@@ -237,18 +232,18 @@ fn append(
 #[cold]
 fn mismatch(column: &Column, text: &str, options: &CsvOptions) -> Fault {
     let (name, of) = (column.name(), column.type_name());
-    let hint = match OtherTimestamp::of(column, text, RULES) {
+    let hint = match OtherTimestamp::of(column, text, options.scalar_rules()) {
         Some(OtherTimestamp::OutOfRange) => {
             let reason = out_of_range(&of, TimeUnit::Nanosecond);
             return Fault::OutOfRange(format!("field '{name}': {reason}"));
         }
-        Some(OtherTimestamp::Form(TimestampStandard::Sql, has_zone)) => {
+        Some(OtherTimestamp::Form(standard, has_zone)) if standard == options.timestamps => {
             scalar::zone_hint(column, has_zone).map(str::to_owned)
         }
-        Some(OtherTimestamp::Form(TimestampStandard::Iso8601, _)) => Some(
-            "for ISO-8601, declare the column as STRING and convert it with TO_TIMESTAMP"
-                .to_owned(),
-        ),
+        Some(OtherTimestamp::Form(standard, _)) => {
+            let setting = options.setting("timestamp-format.standard", standard.name());
+            Some(format!("set {setting}"))
+        }
         None => None,
     };
     let hint = hint.unwrap_or_else(|| options.value_hint(text));

@@ -109,7 +109,7 @@ fn errors_name_the_option_that_helps() {
         ("\\N,a,,,,", "'csv.null-literal' = '\\N'"),
         ("1,\"a\\\"b\",,,,", "'csv.escape-character' = '\\'"),
         ("1,\"a,,,,", "'csv.disable-quote-character' = 'true'"),
-        ("1,a,2026-01-02T03:04:05,,,", "convert it with TO_TIMESTAMP"),
+        ("1,a,2026-01-02T03:04:05,,,", "standard' = 'ISO-8601'"),
         ("1,a,2026-01-02 03:04:05Z,,,", "as TIMESTAMP_LTZ"),
         ("x,a,,,,", "'csv.ignore-parse-errors' = 'true'"),
     ] {

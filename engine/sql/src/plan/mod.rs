@@ -99,6 +99,7 @@ pub(crate) use self::python::{is_built_in_function, with_environment};
 use self::query::Planner;
 use self::rel::{Column, RelRef};
 use self::sink::SinkPlan;
+pub use self::values::values_row_count;
 use crate::budget;
 use crate::catalog::{Catalog, Table};
 use crate::ctas;

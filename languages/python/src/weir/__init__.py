@@ -10,8 +10,10 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 from ._binary import binary_path
+from ._infer import infer
 from ._target import Tls
-from .applications import Application, Applications, ApplicationStatus, Deployment, Health, LogLine, Operation, Snapshot, Version
+from ._trial import CaseResult, preview, run_tests
+from .applications import Application, Applications, ApplicationStatus, Deployment, Health, LogLine, Operation, RowProblem, Snapshot, Version
 from .changes import Change, ChangeBatch, ChangeStream, RowKind
 from .errors import (
     AccessDeniedError,
@@ -44,6 +46,7 @@ __all__ = [
     "ApplicationStatus",
     "Applications",
     "ArgumentError",
+    "CaseResult",
     "Change",
     "ChangeBatch",
     "ChangeStream",
@@ -63,6 +66,7 @@ __all__ = [
     "Result",
     "Row",
     "RowKind",
+    "RowProblem",
     "Session",
     "SessionClosedError",
     "Snapshot",
@@ -74,6 +78,9 @@ __all__ = [
     "WeirWarning",
     "binary_path",
     "connect",
+    "infer",
+    "preview",
+    "run_tests",
     "udf",
     "udtf",
 ]

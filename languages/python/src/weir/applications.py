@@ -29,6 +29,21 @@ class Health:
 
 
 @dataclass(frozen=True)
+class RowProblem:
+    """Rows that an operator drops or reads only in part. `example` and `position` are None for a viewer."""
+
+    kind: str
+    severity: str
+    operator: str
+    column: str
+    count: int
+    cause: str
+    next_step: str
+    example: str | None
+    position: str | None
+
+
+@dataclass(frozen=True)
 class ApplicationStatus:
     """An application at one moment. `details` has all fields of the command's JSON output."""
 
@@ -42,6 +57,12 @@ class ApplicationStatus:
     details: dict[str, Any] = field(repr=False, compare=False)
     progress: str = field(default="", compare=False)
     """Of the operation in progress, such as a backfill. Only `Application.status()` reports it."""
+
+    @property
+    def row_problems(self) -> list[RowProblem]:
+        """Dropped rows and NULL fields, most serious first. Only `Application.status()` reports them."""
+        job = self.details.get("job") or {}
+        return [RowProblem(**known_fields(RowProblem, problem)) for problem in job.get("row_problems", [])]
 
 
 @dataclass(frozen=True)
@@ -105,6 +126,8 @@ class Deployment:
     """Which results cover only new rows."""
     backfill: list[str] | None = None
     """If the input is replayed, a sentence for each sink that says what it receives."""
+    connections: dict[str, str | None] | None = None
+    """For each table whose connection was checked, the error, or `None` if it has passed."""
 
 
 def _status(values: dict[str, Any]) -> ApplicationStatus:
@@ -238,6 +261,7 @@ class Applications:
         backfill: bool = False,
         backfill_from: str | date | timedelta | None = None,
         dry_run: bool = False,
+        require_connections: bool = False,
         start: bool = True,
         wait: bool = True,
         timeout: float | None = None,
@@ -249,6 +273,8 @@ class Applications:
 
         `backfill` rebuilds the state by replaying the input. `backfill_from` implies it, and accepts an inexact replay from
         `"oldest"`, a `datetime` (local time if naive), a `date` (UTC) or a `timedelta` before now.
+
+        `dry_run` changes nothing, and warns about failed connections. `require_connections` makes them errors, also without it.
         """
         with self._code(file, name, starts=start and not dry_run) as path:
             values = self._session._run(
@@ -270,6 +296,7 @@ class Applications:
                 backfill=backfill,
                 backfill_from=_backfill_start(backfill_from),
                 dry_run=dry_run,
+                require_connections=require_connections,
                 no_start=not start,
                 **_waiting(wait, timeout),
             )[-1]
@@ -278,7 +305,9 @@ class Applications:
         application = Application(self._session, values["name"])
         operation, verdict = _operation(values["operation"]), (values.get("verdict"), values.get("verdict_summary"))
         plan = values["backfill"]["sinks"] if values.get("backfill") else None
-        return Deployment(application, values["change"], values["version"], values["effects"], operation, values.get("skipped", []), *verdict, plan)
+        connections = {connection["table"]: connection["error"] for connection in values.get("connections", [])}
+        skipped = values.get("skipped", [])
+        return Deployment(application, values["change"], values["version"], values["effects"], operation, skipped, *verdict, plan, connections)
 
     @contextlib.contextmanager
     def _code(self, source: StrPath | Session, name: str | None, *, starts: bool) -> Iterator[StrPath]:
