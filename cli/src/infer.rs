@@ -1,6 +1,6 @@
 //! `weir infer`. Doc comments on the arguments are the `--help` texts.
 
-use std::io::{Write, stdout};
+use std::io::{IsTerminal, Write, stdout};
 
 use anyhow::Context;
 use clap::{Args, ValueHint};
@@ -8,6 +8,8 @@ use weir_common::config::Config;
 use weir_connectors::CONNECTORS;
 use weir_connectors_api::JobAccess;
 use weir_connectors_infer::{Request, Sampler, infer};
+
+use crate::terminal::printable;
 
 #[derive(Debug, Args)]
 pub struct InferArgs {
@@ -45,9 +47,14 @@ pub async fn run(config: &Config, args: InferArgs) -> anyhow::Result<()> {
         options: args.options.into_iter().collect(),
     };
     let inferred = tokio::task::spawn_blocking(move || infer(request, &sampler)).await?;
-    let inferred =
-        inferred.with_context(|| format!("cannot infer a table from {}", args.source))?;
-    writeln!(stdout(), "{}", inferred.statement)?;
+    let source = CONNECTORS.redact_option("path", &args.source);
+    let inferred = inferred.with_context(|| format!("cannot infer a table from {source}"))?;
+    // Field names can hold escape sequences, but a saved statement needs the exact names.
+    if stdout().is_terminal() {
+        writeln!(stdout(), "{}", printable(&inferred.statement))?;
+    } else {
+        writeln!(stdout(), "{}", inferred.statement)?;
+    }
     match inferred.failure {
         Some(failure) => Err(failure).context("the inferred table needs a correction"),
         None => Ok(()),

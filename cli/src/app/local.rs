@@ -145,6 +145,7 @@ async fn plan_preview(
         !graph.options.contains_key("execution.state-recovery.path"),
         "tests and previews start without state; remove 'execution.state-recovery.path'"
     );
+    weir_trial::check_names(&graph)?;
     super::text::warn(&std::mem::take(&mut graph.warnings));
     Ok(Preview::of(graph, CONNECTORS)?)
 }

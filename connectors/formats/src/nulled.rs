@@ -1,5 +1,8 @@
 //! Invalid fields that a decoder reads as NULL.
 
+/// Bounds the memory for a large array of the wrong type.
+const RECORD_FIELDS_MAX: usize = 256;
+
 /// A field whose value did not fit its column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NulledField {
@@ -22,6 +25,10 @@ pub(crate) struct NulledFields {
 impl NulledFields {
     #[cold]
     pub fn add(&mut self, column: &str, reason: String) {
+        let earlier = self.fields.iter().nth_back(RECORD_FIELDS_MAX - 1);
+        if earlier.is_some_and(|field| field.record == self.record) {
+            return;
+        }
         self.fields.push(NulledField {
             record: self.record,
             column: column.to_owned(),

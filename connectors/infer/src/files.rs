@@ -7,7 +7,7 @@ use weir_dataflow::{Error, Result, SlotWaker};
 
 use crate::declared::{self, Nanoseconds};
 use crate::sampler::{Sampler, Trial};
-use crate::table::Table;
+use crate::table::{Table, identifier};
 use crate::text::{self, Head};
 
 const FILES_PER_MIB: usize = 8;
@@ -49,6 +49,11 @@ pub fn infer(table: &mut Table, sampler: &Sampler) -> Result<Trial> {
     for key in first.partition_keys() {
         if !table.has_column(&key) && all.iter().all(|file| file.partition_keys().contains(&key)) {
             table.partition_keys.push(key);
+        } else {
+            table.note(format!(
+                "The directory key {} is not a partition column, because a column has its name or some files lack it.",
+                identifier(&key)
+            ));
         }
     }
     sampler.validate(table)?;
@@ -80,7 +85,7 @@ fn from_text(table: &mut Table, files: &[ListedFile<'_>], sampler: &Sampler) -> 
         });
     }
     if heads.iter().any(|head| !head.is_whole) {
-        table.note("Inferred from the start of the data. Later records may have other fields or need wider types.");
+        table.note("Inferred from the start of the data. Later records may have other fields or need wider types: BIGINT cuts off the fraction of a JSON number.");
     }
     let texts = text::decode(table, &heads)?;
     text::infer(table, &texts)?;

@@ -135,6 +135,9 @@ fn unwrap_changes<'a>(table: &mut Table, mut records: Vec<&'a Json<'a>>) -> Vec<
     let Some(envelope) = envelope else {
         return records;
     };
+    if table.option("format").is_none() {
+        table.note("Only the fields of the changed rows are columns. To read whole events, infer again with --option format=json.");
+    }
     table.propose("format", envelope.format);
     if envelope.format == DEBEZIUM.format {
         table.note("By default, Debezium writes decimals as Base64 and times as numbers. They are read as written.");

@@ -54,6 +54,9 @@ pub fn infer(request: Request, sampler: &Sampler) -> Result<Inferred> {
         files::infer(&mut table, sampler)?
     };
     if let Ok(parts) = &trial {
+        if parts.iter().all(|part| part.rows.num_rows() == 0) {
+            table.note("The table is unchecked, because a trial read returned no rows.");
+        }
         watermark::suggest(&mut table, parts);
     }
     if sampler.connectors.redact_options(&table.options) != table.options {

@@ -27,7 +27,7 @@ pub fn infer(table: &mut Table, sampler: &Sampler) -> Result<Trial> {
         ));
     }
     table.note(format!(
-        "Sampled records: {}. Later ones may have other fields or need wider types.",
+        "Sampled records: {}. Later ones may have other fields or need wider types: BIGINT cuts off the fraction of a JSON number.",
         records.len()
     ));
     let given = table.option("format").map(str::to_owned);

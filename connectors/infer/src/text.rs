@@ -135,7 +135,14 @@ pub fn infer(table: &mut Table, texts: &[Text]) -> Result<()> {
         .map(|text| JsonRows::read(&text.content, text.is_whole))
         .collect();
     let named = texts.first().and_then(Text::format_by_name);
-    let has_objects = parsed.iter().any(|json| !json.rows.is_empty());
+    let starts_as_json = |text: &&Text| text.content.trim_start().starts_with(['{', '[']);
+    // A few JSON records among other text must not make the table skip the rest.
+    let has_objects = parsed.iter().any(|json| !json.rows.is_empty())
+        && texts.iter().filter(starts_as_json).count() * 2
+            >= texts
+                .iter()
+                .filter(|text| !text.content.trim().is_empty())
+                .count();
     let is_malformed = parsed.iter().any(|json| !json.malformed_at.is_empty());
     let format = match (table.option("format"), named) {
         (Some(given), _) => given,

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 pub use example::Record;
 use metrics::Counter;
 use parking_lot::Mutex;
+use weir_common::secrets::redact;
 use weir_proto::v1;
 pub use weir_proto::v1::row_problem::Kind as ProblemKind;
 
@@ -61,11 +62,11 @@ impl Tally {
             .retain(|(start, _)| now.duration_since(*start) < RATE_WINDOW);
         self.intervals.push_back((now, count));
         let latest = latest();
-        self.problem.reason = example::excerpt(latest.reason.as_bytes());
+        self.problem.reason = example::excerpt(redact(&latest.reason).as_bytes());
         self.problem.event_time_ms = latest.event_time_ms;
         self.problem.example = Some(v1::RowExample {
             record: latest.record.excerpt(),
-            position: latest.position,
+            position: redact(&latest.position).into_owned(),
         });
     }
 

@@ -231,14 +231,13 @@ impl Gate {
             mut request,
             handler,
         } = call;
-        let mut is_change = rule.class == Class::Change;
+        let is_change = rule.class == Class::Change;
         let has_target = is_change && !rule.is_upload;
         if has_target || (principal.is_limited() && rule.scope == Scope::Application) {
             let (parts, body) = request.into_parts();
             let (target, body) = target::read(&entry.action, body).await?;
             request = Request::from_parts(parts, body);
             entry.target.clone_from(&target.description);
-            is_change &= !target.dry_run;
             if let Err(denial) = target.authorize(&principal) {
                 let Some(principal) = self.authenticator.tolerate(&entry, &denial) else {
                     entry.denied(&denial);

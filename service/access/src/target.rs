@@ -25,7 +25,6 @@ pub struct Target {
     application: String,
     /// Whether it starts from a savepoint path, which could be that of any application.
     foreign_state: bool,
-    pub dry_run: bool,
 }
 
 impl Target {
@@ -146,7 +145,10 @@ fn application(method: &str, message: &[u8]) -> Result<Target, Status> {
         "DeployApplication" => {
             let request: v1::DeployApplicationRequest = parse(message)?;
             let mut target = Target::application(request.spec.unwrap_or_default().name);
-            target.dry_run = request.dry_run;
+            // It changes nothing, but connects to the tables with the profile's secrets.
+            if request.dry_run {
+                target.description += "/dry-run";
+            }
             return Ok(target.restoring(request.restore.as_ref()));
         }
         "StartApplication" => {

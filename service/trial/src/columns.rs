@@ -158,9 +158,12 @@ fn flatten<'a, T>(
     Ok((OffsetBuffer::from_lengths(lengths), all))
 }
 
-/// Whether the type has room for all fractional digits.
+/// Whether the type holds the value as it is written.
 fn is_exact(text: &str, sql_type: &LogicalType) -> bool {
     let room = match sql_type {
+        // Arrow would drop the time of day, and take a bare number for milliseconds.
+        LogicalType::Date => return !text.contains(':'),
+        LogicalType::Time(_) if !text.contains(':') => return false,
         LogicalType::Decimal(_, scale) => scale.unsigned_abs(),
         LogicalType::Time(digits)
         | LogicalType::Timestamp(digits)
@@ -244,6 +247,8 @@ mod tests {
             ("128", T::TinyInt),
             ("1.005", T::Decimal(5, 2)),
             ("2026-02-30", T::Date),
+            ("2026-01-01 12:00:00", T::Date),
+            ("12", T::Time(3)),
             ("2026-01-01 12:00:00.0001", T::Timestamp(3)),
             ("{1: [{m: 2}]}", nested()),
         ] {

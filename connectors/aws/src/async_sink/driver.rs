@@ -383,7 +383,8 @@ impl<D: Destination> Driver<D> {
         let letters = Vec::from_iter(refused.iter().map(|letter| letter.record.to_string()));
         let reporter = &self.start.metrics.refused;
         reporter.report(None, refused.len(), |index| Occurrence {
-            reason: refused[index].reason.clone(),
+            // The destination's message can quote the record.
+            reason: "the job's log has the reason".to_owned(),
             record: Record::Bytes(letters[index].as_bytes()),
             ..Default::default()
         });

@@ -14,6 +14,8 @@ use super::id;
 
 /// Most streams have a few late or bad rows. From this share of the input on, they are a fault.
 const SERIOUS_SHARE: f64 = 0.01;
+/// On a slow stream, a single row exceeds that share for a while. Below this rate, the totals must exceed it too.
+const SIGNIFICANT_RATE: f64 = 0.5;
 /// No time zone explains an event time that is this far ahead of the clock.
 const IMPLAUSIBLE_MS: i64 = 24 * 3_600_000;
 
@@ -43,7 +45,11 @@ pub fn take_row_problems(job: &mut v1::GetJobResponse) -> Vec<v1::RowProblem> {
 fn combine(job: &v1::GetJobResponse, parts: &[v1::RowProblem]) -> Option<v1::RowProblem> {
     let latest = parts.iter().min_by_key(|part| part.age_ms)?;
     // A subtask that has read rows and does not report the column has seen a value.
-    if latest.kind() == Kind::AlwaysNull && parts.len() < subtasks_with_rows(job, latest.vertex_id)
+    if latest.kind() == Kind::AlwaysNull
+        && parts.len()
+            < rows_read(job, latest.vertex_id)
+                .filter(|rows| *rows > 0)
+                .count()
     {
         return None;
     }
@@ -61,28 +67,45 @@ fn combine(job: &v1::GetJobResponse, parts: &[v1::RowProblem]) -> Option<v1::Row
     Some(problem)
 }
 
-fn subtasks_with_rows(job: &v1::GetJobResponse, vertex: u32) -> usize {
+/// By each subtask of a vertex.
+fn rows_read(job: &v1::GetJobResponse, vertex: u32) -> impl Iterator<Item = u64> {
     job.subtasks
         .iter()
         .filter_map(|subtask| subtask.status)
-        .filter(|status| {
+        .filter(move |status| {
             status
                 .subtask
                 .is_some_and(|subtask| subtask.vertex == vertex)
         })
-        .filter(|status| status.metrics.is_some_and(|metrics| metrics.records_in > 0))
-        .count()
+        .filter_map(|status| Some(status.metrics?.records_in))
 }
 
 fn severity(job: &v1::GetJobResponse, problem: &v1::RowProblem) -> Severity {
     if problem.event_time_ms > Some(job.now_ms.saturating_add(IMPLAUSIBLE_MS)) {
         return Severity::Blocking;
     }
-    let is_serious = if problem.kind() == Kind::AlwaysNull {
+    let is_serious = match problem.kind() {
         // Without a sign of misspelling, the field may only be rare.
-        !problem.reason.is_empty()
-    } else {
-        problem.per_second > SERIOUS_SHARE * source_rate(job, problem.vertex_id)
+        Kind::AlwaysNull => !problem.reason.is_empty(),
+        // These rows are still processed.
+        Kind::Future => false,
+        _ => {
+            let sources = sources_of(job, problem.vertex_id);
+            let activities = job
+                .activity
+                .iter()
+                .filter(|activity| sources.contains(&id(activity).vertex));
+            let rate: f64 = activities
+                .map(|activity| activity.records_in_per_second)
+                .sum();
+            let rows = sources
+                .iter()
+                .flat_map(|source| rows_read(job, *source))
+                .fold(0, u64::saturating_add);
+            problem.per_second > SERIOUS_SHARE * rate
+                && (problem.per_second >= SIGNIFICANT_RATE
+                    || problem.count as f64 > SERIOUS_SHARE * rows as f64)
+        }
     };
     if is_serious {
         Severity::Serious
@@ -91,8 +114,8 @@ fn severity(job: &v1::GetJobResponse, problem: &v1::RowProblem) -> Severity {
     }
 }
 
-/// Rows per second of the sources that feed a vertex. Its own input may be partial aggregates.
-fn source_rate(job: &v1::GetJobResponse, vertex: u32) -> f64 {
+/// The sources that feed a vertex. Its own input may be partial aggregates.
+fn sources_of(job: &v1::GetJobResponse, vertex: u32) -> BTreeSet<u32> {
     let (mut visited, mut sources) = (BTreeSet::new(), BTreeSet::new());
     let mut pending = vec![vertex];
     while let Some(next) = pending.pop() {
@@ -103,9 +126,5 @@ fn source_rate(job: &v1::GetJobResponse, vertex: u32) -> f64 {
             sources.extend(vertex.inputs.is_empty().then_some(next));
         }
     }
-    job.activity
-        .iter()
-        .filter(|activity| sources.contains(&id(activity).vertex))
-        .map(|activity| activity.records_in_per_second)
-        .sum()
+    sources
 }
