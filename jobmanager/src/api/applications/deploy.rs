@@ -152,10 +152,6 @@ async fn unchecked(
         .take()
         .map_or_else(inherited, |it| it.values);
     check_version_annotations(&annotations).map_err(refused)?;
-    // A restore is often urgent, and a check can wait for a task manager.
-    let only_restores = request.code_from_version > 0
-        && (request.restore.as_ref())
-            .is_some_and(|restore| restore.kind() == v1::restore::Kind::Snapshot);
     let restore = snapshots::resolve(call, &spec.profile, request.restore.take()).await?;
     // Another user's rescale does not lift the limit.
     let reused = record.and_then(|record| record.version(request.code_from_version));
@@ -208,6 +204,8 @@ async fn check(
     if let Verdict::Outdated(warning) = &verdict {
         checked.warnings.push(warning.clone());
     }
+    // A restore or rescale is often urgent, and a connection check can wait for a task manager.
+    let keeps_plan = matches!(verdict, Verdict::Kept(_));
     let mut planned = match verdict {
         Verdict::Kept(planned) => *planned,
         _ => site.plan(&spec, source, start, latest.as_ref()).await?,
@@ -244,7 +242,7 @@ async fn check(
         let discarded = latest.iter().flatten().flat_map(State::discarded);
         checked.effects.extend(discarded);
     }
-    if (request.dry_run && !only_restores) || request.require_connections {
+    if (request.dry_run && !keeps_plan) || request.require_connections {
         let planner = site.task_managers(&spec);
         let results = connections::check(planner, &plan.graph, request.require_connections).await?;
         checked.warnings.extend(connections::failures(&results));
