@@ -103,5 +103,9 @@ cases:
     expect: {results: [{name: Ada, itemName: lamp, price: 1000}, {name: Ada, itemName: lamp, price: 2000000}]}
   - name: hot_items
     application: hot_items.sql
-    given: {events: events.jsonl}
+    given:
+      events:
+        - {event_type: 2, bid: {auction: 123, dateTime: 2026-01-01 12:00:02}}
+        - {event_type: 2, bid: {auction: 123, dateTime: 2026-01-01 12:00:03}}
+        - {event_type: 2, bid: {auction: 124, dateTime: 2026-01-01 12:00:03}}
     expect: {result: [{auction: 123, bids: 2}, {auction: 123, bids: 2}, {auction: 123, bids: 2}, {auction: 123, bids: 2}, {auction: 123, bids: 2}]}
