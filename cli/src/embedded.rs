@@ -7,7 +7,7 @@ use weir_common::config::{AuthConfig, Config};
 use weir_connectors::CONNECTORS;
 use weir_jobmanager::{JobManager, JobManagerHandle};
 use weir_session::Cluster;
-use weir_taskmanager::{TaskManager, TaskManagerHandle, TaskManagerOptions};
+use weir_taskmanager::{KeptMeters, TaskManager, TaskManagerHandle, TaskManagerOptions};
 
 use crate::{client, metrics_http, terminal};
 
@@ -74,6 +74,11 @@ impl EmbeddedCluster {
             temporary_checkpoints: Some(self.checkpoint_directory()),
             ..client::connect(config, &[self.address()])?
         })
+    }
+
+    /// For the jobs that start from now on.
+    pub fn keep_meters(&self) -> KeptMeters {
+        self.task_manager.keep_meters()
     }
 
     pub fn slots(&self) -> u32 {

@@ -13,6 +13,7 @@ use crate::client::connect;
 use crate::jobs::{absolute, has_ended, state_name};
 use crate::python::Packer;
 use crate::settings::{self, Preamble};
+use crate::status::row_problems;
 use crate::terminal::notice;
 use crate::{app, program, sql};
 
@@ -48,7 +49,7 @@ pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
         );
     }
     if command.local {
-        return sql::run(config, as_sql_command(command)?).await;
+        return run_script_locally(config, as_sql_command(command)?).await;
     }
     let client = connect(&config, &command.cluster.jobmanager)?;
     let (files, settings) = ([command.file.as_path()], &command.settings);
@@ -62,6 +63,14 @@ pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
             program::run_loaded(&config, command, hosted.program).await
         }
     }
+}
+
+async fn run_script_locally(config: Config, command: SqlCommand) -> anyhow::Result<()> {
+    let mut meters = weir_taskmanager::KeptMeters::default();
+    let result =
+        sql::run_observed(config, command, |embedded| meters = embedded.keep_meters()).await;
+    row_problems::warn(&meters);
+    result
 }
 
 /// `--set`, and the settings that other flags stand for in a local SQL job.

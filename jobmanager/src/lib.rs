@@ -21,6 +21,7 @@ mod testing;
 mod threads;
 
 pub use error::JobManagerError;
+pub use monitor::diagnosis::take_row_problems;
 pub use raft::disk::{Changes, Disk};
 pub use raft::meta;
 pub use raft::rebuild::{RebuildError, rebuild_quorum, rebuild_quorum_on};

@@ -27,6 +27,7 @@ mod handover;
 mod hosted;
 mod in_flight;
 mod input;
+mod kept_meters;
 mod leader;
 mod memory;
 mod meter;
@@ -47,6 +48,7 @@ mod worker;
 pub use deploy::open::Connectors;
 pub use governor::{Allocator, limit_resident_memory};
 pub use hosted::{HostedOptions, Stuck};
+pub use kept_meters::KeptMeters;
 pub use python::{PythonHost, PythonOptions};
 pub use server::{StartError, TaskManager, TaskManagerHandle, TaskManagerOptions};
 pub use worker::{

@@ -92,6 +92,8 @@ pub struct Node {
     streams: Mutex<HashMap<StreamKey, ExpectedStream>>,
     /// Deploy, cancel and finish of a job happen one after the other.
     lifecycles: Mutex<HashMap<JobId, Arc<tokio::sync::Mutex<()>>>>,
+    /// Set only for a local run.
+    pub kept_meters: std::sync::OnceLock<crate::KeptMeters>,
 }
 
 /// What a node is made of, beside what starts empty.
@@ -130,6 +132,7 @@ impl Node {
             fences: Mutex::new(Fences::new(parts.options.cluster_id.clone())),
             leader: Arc::new(Leader::new(parts.credentials.clone())),
             drain: Drain::new(),
+            kept_meters: std::sync::OnceLock::new(),
             shutdown: CancellationToken::new(),
             tracker: TaskTracker::new(),
             transfers,

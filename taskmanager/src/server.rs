@@ -358,6 +358,11 @@ fn is_of_an_attempt(name: &str) -> bool {
 }
 
 impl TaskManagerHandle {
+    /// Keeps the meters of the jobs that start from now on. They are never freed, so this is not for a service.
+    pub fn keep_meters(&self) -> crate::KeptMeters {
+        self.node.kept_meters.get_or_init(Default::default).clone()
+    }
+
     /// HOST:PORT under which others reach it.
     pub fn address(&self) -> &str {
         &self.node.address

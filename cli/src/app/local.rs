@@ -27,8 +27,7 @@ use crate::embedded::EmbeddedCluster;
 use crate::settings;
 use crate::sql::hosted::{self, Hosted};
 
-type Planner =
-    fn(&str, SessionDefaults, &Properties, Environment) -> weir_sql::Result<v1::JobGraph>;
+type Planner<T> = fn(&str, SessionDefaults, &Properties, Environment) -> weir_sql::Result<T>;
 
 struct LocalApplication {
     definition: Definition,
@@ -95,7 +94,7 @@ impl LocalApplication {
         found.map_err(|error| self.definition.explain(error))
     }
 
-    fn plan(&self, config: &Config, planner: Planner) -> anyhow::Result<v1::JobGraph> {
+    fn plan<T>(&self, config: &Config, planner: Planner<T>) -> anyhow::Result<T> {
         let own = self.settings();
         // Merging would drop a misspelled key.
         weir_sql::SessionOptions::with_defaults(&own).context("invalid 'settings'")?;
@@ -139,7 +138,8 @@ async fn plan_preview(
          because their tables cannot be replaced; use `weir run --local`",
         path.display()
     );
-    let mut graph = application.plan(config, weir_sql::plan_application_or_query)?;
+    let planned = application.plan(config, weir_sql::plan_application_or_query)?;
+    let mut graph = planned.graph;
     // A restore could claim the savepoint, and delete it.
     ensure!(
         !graph.options.contains_key("execution.state-recovery.path"),
@@ -147,7 +147,11 @@ async fn plan_preview(
     );
     weir_trial::check_names(&graph)?;
     super::text::warn(&std::mem::take(&mut graph.warnings));
-    Ok(Preview::of(graph, CONNECTORS)?)
+    let mut preview = Preview::of(graph, CONNECTORS)?;
+    for sink in &mut preview.sinks {
+        sink.updating &= !planned.is_append_only_query;
+    }
+    Ok(preview)
 }
 
 /// Starts a cluster with room for `graph`, which runs with the user's rights.

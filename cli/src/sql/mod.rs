@@ -53,10 +53,22 @@ impl Input<'_> {
 }
 
 /// The command.
-pub async fn run(mut config: Config, command: SqlCommand) -> anyhow::Result<()> {
+pub async fn run(config: Config, command: SqlCommand) -> anyhow::Result<()> {
+    run_observed(config, command, |_| {}).await
+}
+
+/// `observe` sees the embedded cluster, if there is one, before its first job.
+pub async fn run_observed(
+    mut config: Config,
+    command: SqlCommand,
+    observe: impl FnOnce(&EmbeddedCluster),
+) -> anyhow::Result<()> {
     let input = read_input(&command)?;
     let interrupts = Interrupts::catch()?;
     let embedded = start_embedded(&mut config, &command).await?;
+    if let Some(embedded) = &embedded {
+        observe(embedded);
+    }
     let result = run_on(config, &command, &input, embedded.as_ref(), interrupts).await;
     if let Some(embedded) = embedded {
         embedded.shutdown().await;

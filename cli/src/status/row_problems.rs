@@ -1,9 +1,32 @@
 //! Dropped rows and NULL fields, for the status of jobs and applications.
 
 use serde_json::{Value, json};
+use weir_common::clock::Clock;
 use weir_proto::v1;
+use weir_taskmanager::KeptMeters;
 
 use super::units::duration;
+use crate::terminal::{notice, printable};
+
+/// Prints the problems of the jobs that have run in this process.
+pub fn warn(meters: &KeptMeters) {
+    for mut job in meters.jobs() {
+        job.now_ms = Clock::System.now_ms();
+        for problem in weir_jobmanager::take_row_problems(&mut job) {
+            let example = problem.example.unwrap_or_default();
+            for (label, text) in [
+                ("warning", problem.cause),
+                ("  example", example.record),
+                ("  position", example.position),
+                ("  next step", problem.next_step),
+            ] {
+                if !text.is_empty() {
+                    notice(&format!("{label}: {}", printable(&text)));
+                }
+            }
+        }
+    }
+}
 
 /// Labels and values.
 pub fn fields(job: &v1::GetJobResponse) -> Vec<(&'static str, String)> {

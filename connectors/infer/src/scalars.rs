@@ -182,7 +182,9 @@ impl<'a> Scalars<'a> {
 fn doubt(texts: &[&str]) -> Option<&'static str> {
     let share = |test: fn(&str) -> bool| texts.iter().filter(|text| test(text)).count();
     let many = |test: fn(&str) -> bool| share(test) * 2 >= texts.len();
-    if many(|text| Temporal::of(text).is_some()) {
+    if share(|text| parse::time_ms(text, false).is_some()) == texts.len() {
+        Some("its times have more than the 3 fractional digits that TIME holds")
+    } else if many(|text| Temporal::of(text).is_some()) {
         Some("its values are not all dates or times of one form")
     } else if many(is_local_date) {
         Some(
@@ -209,10 +211,10 @@ pub fn is_local_date(text: &str) -> bool {
 
 /// Such as `1.234,50`, `007` or `$12`.
 pub fn is_local_number(text: &str) -> bool {
-    let is_symbol = |character: char| "+-−.,'’ \u{a0}\u{202f}$€£%()".contains(character);
+    let is_symbol = |character: char| "+-−＋－．，.,'’ \u{a0}\u{202f}$€£%()".contains(character);
     let mut digits = text
         .chars()
         .filter(|character| !is_symbol(*character))
         .peekable();
-    digits.peek().is_some() && digits.all(|character| character.is_ascii_digit())
+    digits.peek().is_some() && digits.all(|character| matches!(character, '0'..='9' | '０'..='９'))
 }

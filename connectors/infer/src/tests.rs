@@ -262,3 +262,19 @@ fn writer_schemas_are_merged() {
         &["`a` BIGINT,\n  `b` STRING\n", "`c` is left out"],
     );
 }
+
+#[test]
+fn doubtful_csv_gets_a_comment() {
+    for (content, comment) in [
+        ("k;n\na;1,5\nb;2,5\n", "`n` is a STRING"),
+        ("k, n\na, 1\nb, \nc, 2\n", "`n` is a STRING"),
+        ("k,n\na,１２\nb,－３．５\n", "`n` is a STRING"),
+        ("n,t\n1,18:40:01.123456\n", "3 fractional digits"),
+        ("k,n\na,1\nb,2\nTotal,3\n", "a total"),
+        ("k,n\na,1\nb,2\nc,4\nGesamt,7\n", "a total"),
+        ("k,n\n,kg\na,1\nb,2\n", "units"),
+        ("Details,Values\nk,n\na,1\nb,2\n", "second header"),
+    ] {
+        check(content, &[comment]);
+    }
+}

@@ -1,6 +1,7 @@
 //! Decides whether two tables read or write the same data.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use weir_proto::v1;
 
@@ -72,6 +73,18 @@ impl<'a> Location<'a> {
         self.names.is_empty()
     }
 
+    /// A relative path is resolved against this process's working directory.
+    fn local_path(&self) -> Option<PathBuf> {
+        let written = self.options.get("path")?.trim();
+        let path = written
+            .trim_start_matches("file://")
+            .trim_start_matches("file:");
+        if path.contains("://") {
+            return None;
+        }
+        std::path::absolute(path).ok()
+    }
+
     fn address(&self, key: &str) -> Option<&str> {
         self.options.get(key)?.trim().split('?').next()
     }
@@ -88,8 +101,11 @@ pub fn shared_destination(sink: &v1::Sink, other: &v1::Sink) -> Option<String> {
             servers.any(|server| right.split(',').any(|peer| peer.trim() == server))
         })
     });
+    let is_same_path = own
+        .local_path()
+        .is_some_and(|path| Some(path) == other.local_path());
     let mut names = own.names.into_iter();
-    names.find(|name| may_share_server && other.names.contains(name))
+    names.find(|name| is_same_path || (may_share_server && other.names.contains(name)))
 }
 
 #[cfg(test)]
@@ -116,6 +132,7 @@ mod tests {
             )
         };
         let files = |path: &str| sink("filesystem", &[("path", path)]);
+        let absolute = std::path::absolute("t").unwrap().display().to_string();
         for (own, other, expected) in [
             (
                 kafka("t", "a:1, b:1"),
@@ -129,6 +146,7 @@ mod tests {
                 files("s3://b/t"),
                 Some("path 's3://b/t'"),
             ),
+            (files("./t/"), files(&absolute), Some("path 't'")),
             (files("/t"), files("/t2"), None),
             (sink("print", &[]), sink("print", &[]), None),
         ] {

@@ -37,6 +37,14 @@ pub fn plan_application(
     })?
 }
 
+/// The result of [`plan_application_or_query`].
+pub struct PlannedScript {
+    /// The job.
+    pub graph: JobGraph,
+    /// The script ends with a query whose rows never change.
+    pub is_append_only_query: bool,
+}
+
 /// Like [`plan_application`], but the script may end with a query instead of having INSERT statements. The query's
 /// sink is named `result`.
 ///
@@ -47,7 +55,7 @@ pub fn plan_application_or_query(
     defaults: SessionDefaults,
     properties: &Properties,
     environment: Environment,
-) -> Result<JobGraph> {
+) -> Result<PlannedScript> {
     stack::with_large(|| {
         let mut budget = Budget::script(environment.cancellation.clone());
         let statements = parse::parse_within(text, Some(properties), &mut budget)?;
@@ -56,12 +64,19 @@ pub fn plan_application_or_query(
             Some((last, definitions)) if matches!(last.statement, Statement::Query(_)) => {
                 query_job(session, definitions, last)
             }
-            _ => merge(session, &statements),
+            _ => Ok(PlannedScript {
+                graph: merge(session, &statements)?,
+                is_append_only_query: false,
+            }),
         }
     })?
 }
 
-fn query_job(mut session: Session, definitions: &[Spanned], query: &Spanned) -> Result<JobGraph> {
+fn query_job(
+    mut session: Session,
+    definitions: &[Spanned],
+    query: &Spanned,
+) -> Result<PlannedScript> {
     let mixed = || {
         let message = "expected either INSERT statements or one query at the end of the script";
         SqlError::new(message).at_location(query.start)
@@ -88,7 +103,10 @@ fn query_job(mut session: Session, definitions: &[Spanned], query: &Spanned) -> 
             "result".clone_into(&mut sink.table);
         }
     }
-    Ok(graph)
+    Ok(PlannedScript {
+        graph,
+        is_append_only_query: !planned.changelog,
+    })
 }
 
 /// Parses a script, and replaces its references to properties.

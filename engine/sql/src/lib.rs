@@ -41,7 +41,9 @@ mod testing;
 pub mod tvf;
 pub mod types;
 
-pub use application::{parse_with_properties, plan_application, plan_application_or_query};
+pub use application::{
+    PlannedScript, parse_with_properties, plan_application, plan_application_or_query,
+};
 pub use catalog::SharedCatalog;
 pub use error::{Result, SqlError};
 pub use graph_tables::check_table_paths;

@@ -13,7 +13,7 @@ use crate::error::{Mistake, Result, TrialError};
 use crate::file::{Action, Case, Content, TableRows};
 use crate::job::Job;
 use crate::report::Outcome;
-use crate::rows::{KIND, Rows, is_json_lines};
+use crate::rows::{KIND, Rows, check_updates, is_json_lines};
 use crate::sinks::{Sinks, Style};
 use crate::sources::SourceTable;
 
@@ -46,8 +46,9 @@ impl<'a> Trial<'a> {
                 }
                 Action::EndInput => job.end_input().map_err(failed)?,
                 Action::Expect(tables) => {
-                    let differences = self.compare(&job, &mut sinks, tables)?;
+                    let mut differences = self.compare(&job, &mut sinks, tables)?;
                     if !differences.is_empty() {
+                        differences.extend(job.dropped_rows());
                         return Ok(Outcome::Failed(differences.join("\n")));
                     }
                 }
@@ -64,6 +65,9 @@ impl<'a> Trial<'a> {
             let rows = Rows::load(given, &self.case.file)?;
             rows.check_names(source.schema.fields(), Some(KIND))?;
             let description = source.describe(self.connectors);
+            let is_upsert = description
+                .as_ref()
+                .is_ok_and(|source| source.emits_upserts);
             let mut is_changelog =
                 description.is_ok_and(|source| source.emits_updates || source.emits_upserts);
             for lookup in job
@@ -86,6 +90,7 @@ impl<'a> Trial<'a> {
                 );
                 return Err(Mistake::new(kind.line, message).in_file(&rows.file));
             }
+            check_updates(&rows.nodes, is_upsert).map_err(|mistake| mistake.in_file(&rows.file))?;
             loaded.push(rows);
         }
         tables

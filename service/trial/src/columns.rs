@@ -1,5 +1,6 @@
 //! Converts written values to Arrow columns. It accepts what `weir_session::values::json` prints, and unlike CAST it rounds nothing.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::{
@@ -130,9 +131,9 @@ fn column(cells: &Cells<'_>, field: &Field) -> Result<ArrayRef, Mistake> {
             let sql_type = LogicalType::from_field(field).unwrap_or(LogicalType::Null);
             let mut texts = Vec::new();
             for cell in cells {
-                let text = cell.map(Node::text).transpose()?;
-                texts.push(text.filter(|text| is_exact(text, &sql_type)));
+                texts.push(cell.map(|node| exact_text(node, &sql_type)).transpose()?);
             }
+            let texts = texts.iter().map(|text| text.as_deref()).collect();
             let values = scalars(texts, data_type).map_err(refused)?;
             let mut numbered = cells.iter().enumerate();
             match numbered.find_map(|(row, cell)| cell.filter(|_| values.is_null(row))) {
@@ -158,24 +159,65 @@ fn flatten<'a, T>(
     Ok((OffsetBuffer::from_lengths(lengths), all))
 }
 
-/// Whether the type holds the value as it is written.
-fn is_exact(text: &str, sql_type: &LogicalType) -> bool {
-    let room = match sql_type {
+/// The value as Arrow parses it. Fails if the type would not hold all of it.
+fn exact_text<'a>(node: &'a Node, sql_type: &LogicalType) -> Result<Cow<'a, str>, Mistake> {
+    let invalid = || node.expected(&sql_type.to_string());
+    let written = node.text()?;
+    let text: Cow<'a, str> = match sql_type {
         // Arrow would drop the time of day, and take a bare number for milliseconds.
-        LogicalType::Date => return !text.contains(':'),
-        LogicalType::Time(_) if !text.contains(':') => return false,
+        LogicalType::Date if written.contains(':') => return Err(invalid()),
+        LogicalType::Time(_) if !written.contains(':') => return Err(invalid()),
+        LogicalType::Decimal(..) => plain_decimal(written).ok_or_else(invalid)?.into(),
+        LogicalType::Float | LogicalType::Double => {
+            Cow::Borrowed(match written.to_ascii_lowercase().as_str() {
+                ".nan" => "NaN",
+                ".inf" | "+.inf" => "Infinity",
+                "-.inf" => "-Infinity",
+                _ => written,
+            })
+        }
+        _ => written.into(),
+    };
+    let room = match sql_type {
         LogicalType::Decimal(_, scale) => scale.unsigned_abs(),
         LogicalType::Time(digits)
         | LogicalType::Timestamp(digits)
         | LogicalType::TimestampLtz(digits) => *digits,
-        _ => return true,
+        _ => return Ok(text),
     };
     let fraction = text.split_once('.').map_or("", |(_, fraction)| fraction);
-    let mut excess = fraction
+    let is_exact = fraction
         .bytes()
         .take_while(u8::is_ascii_digit)
-        .skip(usize::from(room));
-    !text.is_empty() && excess.all(|digit| digit == b'0')
+        .skip(usize::from(room))
+        .all(|digit| digit == b'0');
+    if !is_exact {
+        return Err(node.expected(&format!("{sql_type} with at most {room} fractional digits")));
+    }
+    Ok(text)
+}
+
+/// The number without an exponent. `None` if it is invalid.
+fn plain_decimal(text: &str) -> Option<String> {
+    let text = text.trim();
+    let sign = if text.starts_with('-') { "-" } else { "" };
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
+    let exponent: i8 = exponent.parse().ok()?;
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let digits = [whole, fraction].concat();
+    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let zeros = "0".repeat(usize::from(exponent.unsigned_abs()));
+    let padded = format!("{zeros}{digits}{zeros}");
+    let point = (zeros.len() + whole.len()).checked_add_signed(isize::from(exponent))?;
+    let (whole, fraction) = padded.split_at(point);
+    Some(format!(
+        "{sign}{:0>1}.{:0<1}",
+        whole.trim_start_matches('0'),
+        fraction.trim_end_matches('0')
+    ))
 }
 
 /// An invalid text becomes NULL.
@@ -246,6 +288,8 @@ mod tests {
             ("1.5", T::Int),
             ("128", T::TinyInt),
             ("1.005", T::Decimal(5, 2)),
+            ("1e-3", T::Decimal(5, 2)),
+            ("1e3", T::Decimal(5, 2)),
             ("2026-02-30", T::Date),
             ("2026-01-01 12:00:00", T::Date),
             ("12", T::Time(3)),
@@ -254,5 +298,27 @@ mod tests {
         ] {
             assert!(printed(text, &sql_type).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn other_notations_give_the_same_number() {
+        for (text, plain, sql_type) in [
+            ("1.2345e2", "123.45", T::Decimal(5, 2)),
+            ("-10E-3", "-0.01", T::Decimal(5, 2)),
+            ("1e+2", "100", T::Decimal(3, 0)),
+            (".nan", "NaN", T::Float),
+            ("-.inf", "-Infinity", T::Double),
+        ] {
+            assert_eq!(
+                printed(text, &sql_type).unwrap(),
+                printed(plain, &sql_type).unwrap()
+            );
+        }
+    }
+
+    #[test]
+    fn excess_digits_are_named() {
+        let mistake = printed("2026-01-01 12:00:00.0001", &T::Timestamp(3)).unwrap_err();
+        assert!(mistake.message.contains("at most 3 fractional digits"));
     }
 }

@@ -47,12 +47,7 @@ impl Mistake {
         name: &str,
         known: impl IntoIterator<Item = &'a str>,
     ) -> Self {
-        let known: Vec<&str> = known.into_iter().collect();
-        let advice = match weir_sql::error::nearest(name, known.iter().copied()) {
-            Some(nearest) => format!("did you mean '{nearest}'?"),
-            None if known.is_empty() => "there is none".to_owned(),
-            None => format!("expected one of {}", known.join(", ")),
-        };
+        let advice = advice(name, known);
         Self::new(line, format!("unknown {what} '{name}'; {advice}"))
     }
 
@@ -62,5 +57,15 @@ impl Mistake {
             line: self.line,
             message: self.message,
         }
+    }
+}
+
+/// What to write instead of `name`.
+pub(crate) fn advice<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> String {
+    let known: Vec<&str> = known.into_iter().collect();
+    match weir_sql::error::nearest(name, known.iter().copied()) {
+        Some(nearest) => format!("did you mean '{nearest}'?"),
+        None if known.is_empty() => "there is none".to_owned(),
+        None => format!("expected one of {}", known.join(", ")),
     }
 }

@@ -9,6 +9,7 @@ use arrow::array::{ArrayRef, Int32Array};
 use arrow::datatypes::SchemaRef;
 use parking_lot::Mutex;
 use weir_common::clock::Clock;
+use weir_dataflow::row_problems::{ProblemKind, RowProblems};
 use weir_dataflow::schema::{decode_schema, rows_of};
 use weir_dataflow::testing::{Harness, open_context};
 use weir_dataflow::{Batch, OpenContext, Operator, Result, SlotWaker, SourceEvent};
@@ -38,6 +39,7 @@ pub(crate) struct Job {
     sinks: usize,
     written: Arc<Mutex<Vec<Written>>>,
     clock: Clock,
+    problems: RowProblems,
 }
 
 impl Job {
@@ -49,6 +51,7 @@ impl Job {
             sinks: 0,
             written: Arc::default(),
             clock: Clock::manual(now_ms),
+            problems: RowProblems::default(),
         };
         set_processing_time(Some(now_ms));
         let mut last_stages: BTreeMap<u32, usize> = BTreeMap::new();
@@ -90,6 +93,7 @@ impl Job {
         let mut context = open_context(inputs, decode_schema(output)?, 0, 1);
         context.info.uid = operator.uid.as_str().into();
         context.info.name = operator.name.as_str().into();
+        context.info.row_problems = self.problems.clone();
         context.job_options = Arc::new(graph.options.clone());
         context.clock = self.clock.clone();
         let thread = std::thread::current();
@@ -194,6 +198,24 @@ impl Job {
             scan.feed.push(SourceEvent::EndOfData);
         }
         self.settle()
+    }
+
+    /// A note for each operator that has dropped rows.
+    pub fn dropped_rows(&self) -> Vec<String> {
+        let note = |problem: v1::RowProblem| {
+            let why = match problem.kind() {
+                ProblemKind::Late => "late",
+                ProblemKind::Rejected => "rejected",
+                _ => return None,
+            };
+            let (operator, count) = (problem.operator, problem.count);
+            let noun = if count == 1 { "row" } else { "rows" };
+            let example = problem.example.unwrap_or_default().record;
+            Some(format!(
+                "note: '{operator}' has dropped {count} {why} {noun}; example: {example}"
+            ))
+        };
+        self.problems.list().into_iter().filter_map(note).collect()
     }
 
     pub fn take_written(&self) -> Vec<Written> {

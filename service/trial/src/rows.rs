@@ -82,6 +82,28 @@ fn kind(row: &Node) -> Result<RowKind, Mistake> {
     found.ok_or_else(|| node.expected("+I, -U, +U or -D"))
 }
 
+/// Refuses updates that no format produces. A lone -D is possible, because reading can start after its +I.
+pub(crate) fn check_updates(rows: &[Node], is_upsert: bool) -> Result<(), Mistake> {
+    let mut rows = rows.iter();
+    while let Some(row) = rows.next() {
+        let message = match kind(row)? {
+            RowKind::UpdateBefore if is_upsert => "an upsert table has no -U rows; remove this row",
+            RowKind::UpdateBefore => {
+                if rows.next().map(kind).transpose()? == Some(RowKind::UpdateAfter) {
+                    continue;
+                }
+                "in this table's format, -U needs a +U row with the new values directly after it"
+            }
+            RowKind::UpdateAfter if !is_upsert => {
+                "in this table's format, +U needs a -U row with the old values directly before it"
+            }
+            _ => continue,
+        };
+        return Err(Mistake::new(row.line, message));
+    }
+    Ok(())
+}
+
 fn has_extension(path: &Path, wanted: &str) -> bool {
     path.extension()
         .is_some_and(|extension| extension.eq_ignore_ascii_case(wanted))
@@ -98,6 +120,11 @@ fn read_json_lines(text: &str) -> Result<Vec<Node>, Mistake> {
     lines
         .filter(|(_, line)| !line.is_empty())
         .map(|(index, line)| {
+            if line.starts_with('[') {
+                let message =
+                    "found a JSON array; write one object per line, as `jq -c '.[]'` does";
+                return Err(Mistake::new(index + 1, message));
+            }
             tree::parse(line, index).map_err(|mistake| Mistake::new(index + 1, mistake.message))
         })
         .collect()
@@ -107,14 +134,32 @@ fn read_csv(text: &str) -> Result<Vec<Node>, Mistake> {
     // The reader would count the line break of CRLF for the next record.
     let text = text.replace("\r\n", "\n");
     let first = text.lines().next().unwrap_or_default();
+    if first.trim_start_matches('"').starts_with("sep=") {
+        return Err(Mistake::new(
+            1,
+            "remove the 'sep=' line; the header must come first",
+        ));
+    }
     let delimiter = first.bytes().find(|byte| b",;\t".contains(byte));
     let mut reader = csv::ReaderBuilder::new()
         .delimiter(delimiter.unwrap_or(b','))
         .from_reader(text.as_bytes());
     let line_of =
         |position: Option<&csv::Position>| position.map_or(1, |position| position.line() as usize);
-    let invalid = |error: csv::Error| Mistake::new(line_of(error.position()), error.to_string());
+    let invalid = |error: csv::Error| {
+        let message = match error.kind() {
+            csv::ErrorKind::UnequalLengths {
+                expected_len, len, ..
+            } => format!(
+                "the number of fields is {len}, but {expected_len} in the first line; remove any \
+                 title above the header, and check for trailing or unquoted delimiters"
+            ),
+            _ => error.to_string(),
+        };
+        Mistake::new(line_of(error.position()), message)
+    };
     let header = reader.headers().map_err(invalid)?.clone();
+    check_layout(&header, &text)?;
     let mut rows = Vec::new();
     for record in reader.records() {
         let record = record.map_err(invalid)?;
@@ -129,6 +174,32 @@ fn read_csv(text: &str) -> Result<Vec<Node>, Mistake> {
         rows.push(Node::mapping(line, &pairs.collect::<Vec<_>>())?);
     }
     Ok(rows)
+}
+
+fn check_layout(header: &csv::StringRecord, text: &str) -> Result<(), Mistake> {
+    if let Some(index) = header.iter().position(|name| name.trim().is_empty()) {
+        let message = format!(
+            "column {} has no name; remove any title above the header, and trailing delimiters",
+            index + 1
+        );
+        return Err(Mistake::new(1, message));
+    }
+    if header.len() != 1 {
+        return Ok(());
+    }
+    // The reader skips empty lines, which could be rows here.
+    let mut is_quoted = false;
+    for (index, line) in text.lines().enumerate() {
+        if line.is_empty() && !is_quoted {
+            let message =
+                "an empty line is ambiguous with one column; write \"\" for NULL, or remove it";
+            return Err(Mistake::new(index + 1, message));
+        }
+        if is_quoted || line.starts_with('"') {
+            is_quoted ^= line.matches('"').count() % 2 == 1;
+        }
+    }
+    Ok(())
 }
 
 /// A line for each row, as a file for `given` has it.
@@ -167,5 +238,44 @@ mod tests {
         assert_eq!(nodes[1].line, 3);
         assert_eq!(printed(nodes), recorded);
         assert_eq!(printed(read_json_lines(recorded).unwrap()), recorded);
+    }
+
+    #[test]
+    fn a_wrong_layout_is_named() {
+        for (text, line, cause) in [
+            ("a\n1\n\n2\n", 3, "empty line"),
+            ("Orders,,\na,b,c\n", 1, "title"),
+            ("Orders\na,b\n", 2, "title"),
+            ("a,\n1,\n", 1, "trailing"),
+            ("sep=;\na;b;c\n", 1, "sep="),
+        ] {
+            let mistake = read_csv(text).unwrap_err();
+            assert!(
+                mistake.line == line && mistake.message.contains(cause),
+                "{mistake:?}"
+            );
+        }
+        assert_eq!(read_csv("a\n\"\"\n\"x\n\ny\"\n").unwrap().len(), 2);
+        assert!(
+            read_json_lines("[\n{}\n]")
+                .unwrap_err()
+                .message
+                .contains("array")
+        );
+    }
+
+    #[test]
+    fn impossible_updates_are_refused_at_their_line() {
+        for (kinds, is_upsert, line) in [
+            ("-D\n-U\n+U", false, None),
+            ("+I\n+U", false, Some(3)),
+            ("-U", false, Some(2)),
+            ("+U\n-D", true, None),
+            ("-U\n+U", true, Some(2)),
+        ] {
+            let rows = read_csv(&format!("$op\n{kinds}")).unwrap();
+            let mistake = check_updates(&rows, is_upsert).err();
+            assert_eq!(mistake.map(|mistake| mistake.line), line, "{kinds}");
+        }
     }
 }

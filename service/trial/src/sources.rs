@@ -9,7 +9,7 @@ use weir_dataflow::types::METADATA_KEY;
 use weir_proto::v1::{self, operator::Kind};
 use weir_sql::plan::values_row_count;
 
-use crate::error::{Mistake, Result, TrialError};
+use crate::error::{Mistake, Result, TrialError, advice};
 use crate::file::{Case, TableRows};
 
 pub(crate) struct SourceTable<'a> {
@@ -36,10 +36,12 @@ impl<'a> SourceTable<'a> {
             let known = std::collections::BTreeSet::from_iter(
                 sources(graph).map(|source| source.table.as_str()),
             );
-            return Err(
-                Mistake::unknown(given.line, "source table", &given.table, known)
-                    .in_file(&case.file),
+            let message = format!(
+                "no query reads a table '{}'; {}",
+                given.table,
+                advice(&given.table, known)
             );
+            return Err(Mistake::new(given.line, message).in_file(&case.file));
         };
         let stored = decode_schema(&spec.table_schema)?;
         let mut fields = stored.fields().to_vec();

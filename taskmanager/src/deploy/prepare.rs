@@ -46,6 +46,11 @@ impl Node {
         checkpoint_base: &str,
     ) -> Result<Prepared> {
         let members = plan.members(&key.job, &self.address, wakers.keys())?;
+        if let Some(kept) = self.kept_meters.get() {
+            for (id, member) in &members {
+                kept.keep(&key.job, *id, Arc::clone(&member.meter));
+            }
+        }
         Ok(Prepared {
             site: self.site(&key, plan, &members, checkpoint_base)?,
             members,

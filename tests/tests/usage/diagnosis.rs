@@ -370,7 +370,7 @@ fn a_null_timestamp_fails_a_window_aggregation() {
     let status = site.cluster.wait_for_state(&job, "FAILED", WAIT).unwrap();
     let message = status["failure"]["message"].as_str().unwrap();
     assert!(
-        message.contains("the time attribute of a row is NULL"),
+        message.contains("the time attribute of a row is NULL in column 'ts'"),
         "{status}"
     );
 }

@@ -83,7 +83,7 @@ fn differences_and_mistakes_are_reported_at_their_lines() {
     ]);
     let result = project.run("test test.yaml --junit report.xml");
     result.refuses(&[
-        "line 4: unknown source table 'order'; did you mean 'orders'?",
+        "line 4: no query reads a table 'order'; did you mean 'orders'?",
         "line 5: unknown column 'totl'",
         "line 6: column 'amount': expected INT",
         "line 7: table 'orders' is not read as a changelog",
@@ -157,4 +157,71 @@ fn an_application_runs_locally_with_its_properties() {
         assert!(result.fine().contains("[1, 5]"), "{line}: {result:?}");
         assert!(project.has_output(), "{line}");
     }
+}
+
+#[test]
+fn short_local_jobs_warn_of_row_problems() {
+    let project = Project::new(&[]);
+    let script = SCRIPT.replace(
+        "'${input.path}'",
+        "'orders.csv', 'csv.ignore-parse-errors' = 'true'",
+    );
+    project.write("app.sql", &script);
+    project.write("orders.csv", "1,2,a\n1,bad,b\n");
+    for line in [
+        "app preview app.yaml --duration 60s",
+        "run --local app.yaml",
+        "run --local app.sql",
+    ] {
+        let result = project.run(line);
+        assert!(
+            result.err.contains("of column 'amount' as NULL"),
+            "{line}: {result:?}"
+        );
+    }
+}
+
+#[test]
+fn a_failed_case_mentions_late_rows() {
+    let project = Project::new(&[
+        "{name: a, given: {s: [{ts: 2026-01-02}, {ts: 2026-01-01}]}, expect: {result: []}}",
+    ]);
+    project.write(
+        "app.sql",
+        "CREATE TABLE s (ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('connector' = 'datagen');
+         SELECT COUNT(*) FROM s GROUP BY TUMBLE(ts, INTERVAL '1' MINUTE);",
+    );
+    let result = project.run("test test.yaml");
+    assert!(result.out.contains("dropped 1 late row"), "{result:?}");
+}
+
+#[test]
+fn a_recording_does_not_split_an_update() {
+    let project = Project::new(&["{name: a, given: {s: s.jsonl}, expect: {result: [{id: 2}]}}"]);
+    project.write(
+        "app.sql",
+        "CREATE TABLE s (id INT) WITH ('connector' = 'filesystem', 'path' = 'log', 'format' = 'debezium-json');
+         SELECT id FROM s;",
+    );
+    let events = [
+        r#"{"op":"c","after":{"id":1}}"#,
+        r#"{"op":"u","before":{"id":1},"after":{"id":2}}"#,
+    ];
+    project.write("log", &events.join("\n"));
+    project
+        .run("test test.yaml --record --rows 2 --duration 60s")
+        .fine();
+}
+
+#[test]
+fn enough_rows_end_the_preview_of_an_append_only_query() {
+    let project = Project::new(&[]);
+    project.write(
+        "app.sql",
+        "CREATE TABLE s (id INT) WITH ('connector' = 'datagen', 'rows-per-second' = '20');
+         SELECT id FROM s;",
+    );
+    project
+        .run("app preview app.sql --rows 1 --duration 1h")
+        .fine();
 }

@@ -14,6 +14,7 @@ use crate::program::{self, LocalProgram, ProgramArgs};
 use crate::roles::Interrupts;
 use crate::settings;
 use crate::sql::{Job, JobRunner};
+use crate::status::row_problems;
 
 pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
     let overrides = Overrides {
@@ -34,8 +35,10 @@ pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
     graph.checkpoint.get_or_insert_default().directory.clear();
     let interrupts = Interrupts::catch()?;
     let (embedded, client) = start_cluster(config, &graph).await?;
+    let meters = embedded.keep_meters();
     let result = run_job(client, graph, interrupts).await;
     embedded.shutdown().await;
+    row_problems::warn(&meters);
     result
 }
 

@@ -11,6 +11,7 @@ use weir_session::running::{Event, Rows, RunningQuery};
 use super::start_cluster;
 use crate::app::text::warn;
 use crate::errors::of_job;
+use crate::status::row_problems;
 
 /// Why the job has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +30,7 @@ pub async fn sample(
     receive: impl FnMut(Rows) -> anyhow::Result<ControlFlow<()>>,
 ) -> anyhow::Result<End> {
     let (embedded, client) = start_cluster(config, &graph).await?;
+    let meters = embedded.keep_meters();
     let result = follow(
         &client,
         graph,
@@ -37,6 +39,7 @@ pub async fn sample(
     )
     .await;
     embedded.shutdown().await;
+    row_problems::warn(&meters);
     result
 }
 
@@ -86,6 +89,11 @@ fn warnings(status: &v1::GetJobResponse) -> Vec<String> {
     let outages = outages
         .filter(|outage| !outage.is_empty())
         .map(|outage| format!("a source is not connected: {outage}"));
-    let findings = status.findings.iter().map(|finding| finding.cause.clone());
+    // Row problems are printed in full.
+    let findings = status
+        .findings
+        .iter()
+        .filter(|finding| finding.kind() != v1::finding::Kind::DroppingData)
+        .map(|finding| finding.cause.clone());
     outages.chain(findings).collect()
 }

@@ -13,6 +13,7 @@ use clap::ValueHint::FilePath;
 use serde_json::json;
 use weir_common::config::Config;
 use weir_connectors::CONNECTORS;
+use weir_dataflow::RowKind;
 use weir_session::preview::Preview;
 use weir_taskmanager::{PythonHost, PythonOptions};
 use weir_trial::{Case, CaseReport, Outcome, TestFile, Trial, json_lines, junit};
@@ -150,6 +151,8 @@ impl Runner<'_> {
         let sink = scan.sinks.first().context("the job has no sink")?;
         let (wanted, duration) = (self.args.rows as usize, self.args.duration);
         let mut lines: Vec<String> = Vec::new();
+        // The number of lines up to the last one that is not the first half of an update.
+        let mut complete = 0;
         sample(
             self.config,
             scan.graph,
@@ -157,26 +160,30 @@ impl Runner<'_> {
             std::future::pending(),
             |rows| {
                 for batch in &rows.batches {
-                    let count = batch.num_rows().min(wanted - lines.len());
-                    lines.extend(json_lines(&batch.slice(0, count), &sink.schema)?);
+                    for (row, line) in json_lines(batch, &sink.schema)?.into_iter().enumerate() {
+                        lines.push(line);
+                        if batch.kind(row) != RowKind::UpdateBefore {
+                            complete = lines.len();
+                        }
+                        if complete >= wanted {
+                            return Ok(ControlFlow::Break(()));
+                        }
+                    }
                 }
-                Ok(if lines.len() < wanted {
-                    ControlFlow::Continue(())
-                } else {
-                    ControlFlow::Break(())
-                })
+                Ok(ControlFlow::Continue(()))
             },
         )
         .await?;
+        lines.truncate(complete);
         ensure!(
             !lines.is_empty(),
             "table '{}' delivered no rows; raise --duration, or check where it starts reading",
             sink.table
         );
         write(path, &lines.concat())?;
+        let noun = if complete == 1 { "row" } else { "rows" };
         notice(&format!(
-            "Recorded {} rows in {}.",
-            lines.len(),
+            "Recorded {complete} {noun} in {}.",
             path.display()
         ));
         Ok(())

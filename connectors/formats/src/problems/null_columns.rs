@@ -2,12 +2,12 @@
 //! looks at a column once that has had a value.
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
-use arrow::datatypes::Fields;
+use arrow::datatypes::{DataType, Fields};
 
 /// How much of a record is searched for a similar key.
 const SEARCHED_BYTES: usize = 64 << 10;
 
-/// A column, or a field of a ROW.
+/// A column, a field of a ROW, or the elements of an ARRAY.
 #[derive(Default)]
 pub(super) struct NullColumn {
     /// Names from the outermost one, with dots between them.
@@ -15,6 +15,8 @@ pub(super) struct NullColumn {
     name: String,
     indexes: Vec<usize>,
     siblings: Fields,
+    /// Not reported, because an empty array is a value.
+    is_element: bool,
 }
 
 impl NullColumn {
@@ -25,6 +27,7 @@ impl NullColumn {
             name: field.name().clone(),
             indexes: self.indexes.iter().copied().chain([index]).collect(),
             siblings: fields.clone(),
+            is_element: false,
         });
         children.collect()
     }
@@ -34,7 +37,10 @@ impl NullColumn {
         nested
             .iter()
             .try_fold(rows.columns().get(*first)?, |parent, index| {
-                parent.as_struct_opt()?.columns().get(*index)
+                match parent.as_list_opt::<i32>() {
+                    Some(list) => Some(list.values()),
+                    None => parent.as_struct_opt()?.columns().get(*index),
+                }
             })
     }
 }
@@ -57,8 +63,16 @@ impl NullColumns {
             let values = column
                 .values(rows)
                 .filter(|values| values.null_count() < values.len());
-            if let Some(row) = values.and_then(|values| values.as_struct_opt()) {
-                unchecked.extend(column.children(row.fields()));
+            match values.map(|values| values.data_type()) {
+                Some(DataType::Struct(fields)) => unchecked.extend(column.children(fields)),
+                Some(DataType::List(element)) => {
+                    let elements = column.children(&Fields::from(vec![element.clone()]));
+                    unchecked.extend(elements.into_iter().map(|child| NullColumn {
+                        is_element: true,
+                        ..child
+                    }));
+                }
+                _ => {}
             }
             if values.is_some() || is_invalid(&column.path) {
                 matched.push(column.path);
@@ -70,8 +84,8 @@ impl NullColumns {
         matched
     }
 
-    pub fn remaining(&self) -> &[NullColumn] {
-        self.0.as_deref().unwrap_or_default()
+    pub fn remaining(&self) -> impl Iterator<Item = &NullColumn> {
+        self.0.iter().flatten().filter(|column| !column.is_element)
     }
 }
 

@@ -9,6 +9,10 @@ use crate::Format;
 /// Decodes each record as a batch of its own.
 fn problems(format: &str, records: &[&str]) -> Vec<v1::RowProblem> {
     let price = DataType::Struct(vec![Field::new("net", DataType::Int64, true)].into());
+    problems_with(price, format, records)
+}
+
+fn problems_with(price: DataType, format: &str, records: &[&str]) -> Vec<v1::RowProblem> {
     let table = schema(&[("order_id", DataType::Int64), ("price", price)]);
     let options = BTreeMap::from([
         ("format".to_owned(), format.to_owned()),
@@ -80,4 +84,19 @@ fn a_column_is_reported_until_it_has_a_value() {
 fn an_empty_csv_field_is_not_invalid_but_a_missing_one_is() {
     let found = problems("csv", &["1,2", ",2", "1"]);
     assert_eq!(counts(&found), [(ProblemKind::Nulled, "price", 1)]);
+}
+
+#[test]
+fn a_field_in_an_array_is_reported_once_there_are_elements() {
+    let row = DataType::Struct(vec![Field::new("net", DataType::Int64, true)].into());
+    let prices = DataType::new_list(row, true);
+    let records = [
+        r#"{"order_id":1,"price":[]}"#,
+        r#"{"price":[{"Net":1}]}"#,
+        r#"{"price":[{"net":1}]}"#,
+    ];
+    let after = |count: usize| problems_with(prices.clone(), "json", &records[..count]);
+    assert!(after(1).is_empty());
+    assert_eq!(after(2)[0].reason, "the records have a field 'Net'");
+    assert!(after(3).is_empty());
 }

@@ -2,6 +2,7 @@
 
 mod dialect;
 mod header;
+mod odd_rows;
 
 pub use dialect::is_delimited;
 use weir_connectors_formats::CsvLine;
@@ -24,6 +25,9 @@ pub fn infer(table: &mut Table, texts: &[Text]) -> Result<()> {
     } else {
         header::take(table, texts, &mut files)?
     };
+    if !table.is_stream() {
+        odd_rows::note(table, &files);
+    }
     let rows: Vec<CsvLine> = files.into_iter().flat_map(|file| file.lines).collect();
     let width = width_of(&names, &rows);
     if width > MAX_COLUMNS {

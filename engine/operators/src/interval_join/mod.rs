@@ -17,6 +17,7 @@ use weir_proto::v1::JoinKind;
 
 use crate::join::joiner::{Input, Joiner};
 use crate::join::probe::decode;
+use crate::late::LateRows;
 use crate::progress::Progress;
 use crate::state::{Context, Due, KeyedOperator, NONE, Table, Ttl, rows_of};
 use rule::Interval;
@@ -35,6 +36,7 @@ pub struct IntervalJoin {
     ended_ms: i64,
     /// `Some` while rows are being ended.
     due: Option<Due>,
+    late: LateRows,
 }
 
 /// The join's keys and kind, if they are valid.
@@ -90,6 +92,7 @@ impl KeyedOperator for IntervalJoin {
             progress,
             ended_ms: i64::MIN,
             due: None,
+            late: LateRows::new(&context.info),
         })
     }
 
@@ -101,6 +104,8 @@ impl KeyedOperator for IntervalJoin {
         if self.joiner.rule.time_columns.is_none() {
             self.now_ms = self.now_ms.max(context.now_ms);
         }
+        let expired = self.joiner.rule.expired(input, &batch, self.now_ms)?;
+        self.late.at(batch.data(), &expired, self.now_ms);
         self.joiner.push((input, batch, self.now_ms), context)
     }
 

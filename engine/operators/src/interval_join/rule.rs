@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use weir_dataflow::{Error, Result, RowKind};
+use weir_dataflow::{Batch, Error, Result, RowKind};
 use weir_layout::tables::preserves;
 use weir_proto::v1::JoinKind;
 
@@ -25,6 +25,24 @@ pub struct Interval {
 }
 
 impl Interval {
+    /// The rows that can neither meet a stored partner nor wait for one.
+    pub fn expired(&self, input: usize, batch: &Batch, now_ms: i64) -> Result<Vec<usize>> {
+        let column = self
+            .time_columns
+            .and_then(|columns| batch.data().columns().get(columns[input]));
+        let Some(column) = column else {
+            return Ok(Vec::new());
+        };
+        // The last partner stays for its own reach.
+        let range_ms = self.reach_ms[input].saturating_add(self.reach_ms[1 - input].max(0));
+        let oldest_ms = now_ms.saturating_sub(range_ms.max(0));
+        let times = millis(column)?;
+        let rows = times.iter().enumerate();
+        Ok(rows
+            .filter_map(|(row, time)| (time? < oldest_ms).then_some(row))
+            .collect())
+    }
+
     /// The last time of a row's partners, if the row has to wait for that.
     fn waits_until(&self, chunk: &Chunk, row: usize) -> Option<i64> {
         let last_ms = self.times[row]?.saturating_add(self.reach_ms[chunk.input]);

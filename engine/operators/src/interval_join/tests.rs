@@ -160,3 +160,18 @@ fn what_comes_behind_a_barrier_is_not_in_its_snapshot() {
     ];
     assert_frozen(&fixture(JoinKind::Full, -1, 2, MEMORY), &before, &behind);
 }
+
+#[test]
+fn a_row_whose_range_has_expired_is_reported() {
+    let fixture = fixture(JoinKind::Inner, -1, 2, MEMORY);
+    let context = fixture.context(0, 1);
+    let problems = context.info.row_problems.clone();
+    let mut harness =
+        weir_dataflow::testing::Harness::open_with(fixture.operator(), context).unwrap();
+    harness.push(1, rows("1 x 19")).unwrap();
+    harness.watermark(20_000).unwrap();
+    harness.push(0, rows("1 a 10; 1 b 18; 1 c 30")).unwrap();
+    harness.end().unwrap();
+    let late = &problems.list()[0];
+    assert_eq!((late.count, late.event_time_ms), (1, Some(20_000)));
+}

@@ -152,10 +152,8 @@ impl KeyedOperator for SessionAggregate {
                 &mut context.state,
             );
         }
-        let column = batch.data().columns().get(self.window.time_column as usize);
-        let column =
-            column.ok_or_else(|| Error::Internal("a session misses its time column".to_owned()))?;
-        self.count(&batch, &millis(column)?, &mut context.state)
+        let times = millis(&batch, self.window.time_column as usize)?;
+        self.count(&batch, &times, &mut context.state)
     }
 
     fn watermark(&mut self, watermark_ms: i64, context: &mut Context<'_>) -> Result<i64> {

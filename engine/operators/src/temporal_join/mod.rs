@@ -24,6 +24,7 @@ use weir_proto::v1::operator_state::Redistribution;
 use crate::calc::{decode, expression_error};
 use crate::input::{check_kinds, schemas};
 use crate::join::probe::{joined_schema, take_all};
+use crate::late::LateRows;
 use crate::state::{Context, KeyedOperator, RowId, Table, TimeBuffer, rows_of};
 use crate::window::millis;
 use versions::Versions;
@@ -46,6 +47,7 @@ pub struct TemporalJoin {
     versions: Versions,
     next_row: i64,
     watermark_ms: i64,
+    late: LateRows,
 }
 
 /// The join's keys and kind, if they are valid.
@@ -92,6 +94,7 @@ impl KeyedOperator for TemporalJoin {
             versions: Versions::new(&versions, (right_time, spec.newest_only), context)?,
             next_row: next_row(context)?,
             watermark_ms: i64::MIN,
+            late: LateRows::new(&context.info),
         })
     }
 
@@ -115,15 +118,18 @@ impl KeyedOperator for TemporalJoin {
             false => self.pending.step_towards(watermark_ms),
         };
         context.repeat_watermark = step_ms < watermark_ms;
-        self.watermark_ms = self.watermark_ms.max(step_ms);
+        let previous_ms = self.watermark_ms;
+        self.watermark_ms = previous_ms.max(step_ms);
         let taken = self
             .pending
             .take_until(self.watermark_ms, &mut context.state)?;
         if self.retracts && !taken.is_empty() {
             let rows = concat_batches(&self.waiting, &taken)?;
-            self.emit(&in_order(&rows)?, context)?;
+            self.emit(&in_order(&rows)?, previous_ms, context)?;
         } else {
-            taken.iter().try_for_each(|rows| self.emit(rows, context))?;
+            taken
+                .iter()
+                .try_for_each(|rows| self.emit(rows, previous_ms, context))?;
         }
         self.versions.found_all(self.watermark_ms);
         Ok(watermark_ms)
@@ -174,8 +180,13 @@ impl TemporalJoin {
         self.pending.add(&waiting, times.values())
     }
 
-    /// Left rows whose time has come, with their versions.
-    fn emit(&mut self, waiting: &RecordBatch, context: &mut Context<'_>) -> Result<()> {
+    /// Left rows whose time has come, with their versions. `previous_ms` is the watermark before this one.
+    fn emit(
+        &mut self,
+        waiting: &RecordBatch,
+        previous_ms: i64,
+        context: &mut Context<'_>,
+    ) -> Result<()> {
         let width = waiting.num_columns() - if self.retracts { 2 } else { 0 };
         let left: Vec<usize> = (0..width).collect();
         let left = waiting.project(&left)?;
@@ -185,6 +196,8 @@ impl TemporalJoin {
         let found = self
             .versions
             .find(keys, times.values(), &mut context.state)?;
+        let expired = self.versions.expired(times.values(), previous_ms);
+        self.late.at(&left, &expired, previous_ms);
         let (rows, versions) = self.partners(&left, &found)?;
         let mut columns = take_all(left.columns(), &rows)?;
         columns.extend(versions);

@@ -120,3 +120,20 @@ fn what_comes_behind_a_barrier_is_not_in_its_snapshot() {
     ];
     assert_frozen(&fixture(JoinKind::Left, false, MEMORY), &before, &behind);
 }
+
+#[test]
+fn a_late_row_before_all_kept_versions_is_reported() {
+    let fixture = fixture(JoinKind::Inner, false, MEMORY);
+    let context = fixture.context(0, 1);
+    let problems = context.info.row_problems.clone();
+    let mut harness =
+        weir_dataflow::testing::Harness::open_with(fixture.operator(), context).unwrap();
+    harness.push(1, rows("1 x 15; 2 y 40")).unwrap();
+    harness.watermark(20_000).unwrap();
+    harness
+        .push(0, rows("1 a 10; 1 b 18; 2 c 30; 3 d 10"))
+        .unwrap();
+    harness.end().unwrap();
+    let late = &problems.list()[0];
+    assert_eq!((late.count, late.event_time_ms), (1, Some(20_000)));
+}

@@ -126,6 +126,17 @@ impl Versions {
         Ok(found.collect())
     }
 
+    /// The rows of the latest [`Self::find`] whose version may have been dropped by `watermark_ms`.
+    pub fn expired(&self, times: &[i64], watermark_ms: i64) -> Vec<usize> {
+        let is_expired = |row: &usize| {
+            let (slot, time_ms) = (self.keys.slots[*row], times[*row]);
+            time_ms < watermark_ms
+                && self.passed(slot, time_ms) == 0
+                && self.passed(slot, watermark_ms) > 0
+        };
+        (0..times.len()).filter(is_expired).collect()
+    }
+
     /// The table's columns of rows.
     pub fn columns(&self, rows: &[RowId]) -> Result<Vec<ArrayRef>> {
         let mut columns = self.table.columns(rows)?;

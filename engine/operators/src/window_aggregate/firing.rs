@@ -152,14 +152,14 @@ impl Firing {
     /// The rows of each window that still accepts them. Rows that no window accepts are counted as late.
     fn assign(&self, batch: &Batch, now_ms: i64) -> Result<BTreeMap<Span, Vec<u32>>> {
         let progress = &self.windows.progress;
-        let times = match batch.data().columns().get(self.window.time_column as usize) {
-            _ if self.window.processing_time => {
-                // The clock can go back, but that must not make rows late.
-                let next_ms = progress.furthest_ms().saturating_add(1);
-                vec![self.emitter.clock.local_ms(now_ms).max(next_ms); batch.num_rows()].into()
-            }
-            Some(column) => self.emitter.clock.local(millis(column)?),
-            None => return Err(Error::Config("a window has no time column".to_owned())),
+        let times = if self.window.processing_time {
+            // The clock can go back, but that must not make rows late.
+            let next_ms = progress.furthest_ms().saturating_add(1);
+            vec![self.emitter.clock.local_ms(now_ms).max(next_ms); batch.num_rows()].into()
+        } else {
+            self.emitter
+                .clock
+                .local(millis(batch, self.window.time_column as usize)?)
         };
         let mut hashes = Vec::new();
         self.emitter.encoder.hashes(batch.data(), &mut hashes)?;

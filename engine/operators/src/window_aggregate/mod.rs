@@ -11,7 +11,7 @@ mod slicing;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
+use arrow::array::{Array, AsArray, UInt32Array};
 use arrow::datatypes::{
     DataType, SchemaRef, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
     TimestampNanosecondType, TimestampSecondType,
@@ -275,13 +275,7 @@ impl WindowAggregate {
 
     /// The slices of a batch with their rows; of a batch in one slice the rows are left out.
     fn parts(&self, batch: &Batch, now_ms: i64) -> Result<Vec<(Span, Vec<u32>)>> {
-        let column = |index: usize| {
-            let column = batch.data().columns().get(index);
-            millis(
-                column
-                    .ok_or_else(|| Error::Internal(format!("time column {index} is not there")))?,
-            )
-        };
+        let column = |index: usize| millis(batch, index);
         let slicing = &self.slices.slicing;
         match self.time_from {
             TimeFrom::Clock => {
@@ -313,12 +307,16 @@ impl WindowAggregate {
 }
 
 /// A time column in milliseconds, rounded down.
-pub(crate) fn millis(column: &ArrayRef) -> Result<Cow<'_, [i64]>> {
+pub(crate) fn millis(batch: &Batch, index: usize) -> Result<Cow<'_, [i64]>> {
+    let Some(column) = batch.data().columns().get(index) else {
+        return Err(Error::Config("a window has no time column".to_owned()));
+    };
     if column.null_count() > 0 {
-        return Err(Error::Data(
-            "the time attribute of a row is NULL; filter such rows out before the window"
-                .to_owned(),
-        ));
+        return Err(Error::Data(format!(
+            "the time attribute of a row is NULL in column '{}'; filter such rows out before the \
+             window. With 'ignore-parse-errors', an invalid value is read as NULL",
+            batch.data().schema_ref().field(index).name()
+        )));
     }
     let scaled =
         |values: &[i64], unit: i64| Cow::Owned(values.iter().map(|v| v.div_euclid(unit)).collect());
