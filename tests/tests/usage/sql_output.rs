@@ -98,7 +98,11 @@ fn limit_ends_a_bounded_query_before_its_input_ends() {
         let script = format!(
             "SET 'execution.runtime-mode' = '{mode}'; {table} SELECT n FROM endless LIMIT 3;"
         );
-        assert_eq!(output(&[], &script), "n\n7\n7\n7\n", "{mode}");
+        assert_eq!(
+            output(&["--format", "json"], &script),
+            "{\"n\":7}\n".repeat(3),
+            "{mode}"
+        );
     }
 }
 
