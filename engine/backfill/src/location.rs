@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_destination_is_shared_by_name_and_server() {
+    fn a_destination_is_shared_by_name_and_server() -> std::io::Result<()> {
         let kafka = |topic: &str, brokers: &str| {
             sink(
                 "kafka",
@@ -132,7 +132,7 @@ mod tests {
             )
         };
         let files = |path: &str| sink("filesystem", &[("path", path)]);
-        let absolute = std::path::absolute("t").unwrap().display().to_string();
+        let absolute = std::path::absolute("t")?.display().to_string();
         for (own, other, expected) in [
             (
                 kafka("t", "a:1, b:1"),
@@ -152,5 +152,6 @@ mod tests {
         ] {
             assert_eq!(shared_destination(&own, &other).as_deref(), expected);
         }
+        Ok(())
     }
 }
