@@ -31,11 +31,12 @@ impl crate::v1::JobGraph {
         self.edges.iter().filter(|edge| !edge.dead_letters)
     }
 
-    /// Whether it runs a Flink program or Python functions.
+    /// Whether it runs a Flink program, jars or Python functions.
     pub fn has_user_code(&self) -> bool {
         let operators = self.vertices.iter().flat_map(|vertex| &vertex.chain);
         let mut kinds = operators.flat_map(|operator| &operator.kind);
         self.hosted.is_some()
+            || self.java.is_some()
             || self.python.is_some()
             || kinds.any(|kind| !kind.python_functions().is_empty())
     }

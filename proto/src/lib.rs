@@ -10,6 +10,7 @@ pub mod v1 {
 
 mod event_time;
 mod graph;
+mod mixed_graph;
 pub mod transport;
 
 /// Newest `JobGraph.format_version` that this build writes and runs. Version 0 means 1.

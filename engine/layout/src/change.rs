@@ -50,7 +50,7 @@ pub(crate) enum Change {
         is: String,
     },
     Values(Doubt),
-    /// The code of this Python function, which is an aggregate or has an updating input.
+    /// The code of this user-defined function, which is an aggregate or has an updating input.
     Function(String),
 }
 
@@ -93,7 +93,7 @@ impl fmt::Display for Change {
             Self::Values(doubt) => f.write_str(&doubt.reason),
             Self::Function(name) => write!(
                 f,
-                "the code of Python function '{name}' changed, and its input is updating or it has \
+                "the code of function '{name}' changed, and its input is updating or it has \
                  accumulators, so its new results may not fit those that it computed before"
             ),
         }

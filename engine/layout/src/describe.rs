@@ -62,6 +62,7 @@ pub fn describe(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescription>> {
     })?;
     let mut descriptions: Vec<_> = by_index.into_values().collect();
     crate::functions::record(graph, &mut descriptions);
+    descriptions.extend(crate::hosted::describe(graph));
     Ok(descriptions)
 }
 
@@ -70,9 +71,14 @@ pub(crate) fn describe_operator(placed: &Placed<'_>) -> Result<v1::OperatorDescr
     let inputs = &placed.inputs;
     // A GLOBAL phase is described by the input of its LOCAL phase, whose columns name the accumulators.
     let phase = Phase::Single.into();
+    // A jar's connector cannot read the state of the built-in one with the same name.
+    let connector = |name: &str| match placed.operator.jar() {
+        Some(_) => format!("{name} from a jar"),
+        None => name.to_owned(),
+    };
     let (kind, detail, tables) = match placed.kind {
-        Kind::Source(source) => ("source", source.connector.clone(), Vec::new()),
-        Kind::Sink(sink) => ("sink", sink.connector.clone(), Vec::new()),
+        Kind::Source(source) => ("source", connector(&source.connector), Vec::new()),
+        Kind::Sink(sink) => ("sink", connector(&sink.connector), Vec::new()),
         Kind::WindowAggregate(spec) => (
             "window-aggregate",
             aggregate::window_detail(spec),

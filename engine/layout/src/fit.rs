@@ -168,9 +168,12 @@ fn forget_replaced_sinks(graph: &v1::JobGraph, manifest: &mut v1::Manifest) {
     for operator in graph.vertices.iter().flat_map(|vertex| &vertex.chain) {
         if matches!(&operator.kind, Some(v1::operator::Kind::Sink(sink)) if sink.connector == "collect")
         {
-            let uid = &operator.uid;
-            manifest.operators.retain(|old| old.operator_uid != *uid);
-            manifest.descriptions.retain(|old| old.operator_uid != *uid);
+            let of_jar = manifest.descriptions.iter();
+            let of_jar = of_jar.filter(|old| old.kind == hosted::KIND && old.lineage == operator.uid);
+            let mut uids = Vec::from_iter(of_jar.map(|old| old.operator_uid.clone()));
+            uids.push(operator.uid.clone());
+            manifest.operators.retain(|old| !uids.contains(&old.operator_uid));
+            manifest.descriptions.retain(|old| !uids.contains(&old.operator_uid));
         }
     }
 }

@@ -50,7 +50,7 @@ impl<'a> Flow<'a> {
     pub fn new(graph: &'a v1::JobGraph) -> Self {
         let mut nodes: Vec<Node<'a>> = Vec::new();
         let mut ends: BTreeMap<u32, usize> = BTreeMap::new();
-        for vertex in &graph.vertices {
+        for vertex in graph.vertices.iter().filter(|vertex| !vertex.is_hosted()) {
             let edges = graph
                 .row_edges()
                 .filter(|edge| edge.target_vertex == vertex.id);

@@ -13,7 +13,8 @@ use crate::fit::WAY_TO_DROP;
 use crate::matching::find;
 use crate::{Fate, Verdict};
 
-/// `OperatorDescription.kind` of a hosted operator. Its `detail` is what the program passed to uid().
+/// `OperatorDescription.kind` of a hosted operator. Its `detail` is what the program passed to uid(). In a native job, its
+/// `lineage` is the UID of the source or sink that it belongs to.
 pub const KIND: &str = "hosted";
 
 /// The number of key groups of a vertex of any job.
@@ -39,6 +40,9 @@ pub fn stateful(manifest: &v1::Manifest) -> BTreeSet<&str> {
 /// Prepares a hosted job for a restore: vertices whose program has set no max parallelism take that
 /// of their keyed state, and checkpoint IDs continue. Must precede [`crate::fit`].
 pub fn adopt(graph: &mut v1::JobGraph, manifest: &v1::Manifest) {
+    if graph.is_mixed() && let Some(java) = &mut graph.java {
+        java.restored_checkpoint_id = manifest.checkpoint_id;
+    }
     let Some(hosted) = &mut graph.hosted else {
         return;
     };
@@ -112,11 +116,17 @@ fn operators(
 }
 
 pub(crate) fn describe(graph: &v1::JobGraph) -> Vec<v1::OperatorDescription> {
+    let mut owners = BTreeMap::new();
+    for owner in graph.vertices.iter().flat_map(|vertex| &vertex.chain) {
+        let ids = owner.jar().into_iter().flat_map(v1::Jar::operator_ids);
+        owners.extend(ids.map(|id| (id, owner.uid.clone())));
+    }
     let described = operators(graph).map(|(vertex, operator, hosted)| v1::OperatorDescription {
         operator_uid: operator.uid.clone(),
         operator_name: operator.name.clone(),
         kind: KIND.to_owned(),
         detail: hosted.user_uid.clone(),
+        lineage: owners.remove(&operator.uid).unwrap_or_default(),
         max_parallelism: key_groups(graph, vertex),
         ..Default::default()
     });

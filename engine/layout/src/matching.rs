@@ -8,6 +8,7 @@ mod columns;
 mod doubts;
 mod feeds;
 mod implication;
+mod jars;
 mod legacy;
 mod lineage;
 mod pairing;
@@ -155,6 +156,7 @@ impl Matching {
             }
             Ok(())
         })?;
+        jars::follow_tables(&mut context);
         legacy::keep_undescribed(&mut context);
         Ok(context.matching)
     }
@@ -244,7 +246,8 @@ pub(crate) fn find<'a>(
 impl<'a> Context<'a> {
     fn has_definitions(&self) -> bool {
         let has_all = |all: &[v1::OperatorDescription]| {
-            !all.is_empty() && all.iter().all(|one| one.definition.is_some())
+            let mut native = all.iter().filter(|one| one.kind != crate::hosted::KIND);
+            !all.is_empty() && native.all(|one| one.definition.is_some())
         };
         has_all(self.wanted) && has_all(&self.manifest.descriptions)
     }

@@ -62,6 +62,9 @@ pub fn emits_updates(kind: &Kind, input_updates: bool) -> bool {
 
 /// The graph says so only on edges, and a sink can be chained to its source.
 fn is_changelog(source: &v1::Source) -> bool {
+    if let Some(description) = source.jar.as_ref().and_then(|jar| jar.description.as_ref()) {
+        return description.changes() != v1::jar_table_description::Changes::Inserts;
+    }
     let formats = ["format", "value.format"]
         .into_iter()
         .filter_map(|key| source.options.get(key));

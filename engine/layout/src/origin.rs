@@ -13,7 +13,7 @@ pub fn origins(connector: &str, options: &BTreeMap<String, String>) -> Vec<Strin
         items.map(str::trim).filter(|item| !item.is_empty())
     };
     match connector {
-        "filesystem" | "savepoint" => option("path").map(path).into_iter().collect(),
+        "filesystem" | "savepoint" | "paimon" => option("path").map(path).into_iter().collect(),
         "kafka" | "upsert-kafka" => list("topic")
             .map(|topic| format!("topic '{topic}'"))
             .chain(option("topic-pattern").map(|pattern| format!("topic pattern '{pattern}'")))
@@ -31,6 +31,11 @@ pub fn origins(connector: &str, options: &BTreeMap<String, String>) -> Vec<Strin
             let levels = ["base-namespace", "catalog-database", "catalog-table"].map(option);
             let levels: Vec<&str> = levels.into_iter().flatten().collect();
             vec![format!("Iceberg table '{}'", levels.join("."))]
+        }
+        "postgres-cdc" | "mysql-cdc" => {
+            let levels = ["database-name", "schema-name", "table-name"].map(option);
+            let levels: Vec<&str> = levels.into_iter().flatten().collect();
+            vec![format!("table '{}'", levels.join("."))]
         }
         "dynamodb" => Vec::from_iter(option("table-name").map(|name| format!("table '{name}'"))),
         _ => Vec::new(),

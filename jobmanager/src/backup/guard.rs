@@ -333,7 +333,7 @@ pub async fn before_checkpoint(
     graph: &v1::JobGraph,
 ) -> Result<(), BackupError> {
     // Flink's sinks name transactions by checkpoint ID, so even a checkpoint that fails could abort those of a new owner.
-    if graph.hosted.is_some() {
+    if graph.has_hosted_vertices() {
         return before_commit(leader, job_id, Check::Always).await;
     }
     let Some(directory) = directory_of(leader, job_id) else {

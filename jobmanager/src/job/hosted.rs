@@ -6,13 +6,18 @@ use weir_connectors_api::ConnectorRegistry;
 use weir_layout::hosted::key_groups;
 use weir_proto::v1;
 
-/// Restricts the graph of a Flink program to what hosted jobs support. Leaves other graphs alone.
+/// Restricts a graph to what its hosted vertices support. Leaves other graphs alone.
 pub fn normalize(graph: &mut v1::JobGraph) {
-    let Some(hosted) = &mut graph.hosted else {
+    if let Some(java) = &mut graph.java {
+        java.restored_checkpoint_id = 0;
+    }
+    if !graph.has_hosted_vertices() {
         return;
-    };
-    hosted.restored_checkpoint_id = 0;
-    if hosted.batch {
+    }
+    if let Some(hosted) = &mut graph.hosted {
+        hosted.restored_checkpoint_id = 0;
+    }
+    if is_batch(graph) {
         graph.checkpoint = None;
         graph.adaptive = None;
     }
@@ -26,10 +31,10 @@ pub fn normalize(graph: &mut v1::JobGraph) {
     }
 }
 
-/// Adds the vertices that FORWARD edges connect with these. They must keep the same parallelism,
+/// Adds the vertices that hosted FORWARD edges connect with these. They must keep the same parallelism,
 /// because the order of a changelog and `reinterpretAsKeyedStream` depend on it.
 pub fn forward_group(graph: &v1::JobGraph, mut vertices: BTreeSet<u32>) -> BTreeSet<u32> {
-    let edges = graph.edges.iter();
+    let edges = graph.hosted_edges().into_iter();
     let forward = edges.filter(|it| it.partitioning() == v1::Partitioning::Forward);
     let mut pending = Vec::from_iter(vertices.iter().copied());
     while let Some(id) = pending.pop() {
@@ -70,13 +75,14 @@ pub fn start_from(job: &mut v1::HostedJob, savepoint: v1::FlinkSavepoint) {
 
 /// The job's own checkpoint IDs are higher than this.
 pub fn restored_checkpoint_id(graph: &v1::JobGraph) -> u64 {
-    let hosted = graph.hosted.as_ref();
-    hosted.map_or(0, |it| it.restored_checkpoint_id)
+    let hosted = graph.hosted.as_ref().map(|job| job.restored_checkpoint_id);
+    let mixed = graph.java.as_ref().map(|java| java.restored_checkpoint_id);
+    hosted.or(mixed).unwrap_or(0)
 }
 
 /// Whether the job may commit output with its checkpoints. Any of Flink's operators can.
 pub fn commits_output(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> bool {
-    graph.hosted.is_some() || !weir_sql::guarantee::exactly_once_sinks(graph, connectors).is_empty()
+    graph.has_hosted_vertices() || !weir_sql::guarantee::exactly_once_sinks(graph, connectors).is_empty()
 }
 
 pub fn artifacts(job: &v1::HostedJob) -> impl Iterator<Item = &v1::Artifact> {

@@ -83,7 +83,7 @@ impl Kept {
             attempt,
             ..Self::default()
         };
-        if graph.adaptive.is_none() && graph.hosted.is_none() && *hit != Hit::Everything {
+        if graph.adaptive.is_none() && !graph.has_hosted_vertices() && *hit != Hit::Everything {
             kept.regions = all(graph, execution);
             kept.regions.retain(Region::runs);
             kept.lose(slots, hit);

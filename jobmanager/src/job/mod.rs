@@ -226,12 +226,12 @@ impl Context {
     /// if the program has no checkpoints, and its operators need not support any.
     pub fn takes_final_checkpoint(&self) -> bool {
         let is_periodic = (self.graph.checkpoint.as_ref()).is_some_and(|it| it.interval_ms > 0);
-        self.has_checkpoint_directory() && (is_periodic || !self.is_hosted())
+        self.has_checkpoint_directory() && (is_periodic || self.graph.hosted.is_none())
     }
 
-    /// Whether the job runs Flink's operators.
+    /// Whether the job runs any of Flink's operators.
     pub fn is_hosted(&self) -> bool {
-        self.graph.hosted.is_some()
+        self.graph.has_hosted_vertices()
     }
 
     /// A new leader does not know all task managers before each has had the time to register.

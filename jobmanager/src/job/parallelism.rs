@@ -25,8 +25,8 @@ impl Rescale {
         }
     }
 
-    /// Of the vertices that these operators run in; of the whole job if none is named. In a Flink
-    /// program, also of the vertices that FORWARD edges connect with them.
+    /// Of the vertices that these operators run in; of the whole job if none is named. Also of
+    /// their [`hosted::forward_group`].
     ///
     /// # Errors
     /// If a name fits no vertex that may be scaled, or several.
@@ -38,10 +38,7 @@ impl Rescale {
         let mut vertices = BTreeSet::new();
         for name in operators {
             let vertex = find(graph, name)?;
-            let mut group = BTreeSet::from([vertex.id]);
-            if graph.hosted.is_some() {
-                group = hosted::forward_group(graph, group);
-            }
+            let group = hosted::forward_group(graph, BTreeSet::from([vertex.id]));
             let is_fixed = |it: &v1::Vertex| it.fixed_parallelism && group.contains(&it.id);
             if graph.vertices.iter().any(is_fixed) {
                 return Err(format!(

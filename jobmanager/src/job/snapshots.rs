@@ -60,7 +60,7 @@ pub async fn carry_out(
                 stop_sources,
                 drain,
                 unaligned_after_ms,
-                begins_journals: begins_journals && graph.hosted.is_none(),
+                begins_journals: begins_journals && !graph.has_hosted_vertices(),
             };
             let triggered = io::trigger(&leader.task_managers, &attempt, trigger).await;
             let Err(error) = triggered else {

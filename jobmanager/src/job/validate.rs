@@ -1,6 +1,7 @@
 //! Checks a graph before it gets into the log: whoever submits it need not be our planner. Pure.
 
 mod hosted;
+mod java;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,6 +50,7 @@ pub fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
         ));
     }
     hosted::graph(graph)?;
+    java::graph(graph)?;
     let order = vertices(graph)?;
     edges(graph, &order)?;
     weir_sql::python::check_graph(graph).map_err(|error| error.to_string())?;
@@ -168,18 +170,11 @@ fn edges(graph: &v1::JobGraph, order: &BTreeMap<u32, usize>) -> Result<(), Refus
         }
         fed.insert(target);
     }
+    let vertices = graph.vertices.iter().enumerate();
     // Flink chains sources into operators that also have other inputs.
-    if graph.hosted.is_some() {
-        return Ok(());
-    }
-    for (position, vertex) in graph.vertices.iter().enumerate() {
-        let is_source = matches!(
-            vertex
-                .chain
-                .first()
-                .and_then(|operator| operator.kind.as_ref()),
-            Some(v1::operator::Kind::Source(_))
-        );
+    for (position, vertex) in vertices.filter(|(_, vertex)| !vertex.is_hosted()) {
+        let head = vertex.chain.first().and_then(|operator| operator.kind.as_ref());
+        let is_source = matches!(head, Some(v1::operator::Kind::Source(source)) if source.jar.is_none());
         if is_source == fed.contains(&position) {
             return Err(format!(
                 "vertex {} ({}) {}",

@@ -1,4 +1,4 @@
-//! The checks that only the graph of a Flink program needs. Pure.
+//! The checks that only a graph with hosted vertices needs. Pure.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,8 @@ const PROPERTIES_BYTES_MAX: usize = 1 << 20;
 /// Also refuses a native graph with parts of a hosted one.
 pub(super) fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
     for vertex in &graph.vertices {
-        check_vertex(vertex, graph.hosted.is_some())?;
+        let is_connector = graph.java.is_some() && vertex.is_hosted();
+        check_vertex(vertex, graph.hosted.is_some() || is_connector)?;
     }
     edges(graph)?;
     let Some(job) = &graph.hosted else {
@@ -57,8 +58,9 @@ fn check_vertex(vertex: &v1::Vertex, is_hosted: bool) -> Result<(), Refusal> {
 
 fn edges(graph: &v1::JobGraph) -> Result<(), Refusal> {
     let (mut outputs, mut inputs) = (BTreeSet::new(), BTreeSet::new());
-    let is_hosted = graph.hosted.is_some();
+    let hosted = BTreeSet::from_iter(graph.hosted_edges().iter().map(|edge| edge.id));
     for edge in &graph.edges {
+        let is_hosted = hosted.contains(&edge.id);
         let is_supported = match edge.partitioning() {
             Partitioning::Forward | Partitioning::Unspecified => true,
             Partitioning::AllToAll | Partitioning::Pointwise => is_hosted,
@@ -72,9 +74,9 @@ fn edges(graph: &v1::JobGraph) -> Result<(), Refusal> {
                 if is_hosted { "Flink's" } else { "native" }
             ));
         }
-        let is_distinct = outputs.insert((edge.source_vertex, edge.source_output))
+        let mut is_distinct = || outputs.insert((edge.source_vertex, edge.source_output))
             && inputs.insert((edge.target_vertex, edge.target_input));
-        if is_hosted && !is_distinct {
+        if is_hosted && !is_distinct() {
             return Err(format!(
                 "edge {} shares its output or its input with another edge",
                 edge.id

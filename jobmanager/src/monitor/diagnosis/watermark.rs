@@ -20,7 +20,7 @@ pub fn of_sources(
     let of_vertex = |vertex: &v1::Vertex| {
         let head = vertex.chain.first()?;
         let name = match head.kind.as_ref()? {
-            Kind::Source(source) => &source.table,
+            Kind::Source(source) if source.jar.is_none() => &source.table,
             Kind::Hosted(hosted) if hosted.source => &head.name,
             _ => return None,
         };

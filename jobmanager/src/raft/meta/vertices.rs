@@ -52,6 +52,8 @@ fn outline(graph: &v1::JobGraph, vertex: &v1::Vertex) -> v1::VertexInfo {
 
 fn operator(operator: &v1::Operator) -> v1::OperatorInfo {
     let (source, sink) = match &operator.kind {
+        // Its hosted operators read or write.
+        _ if operator.jar().is_some() => (false, false),
         Some(Kind::Source(_)) => (true, false),
         Some(Kind::Sink(_)) => (false, true),
         Some(Kind::Hosted(hosted)) => (hosted.source, hosted.sink),

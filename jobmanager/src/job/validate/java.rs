@@ -1,0 +1,43 @@
+//! The checks of a native graph with jars. Pure.
+
+use std::collections::BTreeSet;
+
+use weir_proto::v1::{self, Partitioning, operator::Kind};
+
+use super::{Refusal, artifacts};
+
+/// Older task managers would ignore the jars.
+const JAVA_GRAPH_FORMAT: u32 = 3;
+
+pub(super) fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
+    let problem = match &graph.java {
+        None if graph.jars().next().is_none() => return Ok(()),
+        None => "needs a class path".to_owned(),
+        Some(_) if graph.hosted.is_some() => "cannot also be a Flink program".to_owned(),
+        Some(_) if graph.format_version < JAVA_GRAPH_FORMAT => {
+            format!("needs job graph format {JAVA_GRAPH_FORMAT} or newer")
+        }
+        Some(_) if !has_bridges(graph) => {
+            "needs one FORWARD edge between each of their tables and its hosted vertices".to_owned()
+        }
+        Some(java) => return artifacts(java.jars.iter()),
+    };
+    Err(format!("a native job with jars {problem}"))
+}
+
+fn has_bridges(graph: &v1::JobGraph) -> bool {
+    let hosted = BTreeSet::from_iter(graph.hosted_edges().iter().map(|edge| edge.id));
+    let fits = |edges: Vec<&v1::Edge>, is_jar: bool| match edges[..] {
+        [edge] if is_jar => hosted.contains(&edge.id) && edge.partitioning() == Partitioning::Forward,
+        _ => !is_jar && !edges.iter().any(|edge| hosted.contains(&edge.id)),
+    };
+    let mut native = graph.vertices.iter().filter(|vertex| !vertex.is_hosted());
+    native.all(|vertex| {
+        let jars = || vertex.chain.iter().filter(|operator| operator.jar().is_some());
+        let reads = jars().any(|operator| matches!(operator.kind, Some(Kind::Source(_))));
+        let writes = jars().any(|operator| matches!(operator.kind, Some(Kind::Sink(_))));
+        let inputs = graph.edges.iter().filter(|edge| edge.target_vertex == vertex.id);
+        let outputs = graph.row_edges().filter(|edge| edge.source_vertex == vertex.id);
+        fits(inputs.collect(), reads) && fits(outputs.collect(), writes)
+    })
+}
