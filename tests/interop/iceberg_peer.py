@@ -15,7 +15,7 @@ import pyarrow.parquet as pq
 from pyiceberg.catalog import Catalog, load_catalog
 from pyiceberg.conversions import from_bytes
 from pyiceberg.exceptions import CommitFailedException
-from pyiceberg.manifest import DataFile
+from pyiceberg.manifest import DataFile, DataFileContent
 from pyiceberg.schema import Schema
 from pyiceberg.table import Table
 from pyiceberg.transforms import parse_transform
@@ -58,6 +58,33 @@ def verify_file(table: Table, file: DataFile) -> None:
             assert from_bytes(field.field_type, file.upper_bounds[field_id]) >= max(ordered), f"upper bound of {field}"
 
 
+def merged_rows(table: Table) -> list[Row]:
+    """Applies the delete files of an unpartitioned table by the specification, because PyIceberg refuses equality deletes."""
+    snapshot = table.current_snapshot()
+    key = sorted(table.schema().identifier_field_names())
+    data: list[tuple[int, tuple[str, int], Row]] = []
+    deleted_positions: set[tuple[str, int]] = set()
+    deleted_before: dict[tuple[Any, ...], int] = {}
+    for manifest in snapshot.manifests(table.io) if snapshot else []:
+        for entry in manifest.fetch_manifest_entry(table.io):
+            file, sequence = entry.data_file, entry.sequence_number
+            with table.io.new_input(file.file_path).open() as stream:
+                rows = pq.read_table(stream).to_pylist()
+            for position, row in enumerate(rows):
+                if file.content == DataFileContent.DATA:
+                    data.append((sequence, (file.file_path, position), row))
+                elif file.content == DataFileContent.POSITION_DELETES:
+                    deleted_positions.add((row["file_path"], row["pos"]))
+                else:
+                    values = tuple(row[column] for column in key)
+                    deleted_before[values] = max(sequence, deleted_before.get(values, 0))
+    return [
+        row
+        for sequence, position, row in data
+        if position not in deleted_positions and sequence >= deleted_before.get(tuple(row[column] for column in key), 0)
+    ]
+
+
 class Peer:
     def __init__(self, catalog: Catalog) -> None:
         self.catalog = catalog
@@ -86,6 +113,9 @@ class Peer:
             if pa.types.is_timestamp(field.type) and field.type.unit == "ns":
                 data = data.set_column(position, field.name, data[position].cast(pa.int64()))
         return list(data.to_pylist())
+
+    def upserted_rows(self, name: str) -> list[Row]:
+        return merged_rows(self.catalog.load_table(name)) if self.catalog.table_exists(name) else []
 
     def files(self, name: str, condition: str) -> int:
         return len(list(self.catalog.load_table(name).scan(condition).plan_files()))

@@ -87,6 +87,13 @@ pub fn library(line: &str) -> PathBuf {
         .into()
 }
 
+/// Installs the jars of these connectors if necessary.
+pub fn install_connectors(names: &[&str]) {
+    let mut install = Command::new(weir_binary());
+    install.envs(environment()).args(["flink", "install"]);
+    succeed(install.args(names.iter().flat_map(|name| ["--connector", name])));
+}
+
 /// The jars that programs are compiled against.
 pub fn class_path(line: &str) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(library(line).join("lib")).unwrap();

@@ -84,7 +84,15 @@ impl PyIceberg {
 
     /// The rows that meet a condition, by ascending `id` if they have one. A missing table has none.
     pub fn rows(&self, table: &str, condition: &str) -> Vec<Value> {
-        let rows = self.call(&json!(["rows", table, condition]));
+        Self::by_id(self.call(&json!(["rows", table, condition])))
+    }
+
+    /// As [`Self::rows`], for a table with equality deletes.
+    pub fn upserted_rows(&self, table: &str) -> Vec<Value> {
+        Self::by_id(self.call(&json!(["upserted_rows", table])))
+    }
+
+    fn by_id(rows: Value) -> Vec<Value> {
         let mut rows: Vec<Value> = serde_json::from_value(rows).unwrap();
         rows.sort_by_key(|row| row["id"].as_i64());
         rows

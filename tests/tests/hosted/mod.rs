@@ -3,7 +3,9 @@
 mod applications;
 mod cluster;
 mod examples;
+mod functions;
 mod itcases;
+mod jar_tables;
 mod library;
 mod life_cycles;
 mod local;
@@ -13,3 +15,4 @@ mod recovery;
 mod runtime;
 mod sql;
 mod state;
+mod table_api;
