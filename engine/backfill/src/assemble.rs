@@ -103,6 +103,7 @@ pub fn graph(
         bounded: false,
         adaptive: None,
         python: plan.python.or_else(|| replay.previous_python.clone()),
+        java: plan.java.or_else(|| request.previous.java.clone()),
         replay: Some(Box::new(replay)),
         ..plan
     })

@@ -20,7 +20,7 @@ use weir_proto::v1::edit_verdict::Kind as VerdictKind;
 
 pub use error::BackfillError;
 pub use exactness::contents_after_edit;
-pub use location::shared_destination;
+pub use location::{shared_destination, source_origin};
 
 use checkpoint::Checkpoint;
 use error::Result;
@@ -155,6 +155,7 @@ impl<'a> Backfill<'a> {
             sources: sources::replays(&self.readings, previous, checkpoint, &self.request.options)?,
             descriptions: weir_layout::describe(self.request.new)?,
             previous_python: self.request.previous.python.clone(),
+            previous_java: self.request.previous.java.as_deref().cloned(),
             is_exact: self.verdict().kind() == VerdictKind::Exact,
             is_atomic: self.routes.iter().all(Route::is_atomic),
             ..Default::default()

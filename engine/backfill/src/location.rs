@@ -99,6 +99,16 @@ impl<'a> Location<'a> {
     }
 }
 
+/// Differs for sources in which one position may hold different records. Hashes of it are stored, and it can have credentials.
+pub fn source_origin(source: &v1::Source) -> String {
+    let location = Location::of_source(source);
+    let addresses = ADDRESSES.iter().filter_map(|key| Some(format!("{key} {}", location.address(key)?)));
+    let mut parts = Vec::from_iter(addresses);
+    parts.extend(location.names);
+    parts.sort();
+    parts.join("\n")
+}
+
 /// What both sinks write to, such as "topic 'orders'". It is taken from `sink`, and has no secrets.
 pub fn shared_destination(sink: &v1::Sink, other: &v1::Sink) -> Option<String> {
     let (own, other) = (Location::of_sink(sink), Location::of_sink(other));
@@ -130,6 +140,19 @@ mod tests {
             options: options.collect(),
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn an_origin_depends_on_the_cluster_and_the_topics() {
+        let origin = |servers: &str, topic: &str, group: &str| {
+            let options = [("properties.bootstrap.servers", servers), ("topic", topic), ("properties.group.id", group)];
+            let v1::Sink { connector, options, .. } = sink("kafka", &options);
+            source_origin(&v1::Source { connector, options, ..Default::default() })
+        };
+        let original = origin("one:9092", "a;b", "first");
+        assert_eq!(origin("one:9092", "b; a", "second"), original);
+        assert_ne!(origin("two:9092", "a;b", "first"), original);
+        assert_ne!(origin("one:9092", "c", "first"), original);
     }
 
     #[test]

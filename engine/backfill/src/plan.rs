@@ -51,6 +51,10 @@ pub fn previous_uid(uid: &str) -> String {
 impl<'a> Plan<'a> {
     pub fn new(graph: &'a v1::JobGraph) -> Result<Self> {
         let plan = Self(graph);
+        if let Some(table) = graph.jars().find_map(|jar| jar.table.as_ref()) {
+            let name = table.path.last().map_or("", String::as_str);
+            return Err(BackfillError::Unsupported(format!("table '{name}', whose connector runs in a JVM")));
+        }
         let unsupported = if graph.hosted.is_some() {
             "Flink programs, or SQL that runs on Flink's operators"
         } else if graph
@@ -151,5 +155,22 @@ impl<'a> Plan<'a> {
             .map(|operator| &operator.output_schema);
         let encoded = chained.or_else(|| self.inputs(sink.vertex).map(|edge| &edge.schema).next());
         Ok(decode_schema(encoded.unwrap_or(&sink.spec.schema))?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_of_a_jar_is_refused_by_name() {
+        let table = v1::JarTable { path: vec!["shop".to_owned(), "orders".to_owned()], ..Default::default() };
+        let jar = v1::Jar { table: Some(table), ..Default::default() };
+        let source = v1::Source { jar: Some(Box::new(jar)), ..Default::default() };
+        let operator = v1::Operator { kind: Some(Kind::Source(source)), ..Default::default() };
+        let vertex = v1::Vertex { chain: vec![operator], ..Default::default() };
+        let graph = v1::JobGraph { vertices: vec![vertex], ..Default::default() };
+        let refusal = Plan::new(&graph).err().unwrap().to_string();
+        assert!(refusal.contains("table 'orders'"), "{refusal}");
     }
 }

@@ -1,4 +1,4 @@
-//! ProgramService: uploads, and a client's requests to its Flink program.
+//! ProgramService: uploads, questions about Java code, and a client's requests to its Flink program.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use weir_proto::v1::upload_artifact_request::Part;
 use super::job_service::{active, requested};
 use crate::cluster::leader::Leader;
 use crate::cluster::task_managers::call;
-use crate::job::programs::Uploads;
+use crate::job::programs::{Java, Uploads};
 use crate::raft::meta::view::state_name;
 
 /// Bounds the memory of uploads. Further ones wait.
@@ -62,6 +62,17 @@ impl ProgramService for Programs {
         };
         uploads.receive(&artifact, parts.map(chunk_of)).await?;
         Ok(Response::new(v1::UploadArtifactResponse {}))
+    }
+
+    async fn inspect_java(&self, request: Request<v1::InspectJavaRequest>) -> Answer<v1::InspectJavaResponse> {
+        let caller = Principal::of(&request)?;
+        let v1::InspectJavaRequest { question, profile } = request.into_inner();
+        let leader = self.leader.get()?;
+        let question = question.filter(|question| question.subject.is_some());
+        let question = question.ok_or_else(|| Status::invalid_argument("question: set either 'call' or 'table'"))?;
+        let java = Java::of_caller(&leader, &caller, &profile, v1::JavaBundle::default());
+        let answer = Some(java.ask(question).await?);
+        Ok(Response::new(v1::InspectJavaResponse { answer }))
     }
 
     async fn call_program(

@@ -2,15 +2,22 @@
 
 use std::sync::Arc;
 
-use tokio::sync::oneshot;
-use weir_access::LocalApi;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, oneshot};
+use tonic::Status;
+use weir_access::{LocalApi, Principal};
 use weir_common::config::Config;
 use weir_connectors_api::ConnectorRegistry;
-use weir_session::{QUERY_REQUEST_PREFIX, SqlApi};
+use weir_session::{JavaProvider, QUERY_REQUEST_PREFIX, SqlApi};
+use weir_sql::java::JavaResolver;
 
 use crate::cluster::leader::Leader;
 use crate::cluster::leadership::Leadership;
 use crate::job::driver::Message;
+use crate::job::programs::java_resolver;
+
+/// Fewer than the sessions have planner threads, so that slow JVMs cannot block all statements.
+const JAVA_WAITERS: usize = 3;
 
 /// Its sessions end with the leadership under which they were opened.
 pub fn service(
@@ -19,7 +26,21 @@ pub fn service(
     config: &Config,
     connectors: ConnectorRegistry,
 ) -> SqlApi {
-    SqlApi::new(api, config, connectors, move || Ok(leader.get()?.ended()))
+    let java = Arc::new(ClusterJava { leader: leader.clone(), runtime: Handle::current(), waiting: Arc::new(Semaphore::new(JAVA_WAITERS)) });
+    SqlApi::new(api, config, connectors, java, move || Ok(leader.get()?.ended()))
+}
+
+struct ClusterJava {
+    leader: Leader,
+    runtime: Handle,
+    waiting: Arc<Semaphore>,
+}
+
+impl JavaProvider for ClusterJava {
+    fn resolver(&self, caller: &Principal, profile: &str) -> Result<Arc<dyn JavaResolver>, Status> {
+        let _context = self.runtime.enter();
+        Ok(java_resolver(&self.leader.get()?, caller.clone(), profile.to_owned(), Arc::clone(&self.waiting)))
+    }
 }
 
 /// Cancels the queries of an earlier leader's sessions. Nobody can fetch their rows, and one on a

@@ -18,7 +18,7 @@ use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::submit_job_request::Program;
 use weir_snapshot::Store;
-use weir_sql::java::{needs_flink, stay_hosted};
+use weir_sql::java::{needs_flink, script_setting, stay_hosted};
 use weir_sql::{Environment, SessionDefaults, guarantee};
 
 use super::request_id;
@@ -27,7 +27,8 @@ use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
 use crate::job::parallelism::Rescale;
 use crate::job::planning::plan_in_background;
-use crate::job::profile::Profile;
+use crate::job::profile::{PROFILE_SETTING, Profile};
+use crate::job::programs::Java;
 use crate::job::{artifacts, hosted, validate, visibility};
 use crate::raft::meta::{Outcome, version};
 
@@ -90,7 +91,7 @@ pub async fn submit(
 }
 
 async fn plan(
-    leader: &Leadership,
+    leader: &Arc<Leadership>,
     caller: &Principal,
     job_defaults: &BTreeMap<String, String>,
     request: v1::SubmitJobRequest,
@@ -103,6 +104,7 @@ async fn plan(
         job_defaults,
         request.program,
         python,
+        request.java.unwrap_or_default(),
         request.parallelism,
     )
     .await?;
@@ -216,11 +218,12 @@ async fn enter(
 }
 
 async fn graphs(
-    leader: &Leadership,
+    leader: &Arc<Leadership>,
     caller: &Principal,
     job_defaults: &BTreeMap<String, String>,
     program: Option<Program>,
     python: v1::PythonBundle,
+    java: v1::JavaBundle,
     parallelism: u32,
 ) -> Result<Vec<v1::JobGraph>, Status> {
     match program {
@@ -250,6 +253,10 @@ async fn graphs(
                 default_parallelism: parallelism,
                 options: job_defaults.clone(),
             };
+            let (text, settings) = (script.clone(), defaults.clone());
+            let find_profile = move |_| Ok(script_setting(&text, &settings, PROFILE_SETTING).unwrap_or_default());
+            let profile: String = plan_in_background(leader, &caller.profiles, find_profile).await?;
+            let java = Java::of_caller(leader, caller, &profile, java);
             let plan = move |environment: Environment| {
                 let environment = Environment {
                     python,
@@ -260,7 +267,9 @@ async fn graphs(
                     None => Ok(weir_sql::plan_script_in(&script, defaults, environment)?),
                 })
             };
-            plan_in_background(leader, &caller.profiles, plan).await?
+            let mut graphs: Vec<v1::JobGraph> = java.plan(&caller.profiles, plan).await??;
+            graphs.iter_mut().for_each(hosted::normalize);
+            Ok(graphs)
         }
     }
 }

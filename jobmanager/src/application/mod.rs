@@ -25,6 +25,7 @@ use weir_application::reconcile::RecordExt as _;
 use weir_proto::v1;
 
 pub use allowances::inherit_allowances;
+pub use prepare::origin_sha256;
 pub use refusal::{RequestError, check_snapshot_name, refusal_status, refused, with_reason};
 pub use requests::{Artifacts, isolate, new_directory_id, request, submit};
 

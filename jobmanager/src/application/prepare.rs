@@ -85,6 +85,9 @@ pub(super) async fn graph(
     if let Some(environment) = &mut graph.python {
         environment.location.clone_from(&code);
     }
+    if let Some(environment) = &mut graph.java {
+        environment.location.clone_from(&code);
+    }
     if let Some(program) = &mut graph.hosted {
         program.location = code;
     }
@@ -98,6 +101,11 @@ pub(super) async fn graph(
     Ok(graph)
 }
 
+/// See `SkippedRecord.origin_sha256`.
+pub fn origin_sha256(source: &v1::Source) -> String {
+    storage::sha256(weir_backfill::source_origin(source).as_bytes())
+}
+
 fn skip_records(leader: &Leadership, records: &[v1::SkippedRecord], graph: &mut v1::JobGraph) {
     for operator in graph
         .vertices
@@ -107,11 +115,12 @@ fn skip_records(leader: &Leadership, records: &[v1::SkippedRecord], graph: &mut 
         let Some(v1::operator::Kind::Source(source)) = &mut operator.kind else {
             continue;
         };
+        let origin = origin_sha256(source);
         source.skipped_records = records
             .iter()
-            .filter(|record| record.table == source.table)
+            .filter(|record| record.table == source.table && record.origin_sha256 == origin)
             .filter_map(|record| record.position.clone())
-            // In this version, the table may read something else.
+            // In this version, the table may have another format.
             .filter(|position| {
                 leader
                     .connectors

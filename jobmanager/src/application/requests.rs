@@ -29,6 +29,11 @@ pub struct Artifacts {
 }
 
 impl Artifacts {
+    pub fn merge(&mut self, other: Self) {
+        self.files.extend(other.files);
+        self.stored.merge(other.stored);
+    }
+
     pub async fn store(&self, leader: &Leadership, url: &str) -> Result<(), StorageError> {
         storage::store_files(&leader.s3, url, &self.files).await?;
         self.stored.copy_to(&leader.s3, url).await

@@ -2,7 +2,7 @@
 //!
 //! See [`weir_application::reconcile::layout`] for the directories.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -116,29 +116,37 @@ pub fn sha256(content: &[u8]) -> String {
     hex::encode(Sha256::digest(content))
 }
 
-/// Files that a directory has under their hashes.
+/// Files that directories have under their hashes.
 #[derive(Debug, Clone, Default)]
 pub struct StoredFiles {
-    directory: String,
-    hashes: BTreeSet<String>,
+    directory_by_hash: BTreeMap<String, String>,
 }
 
 impl StoredFiles {
     pub fn new<'a>(directory: &str, files: impl Iterator<Item = &'a v1::Artifact>) -> Self {
-        Self {
-            directory: directory.to_owned(),
-            hashes: files.map(|it| it.sha256.clone()).collect(),
-        }
+        let entries = files.map(|file| (file.sha256.clone(), directory.to_owned()));
+        Self { directory_by_hash: entries.collect() }
+    }
+
+    pub fn add(&mut self, directory: &str, file: &v1::Artifact) {
+        self.directory_by_hash.insert(file.sha256.clone(), directory.to_owned());
+    }
+
+    pub fn merge(&mut self, other: Self) {
+        self.directory_by_hash.extend(other.directory_by_hash);
+    }
+
+    pub fn directory_of(&self, file: &v1::Artifact) -> Option<&str> {
+        self.directory_by_hash.get(&file.sha256).map(String::as_str)
     }
 
     pub async fn copy_to(&self, s3: &S3Config, url: &str) -> Result<(), StorageError> {
-        if self.hashes.is_empty() || self.directory == url {
-            return Ok(());
-        }
-        let (source, target) = (Store::open(&self.directory, s3)?, Store::open(url, s3)?);
-        for hash in &self.hashes {
-            let copied = source.copy_to(hash, &target).await;
-            copied.map_err(StorageError::NotWritable)?;
+        for (hash, directory) in &self.directory_by_hash {
+            if directory != url {
+                let (source, target) = (Store::open(directory, s3)?, Store::open(url, s3)?);
+                let copied = source.copy_to(hash, &target).await;
+                copied.map_err(StorageError::NotWritable)?;
+            }
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Takes a job's files from a request, and puts them where task managers read them.
 //!
-//! A client sends each artifact with its content, or for a Flink program uploads it first. The graph
+//! A client sends each artifact with its content, or for jars and Flink programs uploads it first. The graph
 //! in the Raft log has only the hashes and a location, unless a plain job's Python artifacts are
 //! small enough to stay in it.
 
@@ -26,7 +26,7 @@ const INLINE_BYTES: usize = 256 << 10;
 const DIRECTORY: &str = weir_common::storage_layout::JOB_ARTIFACTS;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Verifies the artifacts of a graph and removes their content from it. Returns each content once.
+/// Verifies the Python artifacts of a graph and removes their content from it. Returns each content once.
 pub fn detach(graph: &mut v1::JobGraph) -> Result<Vec<Bytes>, Status> {
     verify(graph)?;
     let contents = artifacts(graph).into_iter().map(|artifact| {
@@ -45,6 +45,7 @@ pub fn detached(graph: &mut v1::JobGraph, directory: &str) -> StoredFiles {
 /// All files that the task managers of a stored plan read.
 pub fn needed(graph: &mut v1::JobGraph) -> Vec<v1::Artifact> {
     let mut all = Vec::from_iter(graph.hosted.iter().flat_map(hosted::artifacts).cloned());
+    all.extend(graph.java.iter().flat_map(|java| &java.jars).cloned());
     all.extend(
         artifacts(graph)
             .into_iter()
@@ -53,9 +54,12 @@ pub fn needed(graph: &mut v1::JobGraph) -> Vec<v1::Artifact> {
     all
 }
 
-/// Also clears the location, because a client must not choose what task managers read.
+/// Also clears the locations, because a client must not choose what task managers read.
 pub fn verify(graph: &mut v1::JobGraph) -> Result<(), Status> {
     if let Some(environment) = &mut graph.python {
+        environment.location.clear();
+    }
+    if let Some(environment) = &mut graph.java {
         environment.location.clear();
     }
     for artifact in artifacts(graph) {
@@ -110,9 +114,26 @@ pub async fn store(
         return Ok(());
     };
     let profile = Profile::recorded(leader, &graph.profile)?;
+    let job_id = &job.job_id;
+    let is_in_place = |location: &str| leader.is_embedded && !location.is_empty();
     if let Some(program) = &mut graph.hosted {
-        return store_program(leader, caller, &profile, &job.job_id, program).await;
+        if !is_in_place(&program.location) {
+            let files = hosted::artifacts_mut(program).collect();
+            program.location = store_uploads(leader, caller, &profile, job_id, files).await?;
+        }
+        return Ok(());
     }
+    let mut java = graph.java.take();
+    store_python(leader, &profile, job_id, graph).await?;
+    if let Some(java) = &mut java && !is_in_place(&java.location) {
+        let jars = java.jars.iter_mut().collect();
+        java.location = store_uploads(leader, caller, &profile, job_id, jars).await?;
+    }
+    graph.java = java;
+    Ok(())
+}
+
+async fn store_python(leader: &Arc<Leadership>, profile: &Profile<'_>, job_id: &str, graph: &mut v1::JobGraph) -> Result<(), Status> {
     let size: usize = artifacts(graph).iter().map(|it| it.content.len()).sum();
     if size <= INLINE_BYTES {
         return verify(graph);
@@ -124,31 +145,31 @@ pub async fn store(
              {error}"
         ))
     })?;
-    let location = format!("{root}/{DIRECTORY}/{}", job.job_id);
-    delete_after_job(leader, job.job_id.clone(), location.clone());
+    let location = format!("{root}/{DIRECTORY}/{job_id}");
+    delete_after_job(leader, job_id.to_owned(), location.clone());
     storage::store_files(&leader.s3, &location, &contents).await?;
     graph.python.get_or_insert_default().location = location;
     Ok(())
 }
 
-async fn store_program(
+/// Returns the location, which is empty if there are no artifacts.
+async fn store_uploads(
     leader: &Arc<Leadership>,
     caller: &Principal,
     profile: &Profile<'_>,
     job_id: &str,
-    program: &mut v1::HostedJob,
-) -> Result<(), Status> {
-    if leader.is_embedded && !program.location.is_empty() {
-        return Ok(());
+    artifacts: Vec<&mut v1::Artifact>,
+) -> Result<String, Status> {
+    if artifacts.is_empty() {
+        return Ok(String::new());
     }
     let uploads = Uploads::of(leader, caller)?;
-    uploads
-        .take_all(hosted::artifacts_mut(program).collect())
-        .await?;
-    program.location = format!("{}/{DIRECTORY}/{job_id}", profile.storage()?);
-    delete_after_job(leader, job_id.to_owned(), program.location.clone());
-    let files = StoredFiles::new(uploads.url(), hosted::artifacts(program));
-    Ok(files.copy_to(&leader.s3, &program.location).await?)
+    let files = StoredFiles::new(uploads.url(), artifacts.iter().map(|artifact| &**artifact));
+    uploads.take_all(artifacts).await?;
+    let location = format!("{}/{DIRECTORY}/{job_id}", profile.storage()?);
+    delete_after_job(leader, job_id.to_owned(), location.clone());
+    files.copy_to(&leader.s3, &location).await?;
+    Ok(location)
 }
 
 /// Takes over the deletions that the previous leader had not done.
@@ -156,9 +177,12 @@ pub fn adopt(leader: &Arc<Leadership>) {
     let jobs: Vec<_> = leader.raft.view().read().jobs().cloned().collect();
     for job in jobs.iter().filter(|job| job.application.is_empty()) {
         let Some(graph) = &job.graph else { continue };
-        let python = graph.python.as_ref().map(|it| &it.location);
-        let location = python.or(graph.hosted.as_ref().map(|it| &it.location));
-        if let Some(location) = location.filter(|it| it.ends_with(&job.job_id)) {
+        let locations = [
+            graph.python.as_ref().map(|python| &python.location),
+            graph.java.as_ref().map(|java| &java.location),
+            graph.hosted.as_ref().map(|program| &program.location),
+        ];
+        if let Some(location) = locations.into_iter().flatten().find(|location| location.ends_with(&job.job_id)) {
             delete_after_job(leader, job.job_id.clone(), location.clone());
         }
     }

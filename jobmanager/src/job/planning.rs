@@ -63,6 +63,8 @@ fn environment(
         }),
         local_paths: LocalPaths::of_grant(&leader.config, grant),
         python: v1::PythonBundle::default(),
+        java: None,
+        java_functions: Vec::new(),
     }
 }
 

@@ -102,6 +102,8 @@ pub fn rule(path: &str) -> Option<Rule> {
         ("weir.v1.ProgramService", _) => match method {
             // Each principal has its own uploads.
             "UploadArtifact" => (Operator, Change, Filtered),
+            // Audited, because it runs code with the profile's secrets.
+            "InspectJava" => (Operator, Change, Cluster),
             "CallProgram" => (Operator, Wait, Cluster),
             "GetProgramResult" => (Operator, Read, Cluster),
             _ => return None,

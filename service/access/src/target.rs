@@ -155,6 +155,7 @@ fn decode(method: &str, body: &[u8]) -> Result<Target, Status> {
             let request: v1::GetStateTablesRequest = parse(message)?;
             Target::snapshot(request.application, &request.snapshot)
         }
+        "InspectJava" => java_subject(parse(message)?),
         "UpdateCatalog" => catalog_entries(&parse(message)?),
         _ => application(method, message)?,
     })
@@ -224,6 +225,15 @@ fn submission(request: v1::SubmitJobRequest) -> Target {
         _ if !request.job_name.is_empty() => format!("job/{}", request.job_name),
         Some(v1::submit_job_request::Program::Graph(graph)) => format!("job/{}", graph.name),
         _ => format!("request/{}", request.request_id),
+    })
+}
+
+fn java_subject(request: v1::InspectJavaRequest) -> Target {
+    use v1::java_question::Subject;
+    Target::new(match request.question.and_then(|question| question.subject) {
+        Some(Subject::Call(call)) => format!("class/{}", call.class_name),
+        Some(Subject::Table(table)) => format!("table/{}", table.path.join(".")),
+        None => String::new(),
     })
 }
 

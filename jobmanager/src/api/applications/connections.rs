@@ -63,7 +63,8 @@ fn tables(graph: &v1::JobGraph) -> Vec<v1::TableUse> {
         ..Default::default()
     };
     let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
-    let tables = operators.filter_map(|operator| match operator.kind.as_ref()? {
+    let built_in = operators.filter(|operator| operator.jar().is_none());
+    let tables = built_in.filter_map(|operator| match operator.kind.as_ref()? {
         Kind::Source(source) => Some(read(source)),
         Kind::LookupJoin(join) => join.table.as_ref().map(read),
         Kind::Sink(sink) => Some(v1::TableUse {

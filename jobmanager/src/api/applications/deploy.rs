@@ -89,15 +89,12 @@ pub async fn deploy(
     let mut checked = unchecked(call, record, spec, &source, &mut request).await?;
     checked.warnings.extend(warning);
     if request.defer_checks {
-        carry_plan_over(&site, &source, &mut checked, request.code_from_version).await?;
+        carry_plan_over(&site, &mut source, &mut checked, request.code_from_version).await?;
     } else {
-        check(call, &site, &source, &mut checked, &request).await?;
+        check(call, &site, &mut source, &mut checked, &request).await?;
     }
-    if checked.version.plan_sha256.is_empty() {
-        checked.artifacts = source.artifacts;
-    } else {
-        checked.artifacts.files.extend(source.artifacts.files);
-    }
+    checked.version.code = Some(source.code).filter(|code| code.file.is_some());
+    checked.artifacts.merge(source.artifacts);
     // A rolling upgrade must not block deployments.
     if leader.raft.view().read().cluster_version() < CLUSTER_VERSION_3 {
         checked.version.author_prefixes.clear();
@@ -136,7 +133,7 @@ fn select_profile<'a>(
     Ok(profile)
 }
 
-/// The version as the request states it, without a plan.
+/// The version as the request states it, without its plan and `code`, which planning completes.
 async fn unchecked(
     call: &Call,
     record: Option<&v1::ApplicationRecord>,
@@ -166,7 +163,6 @@ async fn unchecked(
             parallelism: spec.initial_parallelism().unwrap_or(1),
             spec: Some(spec),
             code_sha256: source.sha256(),
-            code: Some(source.code.clone()).filter(|it| it.file.is_some()),
             annotations,
             ..Default::default()
         },
@@ -186,7 +182,7 @@ async fn unchecked(
 async fn check(
     call: &Call,
     site: &Site<'_>,
-    source: &Source,
+    source: &mut Source,
     checked: &mut Checked,
     request: &v1::DeployApplicationRequest,
 ) -> Result<(), Status> {
@@ -264,7 +260,7 @@ async fn check(
 /// planning. Otherwise it would get the shared catalog as it is at its first start.
 async fn carry_plan_over(
     site: &Site<'_>,
-    source: &Source,
+    source: &mut Source,
     checked: &mut Checked,
     code_from_version: u64,
 ) -> Result<(), Status> {
@@ -272,8 +268,7 @@ async fn carry_plan_over(
     let spec = checked.version.spec.clone().unwrap_or_default();
     let base = record.and_then(RecordExt::target_version).filter(|it| {
         let is_native = source.script.is_some() && it.flink_version.is_empty();
-        let is_same = (it.spec.as_ref()).is_some_and(|old| !affects_planning(old, &spec));
-        it.number == code_from_version && is_native && is_same
+        it.number == code_from_version && is_native && !affects_planning(it, &spec)
     });
     let Some(latest) = Latest::load(leader, record, base).await? else {
         return Ok(());
@@ -454,7 +449,7 @@ async fn check_edit(
                 "the new version cannot start from {origin}, so nothing was changed:\n{reasons}"
             )
         });
-        if replayable.is_some() && plan.graph.hosted.is_none() {
+        if replayable.is_some() && !plan.graph.has_hosted_vertices() {
             problem = problem.wrapped(|text| format!("{text}\nfor exact results, {remedy}"));
         }
         refusal_status(problem.marking(remedy))

@@ -10,7 +10,7 @@ use weir_proto::v1::repair::{Kind as Repair, ResetEventTime};
 
 use super::start_positions::sources;
 use super::{Call, refused};
-use crate::application::storage;
+use crate::application::{origin_sha256, storage};
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 
 pub async fn reset_event_time(
@@ -46,15 +46,19 @@ pub async fn skip_record(
         split: request.split,
         offset: request.offset,
     };
-    let checks = sources(&plan).map(|(_, source)| {
-        let check = call
-            .leader
-            .connectors
-            .check_skipped_record(source, &position);
-        (source.table.as_str(), check)
-    });
+    let check = |source: &v1::Source| {
+        if source.jar.is_some() {
+            let connector = &source.connector;
+            return Err(Refusal::Invalid(format!("the connector '{connector}' runs in a JVM and cannot skip records")));
+        }
+        let checked = call.leader.connectors.check_skipped_record(source, &position);
+        checked.map_err(|error| Refusal::Invalid(error.to_string()))
+    };
+    let checks = sources(&plan).map(|(_, source)| (source.table.as_str(), check(source)));
     let table = choose_table(checks.collect(), &request.table).map_err(refused)?;
+    let chosen = sources(&plan).find(|(_, source)| source.table == table && check(source).is_ok());
     let record = v1::SkippedRecord {
+        origin_sha256: chosen.map(|(_, source)| origin_sha256(source)).unwrap_or_default(),
         table,
         position: Some(position),
     };

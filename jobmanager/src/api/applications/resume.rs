@@ -126,7 +126,7 @@ async fn check_rollback(
         // An operator that is empty under the current version too, such as a source without state, loses nothing.
         if let Some(current) = record
             .current_version()
-            .filter(|current| current.is_planned() && graph.hosted.is_some())
+            .filter(|current| current.is_planned() && graph.has_hosted_vertices())
         {
             let stateless = state.missing(&storage::load_plan(&leader.s3, record, current).await?);
             missing.retain(|line| !stateless.contains(line));
@@ -267,7 +267,7 @@ impl Rewind {
         let sinks: BTreeSet<_> = operators
             .filter_map(|operator| match &operator.kind {
                 Some(v1::operator::Kind::Sink(sink)) => Some(sink.table.as_str()),
-                Some(v1::operator::Kind::Hosted(it)) if it.sink => Some(operator.name.as_str()),
+                Some(v1::operator::Kind::Hosted(it)) if it.sink && graph.hosted.is_some() => Some(operator.name.as_str()),
                 _ => None,
             })
             .collect();
@@ -311,7 +311,7 @@ fn refusal(version: u64, graph: &v1::JobGraph, reasons: Problem, rewind: Option<
         )
     });
     let backfill = Action::Backfill.worded(RUN_BACKFILL);
-    if graph.hosted.is_none() {
+    if !graph.has_hosted_vertices() {
         problem = problem.wrapped(|text| {
             format!("{text}\nfor exact results, take that version's code and {backfill}")
         });

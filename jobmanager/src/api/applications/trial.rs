@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tonic::Status;
 use weir_access::Principal;
-use weir_application::reconcile::{RecordExt, VersionExt as _};
+use weir_application::reconcile::RecordExt;
 use weir_application::spec;
 use weir_common::ids::JobId;
 use weir_proto::v1;
@@ -52,11 +52,10 @@ pub async fn test_script(
     spec.properties = request.properties;
     let site = site_of(leader, caller, record.as_deref(), &spec)?;
     let latest = site.record.and_then(RecordExt::target_version);
-    let with_python = latest.filter(|version| !version.python_sha256().is_empty());
     let mut code = v1::DeployApplicationRequest {
         code: request.sql.into_bytes(),
         code_kind: v1::program::Kind::Sql.into(),
-        python_from_version: with_python.map_or(0, |version| version.number),
+        python_from_version: latest.map_or(0, |version| version.number),
         ..Default::default()
     };
     let mut source = Source::of_request(&site, &spec, &mut code).await?;

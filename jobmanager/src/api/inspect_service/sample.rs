@@ -129,7 +129,7 @@ fn select<'a>(graph: &'a v1::JobGraph, wanted: &str) -> Result<Vec<Point<'a>>, S
 
 fn points(graph: &v1::JobGraph) -> Vec<Point<'_>> {
     let mut points = Vec::new();
-    for vertex in &graph.vertices {
+    for vertex in graph.vertices.iter().filter(|vertex| !vertex.is_hosted()) {
         for (index, operator) in vertex.chain.iter().enumerate() {
             let following = vertex.chain.len() - 1 - index;
             points.push(Point {

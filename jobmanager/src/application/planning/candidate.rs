@@ -15,7 +15,7 @@ use crate::application::Artifacts;
 use crate::application::storage::{self, StoredFiles};
 use crate::cluster::leadership::Leadership;
 use crate::job::parallelism::Rescale;
-use crate::job::planning::plan_in_background;
+use crate::job::programs::Java;
 use crate::job::{artifacts, validate};
 
 /// A plan that the cluster can run, with the files of its version.
@@ -39,6 +39,7 @@ impl Planned {
             plan_sha256: storage::sha256(&encoded),
             program_sha256: self.program_sha256,
             python_sha256: None,
+            java_sha256: None,
             flink_version: graph
                 .hosted
                 .iter()
@@ -90,6 +91,7 @@ pub struct Candidate<'a> {
     pub spec: &'a v1::ApplicationSpec,
     pub script: &'a str,
     pub python: &'a v1::PythonBundle,
+    pub java: &'a Java<'a>,
     /// Of the state to restore, if there is any.
     pub key_groups: Option<u32>,
 }
@@ -162,12 +164,15 @@ impl Candidate<'_> {
         Ok((settings.complete(graph).map_err(invalid)?, files))
     }
 
-    /// The script may end with a query, and the graph keeps the content of its artifacts.
+    /// The script may end with a query, and the graph keeps the content of its Python artifacts.
     pub async fn plan_for_tests(&self) -> Result<v1::JobGraph, Status> {
         let settings = self.settings(1);
         let planned = self.plan_with(&settings, weir_sql::plan_application_or_query);
         let mut graph = planned.await?.graph;
         artifacts::verify(&mut graph)?;
+        if let Some(environment) = &mut graph.java {
+            self.java.provide(environment).await?;
+        }
         Ok(graph)
     }
 
@@ -192,7 +197,7 @@ impl Candidate<'_> {
             planner(&script, defaults, &properties, environment)
         };
         let grant = ProfileGrant::single(&self.spec.profile);
-        plan_in_background(self.leader, &grant, plan).await
+        self.java.plan(&grant, plan).await
     }
 }
 

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use tonic::Status;
-use weir_application::reconcile::RecordExt as _;
+use weir_application::reconcile::{RecordExt as _, VersionExt as _};
 use weir_application::spec::{PARALLELISM_SETTING, worker_fields};
 use weir_common::config::ProfileGrant;
 use weir_common::problem::Action;
@@ -40,7 +40,7 @@ pub async fn decide(candidate: &Candidate<'_>, latest: &Latest<'_>) -> Result<Ve
         return Ok(Verdict::Current);
     }
     let fits_state = candidate.key_groups.is_none_or(|it| it == key_groups);
-    if !fits_state || affects_planning(&spec, candidate.spec) {
+    if !fits_state || affects_planning(latest.version, candidate.spec) {
         return Ok(Verdict::Outdated(format!(
             "{OUTDATED}; this update plans the script again, so it also applies that change"
         )));
@@ -65,8 +65,11 @@ pub async fn decide(candidate: &Candidate<'_>, latest: &Latest<'_>) -> Result<Ve
     })))
 }
 
-/// Whether the specs differ in more than a rescale and the fields that the planner does not read.
-pub fn affects_planning(old: &v1::ApplicationSpec, new: &v1::ApplicationSpec) -> bool {
+/// Whether `new` differs from the version's spec in more than a rescale and the fields that the planner does not read.
+pub fn affects_planning(version: &v1::ApplicationVersion, new: &v1::ApplicationSpec) -> bool {
+    let Some(old) = &version.spec else {
+        return true;
+    };
     let sets_parallelism = new.parallelism > 0;
     let settings = |spec: &v1::ApplicationSpec| {
         let mut settings = spec.settings.clone();
@@ -82,4 +85,5 @@ pub fn affects_planning(old: &v1::ApplicationSpec, new: &v1::ApplicationSpec) ->
         || worker_fields(old) != worker_fields(new)
         || old.main_class != new.main_class
         || old.arguments != new.arguments
+        || (old.flink_version != new.flink_version && !version.java_sha256().is_empty())
 }

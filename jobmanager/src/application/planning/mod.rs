@@ -3,6 +3,7 @@
 pub mod candidate;
 mod code;
 pub mod compatibility;
+mod jars;
 pub mod kept_plan;
 mod program;
 mod python;

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use tonic::Status;
 use weir_proto::v1;
-use weir_sql::SessionDefaults;
 use weir_sql::python::{ScriptNeeds, script_needs};
 
 use super::candidate::{Candidate, properties};
 use super::site::{Site, as_bad_code};
+use super::source::Source;
 use super::transfer::{self, Object, file_name, invalid};
 use crate::job::planning::plan_in_background;
 use crate::job::programs;
@@ -68,13 +68,14 @@ pub async fn fetch(
     }))
 }
 
-/// The complete bundle. `None` if `bundle` is enough to plan the script.
+/// The complete bundle. `None` if the source's is enough to plan the script.
 pub async fn inspect(
     site: &Site<'_>,
     spec: &v1::ApplicationSpec,
     script: &str,
-    bundle: &v1::PythonBundle,
+    source: &Source,
 ) -> Result<Option<v1::PythonBundle>, Status> {
+    let bundle = &source.python;
     let Some(sources) = bundle
         .sources
         .as_ref()
@@ -83,11 +84,13 @@ pub async fn inspect(
         return Ok(None);
     };
     let empty = v1::PythonBundle::default();
+    let java = site.java(spec, source).await?;
     let without_functions = Candidate {
         leader: site.leader,
         spec,
         script,
         python: &empty,
+        java: &java,
         key_groups: None,
     };
     // A script that calls none of its functions runs on task managers without Python.
@@ -110,14 +113,8 @@ async fn needs(
     if !script.to_ascii_uppercase().contains("PYTHON") {
         return Ok(ScriptNeeds::default());
     }
-    let mut options = site.leader.config.job_defaults.clone();
-    options.extend(spec.settings.clone());
-    options.retain(|key, _| key.starts_with("python."));
-    let defaults = SessionDefaults {
-        connectors: site.leader.connectors,
-        default_parallelism: 0,
-        options,
-    };
+    let mut defaults = site.defaults(spec);
+    defaults.options.retain(|key, _| key.starts_with("python."));
     let (script, properties) = (script.to_owned(), properties(spec));
     plan_in_background(site.leader, &site.profile.grant(), move |_| {
         Ok(script_needs(&script, defaults, Some(&properties)).unwrap_or_default())
@@ -148,7 +145,7 @@ fn without_objects(sources: &v1::PythonSources) -> v1::PythonSources {
 }
 
 async fn read(site: &Site<'_>, url: &str, room: u64) -> Result<v1::Artifact, Status> {
-    let object = Object::open(site, url, "").await?;
+    let object = Object::open(site.leader, &site.profile, url, "").await?;
     if object.size_bytes > room {
         return Err(invalid(format!(
             "with {url}, the Python files and packages take more than {} MiB; install large \

@@ -21,6 +21,7 @@ use weir_sql::guarantee::exactly_once_sinks;
 use weir_sql::options::current_key;
 use weir_sql::{SessionOptions, SqlError};
 
+use crate::job::hosted;
 use crate::job::parallelism::Rescale;
 
 type Options = BTreeMap<String, String>;
@@ -181,6 +182,7 @@ impl Settings<'_> {
             self.job_defaults,
         ));
         graph.checkpoint = Some(session.checkpoint());
+        hosted::normalize(&mut graph);
         warnings.extend(uncommitted_output(&graph, self.connectors));
         let planned = session.parallelism();
         let parallelism = self.parallelism_for(planned);

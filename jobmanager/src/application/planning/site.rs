@@ -7,10 +7,12 @@ use weir_application::reconcile::{PlannedVersion, RecordExt as _, Refusal, Versi
 use weir_application::spec::SpecExt as _;
 use weir_common::problem::ErrorCode;
 use weir_proto::v1;
+use weir_sql::SessionDefaults;
 
 use super::candidate::{Candidate, Latest, Planned};
 use super::code::{self, Code};
 use super::compatibility::{State, is_latest};
+use super::jars;
 use super::kept_plan::{self, Verdict};
 use super::program::ProgramCandidate;
 use super::source::Source;
@@ -18,7 +20,7 @@ use crate::application::{refusal_status, refused, with_reason};
 use crate::cluster::leadership::Leadership;
 use crate::cluster::members::Tenant;
 use crate::job::profile::Profile;
-use crate::job::programs::{Planner, Uploads};
+use crate::job::programs::{Java, Planner, Requester, Uploads};
 
 /// Where a version is planned.
 pub struct Site<'a> {
@@ -26,7 +28,7 @@ pub struct Site<'a> {
     pub profile: Profile<'a>,
     /// `None` for a new application.
     pub record: Option<&'a v1::ApplicationRecord>,
-    /// Holds the files of a Flink program while its main() runs. A native script does not need it.
+    /// Holds jars and the files of a Flink program during planning. Other code does not need it.
     pub uploads: Result<Uploads, Status>,
     /// A Flink program's main() runs even if its inputs are those of the latest version.
     pub reruns_main: bool,
@@ -56,6 +58,25 @@ impl<'a> Site<'a> {
         }
     }
 
+    /// For examining a script. Its plan gets the settings of [`Candidate::settings`].
+    pub fn defaults(&self, spec: &v1::ApplicationSpec) -> SessionDefaults {
+        let mut options = self.leader.config.job_defaults.clone();
+        options.extend(spec.settings.clone());
+        SessionDefaults { connectors: self.leader.connectors, default_parallelism: 0, options }
+    }
+
+    /// Knows the source's jars, and the answers that are stored with it.
+    pub async fn java<'s>(&'s self, spec: &'s v1::ApplicationSpec, source: &Source) -> Result<Java<'s>, Status> {
+        let mut bundle = source.java.clone();
+        bundle.flink_version.clone_from(&spec.flink_version);
+        if let Some(script) = &source.script && !source.code.jars.is_empty() {
+            let named = jars::named(self, spec, script).await.map_err(as_bad_code)?;
+            bundle.jars.extend(jars::by_path(&named, &source.code.jars));
+        }
+        let requester = Requester::Application { tenant: self.task_managers(spec).tenant, uploads: &self.uploads };
+        Ok(Java::new(self.leader, requester, bundle, source.artifacts.stored.clone()))
+    }
+
     pub fn version(
         &self,
         number: u64,
@@ -75,11 +96,13 @@ impl<'a> Site<'a> {
         let (Some(script), None) = (&source.script, &latest.plan.hosted) else {
             return Ok(Verdict::Current);
         };
+        let java = self.java(spec, source).await?;
         let candidate = Candidate {
             leader: self.leader,
             spec,
             script,
             python: &source.python,
+            java: &java,
             key_groups: state.and_then(State::key_groups),
         };
         kept_plan::decide(&candidate, latest).await
@@ -92,17 +115,20 @@ impl<'a> Site<'a> {
         source: &Source,
     ) -> Result<v1::JobGraph, Status> {
         let script = source.script.as_deref().unwrap_or_default();
-        let hosted = code::hosting(self, spec, &source.python, script, None).await?;
-        if hosted.is_some() {
-            return Err(Status::invalid_argument(
-                "tests of SQL that needs Java are not supported, because its tables cannot be replaced",
-            ));
+        let java = self.java(spec, source).await?;
+        let hosted = code::hosting(self, spec, &source.python, &java, script, false).await?;
+        if let Some(hosted) = hosted {
+            return Err(Status::invalid_argument(format!(
+                "tests of SQL that needs Flink's planner are not supported, because its tables cannot be replaced: {}",
+                hosted.reason
+            )));
         }
         let candidate = Candidate {
             leader: self.leader,
             spec,
             script,
             python: &source.python,
+            java: &java,
             key_groups: None,
         };
         let graph = candidate.plan_for_tests().await?;
@@ -110,16 +136,18 @@ impl<'a> Site<'a> {
         Ok(graph)
     }
 
-    /// Plans the code for the given state, and compares the plan with that of `latest`.
+    /// Plans the code for the given state, and compares the plan with that of `latest`. The source gets its Java bundle.
     pub async fn plan(
         &self,
         spec: &v1::ApplicationSpec,
-        source: &Source,
+        source: &mut Source,
         (restore, state): (&v1::Restore, Option<&State>),
         latest: Option<&Latest<'_>>,
     ) -> Result<Planned, Status> {
         source.require_code(&spec.name)?;
-        let (code, warning) = code::resolve(self, spec, source, state)
+        let java = self.java(spec, source).await?;
+        let stays_hosted = code::stays_hosted(spec, source, (restore, state), latest);
+        let (code, warning) = code::resolve(self, spec, source, &java, state, stays_hosted)
             .await
             .map_err(as_bad_code)?;
         let planned = match &code {
@@ -129,6 +157,7 @@ impl<'a> Site<'a> {
                     spec,
                     script,
                     python: &source.python,
+            java: &java,
                     key_groups: state.and_then(State::key_groups),
                 };
                 candidate.plan(latest).await
@@ -146,6 +175,11 @@ impl<'a> Site<'a> {
         };
         let mut planned = planned.map_err(as_bad_code)?;
         planned.plan.warnings.splice(..0, warning);
+        let (bundle, jars) = match code {
+            Code::Script(_) => java.into_bundle(),
+            Code::Program(_) => Default::default(),
+        };
+        source.set_java(bundle, jars);
         Ok(planned)
     }
 }
@@ -187,14 +221,16 @@ pub async fn plan_stored(
         .filter(|_| own.is_some())
         .and_then(|own| own.plan.hosted.as_ref())
         && source.script.is_some()
-        && source.code.jars.is_empty()
     {
-        source.code.jars.clone_from(&job.jars);
+        if source.code.jars.len() < job.jars.len() {
+            source.code.jars.clone_from(&job.jars);
+        }
+        source.is_hosted = true;
     }
     let spec = version.spec.clone().unwrap_or_default();
     source.inspect_python(&site, &spec).await?;
     let start = (restore, state.as_ref());
-    let planned = site.plan(&spec, &source, start, current.as_ref()).await?;
+    let planned = site.plan(&spec, &mut source, start, current.as_ref()).await?;
     site.profile
         .check_graph(&planned.plan.graph)
         .await
@@ -213,9 +249,10 @@ pub async fn plan_stored(
         tracing::warn!(application = name, "version {number}: {warning}");
     }
     let (mut summary, mut artifacts) = planned.into_parts(current.as_ref());
-    if source.code.python_sha256 != version.python_sha256() {
+    if source.code.python_sha256 != version.python_sha256() || source.code.java_sha256 != version.java_sha256() {
         summary.python_sha256 = Some(source.code.python_sha256);
-        artifacts.files.extend(source.artifacts.files);
+        summary.java_sha256 = Some(source.code.java_sha256);
+        artifacts.merge(source.artifacts);
     }
     artifacts.store(leader, &directory).await?;
     Ok(summary)

@@ -1,7 +1,7 @@
 //! An application's code before it is planned: from a request, from S3 or from a stored version.
 
 use bytes::Bytes;
-use prost::Message as _;
+use prost::Message;
 use tonic::Status;
 use weir_application::reconcile::{RecordExt as _, Refusal, VersionExt as _};
 use weir_application::spec::program_kind;
@@ -11,6 +11,7 @@ use weir_proto::v1;
 use weir_proto::v1::program::Kind;
 use weir_snapshot::Store;
 
+use super::jars;
 use super::python::{self, Known};
 use super::site::Site;
 use super::transfer::{self, Object, file_name, invalid};
@@ -26,9 +27,13 @@ const ZIP_SIGNATURE: &[u8] = b"PK\x03\x04";
 pub struct Source {
     /// Has no file if there is no code.
     pub code: v1::ApplicationCode,
-    /// UTF-8 with LF line ends. `None` for an archive, and for a script that was uploaded.
+    /// UTF-8 with LF line ends. `None` for an archive.
     pub script: Option<String>,
     pub python: v1::PythonBundle,
+    /// Empty until the script has been planned natively.
+    pub java: v1::JavaBundle,
+    /// The script is that of a hosted version which is planned again, and `code.jars` has all of its jars.
+    pub is_hosted: bool,
     /// What a version needs in order to be planned again.
     pub artifacts: Artifacts,
 }
@@ -72,29 +77,45 @@ impl Source {
                 ));
             }
             let (record, version) = site.version(request.python_from_version)?;
-            python = Some(load_python(site.leader, record, version).await?);
+            python = Some(load_bundle(site.leader, record, version, version.python_sha256()).await?);
         }
-        match (program, chosen.or(program_kind(&spec.code))) {
+        let mut source = match (program, chosen.or(program_kind(&spec.code))) {
             (Some(_), _) if !content.is_empty() => {
-                Err(invalid("set either 'code' or 'program', not both"))
+                return Err(invalid("set either 'code' or 'program', not both"));
             }
-            (Some(program), _) => Self::of_uploads(site, program).await,
-            _ if request.defer_checks && content.is_empty() && spec.code.is_empty() => {
-                Ok(Self::default())
-            }
+            (Some(program), _) => Self::of_uploads(site, program).await?,
+            _ if request.defer_checks && content.is_empty() && spec.code.is_empty() => Self::default(),
             (None, None | Some(Kind::Sql)) => {
                 let content = read_script(site, spec, content).await?;
-                let source =
-                    Self::of_script(file_name(&spec.code), content, python.unwrap_or_default())?;
-                if is_described {
-                    return Ok(source);
-                }
-                source
-                    .with_python_sources(site, spec, Known::OfOtherScript)
-                    .await
+                Self::of_script(file_name(&spec.code), content)?
             }
-            (None, Some(kind)) => Self::of_archive(site, spec, kind, content).await,
+            (None, Some(kind)) => Self::of_archive(site, spec, kind, content).await?,
+        };
+        if source.script.is_none() {
+            return Ok(source);
         }
+        source.set_python(python.unwrap_or_default());
+        if request.python_from_version != 0 && source.code.jars.is_empty() {
+            source.inherit_jars(site, spec, request.python_from_version).await?;
+        }
+        if is_described {
+            return Ok(source);
+        }
+        source.with_python_sources(site, spec, Known::OfOtherScript).await
+    }
+
+    /// Takes those of a version's uploaded jars that the script names.
+    async fn inherit_jars(&mut self, site: &Site<'_>, spec: &v1::ApplicationSpec, number: u64) -> Result<(), Status> {
+        let (record, version) = site.version(number)?;
+        let earlier = version.code.as_ref().filter(|code| !code.jars.is_empty());
+        let (Some(script), Some(earlier)) = (&self.script, earlier) else {
+            return Ok(());
+        };
+        let named = jars::named(site, spec, script).await?;
+        let mut matched = jars::by_path(&named, &earlier.jars);
+        self.code.jars = named.iter().filter_map(|jar| matched.remove(&jar.path)).collect();
+        self.artifacts.stored = StoredFiles::new(&record.directory_of(version), self.code.jars.iter());
+        Ok(())
     }
 
     pub async fn of_version(
@@ -106,18 +127,28 @@ impl Source {
         let Some(code) = describe(leader, &directory, version).await? else {
             return Ok(Self::default());
         };
+        let mut source = Self::of_stored(leader, code, &directory).await?;
+        source.set_python(load_bundle(leader, record, version, version.python_sha256()).await?);
+        let java: v1::JavaBundle = load_bundle(leader, record, version, version.java_sha256()).await?;
+        let jars = StoredFiles::new(&directory, java.jars.values());
+        source.set_java(java, jars);
+        Ok(source)
+    }
+
+    /// Reads the code if it is a script.
+    async fn of_stored(leader: &Leadership, code: v1::ApplicationCode, directory: &str) -> Result<Self, Status> {
         let Some(file) = code.file.as_ref().filter(|_| code.kind() == Kind::Sql) else {
-            return Ok(Self::of_files(code, &directory));
+            return Ok(Self::of_files(code, directory));
         };
-        let content = storage::load_file(&leader.s3, &directory, &file.sha256).await?;
-        let python = load_python(leader, record, version).await?;
-        let mut source = Self::of_script(&file.name, content, python)?;
-        source.artifacts.stored = StoredFiles::new(&directory, code.jars.iter());
+        check_script_size(file.size_bytes)?;
+        let content = storage::load_file(&leader.s3, directory, &file.sha256).await?;
+        let mut source = Self::of_script(&file.name, content)?;
+        source.artifacts.stored = StoredFiles::new(directory, code.jars.iter());
         source.code.jars = code.jars;
         Ok(source)
     }
 
-    fn of_script(name: &str, content: Bytes, python: v1::PythonBundle) -> Result<Self, Status> {
+    fn of_script(name: &str, content: Bytes) -> Result<Self, Status> {
         if content.starts_with(ZIP_SIGNATURE) {
             return Err(invalid(
                 "the file is a jar or zip archive, so its name must end with .jar or .zip",
@@ -135,21 +166,18 @@ impl Source {
             ..Default::default()
         };
         source.artifacts.files.push(content);
-        source.set_python(python);
         Ok(source)
     }
 
     fn set_python(&mut self, python: v1::PythonBundle) {
-        let replaced = std::mem::take(&mut self.code.python_sha256);
-        self.artifacts
-            .files
-            .retain(|file| storage::sha256(file) != replaced);
-        if python != v1::PythonBundle::default() {
-            let bundle = Bytes::from(python.encode_to_vec());
-            self.code.python_sha256 = storage::sha256(&bundle);
-            self.artifacts.files.push(bundle);
-        }
+        replace_bundle(&mut self.artifacts, &mut self.code.python_sha256, &python);
         self.python = python;
+    }
+
+    pub fn set_java(&mut self, java: v1::JavaBundle, jars: StoredFiles) {
+        replace_bundle(&mut self.artifacts, &mut self.code.java_sha256, &java);
+        self.artifacts.stored.merge(jars);
+        self.java = java;
     }
 
     async fn with_python_sources(
@@ -173,7 +201,7 @@ impl Source {
         spec: &v1::ApplicationSpec,
     ) -> Result<(), Status> {
         if let Some(script) = &self.script
-            && let Some(bundle) = python::inspect(site, spec, script, &self.python).await?
+            && let Some(bundle) = python::inspect(site, spec, script, self).await?
         {
             self.set_python(bundle);
         }
@@ -187,7 +215,7 @@ impl Source {
         content: Bytes,
     ) -> Result<Self, Status> {
         let (mut file, md5) = if content.is_empty() {
-            let object = Object::open(site, &spec.code, &spec.code_version).await?;
+            let object = Object::open(site.leader, &site.profile, &spec.code, &spec.code_version).await?;
             object.upload(site.uploads()?).await?
         } else {
             let md5 = transfer::md5_of(&content);
@@ -217,7 +245,7 @@ impl Source {
             jars,
             ..Default::default()
         };
-        Ok(Self::of_files(code, site.uploads()?.url()))
+        Self::of_stored(site.leader, code, site.uploads()?.url()).await
     }
 
     fn of_files(code: v1::ApplicationCode, directory: &str) -> Self {
@@ -301,21 +329,30 @@ pub async fn describe(
     }))
 }
 
-async fn load_python(
+/// An empty bundle has no file and an empty hash.
+fn replace_bundle(artifacts: &mut Artifacts, hash: &mut String, bundle: &impl Message) {
+    let replaced = std::mem::take(hash);
+    artifacts.files.retain(|file| replaced.is_empty() || storage::sha256(file) != replaced);
+    let content = Bytes::from(bundle.encode_to_vec());
+    if !content.is_empty() {
+        *hash = storage::sha256(&content);
+        artifacts.files.push(content);
+    }
+}
+
+async fn load_bundle<Bundle: Message + Default>(
     leader: &Leadership,
     record: &v1::ApplicationRecord,
     version: &v1::ApplicationVersion,
-) -> Result<v1::PythonBundle, Status> {
-    let hash = version.python_sha256();
+    hash: &str,
+) -> Result<Bundle, Status> {
     if hash.is_empty() {
-        return Ok(v1::PythonBundle::default());
+        return Ok(Bundle::default());
     }
     let content = storage::load_file(&leader.s3, &record.directory_of(version), hash).await?;
-    v1::PythonBundle::decode(content).map_err(|error| {
+    Bundle::decode(content).map_err(|error| {
         let number = version.number;
-        Status::data_loss(format!(
-            "the Python bundle of version {number} is corrupt: {error}"
-        ))
+        Status::data_loss(format!("the bundle {hash} of version {number} is corrupt: {error}"))
     })
 }
 
@@ -327,7 +364,7 @@ async fn read_script(
     if !content.is_empty() {
         return Ok(content);
     }
-    let object = Object::open(site, &spec.code, &spec.code_version).await?;
+    let object = Object::open(site.leader, &site.profile, &spec.code, &spec.code_version).await?;
     check_script_size(object.size_bytes)?;
     object.content().await
 }

@@ -12,8 +12,10 @@ use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_snapshot::{SnapshotError, Store};
 
-use super::site::{Site, as_bad_code};
+use super::site::as_bad_code;
 use crate::application::{refusal_status, storage};
+use crate::cluster::leadership::Leadership;
+use crate::job::profile::Profile;
 use crate::job::programs::Uploads;
 
 const S3_SCHEMES: [&str; 3] = ["s3://", "s3a://", "s3p://"];
@@ -29,13 +31,13 @@ pub struct Object<'a> {
 
 impl<'a> Object<'a> {
     /// An empty `version_id` means the latest version.
-    pub async fn open(site: &Site<'_>, url: &'a str, version_id: &str) -> Result<Self, Status> {
+    pub async fn open(leader: &Leadership, profile: &Profile<'_>, url: &'a str, version_id: &str) -> Result<Self, Status> {
         let Some(path) = s3_path(url) else {
             return Err(invalid(
                 "the code is empty; a client must send its content unless it is at an s3:// URL",
             ));
         };
-        site.profile.check_code_location(url).map_err(as_bad_code)?;
+        profile.check_code_location(url).map_err(as_bad_code)?;
         let parts = path.rsplit_once('/').filter(|(_, file)| !file.is_empty());
         let Some((directory, file)) = parts else {
             return Err(invalid(format!(
@@ -43,7 +45,7 @@ impl<'a> Object<'a> {
             )));
         };
         let directory =
-            Store::open(&format!("s3://{directory}"), &site.leader.s3).map_err(unreadable)?;
+            Store::open(&format!("s3://{directory}"), &leader.s3).map_err(unreadable)?;
         let directory = directory.at_version(version_id);
         let Some(object) = in_time(url, directory.head(file)).await? else {
             return Err(invalid(match version_id {

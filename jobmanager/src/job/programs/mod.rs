@@ -1,10 +1,13 @@
-//! What Flink programs need from the leader besides scheduling: uploads, calls of main() on a task
+//! What Flink programs and Java code in SQL need from the leader besides scheduling: uploads, calls of main() on a task
 //! manager, and the results of finished jobs.
 
+mod java;
 mod planning;
+mod relay;
 mod results;
 mod uploads;
 
+pub use java::{Java, Requester, java_resolver};
 pub use planning::{Planner, check_connections, infer_table, inspect, plan, run_tests};
 pub use results::Results;
 pub use uploads::{Uploads, delete_expired};

@@ -1,4 +1,4 @@
-//! Has a task manager run a program's main(), inspect Python functions, run tests or read tables, because
+//! Has a task manager run a program's main(), inspect Python or Java code, run tests or read tables, because
 //! a job manager runs no user code and connects to no table.
 
 use std::sync::Arc;
@@ -51,6 +51,16 @@ pub async fn inspect(
     };
     let response = send(planner, "inspect the Python functions", request).await?;
     Ok(response.python.unwrap_or_default())
+}
+
+/// Like a Python bundle, the answer comes from user code.
+pub async fn inspect_java(planner: Planner<'_>, question: v1::JavaQuestion) -> Result<v1::JavaAnswer, Status> {
+    let request = v1::PlanProgramRequest {
+        java: Some(question),
+        ..Default::default()
+    };
+    let response = send(planner, "inspect the Java code", request).await?;
+    response.java.ok_or_else(|| Status::internal("the task manager has not described the Java code"))
 }
 
 /// One result for each table, of which there must be at least one.

@@ -25,6 +25,7 @@ const LIFETIME: Duration = Duration::from_secs(3600);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The uploads of one caller. Others cannot name them, even if they know a hash.
+#[derive(Clone)]
 pub struct Uploads(Store);
 
 /// Lets errors of the source and of the store pass through [`Store::put_stream`].

@@ -17,6 +17,8 @@ pub trait VersionExt {
     fn has_code(&self) -> bool;
     /// Of the Python functions of a script. Empty if it has none.
     fn python_sha256(&self) -> &str;
+    /// Of the Java bundle of a native script. Empty if it has none.
+    fn java_sha256(&self) -> &str;
     /// The version that was deployed, of which this one may be a copy. Its directory has the files.
     fn origin(&self) -> u64;
 }
@@ -28,6 +30,10 @@ impl VersionExt for v1::ApplicationVersion {
 
     fn python_sha256(&self) -> &str {
         self.code.as_ref().map_or("", |code| &code.python_sha256)
+    }
+
+    fn java_sha256(&self) -> &str {
+        self.code.as_ref().map_or("", |code| &code.java_sha256)
     }
 
     fn has_code(&self) -> bool {

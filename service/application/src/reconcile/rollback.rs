@@ -65,10 +65,12 @@ fn has_same_code(left: &v1::ApplicationVersion, right: &v1::ApplicationVersion) 
             spec.profile,
             spec.memory,
             spec.jvm_options,
+            version.code.clone().unwrap_or_default().jars,
         )
     };
     left.code_sha256 == right.code_sha256
         && left.python_sha256() == right.python_sha256()
+        && left.java_sha256() == right.java_sha256()
         && inputs(left) == inputs(right)
 }
 

@@ -144,6 +144,8 @@ pub struct PlannedVersion {
     pub program_sha256: String,
     /// Replaces the version's Python bundle, if planning has inspected its functions.
     pub python_sha256: Option<String>,
+    /// Likewise for its Java bundle.
+    pub java_sha256: Option<String>,
     pub flink_version: String,
     pub parallelism: u32,
     /// A version whose plan is the same apart from the parallelism, or 0.
@@ -160,6 +162,9 @@ impl PlannedVersion {
         version.parallelism = self.parallelism;
         if let (Some(code), Some(hash)) = (&mut version.code, &self.python_sha256) {
             code.python_sha256.clone_from(hash);
+        }
+        if let (Some(code), Some(hash)) = (&mut version.code, &self.java_sha256) {
+            code.java_sha256.clone_from(hash);
         }
     }
 }

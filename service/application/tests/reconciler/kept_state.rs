@@ -286,16 +286,20 @@ fn a_rollback_undoes_a_restore_that_has_committed_nothing() {
 }
 
 #[test]
-fn python_functions_count_as_code_for_a_rollback() {
-    let mut world = World::running(1);
-    for (hash, parallelism) in [("good", 1), ("bad", 1), ("bad", 2)] {
-        let mut deployment = deploy(Code::Good, |spec| spec.parallelism = parallelism);
-        let version = deployment.version.as_mut().unwrap();
-        version.code_sha256 = "script".to_owned();
-        version.code.get_or_insert_default().python_sha256 = hash.to_owned();
-        world.complete(Command::Deploy(deployment.into()));
+fn python_functions_and_jars_count_as_code_for_a_rollback() {
+    for is_java in [false, true] {
+        let mut world = World::running(1);
+        for (hash, parallelism) in [("good", 1), ("bad", 1), ("bad", 2)] {
+            let mut deployment = deploy(Code::Good, |spec| spec.parallelism = parallelism);
+            let version = deployment.version.as_mut().unwrap();
+            version.code_sha256 = "script".to_owned();
+            let code = version.code.get_or_insert_default();
+            let bundle = if is_java { &mut code.java_sha256 } else { &mut code.python_sha256 };
+            *bundle = hash.to_owned();
+            world.complete(Command::Deploy(deployment.into()));
+        }
+        assert_eq!(rollback_default(world.record(), false), Some(2));
     }
-    assert_eq!(rollback_default(world.record(), false), Some(2));
 }
 
 #[test]

@@ -17,6 +17,7 @@ fn reset(to_ms: Option<i64>) -> Command {
 fn record(offset: u32) -> v1::SkippedRecord {
     v1::SkippedRecord {
         table: "orders".to_owned(),
+        origin_sha256: "origin".to_owned(),
         position: Some(v1::RecordPosition {
             split: "orders:0".to_owned(),
             offset: offset.to_string(),
