@@ -61,7 +61,7 @@ fn is_ahead(own_ms: i64, lowest_ms: i64, max_drift_ms: u64) -> bool {
 
 fn spec_of(vertex: &v1::Vertex) -> Option<&v1::WatermarkAlignment> {
     match &vertex.chain.first()?.kind {
-        Some(Kind::Source(source)) => source.watermark.as_ref()?.alignment.as_ref(),
+        Some(Kind::Source(source)) if source.jar.is_none() => source.watermark.as_ref()?.alignment.as_ref(),
         _ => None,
     }
 }
@@ -97,6 +97,26 @@ pub fn hear(regions: &[Arc<Attempt>], groups: &[v1::AlignedGroup]) {
         });
         if let Some(group) = own {
             source.hear(group);
+        }
+    }
+}
+
+/// The groups of an attempt in a worker process, on their way between the worker and the heartbeats.
+#[derive(Default)]
+pub struct Relayed {
+    /// How often they want news, if there are any.
+    pub interval: Option<Duration>,
+    pub reported: Vec<v1::AlignedGroup>,
+    pub heard: Vec<v1::AlignedGroup>,
+}
+
+impl Relayed {
+    pub fn new(graph: &v1::JobGraph) -> Self {
+        let specs = graph.vertices.iter().filter_map(spec_of);
+        let intervals = specs.map(|spec| spec.update_interval_ms);
+        Self {
+            interval: intervals.min().map(Duration::from_millis),
+            ..Self::default()
         }
     }
 }

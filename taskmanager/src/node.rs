@@ -221,7 +221,7 @@ impl Node {
                 "subtasks that should survive the region failover are no longer running".to_owned(),
             ));
         }
-        if plan.graph.hosted.is_some() {
+        if plan.graph.has_hosted_vertices() {
             return self.deploy_hosted(key, plan, fence, &checkpoint_base);
         }
         let mut prepared = Vec::new();
@@ -332,7 +332,7 @@ impl Node {
     ///
     /// # Errors
     /// If the attempt does not run here, or not all of it yet.
-    pub async fn trigger(&self, key: &AttemptKey, barrier: Barrier) -> Result<()> {
+    pub async fn trigger(&self, key: &AttemptKey, mut barrier: Barrier) -> Result<()> {
         let regions = self.attempts.of(key);
         if regions.is_empty() || !regions.iter().all(|region| region.is_started()) {
             return Err(Error::Config("not running here".to_owned()));
@@ -340,7 +340,9 @@ impl Node {
         let mut answers = Vec::new();
         for region in &regions {
             if let Some(hosted) = self.hosted.of(region) {
-                return hosted.trigger(barrier);
+                // Hosted subtasks need aligned checkpoints.
+                barrier.overtakes_from_ms = None;
+                hosted.trigger(&barrier)?;
             }
             for (id, member) in &region.members {
                 if !member.is_source {
@@ -374,9 +376,10 @@ impl Node {
         attempt: &Attempt,
         checkpoint: CheckpointId,
     ) -> Result<Vec<(SubtaskId, weir_dataflow::Deferred<()>)>> {
-        if let Some(hosted) = self.hosted.of(attempt) {
-            return Ok(hosted.completed(checkpoint));
-        }
+        let mut commits = match self.hosted.of(attempt) {
+            Some(hosted) => hosted.completed(checkpoint),
+            None => Vec::new(),
+        };
         let mut answers = Vec::new();
         for slot in slots_of(attempt) {
             let (reply, answer) = oneshot::channel();
@@ -388,7 +391,6 @@ impl Node {
             self.command(slot, command).await?;
             answers.push(answer);
         }
-        let mut commits = Vec::new();
         for answer in answers {
             let own = answer.await;
             commits
@@ -433,7 +435,6 @@ impl Node {
         attempt.note_given_up(checkpoint);
         if let Some(hosted) = self.hosted.of(attempt) {
             hosted.aborted(checkpoint);
-            return Ok(());
         }
         for slot in slots_of(attempt) {
             let command = SlotCommand::Aborted {

@@ -29,6 +29,7 @@ pub mod deduplicate;
 pub mod defer;
 pub mod group_aggregate;
 pub mod interval_join;
+pub mod jar;
 pub mod join;
 pub mod lookup_join;
 pub mod match_recognize;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::future::{join_all, try_join_all};
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, join_all, try_join_all};
 use tokio::time::Instant;
 use tonic::Code;
 use weir_common::backoff::Backoff;
@@ -34,7 +35,7 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Receive windows of a stream that carries batches.
 const WINDOW_BYTES: u32 = 8 << 20;
 
-type SubtaskFailure = (SubtaskId, Error);
+pub type SubtaskFailure = (SubtaskId, Error);
 
 /// Reports what fails. When the attempt is cancelled meanwhile, everything that was opened is closed and nothing is started.
 pub async fn bring_up(
@@ -53,7 +54,7 @@ pub async fn bring_up(
     };
     let all_run = match &site.predecessors {
         Some(predecessors) => region.take_over(wiring, predecessors).await,
-        None => region.restore(wiring).await,
+        None => region.restore(region.connect(wiring).boxed()).await,
     };
     match all_run {
         Ok(true) => forget_copies(&attempt, &site),
@@ -70,12 +71,18 @@ pub async fn bring_up(
     );
 }
 
-/// What is being brought up.
-struct Region<'a> {
-    node: &'a Arc<Node>,
-    attempt: &'a Arc<Attempt>,
-    site: &'a Arc<Site>,
-    wakers: &'a BTreeMap<SubtaskId, SlotWaker>,
+/// The native subtasks that are being brought up.
+pub struct Region<'a> {
+    pub node: &'a Arc<Node>,
+    pub attempt: &'a Arc<Attempt>,
+    pub site: &'a Arc<Site>,
+    pub wakers: &'a BTreeMap<SubtaskId, SlotWaker>,
+}
+
+/// The ends of channels in this process that no subtask has taken yet.
+pub struct Connected {
+    pub senders: Senders,
+    pub receivers: BTreeMap<SubtaskId, Vec<InputChannel>>,
 }
 
 /// The channels of a subtask.
@@ -86,10 +93,14 @@ struct Ends {
 }
 
 impl Region<'_> {
-    /// Whether all run.
-    async fn restore(&self, wiring: Wiring) -> std::result::Result<bool, SubtaskFailure> {
+    /// Whether all run. `connecting` gives `None` if the attempt ends first.
+    pub async fn restore(
+        &self,
+        connecting: BoxFuture<'_, std::result::Result<Option<Connected>, SubtaskFailure>>,
+    ) -> std::result::Result<bool, SubtaskFailure> {
         let opening = open_all(self.attempt, self.site, self.wakers);
-        let (connected, opened) = tokio::join!(self.connect(wiring), opening);
+        let (connected, opened) = tokio::join!(connecting, opening);
+        let connected = connected.and_then(|connected| self.ends(connected));
         let mut opened = opened?;
         let connected = match connected {
             Ok(connected) if !self.attempt.cancel.is_cancelled() => connected,
@@ -115,7 +126,7 @@ impl Region<'_> {
         wiring: Wiring,
         predecessors: &Predecessors,
     ) -> std::result::Result<bool, SubtaskFailure> {
-        let connected = self.connect(wiring).await?.into_iter();
+        let connected = self.ends(self.connect(wiring).await?)?.into_iter();
         let subtasks = connected
             .zip(self.wakers.values())
             .map(|(ends, waker)| async move {
@@ -137,21 +148,31 @@ impl Region<'_> {
         Ok(!started.contains(&false) && !self.attempt.cancel.is_cancelled())
     }
 
-    /// Of all subtasks in their order; of none if the attempt ends before.
-    async fn connect(&self, mut wiring: Wiring) -> std::result::Result<Vec<Ends>, SubtaskFailure> {
+    /// `None` if the attempt ends first.
+    async fn connect(&self, wiring: Wiring) -> std::result::Result<Option<Connected>, SubtaskFailure> {
         let streams = connect_all(self.node, self.attempt, wiring.outgoing);
         let Some(remote) = self.attempt.cancel.run_until_cancelled(streams).await else {
-            return Ok(Vec::new());
+            return Ok(None);
         };
-        let mut senders = Senders {
-            local: wiring.local,
-            remote: remote?,
+        Ok(Some(Connected {
+            senders: Senders {
+                local: wiring.local,
+                remote: remote?,
+            },
+            receivers: wiring.receivers,
+        }))
+    }
+
+    /// Of all subtasks, in their order.
+    fn ends(&self, connected: Option<Connected>) -> std::result::Result<Vec<Ends>, SubtaskFailure> {
+        let Some(Connected { mut senders, mut receivers }) = connected else {
+            return Ok(Vec::new());
         };
         let ends = |&id: &SubtaskId| {
             let outputs = outputs(self.site, id, &mut senders);
             Ok(Ends {
                 id,
-                inputs: wiring.receivers.remove(&id).unwrap_or_default(),
+                inputs: receivers.remove(&id).unwrap_or_default(),
                 outputs: outputs.map_err(|error| (id, error))?,
             })
         };

@@ -25,6 +25,7 @@ use weir_dataflow::{
 };
 use weir_layout::Migration;
 use weir_layout::input_schemas;
+use weir_operators::jar::{JarSink, JarSource};
 use weir_operators::lookup_join::LookupJoinOperator;
 use weir_operators::sink::SinkOperator;
 use weir_operators::source::SourceOperator;
@@ -476,7 +477,7 @@ impl Site {
         self.connectors.open_lookup(spec, &own)
     }
 
-    /// Puts an operator with its state in front of the others. A source has neither.
+    /// Puts an operator with its state in front of the others. A native source has neither.
     fn make_link(&self, link: &Link<'_>, made: &mut Opened) -> Result<()> {
         let _job = weir_common::job_logs::span(&self.job).entered();
         let Link {
@@ -486,7 +487,12 @@ impl Site {
             ..
         } = link;
         let operator: Box<dyn Operator> = match &spec.kind {
+            Some(Kind::Source(source)) if source.jar.is_some() => {
+                let calls = crate::PythonHost::of(self).open_in_source(source, context)?;
+                Box::new(JarSource::new(source, calls, context)?)
+            }
             Some(Kind::Source(_)) => return Ok(()),
+            Some(Kind::Sink(sink)) if sink.jar.is_some() => Box::new(JarSink::new(sink)?),
             Some(Kind::Sink(sink)) => {
                 let schema = decode_schema(&sink.schema)?;
                 let (managers, runtime) = (self.job_managers.clone(), self.runtime.clone());
@@ -542,7 +548,9 @@ impl Site {
             share,
             ..
         } = link;
-        if let Some(Kind::Source(source)) = &spec.kind {
+        if let Some(Kind::Source(source)) = &spec.kind
+            && source.jar.is_none()
+        {
             let source = self.open_source(source, &context)?;
             made.source = Some((context.info, source));
             return Ok(());

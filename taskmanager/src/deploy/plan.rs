@@ -121,7 +121,7 @@ impl Plan {
                 vertex: vertex.name.clone(),
                 address: address.to_owned(),
                 meter: Arc::new(Meter::new(job, &self.graph.name, &vertex.name, *id)),
-                is_source: matches!(head, Some(Kind::Source(_))),
+                is_source: matches!(head, Some(Kind::Source(source)) if source.jar.is_none()),
                 alignment: AlignedSource::of(&self.graph, vertex).map(Arc::new),
             };
             Ok((*id, member))
@@ -129,23 +129,28 @@ impl Plan {
         subtasks.map(member).collect()
     }
 
-    /// The size of the pool from which operators take the memory for cached state.
+    /// The size of the pool from which operators take the memory for cached state. In a mixed job, that of the hosted operators.
     pub fn state_cache_bytes(&self, node: &Node) -> u64 {
         let budget = MemoryBudget::of(node.options.config.memory_bytes);
         let on_heap = node.options.hosted.working_set_bytes;
-        let on_heap = on_heap.filter(|_| self.graph.hosted.is_some());
+        let on_heap = on_heap.filter(|_| self.graph.has_hosted_vertices());
         on_heap.unwrap_or(budget.working_set_bytes)
     }
 
     /// An equal share of that pool per slot, divided among the slot's stateful operators. It limits what a restore preloads.
     pub fn operator_bytes(&self, node: &Node) -> usize {
-        self.share(node, self.state_cache_bytes(node), is_stateful)
+        let pool_bytes = if self.graph.is_mixed() {
+            MemoryBudget::of(node.options.config.memory_bytes).working_set_bytes
+        } else {
+            self.state_cache_bytes(node)
+        };
+        self.share(node, pool_bytes, is_stateful)
     }
 
     /// The buffers of all sources and sinks get a quarter of the budget. The governor takes what they use from the state pools.
     pub fn connector_bytes(&self, node: &Node) -> usize {
         self.share(node, node.options.config.memory_bytes / 4, |operator| {
-            matches!(operator.kind, Some(Kind::Source(_) | Kind::Sink(_)))
+            matches!(operator.kind, Some(Kind::Source(_) | Kind::Sink(_))) && operator.jar().is_none()
         })
     }
 

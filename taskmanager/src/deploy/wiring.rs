@@ -126,12 +126,12 @@ pub fn vertex(graph: &v1::JobGraph, id: u32) -> Result<&v1::Vertex> {
 pub fn targets_of(graph: &v1::JobGraph, edge: &v1::Edge, source: u32) -> Result<Range<u32>> {
     let target = vertex(graph, edge.target_vertex)?;
     let is_forward = edge.partitioning() == Partitioning::Forward;
-    if edge.partitioning() == Partitioning::Pointwise || (is_forward && graph.hosted.is_some()) {
-        let sources = vertex(graph, edge.source_vertex)?.parallelism;
-        return Ok(pointwise_targets(source, sources, target.parallelism));
+    let from = vertex(graph, edge.source_vertex)?;
+    let is_hosted = from.is_hosted() && target.is_hosted();
+    if edge.partitioning() == Partitioning::Pointwise || (is_forward && is_hosted) {
+        return Ok(pointwise_targets(source, from.parallelism, target.parallelism));
     }
     if is_forward {
-        let from = vertex(graph, edge.source_vertex)?;
         if from.parallelism != target.parallelism {
             return Err(Error::Config(format!(
                 "edge {} is FORWARD between parallelism {} and {}",

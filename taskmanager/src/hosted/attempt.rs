@@ -94,18 +94,16 @@ impl HostedAttempt {
     }
 
     /// A repeated trigger does nothing.
-    pub fn trigger(&self, mut barrier: Barrier) -> Result<()> {
+    pub fn trigger(&self, barrier: &Barrier) -> Result<()> {
         if barrier.role == BarrierRole::Handover {
             let message = "a hosted job cannot be handed over";
             return Err(Error::Internal(message.to_owned()));
         }
-        // Hosted checkpoints are always aligned.
-        barrier.overtakes_from_ms = None;
         let id = barrier.checkpoint.0;
         if self.last_triggered.fetch_max(id, Ordering::AcqRel) < id {
-            self.tell_coordinators(&ToAttempt::Trigger((&barrier).into()));
+            self.tell_coordinators(&ToAttempt::Trigger(barrier.into()));
             for subtask in self.subtasks() {
-                subtask.trigger(&barrier);
+                subtask.trigger(barrier);
             }
         }
         Ok(())

@@ -1,41 +1,45 @@
 //! Prepares the JVM, the artifacts, the keyed state and the connections of a hosted attempt
-//! concurrently, and then hands the attempt to Java.
+//! concurrently, and then hands the attempt to Java, and its native subtasks to their slots.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::FutureExt as _;
 use futures::future::try_join_all;
 use tokio::sync::watch;
 use weir_common::ids::SubtaskId;
-use weir_dataflow::{Error, Result};
+use weir_dataflow::schema::decode_schema;
+use weir_dataflow::{Error, Result, SlotWaker};
 use weir_jvm::Exported;
 use weir_proto::v1;
 
 use super::attempt::{HostedAttempt, Opened};
 use super::blobs::RestoredBlobs;
 use super::channels::{Barriers, ChannelContext, SubtaskChannels};
-use super::describe::{Description, LocalFiles};
-use super::protocol::{self, LocalFile};
+use super::code::{self, Code};
+use super::describe::Description;
+use super::protocol;
 use super::runtime::{self, Runtime};
 use super::signals::Signals;
 use super::store::OperatorStore;
 use super::subtask::{HostedOperator, HostedSubtask};
 use crate::attempt::Attempt;
-use crate::deploy::bring_up::{Senders, connect_all, forget_copies};
+use crate::deploy::bring_up::{Connected, Region, Senders, SubtaskFailure, connect_all, forget_copies};
 use crate::deploy::open::Site;
 use crate::deploy::wiring::{Places, Wiring, vertex};
 use crate::input::InputChannel;
 use crate::node::Node;
 use crate::output::ChannelSender;
-use crate::user_code::artifacts;
 
 pub struct BringUp {
     pub node: Arc<Node>,
     pub hosted: Arc<HostedAttempt>,
     pub site: Arc<Site>,
     pub places: Places,
-    /// Of the subtasks here.
+    /// Of the hosted subtasks here.
     pub signals: BTreeMap<SubtaskId, Arc<Signals>>,
+    /// Of the native subtasks here.
+    pub native: BTreeMap<SubtaskId, SlotWaker>,
 }
 
 /// A subtask's operators with their restored keyed state.
@@ -47,30 +51,47 @@ struct Restored {
 
 impl BringUp {
     pub async fn run(self, wiring: Wiring) {
-        let cancel = self.attempt().cancel.clone();
-        match cancel.run_until_cancelled(self.open(wiring)).await {
-            Some(Ok(runtime)) => {
+        let native = Region {
+            node: &self.node,
+            attempt: self.attempt(),
+            site: &self.site,
+            wakers: &self.native,
+        };
+        match native.restore(self.open_unless_cancelled(wiring).boxed()).await {
+            Ok(true) => {
                 forget_copies(self.attempt(), &self.site);
-                self.fail_if_dead(runtime);
+                for id in self.native.keys() {
+                    self.hosted.reporter().running(*id);
+                }
             }
-            Some(Err(error)) => self.hosted.fail(None, &error),
-            None => {}
+            Ok(false) => {}
+            Err((subtask, error)) => self.hosted.fail(Some(subtask), &error),
         }
+    }
+
+    async fn open_unless_cancelled(
+        &self,
+        wiring: Wiring,
+    ) -> std::result::Result<Option<Connected>, SubtaskFailure> {
+        let opened = self.attempt().cancel.run_until_cancelled(self.open(wiring)).await;
+        let first = self.signals.keys().chain(self.native.keys()).next().copied();
+        let first = first.unwrap_or_else(|| SubtaskId::from(v1::SubtaskId::default()));
+        opened.transpose().map_err(|error| (first, error))
     }
 
     fn attempt(&self) -> &Arc<Attempt> {
         &self.hosted.reporter().attempt
     }
 
-    async fn open(&self, wiring: Wiring) -> Result<Arc<Runtime>> {
+    /// Returns the channels that are left for the native subtasks.
+    async fn open(&self, wiring: Wiring) -> Result<Connected> {
         let (site, options) = (&self.site, &self.node.options.hosted);
-        let job = site.graph.hosted.as_ref();
-        let job = job.ok_or_else(|| Error::Internal("the job is not hosted".to_owned()))?;
+        let job = &code::settings(&site.graph)?;
         let connecting = connect_all(&self.node, self.attempt(), wiring.outgoing);
-        let (runtime, python, files, restored, remote) = tokio::try_join!(
+        let (runtime, python, code, restored, remote) = tokio::try_join!(
             Runtime::get(&options.java, &job.flink_version),
             runtime::python(options, job),
-            self.local_files(job),
+            Code::fetch(&self.node, self.attempt(), site),
             try_join_all(self.signals.keys().map(|id| self.restore(*id))),
             async { connecting.await.map_err(|(_, error)| error) },
         )?;
@@ -84,7 +105,7 @@ impl BringUp {
             places: &self.places,
             own_index: self.hosted.peers().own_index(),
             endpoint: endpoint.handle(),
-            files,
+            code,
             subtasks: Vec::new(),
         };
         let mut opened = Opened {
@@ -99,7 +120,8 @@ impl BringUp {
             description.subtasks.push(subtask);
         }
         self.hosted.open(opened, description.into_message())?;
-        Ok(runtime)
+        self.fail_if_dead(runtime);
+        Ok(Connected { senders, receivers })
     }
 
     fn fail_if_dead(&self, runtime: Arc<Runtime>) {
@@ -108,35 +130,6 @@ impl BringUp {
             let error = Error::Internal(runtime.death().await);
             reporter.fail(None, &error);
         });
-    }
-
-    async fn local_files(&self, job: &v1::HostedJob) -> Result<LocalFiles> {
-        let cache = self.node.artifact_dir(&self.site.job);
-        let fetch = |artifact| artifacts::fetch(artifact, &job.location, &cache, &self.site.s3);
-        let plan = job.plan.as_ref();
-        let plan = plan.ok_or_else(|| Error::Config("the hosted job has no plan".to_owned()))?;
-        let plan = fetch(plan).await?;
-        let mut jars = Vec::new();
-        for jar in &job.jars {
-            jars.push(fetch(jar).await?);
-        }
-        let mut files = Vec::new();
-        for file in &job.files {
-            files.push(LocalFile {
-                name: file.name.clone(),
-                sha256: file.sha256.clone(),
-                path: fetch(file).await?,
-            });
-        }
-        let temp_dir = self.site.folder.join("tmp");
-        let failed = |error| Error::io(format!("cannot create {}", temp_dir.display()), error);
-        tokio::fs::create_dir_all(&temp_dir).await.map_err(failed)?;
-        Ok(LocalFiles {
-            plan,
-            jars,
-            files,
-            temp_dir: std::path::absolute(&temp_dir).map_err(failed)?,
-        })
     }
 
     async fn restore(&self, id: SubtaskId) -> Result<Restored> {
@@ -220,11 +213,14 @@ impl BringUp {
                 reporter.decline(Some(id), checkpoint, &reason);
             }),
         };
+        let is_source = inputs.is_empty();
+        let mut channels = SubtaskChannels::new(inputs, outputs, context);
+        add_bridges(&self.site.graph, id.vertex.0, &mut channels)?;
         Ok(HostedSubtask {
             id,
-            is_source: inputs.is_empty(),
+            is_source,
             operators: restored.operators,
-            channels: Arc::new(SubtaskChannels::new(inputs, outputs, context)),
+            channels: Arc::new(channels),
             signals: Arc::clone(signals),
             barriers: restored.barriers,
             reporter: Arc::clone(self.hosted.reporter()),
@@ -235,6 +231,18 @@ impl BringUp {
             progress: watch::Sender::default(),
         })
     }
+}
+
+fn add_bridges(graph: &v1::JobGraph, hosted: u32, channels: &mut SubtaskChannels) -> Result<()> {
+    for edge in &graph.edges {
+        if edge.source_vertex == hosted && !vertex(graph, edge.target_vertex)?.is_hosted() {
+            channels.bridge_output(decode_schema(&edge.schema)?);
+        }
+        if edge.target_vertex == hosted && !vertex(graph, edge.source_vertex)?.is_hosted() {
+            channels.bridge_input();
+        }
+    }
+    Ok(())
 }
 
 /// Blocks.

@@ -1,19 +1,23 @@
 //! The input gate and the outputs of a hosted subtask, as Java's threads call them.
 //!
 //! Channels carry only Java's bytes and barriers. Watermarks and the end of the data are inside the
-//! bytes, and a subtask may still send after it has reported its end.
+//! bytes, and a subtask may still send after it has reported its end. A channel to or from a native
+//! subtask carries native elements instead, which are converted here.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use arrow::datatypes::SchemaRef;
+use bytes::Bytes;
 use parking_lot::Mutex;
 use weir_common::clock::Clock;
 use weir_common::ids::CheckpointId;
 use weir_dataflow::{Barrier, Batch, Element, Error, Result};
 use weir_jvm::{Channels, Input};
 
+use super::bridge::{FromJava, ToJava};
 use super::payload;
-use super::protocol::ToSubtask;
+use super::protocol::{Metrics, ToSubtask};
 use super::signals::Signals;
 use crate::gate::GateEvent;
 use crate::input::{ChannelInput, InputChannel};
@@ -81,17 +85,29 @@ pub struct ChannelContext {
 struct Inputs {
     gate: ChannelInput,
     events: VecDeque<GateEvent>,
+    /// Set if the only input is native.
+    bridge: Option<ToJava>,
 }
 
 struct Outputs {
     /// By output, then by channel.
     channels: Vec<Vec<ChannelOutput>>,
+    /// Set if output 0 is native. It has one channel then.
+    bridge: Option<FromJava>,
     last_barrier: CheckpointId,
     /// Java was told to wait and needs `OutputAvailable`, or a barrier waits for room.
     is_blocked: bool,
 }
 
 impl Outputs {
+    fn send(&mut self, output: u32, channel: u32, element: Element) -> Result<()> {
+        let target = self.channel(output, channel)?;
+        target.send(element)?;
+        let is_waiting = target.is_waiting();
+        self.is_blocked |= is_waiting;
+        Ok(())
+    }
+
     fn channel(&mut self, output: u32, channel: u32) -> Result<&mut ChannelOutput> {
         let channels = self.channels.get_mut(output as usize);
         let target = channels.and_then(|channels| channels.get_mut(channel as usize));
@@ -120,14 +136,37 @@ impl SubtaskChannels {
             inputs: Mutex::new(Inputs {
                 gate: ChannelInput::new(inputs, Vec::new()),
                 events: VecDeque::new(),
+                bridge: None,
             }),
             outputs: Mutex::new(Outputs {
                 channels: outputs.into_iter().map(queued).collect(),
+                bridge: None,
                 last_barrier: CheckpointId(0),
                 is_blocked: false,
             }),
             context,
         }
+    }
+
+    /// Declares that the input comes from a native subtask.
+    pub fn bridge_input(&mut self) {
+        self.inputs.get_mut().bridge = Some(ToJava::default());
+    }
+
+    /// Declares that output 0 goes to a native subtask.
+    pub fn bridge_output(&mut self, schema: SchemaRef) {
+        self.outputs.get_mut().bridge = Some(FromJava::new(schema));
+    }
+
+    /// To Java, a batch on a bridge is one record. Its rows are counted here instead.
+    pub fn without_bridged_records(&self, mut metrics: Metrics) -> Metrics {
+        if self.inputs.lock().bridge.is_some() {
+            metrics.records_in = 0;
+        }
+        if self.outputs.lock().bridge.is_some() {
+            metrics.records_out = 0;
+        }
+        metrics
     }
 
     /// Releases the channels that wait for the checkpoint's barrier.
@@ -167,7 +206,7 @@ impl SubtaskChannels {
         let mut stepped = Vec::new();
         loop {
             while let Some(event) = inputs.events.pop_front() {
-                if let Some(input) = self.translate(event)? {
+                if let Some(input) = self.translate(event, inputs.bridge.as_mut())? {
                     return Ok(Some(input));
                 }
             }
@@ -178,9 +217,9 @@ impl SubtaskChannels {
         }
     }
 
-    fn translate(&self, event: GateEvent) -> Result<Option<Input>> {
+    fn translate(&self, event: GateEvent, bridge: Option<&mut ToJava>) -> Result<Option<Input>> {
         match event {
-            GateEvent::Batch { input, batch } => {
+            GateEvent::Batch { input, batch } if bridge.is_none() => {
                 let bytes = payload::from_batch(&batch)?;
                 self.context.meter.count_in(0, bytes.len() as u64);
                 let channel = input as u32;
@@ -202,10 +241,22 @@ impl SubtaskChannels {
                 (self.context.on_abandoned)(checkpoint, reason);
                 Ok(None)
             }
-            other => Err(Error::Internal(format!(
-                "unexpected input of a hosted subtask: {other:?}"
-            ))),
+            other => match bridge {
+                Some(bridge) => self.convert(&other, bridge),
+                None => Err(Error::Internal(format!(
+                    "unexpected input of a hosted subtask: {other:?}"
+                ))),
+            },
         }
+    }
+
+    fn convert(&self, event: &GateEvent, bridge: &mut ToJava) -> Result<Option<Input>> {
+        let bytes = Bytes::from(bridge.frames(event)?);
+        if let GateEvent::Batch { batch, .. } = event {
+            let rows = batch.num_rows() as u64;
+            self.context.meter.count_in(rows, bytes.len() as u64);
+        }
+        Ok((!bytes.is_empty()).then_some(Input::Data { channel: 0, bytes }))
     }
 }
 
@@ -222,12 +273,17 @@ impl Channels for SubtaskChannels {
 
     fn send(&self, output: u32, channel: u32, bytes: Vec<u8>) -> Result<bool> {
         self.context.meter.count_out(0, bytes.len() as u64);
-        let batch = payload::to_batch(bytes)?;
         let mut outputs = self.outputs.lock();
-        let target = outputs.channel(output, channel)?;
-        target.send(Element::Batch(batch))?;
-        let is_waiting = target.is_waiting();
-        outputs.is_blocked |= is_waiting;
+        if let Some(bridge) = outputs.bridge.as_mut().filter(|_| output == 0) {
+            for element in bridge.elements(&bytes)? {
+                if let Element::Batch(batch) = &element {
+                    self.context.meter.count_out(batch.num_rows() as u64, 0);
+                }
+                outputs.send(output, channel, element)?;
+            }
+        } else {
+            outputs.send(output, channel, Element::Batch(payload::to_batch(bytes)?))?;
+        }
         self.drain(&mut outputs)
     }
 
@@ -252,6 +308,10 @@ impl Channels for SubtaskChannels {
             is_waiting |= channel.is_waiting();
         }
         outputs.is_blocked |= is_waiting;
+        let bridge = outputs.bridge.as_mut();
+        if let Some(end) = bridge.and_then(|bridge| bridge.after_barrier(&barrier)) {
+            outputs.send(0, 0, end)?;
+        }
         self.drain(&mut outputs).map(drop)
     }
 }

@@ -1,4 +1,4 @@
-//! Accepts the deployment of a hosted job.
+//! Accepts the deployment of a hosted or mixed job.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -24,6 +24,7 @@ use crate::deploy::plan::Plan;
 use crate::deploy::wiring::Places;
 use crate::node::Node;
 use crate::subtask::{AttemptKey, RegionKey};
+use crate::worker::{Hosting, results};
 
 impl Node {
     /// Returns at once. The JVM, artifacts and state are prepared in the background.
@@ -38,21 +39,31 @@ impl Node {
         checkpoint_base: &str,
     ) -> Result<()> {
         check(&plan)?;
+        let in_jvm = plan.graph.vertices.iter().filter(|vertex| vertex.is_hosted());
+        let in_jvm: BTreeSet<u32> = in_jvm.map(|vertex| vertex.id).collect();
         for edge in &mut plan.graph.edges {
-            edge.schema = encode_schema(&payload::SCHEMA);
+            if in_jvm.contains(&edge.source_vertex) && in_jvm.contains(&edge.target_vertex) {
+                edge.schema = encode_schema(&payload::SCHEMA);
+            }
         }
         let (own_index, routes) = self.routes(&plan.places)?;
-        let ids = plan.slots.keys();
+        let ids = plan.slots.keys().filter(|id| in_jvm.contains(&id.vertex.0));
         let signals: BTreeMap<SubtaskId, Arc<Signals>> =
             ids.map(|id| (*id, Arc::default())).collect();
-        let wakers = signals.iter().map(|(id, it)| (*id, it.waker())).collect();
+        let mut native = plan.wakers.clone();
+        native.retain(|id, _| !signals.contains_key(id));
+        let wakers = signals.iter().map(|(id, signals)| (*id, signals.waker()));
+        let wakers = wakers.chain(native.clone()).collect();
         // Coordinators can connect any two vertices, so the whole job is one region.
         let key = RegionKey {
             job: key.job,
             attempt: key.attempt,
             region: 0,
         };
-        let prepared = self.prepare(key, &plan, wakers, checkpoint_base)?;
+        let mut prepared = self.prepare(key, &plan, wakers, checkpoint_base)?;
+        if matches!(self.options.hosting, Hosting::Worker { .. }) {
+            results::send_to_relay(&mut prepared.site.graph);
+        }
         let (site, mut wiring) = (Arc::new(prepared.site), prepared.wiring);
         let attempt = self.new_attempt(prepared.key, prepared.members, fence, &site);
         let reporter = Arc::new(Reporter::new(Arc::clone(&attempt)));
@@ -75,6 +86,7 @@ impl Node {
             site,
             places: plan.places,
             signals,
+            native,
         };
         self.launch(&attempt, expected, bring_up.run(wiring));
         Ok(())

@@ -6,17 +6,10 @@ use weir_common::config::S3Config;
 use weir_proto::v1;
 
 use super::blobs;
-use super::protocol::{self, LocalFile, OpenAttempt};
+use super::code::Code;
+use super::protocol::{self, OpenAttempt};
 use crate::deploy::open::{Site, max_parallelism};
 use crate::deploy::wiring::Places;
-
-/// Where an attempt's files are on this machine.
-pub struct LocalFiles {
-    pub plan: PathBuf,
-    pub jars: Vec<PathBuf>,
-    pub files: Vec<LocalFile>,
-    pub temp_dir: PathBuf,
-}
 
 pub struct Description<'a> {
     pub site: &'a Site,
@@ -25,7 +18,7 @@ pub struct Description<'a> {
     pub places: &'a Places,
     pub own_index: u32,
     pub endpoint: i64,
-    pub files: LocalFiles,
+    pub code: Code,
     pub subtasks: Vec<protocol::Subtask>,
 }
 
@@ -39,14 +32,15 @@ impl Description<'_> {
             job_id: site.job.to_string(),
             job_name: site.graph.name.clone(),
             attempt: site.attempt.0,
-            plan: self.files.plan,
-            jars: self.files.jars,
-            files: self.files.files,
+            plan: self.code.plan,
+            jar_tables: self.code.jar_tables,
+            jars: self.code.jars,
+            files: self.code.files,
             properties_json: job.properties_json.clone(),
             python_executable: self.python,
             checkpointing: site.targets.checkpoints.is_some() && !job.batch,
-            periodic_checkpoints: (site.graph.checkpoint.as_ref())
-                .is_some_and(|checkpoint| checkpoint.interval_ms > 0),
+            checkpoint_interval_ms: (site.graph.checkpoint.as_ref())
+                .map_or(0, |checkpoint| checkpoint.interval_ms),
             restored_checkpoint: manifest.map(|manifest| manifest.checkpoint_id),
             restored_flink_version: manifest.map(|manifest| manifest.flink_version.clone()),
             flink_savepoint: flink_savepoint.map(|savepoint| protocol::FlinkSavepoint {
@@ -59,8 +53,8 @@ impl Description<'_> {
             subtasks: self.subtasks,
             s3: s3(&site.s3),
             state_cache_bytes: site.state_cache_bytes,
-            operator_memory_bytes: site.operator_bytes as u64,
-            temp_dir: self.files.temp_dir,
+            operator_memory_bytes: site.state_cache_bytes.min(site.operator_bytes as u64),
+            temp_dir: self.code.temp_dir,
         }
     }
 }
@@ -74,7 +68,8 @@ fn vertices(graph: &v1::JobGraph, manifest: Option<&v1::Manifest>) -> Vec<protoc
         max_parallelism: max_parallelism(graph, vertex),
         operators: vertex.chain.iter().map(operator).collect(),
     };
-    graph.vertices.iter().map(vertex).collect()
+    let hosted = graph.vertices.iter().filter(|vertex| vertex.is_hosted());
+    hosted.map(vertex).collect()
 }
 
 fn s3(config: &S3Config) -> protocol::S3 {

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use weir_common::config::Secret;
 use weir_dataflow::{Barrier, SnapshotTarget};
 
 /// The class whose `run(long)` reads the process endpoint.
@@ -41,7 +42,10 @@ pub struct OpenAttempt {
     /// Weir's attempt number, which starts at 1.
     pub attempt: u64,
     /// `HostedJob.plan`.
-    pub plan: PathBuf,
+    pub plan: Option<PathBuf>,
+    /// In place of `plan` in a mixed job: a JSON array of its `Jar`s, with their secrets.
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    pub jar_tables: Option<Secret>,
     /// The user class path, in order.
     pub jars: Vec<PathBuf>,
     /// `HostedJob.files`, in order.
@@ -51,15 +55,15 @@ pub struct OpenAttempt {
     pub python_executable: Option<PathBuf>,
     /// Whether the job can take checkpoints. Sinks that wait for one never commit otherwise.
     pub checkpointing: bool,
-    /// Whether it takes them by itself.
-    pub periodic_checkpoints: bool,
+    /// 0 unless it takes them by itself.
+    pub checkpoint_interval_ms: u64,
     /// The Weir snapshot that the attempt starts from.
     pub restored_checkpoint: Option<u64>,
     /// The Flink version that wrote it.
     pub restored_flink_version: Option<String>,
     /// Set only if there is no such snapshot.
     pub flink_savepoint: Option<FlinkSavepoint>,
-    /// All vertices of the job.
+    /// All hosted vertices of the job.
     pub vertices: Vec<Vertex>,
     /// This JVM's index among those of the attempt.
     pub task_manager: u32,

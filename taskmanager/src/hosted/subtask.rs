@@ -266,7 +266,9 @@ impl Endpoint for HostedSubtask {
             FromSubtask::Committed { checkpoint } => self.progress.send_modify(|progress| {
                 progress.committed = progress.committed.max(checkpoint);
             }),
-            FromSubtask::Metrics(metrics) => self.measure(&metrics),
+            FromSubtask::Metrics(metrics) => {
+                self.measure(&self.channels.without_bridged_records(metrics));
+            }
             FromSubtask::Failed(failure) => self.reporter.fail_with(Some(self.id), &failure),
             FromSubtask::Closed => self.progress.send_modify(|progress| {
                 progress.is_closed = true;

@@ -13,17 +13,20 @@ use tokio::net::TcpListener;
 use tonic::service::interceptor::InterceptedService;
 use weir_common::config::Config;
 use weir_common::ids::LeaderTerm;
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::transport::{self, ClientCertificates, TransportError};
+use weir_proto::v1;
 
 use super::loopback::{self, Gate};
 use super::protocol::{JobAssignment, Report, WorkerSpec};
 use super::{Hosting, flink_metrics, stuck};
-use crate::leader::Connection;
+use crate::leader::{Client, Connection};
 use crate::node::Node;
 use crate::server::{self, Identity};
-use crate::{StartError, TaskManagerOptions, memory};
+use crate::{StartError, TaskManagerOptions, alignment, memory};
 
 const REPORT_INTERVAL: Duration = Duration::from_millis(200);
+const MIN_ALIGNMENT_INTERVAL: Duration = Duration::from_millis(10);
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 /// A larger page is not exported, so that it cannot displace the reports.
 const METRICS_BYTES: usize = 32 << 20;
@@ -79,11 +82,12 @@ impl Parent {
         self,
         config: &Config,
         job: JobAssignment,
+        connectors: ConnectorRegistry,
         metrics: impl Fn(&str) -> String,
     ) -> Result<(), WorkerError> {
         let job_id = job.job_id.clone();
         let (listener, address) = loopback::listen().await?;
-        let node = start_node(config, job, listener)?;
+        let node = start_node(config, job, connectors, listener)?;
         flink_metrics::start(job_id.clone(), config.worker.max_metric_series)?;
         let mut metrics_due = Instant::now();
         loop {
@@ -127,11 +131,14 @@ fn end_with_parent(mut socket: &UnixStream, directory: PathBuf) {
 fn start_node(
     config: &Config,
     job: JobAssignment,
+    connectors: ConnectorRegistry,
     listener: TcpListener,
 ) -> Result<Arc<Node>, WorkerError> {
-    // A hosted job brings its own connectors.
-    let connectors = weir_connectors_api::ConnectorRegistry::EMPTY;
     let mut options = TaskManagerOptions::from_config(config, connectors);
+    if let Some(access) = job.access {
+        options.job_access = access.into_job_access(config);
+    }
+    options.config.jobmanagers = vec![job.relay.clone()];
     options.hosting = Hosting::Worker {
         relay: job.relay.clone(),
     };
@@ -145,11 +152,13 @@ fn start_node(
         credentials,
     };
     let node = server::assemble(options, identity)?;
+    let client = crate::leader::client_of(relay);
+    tokio::spawn(align_watermarks(Arc::clone(&node), client.clone()));
     // The relay follows the real leader, and fills in its term.
     node.leader.set(Some(Connection {
         address: job.relay,
         term: LeaderTerm(0),
-        client: crate::leader::client_of(relay),
+        client,
     }));
     let (control, exchange) = server::services(&node);
     let gate = Gate::new(&job.token);
@@ -159,4 +168,22 @@ fn start_node(
     let incoming = transport::incoming(listener, None, ClientCertificates::Optional);
     tokio::spawn(router.serve_with_incoming(incoming));
     Ok(node)
+}
+
+/// Exchanges the watermarks of aligned native sources with the relay.
+async fn align_watermarks(node: Arc<Node>, mut relay: Client) {
+    loop {
+        let wanted = alignment::update_interval(&node.all_regions());
+        let pause = wanted.unwrap_or(REPORT_INTERVAL);
+        tokio::time::sleep(pause.clamp(MIN_ALIGNMENT_INTERVAL, REPORT_INTERVAL)).await;
+        let request = v1::HeartbeatRequest {
+            aligned: alignment::report(&node.all_regions()),
+            ..Default::default()
+        };
+        if !request.aligned.is_empty()
+            && let Ok(response) = relay.heartbeat(request).await
+        {
+            alignment::hear(&node.all_regions(), &response.get_ref().aligned);
+        }
+    }
 }

@@ -1,13 +1,15 @@
 //! Worker processes, which keep the code of Flink programs out of the task manager's process.
 //!
-//! A task manager starts one `weir worker` for each hosted job. The worker is a task manager itself,
+//! A task manager starts one `weir worker` for each hosted or mixed job. The worker is a task manager itself,
 //! under its parent's ID and address, but it listens on loopback and has no cluster credentials.
 //! The parent forwards the job's commands and streams to it, and relays its calls to the cluster.
 
+mod access;
 mod cause;
 mod child;
 mod flink_metrics;
 mod forward;
+mod jobs;
 mod loopback;
 mod output;
 pub(crate) mod plan;
@@ -15,6 +17,7 @@ mod pool;
 mod process;
 mod protocol;
 mod relay;
+pub(crate) mod results;
 mod sizing;
 pub(crate) mod splice;
 mod stuck;

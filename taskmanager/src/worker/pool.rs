@@ -14,9 +14,11 @@ use weir_common::config::Config;
 use weir_common::ids::JobId;
 use weir_proto::v1;
 
-use super::Hosting;
+use super::access::TableAccess;
+use super::{Hosting, results};
 use super::cause::Cause;
 use super::supervisor::{Deployed, Worker};
+use crate::alignment::Relayed;
 use crate::node::Node;
 use crate::subtask::AttemptKey;
 
@@ -44,8 +46,28 @@ impl Workers {
 
     /// The attempts in workers, for heartbeats.
     pub fn running(&self) -> Vec<v1::RunningAttempt> {
-        let attempts = self.all().into_iter().filter_map(|it| it.attempt());
-        attempts.filter_map(|it| it.status.lock().clone()).collect()
+        self.attempts().filter_map(|attempt| attempt.status.lock().clone()).collect()
+    }
+
+    /// See [`crate::alignment::report`].
+    pub fn aligned(&self) -> Vec<v1::AlignedGroup> {
+        self.attempts().flat_map(|attempt| attempt.alignment.lock().reported.clone()).collect()
+    }
+
+    /// See [`crate::alignment::hear`].
+    pub fn hear_aligned(&self, groups: &[v1::AlignedGroup]) {
+        for attempt in self.attempts() {
+            attempt.alignment.lock().heard = attempt.own_groups(groups);
+        }
+    }
+
+    /// See [`crate::alignment::update_interval`].
+    pub fn alignment_interval(&self) -> Option<Duration> {
+        self.attempts().filter_map(|attempt| attempt.alignment.lock().interval).min()
+    }
+
+    fn attempts(&self) -> impl Iterator<Item = Arc<Deployed>> {
+        self.all().into_iter().filter_map(|worker| worker.attempt())
     }
 
     /// The latest Prometheus page of each worker.
@@ -204,9 +226,10 @@ async fn deploy(
         }
         cancel(node, worker, &running, None).await;
     }
+    let access = table_access(config, &request).await?;
     let worker = match previous {
-        // The heap cannot grow with the number of slots.
-        Some(worker) if worker.slots == slots && worker.assign(&attempt) => worker,
+        // The heap cannot grow with the number of slots, and a rotated secret needs a new process too.
+        Some(worker) if worker.slots == slots && worker.access == access && worker.assign(&attempt) => worker,
         unusable => {
             if let Some(worker) = unusable {
                 node.workers.retire(&worker).await;
@@ -219,6 +242,7 @@ async fn deploy(
                 key.job.clone(),
                 graph,
                 slots,
+                access,
                 Arc::clone(&attempt),
             );
             let mut by_job = node.workers.by_job.lock();
@@ -232,6 +256,15 @@ async fn deploy(
         cancel(node, &worker, &attempt, None).await;
     }
     answer
+}
+
+async fn table_access(config: &Arc<Config>, request: &v1::DeployRequest) -> Result<Option<TableAccess>, Status> {
+    let Some(graph) = request.graph.as_ref().filter(|graph| graph.is_mixed()) else {
+        return Ok(None);
+    };
+    let (config, graph) = (Arc::clone(config), graph.clone());
+    let read = tokio::task::spawn_blocking(move || TableAccess::read(&config, &graph)).await;
+    read.map(Some).map_err(|error| Status::internal(error.to_string()))
 }
 
 /// The attempt is gone afterwards: a worker that does not cancel it in time is killed.
@@ -298,7 +331,10 @@ fn deployed(request: &v1::DeployRequest) -> Result<Deployed, Status> {
         activity: Vec::new(),
     };
     let gone = CancellationToken::new();
+    let graph = request.graph.as_ref();
     Ok(Deployed {
+        result_addresses: graph.map(results::addresses).unwrap_or_default(),
+        alignment: Mutex::new(graph.map(Relayed::new).unwrap_or_default()),
         fence,
         task_managers: request.task_managers.clone(),
         first_subtask: (first, vertex.map(|it| it.name.clone()).unwrap_or_default()),

@@ -14,6 +14,8 @@ use weir_common::config::Config;
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
 use weir_proto::v1;
 
+use super::access::TableAccess;
+
 /// Everything that a worker process is told.
 #[derive(Serialize, Deserialize)]
 pub struct WorkerSpec {
@@ -42,6 +44,7 @@ pub struct JobAssignment {
     pub(super) relay: String,
     pub(super) token: String,
     pub(super) state_cache_bytes: u64,
+    pub(super) access: Option<TableAccess>,
 }
 
 /// Call a program's `main()` and write its job graph.

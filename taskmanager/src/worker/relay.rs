@@ -2,7 +2,7 @@
 //!
 //! It accepts only calls about the worker's current attempt, and connects only to the leader and to
 //! the task managers of that attempt. The task manager's own identity and leader term replace
-//! whatever the worker has sent.
+//! whatever the worker has sent. The native connectors of a mixed job also use [`Jobs`] and [`Results`].
 
 use std::sync::Arc;
 
@@ -18,11 +18,14 @@ use weir_proto::transport::{self, Channel, ClientCertificates};
 use weir_proto::v1;
 use weir_proto::v1::exchange_server::{Exchange, ExchangeServer};
 use weir_proto::v1::job_manager_control_server::{JobManagerControl, JobManagerControlServer};
+use weir_proto::v1::result_service_server::ResultServiceServer;
 use weir_proto::v1::task_manager_control_server::{TaskManagerControl, TaskManagerControlServer};
 
 use super::CONSUMER_KEY;
 use super::forward::control_client;
+use super::jobs::Jobs;
 use super::loopback::{self, Gate};
+use super::results::Results;
 use super::splice::{Credit, read_header, splice};
 use super::supervisor::{Deployed, Worker};
 use crate::leader::{CallError, Client};
@@ -49,7 +52,16 @@ pub fn serve(
     let exchange =
         ExchangeServer::from_arc(relay).max_decoding_message_size(EXCHANGE_MESSAGE_BYTES);
     let gate = Gate::new(token);
+    let results = ResultServiceServer::new(Results {
+        node: Arc::clone(node),
+        worker: Arc::clone(worker),
+    });
+    let results = results.max_decoding_message_size(EXCHANGE_MESSAGE_BYTES);
+    let results_gate = Gate::new(&transport::results_token(token));
+    let jobs = InterceptedService::new(Jobs(Arc::clone(node)), gate.clone());
     let router = loopback::server()
+        .add_service(InterceptedService::new(results, results_gate))
+        .add_optional_service(worker.access.is_some().then_some(jobs))
         .add_service(InterceptedService::new(job_manager, gate.clone()))
         .add_service(InterceptedService::new(task_manager, gate.clone()))
         .add_service(InterceptedService::new(exchange, gate));
@@ -131,8 +143,12 @@ fn unknown_peer() -> Status {
     Status::failed_precondition("the receiver is not a task manager of this attempt")
 }
 
+pub fn forbidden() -> Status {
+    Status::permission_denied("a worker cannot make this call")
+}
+
 fn refuse<T>() -> Answer<T> {
-    Err(Status::permission_denied("a worker cannot make this call"))
+    Err(forbidden())
 }
 
 #[tonic::async_trait]
@@ -195,8 +211,18 @@ impl JobManagerControl for Relay {
         refuse()
     }
 
-    async fn heartbeat(&self, _: Request<v1::HeartbeatRequest>) -> Answer<v1::HeartbeatResponse> {
-        refuse()
+    /// Only for watermark alignment. The task manager's own heartbeats carry the groups on.
+    async fn heartbeat(&self, request: Request<v1::HeartbeatRequest>) -> Answer<v1::HeartbeatResponse> {
+        let attempt = self.worker.attempt().ok_or_else(forbidden)?;
+        let mut alignment = attempt.alignment.lock();
+        if alignment.interval.is_none() {
+            return refuse();
+        }
+        alignment.reported = attempt.own_groups(&request.get_ref().aligned);
+        Ok(Response::new(v1::HeartbeatResponse {
+            aligned: alignment.heard.clone(),
+            ..Default::default()
+        }))
     }
 }
 

@@ -1,5 +1,6 @@
 //! The life of one job's worker process, and what the task manager knows about it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,11 +21,13 @@ use weir_proto::transport::{Channel, Credentials};
 use weir_proto::v1;
 use weir_proto::v1::SubtaskState;
 
+use super::access::TableAccess;
 use super::cause::{Cause, fit_in_status};
 use super::process::{Directory, Launch, Process};
 use super::protocol::{Assignment, JobAssignment, Report};
 use super::sizing::Memory;
 use super::{loopback, relay};
+use crate::alignment::Relayed;
 use crate::copies::COPIES;
 use crate::node::Node;
 use crate::user_code::Account;
@@ -47,6 +50,19 @@ pub struct Deployed {
     pub gone: CancellationToken,
     /// Also cancelled when its worker has died. Ends its relayed streams.
     pub stopped: CancellationToken,
+    /// Where the rows of its queries go, by their tokens.
+    pub result_addresses: BTreeMap<String, String>,
+    pub alignment: Mutex<Relayed>,
+}
+
+impl Deployed {
+    /// The alignment groups that belong to this attempt.
+    pub fn own_groups(&self, groups: &[v1::AlignedGroup]) -> Vec<v1::AlignedGroup> {
+        let is_own = |group: &&v1::AlignedGroup| {
+            group.job_id == self.fence.job_id && group.attempt == self.fence.attempt
+        };
+        groups.iter().filter(is_own).cloned().collect()
+    }
 }
 
 #[derive(Clone)]
@@ -72,6 +88,8 @@ struct State {
 pub struct Worker {
     pub job: JobId,
     pub slots: usize,
+    /// Set for a mixed job.
+    pub access: Option<TableAccess>,
     need: Need,
     settings: WorkerSettings,
     account: Option<Arc<Account>>,
@@ -89,6 +107,7 @@ impl Worker {
         job: JobId,
         graph: Option<&v1::JobGraph>,
         slots: usize,
+        access: Option<TableAccess>,
         attempt: Arc<Deployed>,
     ) -> Arc<Self> {
         let state = State {
@@ -102,6 +121,7 @@ impl Worker {
         let worker = Arc::new(Self {
             job,
             slots,
+            access,
             need: graph.map(Need::of).unwrap_or_default(),
             settings: graph
                 .map(|graph| WorkerSettings::of(&graph.options))
@@ -274,6 +294,7 @@ impl Worker {
             relay: relay_address,
             token: self.token.clone(),
             state_cache_bytes: launch.memory.state_cache_bytes(),
+            access: self.access.clone(),
         });
         let (mut process, mut socket) = Process::start(&launch, assignment, grant).await?;
         tracing::info!(

@@ -8,6 +8,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.apache.flink.configuration.Configuration;
 import org.apache.flink.util.InstantiationUtil;
 import org.apache.flink.util.function.FunctionUtils;
 import org.slf4j.Logger;
@@ -76,15 +77,12 @@ final class Attempt implements Runnable {
 
   private boolean open() {
     try {
-      byte[] plan = Files.readAllBytes(spec.plan());
-      loan = LocalJobs.find(plan);
-      loan.flatMap(local -> local.takeFailure(spec.jobId()))
-          .ifPresent(cause -> LOG.warn("The previous attempt has failed", cause));
-      loader =
-          loan.isPresent()
-              ? new UserLoader(loan.get().loader(), List.of())
-              : loaders.acquire(spec, Plan.classLoaderSettings(plan));
-      job = JobLoader.load(spec, plan, loader);
+      Optional<byte[]> plan = loadCode();
+      if (plan.isEmpty()) {
+        startClosing(false);
+        return false;
+      }
+      job = JobLoader.load(spec, plan.get(), loader);
       Thread.currentThread().setContextClassLoader(job.loader());
       peers = new Peers(job);
       if (peers.hostsMaster()) {
@@ -103,6 +101,23 @@ final class Attempt implements Runnable {
     } finally {
       subtasks.values().forEach(Subtask::start);
     }
+  }
+
+  /** Sets the class loader and returns the plan, unless the attempt is closed first. */
+  private Optional<byte[]> loadCode() throws IOException {
+    if (spec.isMixed()) {
+      loader = loaders.acquire(spec, new Configuration());
+      return ConnectorPlan.obtain(spec, loader.asClassLoader());
+    }
+    byte[] plan = Files.readAllBytes(spec.plan());
+    loan = LocalJobs.find(plan);
+    loan.flatMap(local -> local.takeFailure(spec.jobId()))
+        .ifPresent(cause -> LOG.warn("The previous attempt has failed", cause));
+    loader =
+        loan.isPresent()
+            ? new UserLoader(loan.get().loader(), List.of())
+            : loaders.acquire(spec, Plan.classLoaderSettings(plan));
+    return Optional.of(plan);
   }
 
   private void handle(ToAttempt message, List<byte[]> payloads) throws Exception {
@@ -222,7 +237,8 @@ final class Attempt implements Runnable {
     if (loan.isPresent()) {
       // A main() that does not wait for the job would otherwise show nothing.
       LOG.warn("{}: {}", message, Reports.summary(cause).replace(Reports.MISSING_CLASS_ADVICE, ""));
-    } else {
+    } else if (!spec.isMixed()) {
+      // The failure of a mixed job can quote secrets. Weir logs it without them.
       LOG.warn(message, cause);
     }
     if (failed.compareAndSet(false, true)) {

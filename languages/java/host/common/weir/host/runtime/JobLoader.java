@@ -80,7 +80,7 @@ final class JobLoader {
   }
 
   /** The library applies Weir's S3 settings unless the program has its own. */
-  private static void initializeFileSystems(AttemptSpec spec, Configuration program) {
+  static void initializeFileSystems(AttemptSpec spec, Configuration program) {
     spec.s3().endpoint().ifPresent(value -> System.setProperty("weir.s3.endpoint", value));
     spec.s3().region().ifPresent(value -> System.setProperty("weir.s3.endpoint.region", value));
     spec.s3().accessKeyId().ifPresent(value -> System.setProperty("weir.s3.access-key", value));

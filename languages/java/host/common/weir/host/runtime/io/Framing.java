@@ -11,7 +11,7 @@ final class Framing {
   /** The tag is followed by a WatermarkEvent of Flink 2. */
   static final int WATERMARK_EVENT = -2;
 
-  /** Like {@link #END_OF_DATA}, but a drain has ended the input. Its barrier follows. */
+  /** Like {@link #END_OF_DATA}, but after a drain or a native vertex: a restore may bring more. */
   static final int CUT_SHORT = -3;
 
   private Framing() {}

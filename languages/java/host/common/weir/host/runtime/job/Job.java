@@ -3,6 +3,7 @@ package weir.host.runtime.job;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.Future;
 import org.apache.flink.api.common.JobID;
@@ -44,7 +45,12 @@ public record Job(
   }
 
   public Vertex vertex(JobVertex plan) {
-    return vertices.stream().filter(vertex -> vertex.plan() == plan).findAny().orElseThrow();
+    return find(plan).orElseThrow();
+  }
+
+  /** Empty for the placeholder of a native vertex, which never runs. */
+  public Optional<Vertex> find(JobVertex plan) {
+    return vertices.stream().filter(vertex -> vertex.plan() == plan).findAny();
   }
 
   /** The vertices that neither have a sink's committer nor follow one. */

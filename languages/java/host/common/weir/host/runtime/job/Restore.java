@@ -146,7 +146,11 @@ public final class Restore {
     boolean finished = isFinished(vertex);
     boolean partly = !vertex.spec().operators().get(0).restoredClosed().isEmpty();
     for (JobEdge edge : vertex.plan().getInputs()) {
-      Vertex input = job.vertex(edge.getSource().getProducer());
+      Vertex input = job.find(edge.getSource().getProducer()).orElse(null);
+      if (input == null) {
+        // A vertex with a native input is never stored as finished.
+        continue;
+      }
       boolean reachesAll = edge.getDistributionPattern() == DistributionPattern.ALL_TO_ALL;
       if ((finished || (partly && reachesAll))
           && !isFinished(input)

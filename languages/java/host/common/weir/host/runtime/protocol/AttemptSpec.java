@@ -59,8 +59,18 @@ public record AttemptSpec(Messages.ToRuntime.Open open) {
     return Math.toIntExact(open.attempt() - 1);
   }
 
+  /** Whether the job also has native vertices. It then has {@link #jarTables} and no plan. */
+  public boolean isMixed() {
+    return open.plan().isEmpty();
+  }
+
+  /** A JSON array with secrets. */
+  public String jarTables() {
+    return open.jarTables().orElseThrow();
+  }
+
   public Path plan() {
-    return Path.of(open.plan());
+    return Path.of(open.plan().orElseThrow());
   }
 
   public List<Path> jars() {
@@ -90,7 +100,11 @@ public record AttemptSpec(Messages.ToRuntime.Open open) {
   }
 
   public boolean periodicCheckpoints() {
-    return open.periodicCheckpoints();
+    return checkpointIntervalMs() > 0;
+  }
+
+  public long checkpointIntervalMs() {
+    return open.checkpointIntervalMs();
   }
 
   public Optional<Long> restoredCheckpoint() {

@@ -30,16 +30,17 @@ public final class Messages {
     }
     record Open(JsonNode json) implements ToRuntime {
       public long attempt() { return json.get("attempt").asLong(); }
+      public long checkpointIntervalMs() { return json.get("checkpoint_interval_ms").asLong(); }
       public boolean checkpointing() { return json.get("checkpointing").asBoolean(); }
       public long endpoint() { return json.get("endpoint").asLong(); }
       public List<LocalFile> files() { return Json.list(json.get("files"), node -> new LocalFile(node)); }
       public Optional<FlinkSavepoint> flinkSavepoint() { return Json.optional(json.get("flink_savepoint"), node -> new FlinkSavepoint(node)); }
+      public Optional<String> jarTables() { return Json.optional(json.get("jar_tables"), node -> node.asText()); }
       public List<String> jars() { return Json.list(json.get("jars"), node -> node.asText()); }
       public String jobId() { return json.get("job_id").asText(); }
       public String jobName() { return json.get("job_name").asText(); }
       public long operatorMemoryBytes() { return json.get("operator_memory_bytes").asLong(); }
-      public boolean periodicCheckpoints() { return json.get("periodic_checkpoints").asBoolean(); }
-      public String plan() { return json.get("plan").asText(); }
+      public Optional<String> plan() { return Json.optional(json.get("plan"), node -> node.asText()); }
       public String propertiesJson() { return json.get("properties_json").asText(); }
       public Optional<String> pythonExecutable() { return Json.optional(json.get("python_executable"), node -> node.asText()); }
       public Optional<Long> restoredCheckpoint() { return Json.optional(json.get("restored_checkpoint"), node -> node.asLong()); }

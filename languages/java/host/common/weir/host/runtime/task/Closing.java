@@ -36,7 +36,7 @@ final class Closing {
       close(task);
     }
     // A new leader repeats a drain, and that snapshot needs the state too.
-    if (end.isDrained() && !checkpoint.drain()) {
+    if (end.isDrained() && !end.isCutShort() && !checkpoint.drain()) {
       firstAfterEnd = Math.min(firstAfterEnd, checkpoint.id());
     }
     lastBegun = checkpoint.id();

@@ -56,6 +56,11 @@ final class EndOfInput {
     return drained;
   }
 
+  /** Whether there may be more input after a restore. */
+  boolean isCutShort() {
+    return isCutShort.getAsBoolean();
+  }
+
   /** Whether the operators have emitted their final output, in this attempt or an earlier one. */
   boolean isDone(OperatorChain<?, ?> chain) {
     return !isCutShort.getAsBoolean() && (drained || isRepeated(chain));

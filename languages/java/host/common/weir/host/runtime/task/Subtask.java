@@ -144,7 +144,8 @@ public final class Subtask {
             vertex.plan().getName(),
             "Rescale all operators that read it to the same parallelism.");
       }
-      Vertex target = job.vertex(dataSet.getConsumers().get(0).getTarget());
+      // The edge to a native vertex is FORWARD, so its key groups do not matter.
+      Vertex target = job.find(dataSet.getConsumers().get(0).getTarget()).orElse(vertex);
       edges.add(new Outputs.Edge(first, channels.size(), channels.get(0), target.maxParallelism()));
       first += channels.size();
     }
