@@ -4,6 +4,7 @@
 
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
+use weir_proto::v1::python_function::Code;
 
 use crate::platform::container::PROGRAM_BYTES;
 use crate::worker_settings::WorkerSettings;
@@ -13,7 +14,10 @@ const JVM_OVERHEAD_BYTES: u64 = 256 << 20;
 /// A small heap, RocksDB and exchange buffers.
 const JVM_DATA_BYTES: u64 = 256 << 20;
 const PYFLINK_SLOT_BYTES: u64 = 192 << 20;
-const FUNCTION_WORKER_BYTES: u64 = 64 << 20;
+const PYTHON_WORKER_BYTES: u64 = 64 << 20;
+/// The heap with which the JVM of Java functions starts.
+pub const JAVA_WORKER_HEAP_BYTES: u64 = 96 << 20;
+const JAVA_WORKER_BYTES: u64 = JAVA_WORKER_HEAP_BYTES + (96 << 20);
 const PLANNING_BYTES: u64 = 384 << 20;
 
 /// Kept from jobs, so that an application on a full task manager can be updated.
@@ -26,10 +30,38 @@ pub fn planning_bytes(limit_bytes: u64) -> u64 {
 pub enum Runtime {
     #[default]
     Native,
-    /// Native, with this many Python workers in each slot.
-    Functions(u64),
+    /// Native operators in the task manager, and function workers.
+    Functions(FunctionWorkers),
+    /// Native operators and connector jars in the job's worker, and function workers.
+    Mixed(FunctionWorkers),
     Jvm,
     PyFlink,
+}
+
+/// How many processes run a job's functions in each slot.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct FunctionWorkers {
+    pub python: u64,
+    pub java: u64,
+}
+
+impl FunctionWorkers {
+    fn add_operators(&mut self, operators: &[v1::Operator]) {
+        for kind in operators.iter().flat_map(|operator| &operator.kind) {
+            if let Kind::Source(source) = kind {
+                self.add_operators(&source.python_steps);
+            } else if let Some(function) = kind.python_functions().first() {
+                match function.code {
+                    Some(Code::Java(_)) => self.java += 1,
+                    _ => self.python += 1,
+                }
+            }
+        }
+    }
+
+    fn bytes(self, slots: usize) -> u64 {
+        (PYTHON_WORKER_BYTES * self.python + JAVA_WORKER_BYTES * self.java) * slots as u64
+    }
 }
 
 /// What determines the memory of a job.
@@ -42,18 +74,16 @@ pub struct Need {
 
 impl Need {
     pub fn of(graph: &v1::JobGraph) -> Self {
+        let mut workers = FunctionWorkers::default();
+        for vertex in &graph.vertices {
+            workers.add_operators(&vertex.chain);
+        }
         let runtime = match &graph.hosted {
             Some(job) if job.python => Runtime::PyFlink,
             Some(_) => Runtime::Jvm,
-            None => match graph
-                .vertices
-                .iter()
-                .map(|vertex| function_workers(&vertex.chain))
-                .sum::<u64>()
-            {
-                0 => Runtime::Native,
-                workers => Runtime::Functions(workers),
-            },
+            None if graph.is_mixed() => Runtime::Mixed(workers),
+            None if workers == FunctionWorkers::default() => Runtime::Native,
+            None => Runtime::Functions(workers),
         };
         let slot_bytes = WorkerSettings::of(&graph.options).slot_bytes;
         Self {
@@ -71,10 +101,19 @@ impl Need {
         )
     }
 
+    /// The heap of each Java worker that fills the stated memory. A mixed job's goes to its own worker instead.
+    pub fn stated_function_heap_bytes(self) -> Option<u64> {
+        let Runtime::Functions(workers) = self.runtime else {
+            return None;
+        };
+        let spare = self.slot_bytes?.saturating_sub(workers.bytes(1));
+        Some(spare.checked_div(workers.java + workers.python)?.saturating_add(JAVA_WORKER_HEAP_BYTES))
+    }
+
     fn least_bytes(self, slots: usize) -> u64 {
         match self.runtime {
             Runtime::Native | Runtime::Functions(_) => self.overhead_bytes(slots),
-            Runtime::Jvm | Runtime::PyFlink => JVM_DATA_BYTES + self.overhead_bytes(slots),
+            Runtime::Mixed(_) | Runtime::Jvm | Runtime::PyFlink => JVM_DATA_BYTES + self.overhead_bytes(slots),
         }
     }
 
@@ -82,20 +121,12 @@ impl Need {
     pub fn overhead_bytes(self, slots: usize) -> u64 {
         match self.runtime {
             Runtime::Native => 0,
-            Runtime::Functions(workers) => FUNCTION_WORKER_BYTES * workers * slots as u64,
+            Runtime::Functions(workers) => workers.bytes(slots),
+            Runtime::Mixed(workers) => JVM_OVERHEAD_BYTES + workers.bytes(slots),
             Runtime::Jvm => JVM_OVERHEAD_BYTES,
             Runtime::PyFlink => JVM_OVERHEAD_BYTES + PYFLINK_SLOT_BYTES * slots as u64,
         }
     }
-}
-
-fn function_workers(operators: &[v1::Operator]) -> u64 {
-    let kinds = operators.iter().flat_map(|operator| &operator.kind);
-    let workers = kinds.map(|kind| match kind {
-        Kind::Source(source) => function_workers(&source.python_steps),
-        _ => u64::from(!kind.python_functions().is_empty()),
-    });
-    workers.sum()
 }
 
 /// The memory that a task manager with a limit has for jobs.
@@ -169,7 +200,7 @@ impl Offer {
             Runtime::Native => self.capacity_bytes,
             // The state pools shrink in favor of workers, so a large budget must not crowd them out.
             Runtime::Functions(_) => self.capacity_bytes / 2,
-            Runtime::Jvm | Runtime::PyFlink => 0,
+            Runtime::Mixed(_) | Runtime::Jvm | Runtime::PyFlink => 0,
         };
         self.share(budget.min(self.budget_bytes), slots)
     }
@@ -183,9 +214,11 @@ impl Offer {
 mod tests {
     use super::*;
 
-    const RUNTIMES: [Runtime; 4] = [
+    const RUNTIMES: [Runtime; 6] = [
         Runtime::Native,
-        Runtime::Functions(3),
+        Runtime::Functions(FunctionWorkers { python: 3, java: 0 }),
+        Runtime::Functions(FunctionWorkers { python: 0, java: 2 }),
+        Runtime::Mixed(FunctionWorkers { python: 0, java: 1 }),
         Runtime::Jvm,
         Runtime::PyFlink,
     ];
@@ -217,16 +250,24 @@ mod tests {
     }
 
     #[test]
+    fn java_workers_share_the_stated_memory() {
+        let mut need = unstated(Runtime::Functions(FunctionWorkers { python: 0, java: 2 }));
+        assert_eq!(need.stated_function_heap_bytes(), None);
+        need.slot_bytes = Some(2 << 30);
+        assert_eq!(need.stated_function_heap_bytes(), Some(928 << 20));
+    }
+
+    #[test]
     fn stated_memory_counts_for_each_slot() {
         let offer = Offer::new(2 << 30, 640 << 20, 5);
         let need = |bytes: u64| Need {
-            runtime: Runtime::Functions(1),
+            runtime: Runtime::Functions(FunctionWorkers { python: 1, java: 0 }),
             slot_bytes: Some(bytes),
         };
         assert_eq!(offer.worker_bytes(need(512 << 20), 2), 1 << 30);
         assert_eq!(offer.fitting_slots(need(512 << 20), 0), 2);
         assert_eq!(offer.fitting_slots(need(512 << 20), 1 << 30), 0);
-        assert_eq!(offer.worker_bytes(need(512), 1), FUNCTION_WORKER_BYTES);
+        assert_eq!(offer.worker_bytes(need(512), 1), PYTHON_WORKER_BYTES);
         assert_eq!(offer.fitting_slots(need(u64::MAX), 0), 0);
     }
 }

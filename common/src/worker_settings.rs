@@ -28,19 +28,9 @@ impl WorkerSettings {
         }
     }
 
-    /// Without the JVM options that assume the job's heap, or take a port that its running worker has.
+    /// Without the JVM options that suit only the job's own worker.
     pub fn for_planning(mut self) -> Self {
-        let prefixes = [
-            "-Xms",
-            "-Xmn",
-            "-agentlib:",
-            "-javaagent:",
-            "-Dcom.sun.management.jmxremote",
-        ];
-        let is_kept = |option: &&str| {
-            option.contains(['"', '\''])
-                || !prefixes.iter().any(|prefix| option.starts_with(prefix))
-        };
+        let is_kept = |option: &&str| option.contains(['"', '\'']) || suits_any_jvm(option);
         self.jvm_options = self
             .jvm_options
             .split_inclusive(char::is_whitespace)
@@ -48,6 +38,12 @@ impl WorkerSettings {
             .collect();
         self
     }
+}
+
+/// False for a JVM option that assumes the job's heap, or takes a port that its running worker has.
+pub fn suits_any_jvm(option: &str) -> bool {
+    let prefixes = ["-Xms", "-Xmn", "-agentlib:", "-javaagent:", "-Dcom.sun.management.jmxremote"];
+    !prefixes.iter().any(|prefix| option.starts_with(prefix))
 }
 
 /// The name of a level in both Log4j and Python.

@@ -28,6 +28,7 @@ mod hosted;
 mod in_flight;
 mod inference;
 mod input;
+pub mod java;
 mod kept_meters;
 mod leader;
 mod memory;
@@ -52,8 +53,8 @@ pub use governor::{Allocator, limit_resident_memory};
 pub use hosted::{HostedOptions, Stuck};
 pub use inference::Inference;
 pub use kept_meters::KeptMeters;
-pub use python::{PythonHost, PythonOptions};
 pub use server::{StartError, TaskManager, TaskManagerHandle, TaskManagerOptions};
+pub use user_code::function::{FunctionHost, FunctionOptions};
 pub use worker::{
     Assignment, Hosting, InspectAssignment, JobAssignment, Parent, PlanAssignment, TestAssignment,
     WorkerError, WorkerSpec,

@@ -7,7 +7,7 @@ use weir_connectors::CONNECTORS;
 use weir_proto::v1;
 use weir_proto::v1::test_case_result::Status;
 use weir_session::preview::Preview;
-use weir_taskmanager::{PythonHost, PythonOptions, TestAssignment};
+use weir_taskmanager::{FunctionHost, FunctionOptions, TestAssignment};
 use weir_trial::{Outcome, TestFile, Trial};
 
 use crate::errors;
@@ -35,10 +35,10 @@ fn run_cases(
     let graph = request.graph.unwrap_or_default();
     weir_trial::check_names(&graph)?;
     let plan = Preview::of(graph, CONNECTORS)?;
-    let options = PythonOptions::new(config);
+    let options = FunctionOptions::new(config);
     let runtime = tokio::runtime::Handle::current();
     let folder = config.taskmanager.data_dir.join("job");
-    let python = PythonHost::new(&plan.graph, &options, &folder, &config.s3, &runtime);
+    let functions = FunctionHost::new(&plan.graph, &options, &folder, &config.s3, &runtime);
     let mut response = v1::TestScriptResponse::default();
     for case in &cases {
         let trial = Trial {
@@ -46,7 +46,7 @@ fn run_cases(
             plan: &plan,
             connectors: CONNECTORS,
         };
-        let (status, mut message) = match trial.run(&python) {
+        let (status, mut message) = match trial.run(&functions) {
             Ok(Outcome::Passed) => (Status::Passed, String::new()),
             Ok(Outcome::Failed(difference)) => (Status::Failed, difference),
             Ok(Outcome::Error(message)) => (Status::Error, message),

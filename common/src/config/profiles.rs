@@ -33,7 +33,7 @@ pub struct ProfileConfig {
     pub code_locations: Vec<String>,
     /// The S3 prefixes and local directories of its files and savepoints.
     pub data_locations: Vec<String>,
-    /// Whether it may run Flink programs and Python functions.
+    /// Whether it may run Flink programs, jars and Python functions.
     pub user_code: bool,
     /// The slots of all its jobs together.
     pub max_slots: Option<u32>,

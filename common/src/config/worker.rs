@@ -10,7 +10,7 @@ use super::values;
 pub struct WorkerConfig {
     /// The part of a worker's share of `taskmanager.memory_bytes` that is JVM heap.
     pub heap_fraction: f64,
-    /// The smallest maximum heap of a worker, and the heap of a program's `main()`.
+    /// The smallest maximum heap of a worker or of Java functions, and the heap for planning.
     #[serde(deserialize_with = "values::bytes")]
     pub min_heap_bytes: u64,
     /// A worker that has not reported for this long is killed.

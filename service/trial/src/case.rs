@@ -6,7 +6,7 @@ use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::{RowKind, SourceEvent};
 use weir_proto::v1;
 use weir_session::preview::Preview;
-use weir_taskmanager::PythonHost;
+use weir_taskmanager::FunctionHost;
 
 use crate::diff::difference;
 use crate::error::{Mistake, Result, TrialError};
@@ -26,9 +26,9 @@ pub struct Trial<'a> {
 
 impl<'a> Trial<'a> {
     /// Stops at the first step with a difference. Blocks.
-    pub fn run(&self, python: &PythonHost<'_>) -> Result<Outcome> {
+    pub fn run(&self, functions: &FunctionHost<'_>) -> Result<Outcome> {
         let mut sinks = Sinks::new(&self.plan.sinks, Style::Json)?;
-        let mut job = Job::open(&self.plan.graph, self.case.start_ms(), python)?;
+        let mut job = Job::open(&self.plan.graph, self.case.start_ms(), functions)?;
         for step in &self.case.steps {
             let failed =
                 |error: weir_dataflow::Error| job_failure(&error, &self.case.file, step.line);

@@ -19,9 +19,9 @@ use weir_operators::sink::SinkOperator;
 use weir_operators::source::SourceOperator;
 use weir_proto::v1::{self, operator::Kind};
 use weir_sql::plan::values_row_count;
-use weir_taskmanager::PythonHost;
+use weir_taskmanager::FunctionHost;
 
-use crate::replacements::{Capture, Feed, Lookup, Written};
+use crate::replacements::{Capture, Feed, Lookup, Written, without_connector_jars};
 use stage::{Input, Stage, Work};
 
 /// One of the sources that read a table.
@@ -43,7 +43,8 @@ pub(crate) struct Job {
 }
 
 impl Job {
-    pub fn open(graph: &v1::JobGraph, now_ms: i64, python: &PythonHost<'_>) -> Result<Self> {
+    pub fn open(graph: &v1::JobGraph, now_ms: i64, functions: &FunctionHost<'_>) -> Result<Self> {
+        let graph = &without_connector_jars(graph);
         let mut job = Self {
             scans: Vec::new(),
             lookups: Vec::new(),
@@ -83,7 +84,7 @@ impl Job {
             for operator in &vertex.chain {
                 let context = job.context(graph, operator, schemas)?;
                 schemas = vec![Arc::clone(&context.output_schema)];
-                let work = job.open_operator(operator, context, python)?;
+                let work = job.open_operator(operator, context, functions)?;
                 let stage = job.stages.len();
                 job.stages.push(Stage::new(work, inputs));
                 inputs = vec![Input { stage, port: 0 }];
@@ -122,10 +123,10 @@ impl Job {
         &mut self,
         spec: &v1::Operator,
         context: OpenContext,
-        python: &PythonHost<'_>,
+        functions: &FunctionHost<'_>,
     ) -> Result<Work> {
         let operator: Box<dyn Operator> = match &spec.kind {
-            Some(Kind::Source(source)) => return self.open_source(source, &context, python),
+            Some(Kind::Source(source)) => return self.open_source(source, &context, functions),
             Some(Kind::Sink(sink)) => {
                 let capture = Capture {
                     sink: self.sinks,
@@ -140,7 +141,7 @@ impl Job {
                 Box::new(LookupJoinOperator::new(join.clone(), table)?)
             }
             Some(kind) if !kind.python_functions().is_empty() => {
-                python.open(kind, spec.every_change, &context)?
+                functions.open(kind, spec.every_change, &context)?
             }
             _ => weir_operators::create(spec)?,
         };
@@ -153,7 +154,7 @@ impl Job {
         &mut self,
         spec: &v1::Source,
         context: &OpenContext,
-        python: &PythonHost<'_>,
+        functions: &FunctionHost<'_>,
     ) -> Result<Work> {
         let (feed, schema) = (Feed::default(), decode_schema(&spec.read_schema)?);
         feed.push(SourceEvent::SplitStarted(0));
@@ -175,7 +176,7 @@ impl Job {
         if let Some(watermark) = &mut spec.watermark {
             watermark.eager_interval_ms = None;
         }
-        let calls = python.open_in_source(&spec, context)?;
+        let calls = functions.open_in_source(&spec, context)?;
         let mut source = SourceOperator::new(spec, Box::new(feed)).with_python(calls);
         source.open(context)?;
         Ok(Work::Source(Box::new(source)))

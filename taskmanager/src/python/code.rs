@@ -10,9 +10,9 @@ use sha2::{Digest as _, Sha256};
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 
-use super::PythonHost;
 use super::interpreter::Interpreter;
 use crate::user_code::artifacts;
+use crate::user_code::function::FunctionHost;
 use cache::Cache;
 
 const ARCHIVES: [&str; 3] = ["zip", "whl", "egg"];
@@ -30,7 +30,7 @@ pub struct LocalCode {
 
 /// Makes the job's code available on this machine. Blocks.
 pub fn localize(
-    host: &PythonHost<'_>,
+    host: &FunctionHost<'_>,
     environment: &v1::PythonEnvironment,
     interpreter: &Interpreter,
 ) -> Result<LocalCode> {
@@ -61,7 +61,7 @@ pub fn localize(
 }
 
 /// The content of a pickled function. Blocks.
-pub fn pickle(host: &PythonHost<'_>, artifact: &v1::Artifact) -> Result<Vec<u8>> {
+pub fn pickle(host: &FunctionHost<'_>, artifact: &v1::Artifact) -> Result<Vec<u8>> {
     // The name of a function need not be a file name.
     let named = v1::Artifact {
         name: "function.pickle".to_owned(),
@@ -82,7 +82,7 @@ fn key<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
 }
 
 fn unpack(
-    host: &PythonHost<'_>,
+    host: &FunctionHost<'_>,
     file: &v1::Artifact,
     interpreter: &Interpreter,
     target: &Path,
@@ -97,7 +97,7 @@ fn unpack(
 }
 
 fn install(
-    host: &PythonHost<'_>,
+    host: &FunctionHost<'_>,
     environment: &v1::PythonEnvironment,
     interpreter: &Interpreter,
     scratch: &Path,
@@ -135,7 +135,7 @@ fn write(path: &Path, content: &[u8]) -> Result<()> {
 }
 
 /// A verified local copy, which lasts as long as the failover region.
-fn fetch(host: &PythonHost<'_>, artifact: &v1::Artifact) -> Result<PathBuf> {
+fn fetch(host: &FunctionHost<'_>, artifact: &v1::Artifact) -> Result<PathBuf> {
     let location = host
         .graph
         .python
@@ -146,7 +146,7 @@ fn fetch(host: &PythonHost<'_>, artifact: &v1::Artifact) -> Result<PathBuf> {
         .block_on(artifacts::fetch(artifact, location, &cache, host.s3))
 }
 
-fn copy(host: &PythonHost<'_>, artifact: &v1::Artifact, directory: &Path) -> Result<()> {
+fn copy(host: &FunctionHost<'_>, artifact: &v1::Artifact, directory: &Path) -> Result<()> {
     let (source, target) = (fetch(host, artifact)?, directory.join(&artifact.name));
     let copied = std::fs::copy(source, &target).map(drop);
     copied.map_err(|error| Error::io(format!("cannot write {}", target.display()), error))

@@ -1,5 +1,6 @@
 //! Chooses the Python interpreter for a job.
 
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -7,6 +8,7 @@ use weir_common::config::Config;
 use weir_dataflow::{Error, Result};
 
 use crate::user_code::Environment;
+use crate::user_code::function::Diagnosis;
 
 /// A job scales through its parallelism, so native libraries get one thread per worker by default.
 const THREAD_VARIABLES: [&str; 3] = ["OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"];
@@ -121,6 +123,19 @@ impl Interpreter {
             self.executable.display(),
             self.origin
         ))
+    }
+}
+
+impl Diagnosis for Interpreter {
+    fn not_started(&self, error: io::Error) -> Error {
+        match error.kind() {
+            ErrorKind::NotFound | ErrorKind::PermissionDenied => self.unusable(&error.to_string()),
+            _ => Error::io("cannot start a Python worker", error),
+        }
+    }
+
+    fn exited(&self, _: &str, code: i32, tail: &str) -> Option<Error> {
+        (code == EXIT_UNUSABLE).then(|| self.unusable(tail))
     }
 }
 

@@ -163,6 +163,11 @@ impl Grant {
         }
     }
 
+    /// Whether the worker should end if it is idle.
+    pub fn has_to_give_way(&self) -> bool {
+        self.account.is_short()
+    }
+
     /// Set before the worker is killed.
     pub fn overdraft(&self) -> Option<Overdraft> {
         self.account.ledger.lock().entries.get(&self.id)?.overdraft

@@ -61,6 +61,10 @@ impl Process {
         self.id
     }
 
+    pub fn is_running(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(None))
+    }
+
     /// Does nothing if the process has exited.
     pub fn signal(&self, signal: Signal) {
         if self.child.id().is_some() {

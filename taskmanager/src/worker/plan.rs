@@ -1,4 +1,4 @@
-//! `PlanProgram`: calls a program's `main()`, inspects Python functions or runs tests, in a short-lived worker.
+//! `PlanProgram`: calls a program's `main()`, inspects functions and jars, or runs tests, in a short-lived worker.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,16 +14,19 @@ use weir_common::config::Config;
 use weir_common::ids::JobId;
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
 use weir_common::worker_settings::WorkerSettings;
+use weir_flink::LogProgress;
 use weir_proto::v1;
 use weir_snapshot::Store;
 
-use super::Hosting;
 use super::cause::fit_in_status;
 use super::process::{Directory, Launch, Process};
 use super::protocol::{Assignment, InspectAssignment, PlanAssignment, Report, TestAssignment};
 use super::sizing::Memory;
+use super::{DIRECTORY_PREFIX, Hosting};
+use crate::java::{Inspection, Request};
 use crate::node::Node;
 use crate::python::PythonOptions;
+use crate::user_code::Grant;
 
 const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
 const TESTS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -63,10 +66,13 @@ pub async fn plan(
     let log_id = request.log_id.parse::<JobId>();
     let log_id = log_id.map_err(|error| Status::invalid_argument(error.to_string()))?;
     let (program, python, tests) = (request.program, request.python, request.tests);
+    let java = request.java;
     let overdue = if program.is_some() {
         "the program's main() did not submit a job"
     } else if tests.is_some() {
         "the tests did not run"
+    } else if java.is_some() {
+        "the jars were not inspected"
     } else {
         "the Python functions were not imported"
     };
@@ -76,17 +82,20 @@ pub async fn plan(
     let planning = async {
         let _permit = planners.acquire().await;
         let mut response = v1::PlanProgramResponse::default();
-        match (program, python, tests) {
+        match (program, python, tests, java) {
             (Some(program), ..) => {
                 response.graph = Some(run(node, config, &log_id, &program).await?)
             }
-            (None, Some(sources), _) => {
+            (None, Some(sources), ..) => {
                 response.python = Some(inspect(node, config, &log_id, sources).await?)
             }
-            (None, None, Some(tests)) => {
+            (None, None, Some(tests), _) => {
                 response.tested = Some(run_tests(node, config, &log_id, &tests).await?)
             }
-            (None, None, None) => {
+            (None, None, None, Some(question)) => {
+                response.java = Some(ask_java(node, &log_id, &question).await?)
+            }
+            (None, None, None, None) => {
                 return Err(Status::invalid_argument("the request has no program"));
             }
         }
@@ -182,6 +191,37 @@ async fn inspect(
     bundle.map_err(|error| refusal(log_id, &format!("invalid Python bundle: {error}")))
 }
 
+/// The JVM gets no secrets other than those of the question's table.
+async fn ask_java(node: &Node, log_id: &JobId, question: &v1::JavaQuestion) -> Result<v1::JavaAnswer, Status> {
+    let idle = &node.workers.inspection;
+    let mut inspection = match idle.take(question) {
+        Some(inspection) => inspection,
+        None => {
+            // The next task manager removes a directory with such a name.
+            let name = format!("{DIRECTORY_PREFIX}-{}", uuid::Uuid::new_v4().simple());
+            let directory = tempfile::Builder::new().prefix(&name).rand_bytes(0).tempdir_in(&node.folder);
+            let directory = directory.map_err(cannot_run)?;
+            Inspection::new(directory, grant(node, log_id).await)
+        }
+    };
+    let jars = inspection.fetch(question, &node.options.s3).await;
+    let request = Request {
+        question,
+        jars: jars.map_err(|error| Status::internal(error.to_string()))?,
+        options: &node.options.functions.java,
+        access: &node.options.job_access,
+        progress: &LogProgress,
+    };
+    let answer = inspection.ask(request).await;
+    let answer = answer.map_err(|error| refusal(log_id, &error.to_string()))?;
+    idle.keep(inspection);
+    Ok(answer)
+}
+
+async fn grant(node: &Node, log_id: &JobId) -> Option<Grant> {
+    Some(node.account.as_ref()?.grant_planner(log_id.as_str()).await)
+}
+
 async fn run_tests(
     node: &Arc<Node>,
     config: &Config,
@@ -233,10 +273,7 @@ async fn run_worker(
         settings,
         memory: Memory::for_planning(&config.worker),
     };
-    let grant = match &node.account {
-        Some(account) => Some(account.grant_planner(log_id.as_str()).await),
-        None => None,
-    };
+    let grant = grant(node, log_id).await;
     let started = Process::start(&launch, assignment, grant).await;
     let (mut process, mut socket) = started.map_err(cannot_run)?;
     let has_result = tokio::select! {
@@ -280,10 +317,14 @@ async fn upload(
     output: &Path,
     location: &str,
 ) -> Result<(), Status> {
-    let Some(hosted) = &graph.hosted else {
-        return Ok(());
-    };
-    for artifact in hosted.plan.iter().chain(&hosted.jars).chain(&hosted.files) {
+    let mut artifacts: Vec<&v1::Artifact> = Vec::new();
+    if let Some(hosted) = &graph.hosted {
+        artifacts.extend(hosted.plan.iter().chain(&hosted.jars).chain(&hosted.files));
+    }
+    if let Some(java) = &graph.java {
+        artifacts.extend(&java.jars);
+    }
+    for artifact in artifacts {
         let (name, hash) = (&artifact.name, &artifact.sha256);
         let is_hash = hash.len() == 64 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
         if !is_hash || !output.join(hash).is_file() {

@@ -136,5 +136,5 @@ pub(super) fn logical(field: &Field) -> Result<LogicalField> {
 }
 
 pub(super) fn invalid() -> Error {
-    Error::Config("the job graph has an invalid call of a Python function".to_owned())
+    Error::Config("the job graph has an invalid call of a user-defined function".to_owned())
 }

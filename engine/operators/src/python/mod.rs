@@ -1,4 +1,4 @@
-//! Calls Python functions in a worker process, with several batches in flight.
+//! Calls Python or Java functions in a worker process, with several batches in flight.
 //!
 //! Only the argument columns travel to the worker. The input batch stays here and is joined with the
 //! results, which arrive in order. The task manager starts and supervises the process.
@@ -229,7 +229,7 @@ fn correlate(
 
 fn invalid(reason: &str) -> Error {
     Error::External {
-        system: "python",
+        system: "user-defined function",
         message: format!("the worker sent an invalid response: {reason}"),
     }
 }

@@ -46,7 +46,7 @@ fn relabel_data(data: ArrayData, target: &DataType) -> Result<ArrayData> {
         (from, to) if wire_type(from) == wire_type(to) => Vec::new(),
         (from, to) => {
             return Err(Error::Internal(format!(
-                "a column of a Python function has the type {from} instead of {to}"
+                "a column from user code has the type {from} instead of {to}"
             )));
         }
     };

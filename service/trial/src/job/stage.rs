@@ -8,7 +8,7 @@ use weir_dataflow::testing::Harness;
 use weir_dataflow::{Batch, Result};
 use weir_operators::source::{SourceOperator, SourceStatus};
 
-/// A Python worker wakes the thread sooner. Its supervisor limits the whole wait.
+/// A function's worker wakes the thread sooner. Its supervisor limits the whole wait.
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) enum Work {

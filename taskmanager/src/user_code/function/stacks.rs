@@ -1,4 +1,4 @@
-//! Has Python workers print their stacks.
+//! Has function workers print their stacks.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use weir_common::platform::signals::is_caught;
 use weir_dataflow::OperatorInfo;
 use weir_proto::v1;
 
-use super::output::Output;
+use super::{Language, Output};
 
 /// For each signal.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -53,6 +53,7 @@ pub async fn of_job(job: &JobId) -> Vec<v1::WorkerStacks> {
 impl ListedWorker {
     pub(super) fn new(
         operator: &OperatorInfo,
+        language: Language,
         functions: &str,
         pid: Pid,
         output: Output,
@@ -60,7 +61,7 @@ impl ListedWorker {
         let worker = Arc::new(Self {
             job: operator.job.clone(),
             name: format!(
-                "Python worker for {functions} (subtask {})",
+                "{language} worker for {functions} (subtask {})",
                 operator.subtask
             ),
             pid,

@@ -7,7 +7,9 @@ use parking_lot::Mutex;
 use tokio::io::AsyncRead;
 use tokio::process::{ChildStderr, ChildStdout};
 use tokio::sync::mpsc;
+use weir_common::secrets::redact;
 
+use super::Language;
 use crate::user_code::output::{Allowance, Lines, parts};
 
 const TAIL_LINES: usize = 30;
@@ -21,7 +23,7 @@ pub struct Output {
 }
 
 impl Output {
-    pub async fn copy(self, stdout: ChildStdout, stderr: ChildStderr) {
+    pub async fn copy(self, language: Language, stdout: ChildStdout, stderr: ChildStderr) {
         let keep = |text: &str| {
             if let Some(listener) = &*self.listener.lock()
                 && let Ok(permit) = listener.try_reserve()
@@ -34,7 +36,7 @@ impl Output {
             }
             tail.push_back(text.to_owned());
         };
-        tokio::join!(log(stdout, |_| ()), log(stderr, keep));
+        tokio::join!(log(language, stdout, |_| ()), log(language, stderr, keep));
     }
 
     /// The lines of standard error from now on, until the next call.
@@ -50,12 +52,16 @@ impl Output {
     }
 }
 
-async fn log(pipe: impl AsyncRead + Unpin, keep: impl Fn(&str)) {
+async fn log(language: Language, pipe: impl AsyncRead + Unpin, keep: impl Fn(&str)) {
     let (mut lines, mut allowance) = (Lines::new(pipe), Allowance::default());
     while let Some(line) = lines.next().await {
-        for part in parts(String::from_utf8_lossy(line).trim_end()) {
+        // A secret that spans two parts would not be recognized later.
+        for part in parts(&redact(String::from_utf8_lossy(line).trim_end())) {
             if allowance.admit(part) {
-                tracing::info!(target: "weir::python", "{part}");
+                match language {
+                    Language::Python => tracing::info!(target: "weir::python", "{part}"),
+                    Language::Java => tracing::info!(target: "weir::java", "{part}"),
+                }
             }
             keep(part);
         }

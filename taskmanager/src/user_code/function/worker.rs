@@ -28,7 +28,7 @@ pub struct WorkerProcess {
 }
 
 impl WorkerProcess {
-    /// The worker dies with the thread that started it (`PR_SET_PDEATHSIG`), so that thread is its own.
+    /// A Python worker dies with the thread that started it (`PR_SET_PDEATHSIG`), so that thread is its own.
     /// Blocks until the functions are loaded, but at most for `wait`.
     pub fn start(launch: Launch, waker: SlotWaker, wait: Duration) -> Result<Self> {
         let (requests, requested) = mpsc::unbounded_channel();
@@ -43,7 +43,7 @@ impl WorkerProcess {
             stop: stop.clone(),
         };
         let (span, failed) = (tracing::Span::current(), Arc::clone(&failure));
-        let thread = std::thread::Builder::new().name("python".to_owned());
+        let thread = std::thread::Builder::new().name(launch.program.language.key().to_owned());
         let thread = thread.spawn(move || {
             let _job = span.entered();
             *failed.lock() = guarded(|| run(launch, link)).err();
@@ -72,7 +72,7 @@ fn run(launch: Launch, link: Link) -> Result<()> {
 }
 
 fn no_thread(error: std::io::Error) -> Error {
-    Error::io("cannot supervise a Python worker", error)
+    Error::io("cannot supervise a function worker", error)
 }
 
 impl Worker for WorkerProcess {

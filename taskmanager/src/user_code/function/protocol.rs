@@ -1,4 +1,5 @@
-//! Frames on the socket between a task manager and a worker (`languages/python/src/weir/worker/channel.py`).
+//! Frames on the socket between a task manager and a worker (`languages/python/src/weir/worker/channel.py`,
+//! and the Java package `weir.host.function`).
 //!
 //! A frame is a tag byte, a little-endian `u64` length and the payload. A batch is an Arrow IPC stream.
 

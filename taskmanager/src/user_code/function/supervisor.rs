@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::future::pending;
 use std::io::ErrorKind;
-use std::process::{Command, ExitStatus};
+use std::process::ExitStatus;
 use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,6 @@ use arrow::array::RecordBatch;
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use tokio::io::{BufReader, BufWriter};
-use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -20,10 +19,8 @@ use weir_common::platform::process_memory::private_bytes;
 use weir_dataflow::{Error, OperatorInfo, Result, SlotWaker};
 use weir_operators::python::Response;
 
-use super::interpreter::{EXIT_UNUSABLE, Interpreter};
-use super::output::Output;
 use super::stacks::ListedWorker;
-use super::{MEMORY_LIMIT, TIMEOUT, protocol};
+use super::{Language, Output, Program, protocol};
 use crate::user_code::{Grant, Overdraft, Process};
 
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
@@ -34,24 +31,15 @@ const SHORT_GRACE: Duration = Duration::from_millis(500);
 /// A short timeout is meant for calls, so imports and `open` methods get at least this long.
 const MIN_LOAD_TIME: Duration = Duration::from_secs(60);
 
-/// `None` turns a limit off.
-#[derive(Debug, Clone, Copy)]
-pub struct Limits {
-    /// The longest time without progress.
-    pub timeout: Option<Duration>,
-    pub memory_bytes: Option<u64>,
-}
-
 /// What a worker is started with.
 pub struct Launch {
     pub operator: OperatorInfo,
-    pub command: Command,
-    pub interpreter: Interpreter,
+    pub program: Program,
     pub setup: Vec<u8>,
-    pub pickles: Vec<Vec<u8>>,
     /// Their names, for messages.
     pub functions: String,
-    pub limits: Limits,
+    /// The longest time without progress.
+    pub timeout: Option<Duration>,
     pub grant: Option<Grant>,
 }
 
@@ -67,6 +55,7 @@ pub struct Link {
 enum End {
     Stopped,
     Failed(Error),
+    Restartable(String),
     Exited,
     Hung(Duration),
     OutOfMemory { used: u64, limit: u64 },
@@ -84,27 +73,29 @@ struct Debt {
 
 /// Returns when the process and its process group have ended. `Ok` if it was told to stop.
 pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
-    let output = Output::default();
-    let (mut process, socket) = spawn(launch.command, &launch.interpreter, output.clone())?;
+    let (output, program) = (Output::default(), launch.program);
+    let (language, diagnosis) = (program.language, program.diagnosis);
+    let started = Process::start(program.command, |stdout, stderr| output.clone().copy(language, stdout, stderr));
+    let (mut process, socket) = started.map_err(|error| diagnosis.not_started(error))?;
     let pid = process.id();
     if let Some(grant) = &launch.grant {
         grant.cover(pid);
     }
-    tracing::info!(%pid, functions = launch.functions, "started a Python worker");
-    let _listed = ListedWorker::new(&launch.operator, &launch.functions, pid, output.clone());
+    tracing::info!(%pid, functions = launch.functions, "started a {language} worker");
+    let _listed = ListedWorker::new(&launch.operator, language, &launch.functions, pid, output.clone());
     let (reader, writer) = socket.into_split();
     let debt = Debt {
         requests: Cell::new(1),
         is_loading: Cell::new(true),
         since: Cell::new(Some(Instant::now())),
     };
-    let pickles = launch.pickles.into_iter().map(|it| (protocol::PICKLE, it));
+    let pickles = program.pickles.into_iter().map(|it| (protocol::PICKLE, it));
     let preamble = [(protocol::SETUP, launch.setup)].into_iter().chain(pickles);
     let end = tokio::select! {
         () = link.stop.cancelled() => End::Stopped,
         end = send(writer, preamble, link.requests, &debt) => end,
         end = receive(reader, &link.responses, &link.ready, &link.waker, &debt) => end,
-        end = watch(pid, launch.limits, &debt) => end,
+        end = watch(pid, launch.timeout, program.memory_bytes, &debt) => end,
         // A forked child can keep the socket open. The delay lets a last error message through.
         () = async { process.exited().await; sleep(CLOSE_TIME).await } => End::Exited,
     };
@@ -114,7 +105,7 @@ pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
     };
     let grace = match end {
         End::Stopped if debt.requests.get() > 0 => SHORT_GRACE,
-        End::Stopped | End::Failed(_) | End::Exited => CLOSE_TIME,
+        End::Stopped | End::Failed(_) | End::Restartable(_) | End::Exited => CLOSE_TIME,
         End::OutOfMemory { .. } | End::Overdrawn(_) => Duration::ZERO,
         End::Hung(_) => {
             // The worker prints its stack on this signal.
@@ -125,25 +116,13 @@ pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
     let status = timeout(grace, process.exited()).await.ok().flatten();
     process.finish().await;
     let tail = output.tail();
-    let code = status.and_then(|status| status.code());
-    match end {
-        End::Exited if code == Some(EXIT_UNUSABLE) => Err(launch.interpreter.unusable(&tail)),
-        end => explain(end, &launch.functions, status, &tail),
+    if matches!(end, End::Exited)
+        && let Some(code) = status.and_then(|status| status.code())
+        && let Some(error) = diagnosis.exited(&launch.functions, code, &tail)
+    {
+        return Err(error);
     }
-}
-
-fn spawn(
-    command: Command,
-    interpreter: &Interpreter,
-    output: Output,
-) -> Result<(Process, UnixStream)> {
-    let started = Process::start(command, |stdout, stderr| output.copy(stdout, stderr));
-    started.map_err(|error| match error.kind() {
-        ErrorKind::NotFound | ErrorKind::PermissionDenied => {
-            interpreter.unusable(&error.to_string())
-        }
-        _ => Error::io("cannot start a Python worker", error),
-    })
+    explain(end, language, &launch.functions, status, &tail)
 }
 
 async fn send(
@@ -213,7 +192,7 @@ async fn receive(
                 }
                 waker.wake();
             }
-            protocol::ERROR => return End::Failed(restartable(text())),
+            protocol::ERROR => return End::Restartable(text()),
             protocol::FATAL => return End::Failed(Error::Data(text())),
             _ => return invalid(&format_args!("unknown frame {tag}")),
         }
@@ -221,17 +200,17 @@ async fn receive(
     }
 }
 
-async fn watch(pid: Pid, limits: Limits, debt: &Debt) -> End {
+async fn watch(pid: Pid, timeout: Option<Duration>, memory_bytes: Option<u64>, debt: &Debt) -> End {
     loop {
         sleep(WATCH_INTERVAL).await;
         // Address space limits would break the allocators of Arrow and NumPy.
-        if let Some(limit) = limits.memory_bytes
+        if let Some(limit) = memory_bytes
             && let Some(used) = private_bytes(&pid.to_string()).filter(|used| *used > limit)
         {
             return End::OutOfMemory { used, limit };
         }
         let waited = debt.since.get().filter(|_| debt.requests.get() > 0);
-        let timeout = limits.timeout.map(|limit| match debt.is_loading.get() {
+        let timeout = timeout.map(|limit| match debt.is_loading.get() {
             true => limit.max(MIN_LOAD_TIME),
             false => limit,
         });
@@ -243,22 +222,25 @@ async fn watch(pid: Pid, limits: Limits, debt: &Debt) -> End {
     }
 }
 
-fn explain(end: End, functions: &str, status: Option<ExitStatus>, tail: &str) -> Result<()> {
+fn explain(end: End, language: Language, functions: &str, status: Option<ExitStatus>, tail: &str) -> Result<()> {
     let what = match end {
         End::Stopped => return Ok(()),
         End::Failed(error) => return Err(error),
+        End::Restartable(message) => return Err(language.restartable(message)),
         End::Exited => match status {
             Some(status) => format!("ended unexpectedly ({status})"),
             None => "closed its connection".to_owned(),
         },
         End::Overdrawn(overdraft) => overdraft.to_string(),
         End::Hung(limit) => format!(
-            "made no progress for {limit:?} and was killed; fix the function or raise '{TIMEOUT}'"
+            "made no progress for {limit:?} and was killed; fix the function or raise '{}'",
+            language.timeout_setting()
         ),
         End::OutOfMemory { used, limit } => format!(
             "used {} MiB of memory and was killed; reduce its memory use or raise \
-             '{MEMORY_LIMIT}' ({} MiB)",
+             '{}' ({} MiB)",
             used >> 20,
+            language.memory_setting(),
             limit >> 20
         ),
     };
@@ -267,20 +249,11 @@ fn explain(end: End, functions: &str, status: Option<ExitStatus>, tail: &str) ->
     } else {
         "\nIts last output:\n"
     };
-    Err(restartable(format!(
+    Err(language.restartable(format!(
         "the worker for {functions} {what}{output}{tail}"
     )))
 }
 
 fn invalid(reason: &dyn std::fmt::Display) -> End {
-    End::Failed(restartable(format!(
-        "the worker sent an invalid response: {reason}"
-    )))
-}
-
-fn restartable(message: String) -> Error {
-    Error::External {
-        system: "python",
-        message,
-    }
+    End::Restartable(format!("the worker sent an invalid response: {reason}"))
 }

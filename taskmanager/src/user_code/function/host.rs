@@ -1,0 +1,219 @@
+//! Opens the operators that call functions, with a worker of the functions' language.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+use weir_common::config::{Config, S3Config};
+use weir_common::job_memory::Need;
+use weir_common::units::parse_duration_ms;
+use weir_dataflow::{Error, OpenContext, Operator, Result};
+use weir_operators::python::{
+    BoundCall, Calls, PythonAggregate, PythonOperator, SourceCalls, Worker,
+};
+use weir_proto::v1;
+use weir_proto::v1::operator::Kind;
+use weir_proto::v1::python_function::Code;
+
+use super::supervisor::Launch;
+use super::worker::WorkerProcess;
+use super::{limit, protocol};
+use crate::deploy::open::Site;
+use crate::java::{self, JavaOptions};
+use crate::python::{self, PythonOptions};
+use crate::user_code::Grant;
+
+const DEFAULT_TIMEOUT_MS: u64 = 5 * 60_000;
+/// Import errors should fail the deployment. A slower worker finishes loading while the job runs.
+const START_WAIT: Duration = Duration::from_secs(5);
+/// A successor's worker should be ready when it takes over. Cancellation waits for this.
+const HANDOVER_WAIT: Duration = Duration::from_secs(15);
+
+/// How a process runs Python and Java functions.
+#[derive(Debug, Clone, Default)]
+pub struct FunctionOptions {
+    pub(crate) python: PythonOptions,
+    pub(crate) java: JavaOptions,
+}
+
+impl FunctionOptions {
+    /// As the process is configured.
+    pub fn new(config: &Config) -> Self {
+        Self { python: PythonOptions::new(config), java: JavaOptions::new(config) }
+    }
+}
+
+/// What the function workers of one job need of this process.
+pub struct FunctionHost<'a> {
+    pub(crate) graph: &'a v1::JobGraph,
+    pub(crate) options: &'a FunctionOptions,
+    pub(crate) folder: &'a Path,
+    pub(crate) s3: &'a S3Config,
+    pub(crate) runtime: &'a Handle,
+    pub(crate) site: Option<&'a Site>,
+}
+
+impl<'a> FunctionHost<'a> {
+    /// For operators that run outside of a task manager. Code is cached in `folder` and its parent.
+    pub fn new(
+        graph: &'a v1::JobGraph,
+        options: &'a FunctionOptions,
+        folder: &'a Path,
+        s3: &'a S3Config,
+        runtime: &'a Handle,
+    ) -> Self {
+        Self {
+            graph,
+            options,
+            folder,
+            s3,
+            runtime,
+            site: None,
+        }
+    }
+
+    pub(crate) fn of(site: &'a Site) -> Self {
+        Self {
+            site: Some(site),
+            ..Self::new(
+                &site.graph,
+                &site.functions,
+                &site.folder,
+                &site.s3,
+                &site.runtime,
+            )
+        }
+    }
+
+    /// Set if the operator belongs to the previous version in a backfill, and so runs that version's code.
+    pub(crate) fn replay_of(&self, context: &OpenContext) -> Option<&'a v1::Replay> {
+        let is_previous = context.info.uid.starts_with(weir_layout::REPLAY_UID_PREFIX);
+        self.graph.replay.as_deref().filter(|_| is_previous)
+    }
+
+    /// Creates an operator that calls functions, and starts its worker. Blocks.
+    ///
+    /// # Errors
+    /// If the job's code is unavailable, or the worker fails to load it.
+    pub fn open(
+        &self,
+        kind: &Kind,
+        every_change: bool,
+        context: &OpenContext,
+    ) -> Result<Box<dyn Operator>> {
+        let [input] = context.input_schemas.as_slice() else {
+            return Err(Error::Config(
+                "an operator that calls functions needs exactly one input".to_owned(),
+            ));
+        };
+        let (output, start) = (&context.output_schema, |calls: &[BoundCall]| {
+            start_worker(self, calls, context)
+        });
+        if let Kind::GroupAggregate(spec) = kind {
+            return Ok(Box::new(PythonAggregate::new(
+                spec,
+                every_change,
+                input,
+                output,
+                &start,
+            )?));
+        }
+        let calls = Calls::new(kind, input, output)?;
+        let worker = start(calls.bound())?;
+        Ok(Box::new(PythonOperator::new(calls, worker)))
+    }
+
+    /// As [`Self::open`], for the functions on which a watermark depends.
+    pub fn open_in_source(
+        &self,
+        source: &v1::Source,
+        context: &OpenContext,
+    ) -> Result<SourceCalls> {
+        SourceCalls::new(source, &context.info, &|calls| {
+            start_worker(self, calls, context)
+        })
+    }
+}
+
+fn start_worker(
+    host: &FunctionHost<'_>,
+    calls: &[BoundCall],
+    context: &OpenContext,
+) -> Result<Box<dyn Worker>> {
+    let is_java = |call: &BoundCall| matches!(call.function.code, Some(Code::Java(_)));
+    let program = if calls.iter().all(is_java) {
+        java::program(host, context)?
+    } else {
+        python::program(host, calls, context)?
+    };
+    let paths: Vec<_> = program.paths.iter().map(|path| path.to_string_lossy()).collect();
+    let described = calls.iter().map(describe_call).collect::<Result<Vec<_>>>()?;
+    let setup = json!({
+        "protocol": protocol::VERSION,
+        "paths": paths,
+        "dead_letters": context.info.row_problems.diverts_errors(),
+        "calls": described,
+        "context": describe_context(context),
+    });
+    let names = calls.iter().map(|call| call.function.name.as_str());
+    let timeout_ms = limit(&context.job_options, program.language.timeout_setting(), parse_duration_ms, DEFAULT_TIMEOUT_MS)?;
+    let launch = Launch {
+        operator: context.info.clone(),
+        program,
+        grant: host.site.and_then(grant),
+        setup: setup.to_string().into_bytes(),
+        functions: names.collect::<Vec<_>>().join(", "),
+        timeout: timeout_ms.map(Duration::from_millis),
+    };
+    let wait = match host.site.and_then(|site| site.predecessors.as_ref()) {
+        Some(_) => HANDOVER_WAIT,
+        None => START_WAIT,
+    };
+    let worker = WorkerProcess::start(launch, context.waker.clone(), wait)?;
+    Ok(Box::new(worker))
+}
+
+fn grant(site: &Site) -> Option<Grant> {
+    let account = site.account.as_ref()?;
+    // A slot runs the subtasks with the same index.
+    let slots: BTreeSet<_> = site.subtasks.iter().map(|subtask| subtask.index).collect();
+    Some(account.grant(site.job.as_str(), Need::of(&site.graph), slots.len()))
+}
+
+fn describe_call(call: &BoundCall) -> Result<Value> {
+    let import_path = match &call.function.code {
+        Some(Code::ImportPath(path)) => Some(path),
+        _ => None,
+    };
+    let arguments = call.arguments.iter();
+    let arguments = arguments.map(|(column, field)| json!([column, field.to_string()]));
+    let kind = call.function.kind().as_str_name();
+    let mut described = json!({
+        "name": call.function.name,
+        "kind": kind.trim_start_matches("KIND_").to_lowercase(),
+        "import_path": import_path,
+        "arguments": arguments.collect::<Vec<_>>(),
+        "condition": call.condition,
+        "accumulator": call.accumulator,
+        "result_type": call.result.to_string(),
+    });
+    if let Some(Code::Java(code)) = &call.function.code {
+        described["java"] = java::to_json(code, "JavaCall")?;
+    }
+    Ok(described)
+}
+
+fn describe_context(context: &OpenContext) -> Value {
+    let info = &context.info;
+    json!({
+        "job_name": &*info.job_name,
+        "task_name": &*info.name,
+        "subtask_index": info.subtask,
+        "parallelism": info.parallelism,
+        "max_parallelism": info.max_parallelism,
+        "attempt": info.attempt.0,
+        "settings": &*context.job_options,
+    })
+}

@@ -1,0 +1,13 @@
+//! Starts and supervises the worker processes that run Python and Java functions, one per operator and subtask.
+
+mod host;
+mod language;
+mod output;
+pub mod protocol;
+pub mod stacks;
+mod supervisor;
+mod worker;
+
+pub use host::{FunctionHost, FunctionOptions};
+pub use language::{Diagnosis, Language, Program, limit};
+pub use output::Output;
