@@ -157,7 +157,7 @@ fn an_application_keeps_its_state_with_a_new_jar() {
          CREATE FUNCTION mask AS 'example.MaskEmail' USING JAR 'functions.jar';
          CREATE TABLE emails (e STRING) WITH ('connector' = 'filesystem', 'format' = 'csv', 'path' = '{}', 'source.monitor-interval' = '100 ms');
          CREATE TABLE counts (e STRING, n BIGINT) WITH ('connector' = 'print');
-         INSERT INTO counts SELECT mask(e), COUNT(*) FROM emails GROUP BY e;",
+         INSERT INTO counts SELECT MAX(mask(e)), COUNT(*) FROM emails GROUP BY e;",
         input.display()
     );
     for (code, file, expected) in [(EXAMPLE, "1.csv", "[a***@a, 1]"), (PROGRAM, "2.csv", "[hidden, 2]")] {
