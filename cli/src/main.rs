@@ -15,6 +15,7 @@ mod flink;
 mod gateway;
 mod infer;
 mod inspect;
+mod java;
 mod jobs;
 mod listing;
 mod members;

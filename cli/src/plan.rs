@@ -1,6 +1,7 @@
 //! `weir plan --diff`: what becomes of the state in a savepoint if an edited script starts from it. Nothing is started or stopped.
 
 use std::io::{Write, stdout};
+use std::sync::Arc;
 
 use anyhow::Context;
 use weir_common::config::Config;
@@ -9,10 +10,13 @@ use weir_connectors::CONNECTORS;
 use weir_layout::{Fate, Verdict, fates, judge};
 use weir_proto::v1;
 use weir_session::CatalogCopy;
+use weir_session::jobs::PROFILE;
+use weir_sql::java::script_setting;
 use weir_sql::{Environment, SessionDefaults, plan_script_in};
 
 use crate::args::{OutputFormat, PlanCommand};
 use crate::client::connect;
+use crate::java::Resolver;
 use crate::listing::table;
 use crate::python::Packer;
 use crate::{settings, verdict};
@@ -34,10 +38,14 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
         python: python.unwrap_or_default(),
         ..Environment::default()
     };
+    let mut java = Resolver::new(&config, "").beside(&[&command.file]);
     if !command.jobmanager.is_empty() {
         let client = connect(&config, &command.jobmanager)?;
         environment.catalog = CatalogCopy::default().read(&client).await?;
+        java = java.on_cluster(&client);
+        java.set_profile(&script_setting(&script, &defaults, PROFILE).unwrap_or_default());
     }
+    environment.java = Some(Arc::new(java));
     let graphs =
         tokio::task::spawn_blocking(move || plan_script_in(&script, defaults, environment));
     let graphs = graphs.await.context("the planner failed")??;

@@ -1,19 +1,22 @@
 //! `weir run`: submits a SQL script, or passes a Flink program on.
 
 use std::io::{Write, stdout};
+use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use weir_common::config::Config;
 use weir_proto::v1;
 use weir_session::Cluster;
 use weir_session::running::JobWatch;
+use weir_sql::java::script_jars;
 
 use crate::args::{ClaimMode, OutputFormat, ResultMode, RunCommand, SqlCommand};
 use crate::client::connect;
+use crate::java::Resolver;
 use crate::jobs::{absolute, has_ended, state_name};
 use crate::python::Packer;
 use crate::settings::{self, Preamble};
-use crate::sql::hosted::{Venue, asks_for_hosting, detect_for_command};
+use crate::sql::hosted::{Script, Venue, asks_for_hosting};
 use crate::status::row_problems;
 use crate::terminal::notice;
 use crate::{app, program, sql};
@@ -53,21 +56,21 @@ pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
         return run_script_locally(config, as_sql_command(command)?).await;
     }
     let client = connect(&config, &command.cluster.jobmanager)?;
-    let (files, settings) = ([command.file.as_path()], &command.settings);
-    let venue = Venue::Cluster(&client);
-    let mut hosted = match detect_for_command(&config, &script, &files, settings, venue).await? {
+    let (files, flink_version) = ([command.file.as_path()], command.program.flink.clone().unwrap_or_default());
+    let script = Script::of_command(&config, &script, &files, &command.settings)?;
+    let java = Arc::new(Resolver::new(&config, &flink_version).beside(&files).on_cluster(&client));
+    let mut hosted = match script.hosted(Venue::Cluster(&client), Some(&java)).await? {
         Some(hosted) => hosted,
-        None => match submit_script(&config, &command, &script).await {
+        None => match submit_script(&config, &command, &script, &java).await {
             Err(refusal) if asks_for_hosting(&refusal) => {
-                let venue = Venue::ClusterWithHostedState;
-                let found = detect_for_command(&config, &script, &files, settings, venue).await?;
+                let found = script.hosted(Venue::ClusterWithHostedState, None).await?;
                 found.ok_or(refusal)?
             }
             submitted => return submitted,
         },
     };
     notice(&format!("warning: {}", hosted.warning));
-    hosted.program.program.flink_version = command.program.flink.clone().unwrap_or_default();
+    hosted.program.program.flink_version = flink_version;
     program::run_loaded(&config, command, hosted.program).await
 }
 
@@ -120,9 +123,11 @@ fn as_sql_command(command: RunCommand) -> anyhow::Result<SqlCommand> {
     })
 }
 
-async fn submit_script(config: &Config, command: &RunCommand, script: &str) -> anyhow::Result<()> {
+async fn submit_script(config: &Config, command: &RunCommand, script: &Script<'_>, java: &Resolver) -> anyhow::Result<()> {
+    // The job manager reports a script that cannot be read.
+    let jars = script_jars(script.text, &script.defaults, None).unwrap_or_default();
     let preamble = Preamble::new(&settings::parse(&command.settings)?);
-    let script = preamble.prepend_to(script);
+    let script = preamble.prepend_to(script.text);
     let packer = Packer::new(config, [command.file.as_path()]);
     let python = packer.bundle(&script, Default::default(), None);
     let python = python.map_err(|error| preamble.relocate(error))?;
@@ -140,6 +145,7 @@ async fn submit_script(config: &Config, command: &RunCommand, script: &str) -> a
         allow_non_restored_state: command.allow_non_restored_state,
         job_name: command.name.clone().unwrap_or_default(),
         python,
+        java: java.bundle(&jars).await,
     };
     let answer = client.submit(request).await;
     let answer = answer.map_err(|error| preamble.relocate(error.into()))?;

@@ -138,7 +138,8 @@ async fn serve(
     listener: &UnixListener,
     exiting: &watch::Sender<bool>,
 ) -> anyhow::Result<()> {
-    let shell = sql::open_shell(config, command, true, embedded, Interrupts::catch()?).await?;
+    let java = sql::java_resolver(&config, command)?;
+    let shell = sql::open_shell(config, command, true, embedded, java, Interrupts::catch()?).await?;
     let state = Arc::new(State::new(shell, embedded));
     loop {
         let connection = match listener.accept().await {

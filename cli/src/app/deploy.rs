@@ -4,6 +4,7 @@ use std::io::{Write, stdout};
 
 use weir_application::spec::program_kind;
 use weir_common::config::Config;
+use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
 
@@ -15,6 +16,7 @@ use super::progress::Progress;
 use super::wait::Command;
 use super::{backfill, json, program, text};
 use crate::args::OutputFormat;
+use crate::errors::problem_of;
 use crate::sql::hosted::{Venue, asks_for_hosting};
 use crate::terminal::notice;
 
@@ -56,8 +58,9 @@ pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
     super::cluster_version::check(&api, &request).await?;
     let mut response = send(&mut api, request.clone()).await;
     if response.as_ref().is_err_and(asks_for_hosting)
+        && request.program.is_none()
         && let Some(local) =
-            program::hosted_script(Venue::ClusterWithHostedState, &definition, &spec).await?
+            program::of_script(&api, Venue::ClusterWithHostedState, &definition, &spec).await?
     {
         request.program = Some(program::upload(&api, local).await?);
         request.code.clear();
@@ -94,7 +97,7 @@ async fn send(
     api.deploy_application(request).await
 }
 
-/// A request with only the spec and the code. Uploads the files of a Flink program.
+/// A request with only the spec and the code. Uploads the files of a Flink program, and the jars of a script.
 async fn with_code(
     config: &Config,
     api: &Api,
@@ -103,6 +106,13 @@ async fn with_code(
 ) -> anyhow::Result<v1::DeployApplicationRequest> {
     let mut request = v1::DeployApplicationRequest::default();
     if let Some(local) = program::find(api, definition, &spec).await? {
+        if local.program.kind() == v1::program::Kind::Sql {
+            request.python = match definition.python(config, &spec) {
+                // Flink's parser may accept it. Otherwise the job manager reports it.
+                Err(error) if is_unparsable(&error) => None,
+                python => python?,
+            };
+        }
         request.program = Some(program::upload(api, local).await?);
     } else {
         request.python = definition.python(config, &spec)?;
@@ -110,6 +120,10 @@ async fn with_code(
     }
     request.spec = Some(spec);
     Ok(request)
+}
+
+fn is_unparsable(error: &anyhow::Error) -> bool {
+    problem_of(error).is_some_and(|problem| matches!(problem.code, ErrorCode::SqlSyntax | ErrorCode::SqlUnsupported))
 }
 
 /// A script or program replaces only the code of an existing application. Returns the version that supplied

@@ -7,8 +7,9 @@ pub mod test;
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use weir_application::spec::{
     CHECKPOINT_INTERVAL_SETTING, DEFAULT_CHECKPOINT_INTERVAL, PARALLELISM_SETTING, SpecExt,
     program_kind,
@@ -24,14 +25,23 @@ use super::args::Overrides;
 use super::definition::{Definition, properties};
 use super::notebook::Conversion;
 use crate::embedded::EmbeddedCluster;
+use crate::java::Resolver;
 use crate::settings;
-use crate::sql::hosted::{self, Hosted, Venue};
+use crate::sql::hosted::{Hosted, Script, Venue};
 
 type Planner<T> = fn(&str, SessionDefaults, &Properties, Environment) -> weir_sql::Result<T>;
 
 struct LocalApplication {
     definition: Definition,
     spec: v1::ApplicationSpec,
+    java: Arc<Resolver>,
+}
+
+/// An application's job, without its side effects.
+struct LocalPreview {
+    plan: Preview,
+    /// Keeps the job's jars.
+    _java: Arc<Resolver>,
 }
 
 impl LocalApplication {
@@ -52,7 +62,8 @@ impl LocalApplication {
             "{}: the code is in S3; without a service, it must be a local file",
             path.display()
         );
-        Ok(Self { definition, spec })
+        let java = Arc::new(Resolver::new(config, &spec.flink_version).beside(&definition.files()));
+        Ok(Self { definition, spec, java })
     }
 
     fn is_program(&self) -> bool {
@@ -92,20 +103,10 @@ impl LocalApplication {
         options.extend(
             savepoint.map(|path| ("execution.state-recovery.path".to_owned(), path.to_owned())),
         );
-        let defaults = SessionDefaults {
-            options,
-            ..SessionDefaults::new(CONNECTORS)
-        };
         let (files, properties) = (self.definition.files(), properties(&self.spec));
         let files: Vec<&Path> = files.iter().map(AsRef::as_ref).collect();
-        let found = hosted::detect(
-            &script,
-            &files,
-            &defaults,
-            Some(&properties),
-            Venue::Local(config),
-        )
-        .await;
+        let script = Script::new(&script, &files, options, Some(&properties));
+        let found = script.hosted(Venue::Local(config), Some(&self.java)).await;
         found.map_err(|error| self.definition.explain(error))
     }
 
@@ -132,6 +133,7 @@ impl LocalApplication {
                 .definition
                 .python(config, &self.spec)?
                 .unwrap_or_default(),
+            java: Some(self.java.clone()),
             ..Environment::default()
         };
         let script = String::from_utf8(self.definition.code()?)?;
@@ -140,19 +142,21 @@ impl LocalApplication {
     }
 }
 
-/// The application's job, without its side effects.
 async fn plan_preview(
     config: &Config,
     path: &Path,
     overrides: Overrides,
-) -> anyhow::Result<Preview> {
+) -> anyhow::Result<LocalPreview> {
     let application = LocalApplication::read(config, path, overrides)?;
+    let path = path.display();
     ensure!(
-        !application.is_program() && application.hosted(config, None).await?.is_none(),
-        "{}: tests and previews of Flink programs and of SQL that needs Java are not supported, \
-         because their tables cannot be replaced; use `weir run --local`",
-        path.display()
+        !application.is_program(),
+        "{path}: tests and previews of Flink programs are not supported, because their tables \
+         cannot be replaced; use `weir run --local`"
     );
+    if let Some(Hosted { warning, .. }) = application.hosted(config, None).await? {
+        bail!("{path}: tests and previews are not supported, because {warning}; use `weir run --local`");
+    }
     let planned = application.plan(config, weir_sql::plan_application_or_query)?;
     let mut graph = planned.graph;
     // A restore could claim the savepoint, and delete it.
@@ -162,11 +166,17 @@ async fn plan_preview(
     );
     weir_trial::check_names(&graph)?;
     super::text::warn(&std::mem::take(&mut graph.warnings));
+    if let Some(environment) = &mut graph.java {
+        application.java.provide(environment).await?;
+    }
     let mut preview = Preview::of(graph, CONNECTORS)?;
     for sink in &mut preview.sinks {
         sink.updating &= !planned.is_append_only_query;
     }
-    Ok(preview)
+    Ok(LocalPreview {
+        plan: preview,
+        _java: application.java,
+    })
 }
 
 /// Starts a cluster with room for `graph`, which runs with the user's rights.

@@ -1,4 +1,4 @@
-//! Application code that is a Flink program on this machine: finds its files and uploads them.
+//! Application code that is a Flink program or a script with jars on this machine: finds its files and uploads them.
 
 use std::path::Path;
 
@@ -6,25 +6,25 @@ use indicatif::HumanBytes;
 use weir_application::spec::SpecError;
 use weir_application::spec::program_kind;
 use weir_common::problem::{ErrorCode, Problem};
-use weir_connectors::CONNECTORS;
 use weir_proto::v1;
-use weir_sql::SessionDefaults;
+use weir_sql::java::script_jars;
 
 use super::api::Api;
 use super::definition::{Definition, properties};
 use super::progress::Progress;
 use super::text;
+use crate::java;
 use crate::program::{self, LocalProgram, ProgramArgs};
-use crate::sql::hosted::{self, Venue};
+use crate::sql::hosted::{Script, Venue};
 
-/// `None` for a native script, and for code that the job manager reads from S3.
+/// `None` for a native script without local jars, and for code that the job manager reads from S3.
 pub async fn find(
     api: &Api,
     definition: &Definition,
     spec: &v1::ApplicationSpec,
 ) -> anyhow::Result<Option<LocalProgram>> {
     if program_kind(&spec.code).is_none() {
-        return hosted_script(Venue::Cluster(&api.cluster), definition, spec).await;
+        return of_script(api, Venue::Cluster(&api.cluster), definition, spec).await;
     }
     let load = |path: &Path| program::load(&ProgramArgs::default(), path);
     let loaded = definition.local_code().as_deref().map(load).transpose();
@@ -37,27 +37,46 @@ pub async fn find(
     })
 }
 
-/// `None` for a native script.
-pub async fn hosted_script(
+/// `None` if the job manager needs only the script's text.
+pub async fn of_script(
+    api: &Api,
     venue: Venue<'_>,
     definition: &Definition,
     spec: &v1::ApplicationSpec,
 ) -> anyhow::Result<Option<LocalProgram>> {
-    let script = String::from_utf8(definition.code()?)?;
-    let defaults = SessionDefaults {
-        connectors: CONNECTORS,
-        default_parallelism: 0,
-        options: spec.settings.clone(),
-    };
+    let text = String::from_utf8(definition.code()?)?;
     let (files, properties) = (definition.files(), properties(spec));
     let files: Vec<&Path> = files.iter().map(AsRef::as_ref).collect();
-    let hosted = hosted::detect(&script, &files, &defaults, Some(&properties), venue).await;
-    Ok(hosted
-        .map_err(|error| definition.explain(error))?
-        .map(|hosted| {
+    let script = Script::new(&text, &files, spec.settings.clone(), Some(&properties));
+    let program = with_jars(api, venue, &script).await;
+    program.map_err(|error| definition.explain(error))
+}
+
+/// The job manager decides whether the script is native, so this needs no JVM.
+async fn with_jars(api: &Api, venue: Venue<'_>, script: &Script<'_>) -> anyhow::Result<Option<LocalProgram>> {
+    // The detection or the job manager reports a script that cannot be read.
+    let own = script_jars(script.text, &script.defaults, script.properties).unwrap_or_default();
+    if own.is_empty() || !java::is_supported(&api.cluster).await? {
+        let Some(hosted) = script.hosted(venue, None).await? else {
+            return Ok(None);
+        };
+        // A newer cluster returns the warning.
+        if !java::is_supported(&api.cluster).await? {
             text::warn(&[hosted.warning]);
-            hosted.program
-        }))
+        }
+        return Ok(Some(hosted.program));
+    }
+    // If it is hosted after all, it needs the jars of built-in connectors too.
+    let mut jars = match script.detect(Venue::ClusterWithHostedState, None).await {
+        Ok(Some(hosted)) => hosted.jars,
+        _ => own.clone(),
+    };
+    let needs_java = !matches!(script.detect(venue, None).await, Ok(None));
+    jars.retain(|jar| {
+        let is_required = needs_java && own.contains(jar);
+        !jar.path.starts_with("s3://") && (is_required || script.locate(jar).is_ok())
+    });
+    (!jars.is_empty()).then(|| script.program(&jars)).transpose()
 }
 
 /// Returns `DeployApplicationRequest.program`.

@@ -1,4 +1,4 @@
-//! SQL scripts that need Java. They are Flink programs with a built-in main class.
+//! SQL scripts that cannot run natively. They are Flink programs with a built-in main class.
 
 mod output;
 
@@ -6,20 +6,22 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::Context;
 use weir_common::config::Config;
 use weir_common::problem::{Action, Problem};
 use weir_connectors::CONNECTORS;
 use weir_jvm::Exported;
 use weir_proto::v1::{self, program::Kind};
 use weir_session::Cluster;
+use weir_session::jobs::PROFILE;
 use weir_snapshot::{ManifestError, SnapshotError};
-use weir_sql::java::{Jar, deciding_snapshot};
-use weir_sql::{Properties, SessionDefaults};
+use weir_sql::java::{HostedScript, Jar, deciding_snapshot, needs_flink, script_setting};
+use weir_sql::{Environment, Properties, SessionDefaults};
 
 use crate::args::{SqlCommand, key_values};
 use crate::embedded::EmbeddedCluster;
 use crate::errors::problem_of;
+use crate::java::{Resolver, check_jar, locate};
 use crate::program::{self, Files, LocalProgram, RunOptions, Target};
 use crate::roles::Interrupts;
 use crate::terminal::notice;
@@ -39,6 +41,8 @@ pub enum Venue<'a> {
     Local(&'a Config),
     /// It has the shared catalog, and may be alone in having access to the state.
     Cluster(&'a Cluster),
+    /// Likewise, but the statements run one by one, so the script cannot start again after a refusal.
+    Session(&'a Config, &'a Cluster),
     /// A cluster whose refusal [`asks_for_hosting`].
     ClusterWithHostedState,
 }
@@ -48,93 +52,130 @@ pub fn asks_for_hosting(error: &anyhow::Error) -> bool {
     problem_of(error).is_some_and(|problem| problem.offers(Action::HostScript))
 }
 
-/// `None` if the script is native. Relative jars are looked up beside `files`, and then in the
-/// working directory.
-pub async fn detect(
-    script: &str,
-    files: &[&Path],
-    defaults: &SessionDefaults,
-    properties: Option<&Properties>,
-    venue: Venue<'_>,
-) -> anyhow::Result<Option<Hosted>> {
-    let (cluster, has_hosted_state) = match venue {
-        Venue::Local(config) => match deciding_snapshot(script, defaults, properties) {
-            Some(path) => (None, is_hosted_state(config, &path).await),
-            None => (None, false),
-        },
-        Venue::Cluster(cluster) => (Some(cluster), false),
-        Venue::ClusterWithHostedState => (None, true),
-    };
-    let hosted =
-        weir_session::hosted::detect(script, defaults, properties, cluster, has_hosted_state).await;
-    let Some(hosted) = hosted.map_err(Problem::from)? else {
-        return Ok(None);
-    };
-    let mut known = Files::default();
-    let mut jars = Vec::new();
-    for jar in &hosted.jars {
-        let found = locate(jar, files).and_then(|path| known.add(path));
-        let place = jar.line.map(|line| format!("line {line}: "));
-        let place = place.unwrap_or_default();
-        jars.push(found.with_context(|| format!("{place}cannot load the jar '{}'", jar.path))?);
-    }
-    let name = files.first().and_then(|it| it.file_name());
-    let name = name.map_or("script.sql".into(), |it| it.to_string_lossy());
-    let program = v1::Program {
-        code: Some(known.add_content(&name, script.as_bytes())?),
-        kind: Kind::Sql.into(),
-        jars,
-        settings: defaults.options.clone().into_iter().collect(),
-        ..Default::default()
-    };
-    Ok(Some(Hosted {
-        program: LocalProgram {
-            program,
-            files: known,
-        },
-        warning: hosted.warning(),
-    }))
+/// A whole script, with what it is planned with.
+pub struct Script<'a> {
+    pub text: &'a str,
+    /// Relative jars are looked up beside them.
+    pub files: &'a [&'a Path],
+    pub defaults: SessionDefaults,
+    pub properties: Option<&'a Properties>,
+    /// Those of the defaults that a hosted script takes along.
+    settings: BTreeMap<String, String>,
 }
 
-/// An unreadable snapshot is reported when the job is submitted.
-async fn is_hosted_state(config: &Config, path: &str) -> bool {
-    match weir_snapshot::locate(path, &config.s3).await {
-        Ok(located) => weir_layout::hosted::is_hosted(&located.manifest),
-        Err(error) => matches!(
-            error,
-            SnapshotError::Manifest {
+impl<'a> Script<'a> {
+    pub fn new(
+        text: &'a str,
+        files: &'a [&'a Path],
+        settings: BTreeMap<String, String>,
+        properties: Option<&'a Properties>,
+    ) -> Self {
+        let defaults = SessionDefaults {
+            connectors: CONNECTORS,
+            default_parallelism: 0,
+            options: settings.clone(),
+        };
+        Self { text, files, defaults, properties, settings }
+    }
+
+    /// For a command with `--set` flags.
+    pub fn of_command(config: &Config, text: &'a str, files: &'a [&'a Path], flags: &[String]) -> anyhow::Result<Self> {
+        let flags = key_values("--set", flags)?.into_iter().collect();
+        let mut script = Self::new(text, files, flags, None);
+        // A program gets the job defaults when it starts, below --parallelism.
+        let job_defaults = config.job_defaults.clone().into_iter();
+        script.defaults.options = job_defaults.chain(script.settings.clone()).collect();
+        Ok(script)
+    }
+
+    /// `None` if the script is native. Without `java`, one that needs Java is hosted.
+    pub async fn hosted(&self, venue: Venue<'_>, java: Option<&Arc<Resolver>>) -> anyhow::Result<Option<Hosted>> {
+        let Some(hosted) = self.detect(venue, java).await? else {
+            return Ok(None);
+        };
+        Ok(Some(Hosted {
+            program: self.program(&hosted.jars)?,
+            warning: hosted.warning(),
+        }))
+    }
+
+    /// Like [`Self::hosted`], without loading the jars.
+    pub async fn detect(&self, venue: Venue<'_>, java: Option<&Arc<Resolver>>) -> anyhow::Result<Option<HostedScript>> {
+        let mut environment = Environment::default();
+        if let Some(java) = java {
+            java.set_profile(&script_setting(self.text, &self.defaults, PROFILE).unwrap_or_default());
+            environment.java = Some(java.clone());
+        }
+        let cluster = match venue {
+            Venue::Local(config) => {
+                environment.has_hosted_state = self.has_hosted_state(config).await == Some(true);
+                None
+            }
+            Venue::Session(config, cluster) => {
+                match self.has_hosted_state(config).await {
+                    Some(is_hosted) => environment.has_hosted_state = is_hosted,
+                    // It may be from a release that hosted every script with Java code.
+                    None if self.can_be_hosted() => environment.java = None,
+                    None => {}
+                }
+                Some(cluster)
+            }
+            Venue::Cluster(cluster) => Some(cluster),
+            Venue::ClusterWithHostedState => {
+                environment.has_hosted_state = true;
+                None
+            }
+        };
+        let found = weir_session::hosted::detect(self.text, &self.defaults, self.properties, cluster, environment);
+        Ok(found.await.map_err(Problem::from)?)
+    }
+
+    /// The script as a program with these jars.
+    pub fn program(&self, jars: &[Jar]) -> anyhow::Result<LocalProgram> {
+        let mut files = Files::default();
+        let mut artifacts = Vec::new();
+        for jar in jars {
+            let found = self.locate(jar).and_then(|path| files.add(path));
+            let place = jar.line.map(|line| format!("line {line}: "));
+            let place = place.unwrap_or_default();
+            artifacts.push(found.with_context(|| format!("{place}cannot load the jar '{}'", jar.path))?);
+        }
+        let name = self.files.first().and_then(|file| file.file_name());
+        let name = name.map_or("script.sql".into(), |name| name.to_string_lossy());
+        let program = v1::Program {
+            code: Some(files.add_content(&name, self.text.as_bytes())?),
+            kind: Kind::Sql.into(),
+            jars: artifacts,
+            settings: self.settings.clone(),
+            ..Default::default()
+        };
+        Ok(LocalProgram { program, files })
+    }
+
+    pub fn locate(&self, jar: &Jar) -> anyhow::Result<PathBuf> {
+        let path = locate(&jar.path, self.files)?;
+        check_jar(&path)?;
+        Ok(path)
+    }
+
+    fn can_be_hosted(&self) -> bool {
+        needs_flink(self.text, &self.defaults, self.properties, &Environment::default()).is_ok()
+    }
+
+    /// `None` if this process cannot read the snapshot. A wrong path is reported when the job is submitted.
+    async fn has_hosted_state(&self, config: &Config) -> Option<bool> {
+        let Some(path) = deciding_snapshot(self.text, &self.defaults, self.properties) else {
+            return Some(false);
+        };
+        match weir_snapshot::locate(&path, &config.s3).await {
+            Ok(located) => Some(weir_layout::hosted::is_hosted(&located.manifest)),
+            Err(SnapshotError::Manifest {
                 source: ManifestError::Flink,
                 ..
-            }
-        ),
+            }) => Some(true),
+            Err(_) => None,
+        }
     }
-}
-
-/// [`detect`] for a command with `--set` flags.
-pub async fn detect_for_command(
-    config: &Config,
-    script: &str,
-    files: &[&Path],
-    flags: &[String],
-    venue: Venue<'_>,
-) -> anyhow::Result<Option<Hosted>> {
-    let flags: BTreeMap<String, String> = key_values("--set", flags)?.into_iter().collect();
-    let defaults = SessionDefaults {
-        connectors: CONNECTORS,
-        default_parallelism: 0,
-        options: config
-            .job_defaults
-            .clone()
-            .into_iter()
-            .chain(flags.clone())
-            .collect(),
-    };
-    let mut hosted = detect(script, files, &defaults, None, venue).await?;
-    if let Some(hosted) = &mut hosted {
-        // The job defaults are added when the program starts, below --parallelism.
-        hosted.program.program.settings = flags.into_iter().collect();
-    }
-    Ok(hosted)
 }
 
 /// `weir sql` for a hosted script.
@@ -165,32 +206,4 @@ pub(super) async fn run(
     let target = Target { client, embedded };
     let result = program::run(config, local, target, options, &mut interrupts).await;
     output.take_error().map_or(result, Err)
-}
-
-fn locate(jar: &Jar, files: &[&Path]) -> anyhow::Result<PathBuf> {
-    let path = match jar.path.split_once(':') {
-        Some(("file", rest)) => rest.strip_prefix("//").unwrap_or(rest),
-        Some((scheme, rest)) if rest.starts_with("//") => {
-            bail!(
-                "{scheme}:// is not supported for jars; download the file and name its local path"
-            )
-        }
-        _ => &jar.path,
-    };
-    let directories = files.iter().filter_map(|it| it.parent());
-    let mut candidates = directories.chain([Path::new("")]).map(|it| it.join(path));
-    let found = candidates.find(|it| it.exists()).context(
-        "the file does not exist; a relative path is looked up beside the script and in the working directory",
-    )?;
-    ensure!(is_zip(&found), "it is not a jar file");
-    Ok(found)
-}
-
-fn is_zip(path: &Path) -> bool {
-    use weir_flink::{Package, PackageError};
-    // A jar may contain only resources.
-    matches!(
-        Package::inspect(path),
-        Ok(_) | Err(PackageError::NoProgram { .. })
-    )
 }

@@ -29,6 +29,7 @@ use crate::args::SqlCommand;
 use crate::client;
 use crate::embedded::EmbeddedCluster;
 use crate::errors::Interrupted;
+use crate::java;
 use crate::python::{Packer, Resolver};
 use crate::roles::Interrupts;
 use crate::settings;
@@ -83,39 +84,48 @@ async fn run_on(
     embedded: Option<&EmbeddedCluster>,
     mut interrupts: Interrupts,
 ) -> anyhow::Result<()> {
-    if let Some(script) = input.whole_script() {
+    let java = java_resolver(&config, command)?;
+    if let Some(text) = input.whole_script() {
         let client = connect(&mut config, command, embedded)?;
-        let files: Vec<&Path> = command
-            .file
-            .iter()
-            .chain(&command.init)
-            .map(|it| it.as_path())
-            .collect();
+        let (files, properties) = (script_files(command), crate::app::property_flags(&command.property)?);
+        let mut script = hosted::Script::of_command(&config, &text, &files, &command.settings)?;
+        script.properties = properties.as_ref();
         let venue = match embedded {
             Some(_) => hosted::Venue::Local(&config),
-            None => hosted::Venue::Cluster(&client),
+            None => hosted::Venue::Session(&config, &client),
         };
         let found = tokio::select! {
-            found = hosted::detect_for_command(&config, &script, &files, &command.settings, venue) => found?,
+            found = script.hosted(venue, Some(&java)) => found?,
             () = interrupts.next() => anyhow::bail!(Interrupted("interrupted while waiting for the shared catalog")),
         };
         if let Some(found) = found {
             anyhow::ensure!(
                 command.property.is_empty(),
-                "the script needs Java; pass --property to `weir run --local` instead"
+                "{}; pass --property to `weir run --local` instead",
+                found.warning
             );
             return hosted::run(&config, command, found, (client, embedded), interrupts).await;
         }
     }
     let interactive = input.script.is_none();
-    let mut shell = open_shell(config, command, interactive, embedded, interrupts).await?;
-    if !interactive {
-        shell.session.ignore_jars();
-    }
+    let mut shell = open_shell(config, command, interactive, embedded, java, interrupts).await?;
     let ran = run_input(&mut shell, input).await;
     let savepoints = embedded.map(EmbeddedCluster::savepoint_directory);
     let closed = close_shell(&mut shell, savepoints.as_deref()).await;
     ran.and(closed)
+}
+
+fn script_files(command: &SqlCommand) -> Vec<&Path> {
+    let files = command.file.iter().chain(&command.init);
+    files.map(AsRef::as_ref).collect()
+}
+
+pub fn java_resolver(config: &Config, command: &SqlCommand) -> anyhow::Result<Arc<java::Resolver>> {
+    let mut resolver = java::Resolver::new(config, command.flink.as_deref().unwrap_or_default());
+    if !command.jobmanager.is_empty() {
+        resolver = resolver.on_cluster(&client::connect(config, &command.jobmanager)?);
+    }
+    Ok(Arc::new(resolver.beside(&script_files(command)).interruptible()))
 }
 
 fn connect(
@@ -173,6 +183,7 @@ pub async fn open_shell(
     command: &SqlCommand,
     interactive: bool,
     embedded: Option<&EmbeddedCluster>,
+    java: Arc<java::Resolver>,
     interrupts: Interrupts,
 ) -> anyhow::Result<SqlShell> {
     let flags = settings::parse(&command.settings)?;
@@ -181,8 +192,8 @@ pub async fn open_shell(
         interrupts,
         quiet: command.quiet,
     };
-    let scripts = command.file.iter().chain(&command.init);
-    let packer = Packer::new(&config, scripts.map(|path| path.as_path()));
+    runner.client.jars = Some(java.clone());
+    let packer = Packer::new(&config, script_files(command));
     let mut of_cluster = runner.cluster_defaults().await?;
     if command.parallelism.is_some() {
         of_cluster.remove(PARALLELISM);
@@ -201,8 +212,10 @@ pub async fn open_shell(
         options: settings::merged(options, flags),
     })?;
     session.set_python_resolver(Arc::new(Resolver::new(packer)));
+    session.use_java(java.clone());
     Ok(SqlShell {
         session,
+        java,
         catalog: embedded.is_none().then(CatalogCopy::default),
         runner,
         format: command.format,

@@ -63,7 +63,7 @@ pub async fn run(shell: &mut SqlShell) -> anyhow::Result<()> {
     loop {
         shell.detached.report_ended(&mut shell.runner).await;
         shell.session.follow_shared_catalog();
-        editor = editor.with_completer(Box::new(SqlCompleter::new(shell.session.names())));
+        editor = editor.with_completer(Box::new(SqlCompleter::new(shell.names())));
         let signal;
         // The editor blocks; the cluster needs this thread.
         (editor, signal) = tokio::task::spawn_blocking(move || {

@@ -1,18 +1,21 @@
 //! Executes the statements of a session in order.
 
 use std::io::Write;
+use std::sync::Arc;
 
 use weir_common::problem::Problem;
 use weir_expr::Zone;
 use weir_session::executor::{self, Outcome, Planned};
+use weir_session::jobs::PROFILE;
 use weir_session::{CatalogCopy, SubmittedJob};
-use weir_sql::{PlannedQuery, Session, Spanned};
+use weir_sql::{PlannedQuery, Session, SessionNames, Spanned};
 
 use super::background::BackgroundJobs;
 use super::job::{Job, JobRunner};
 use super::render::{Display, print_rows};
 use crate::args::{ResultMode, RowFormat};
 use crate::errors::Interrupted;
+use crate::java::{Recollection, Resolver};
 
 /// Default of 'sql-client.execution.max-table-result.rows'.
 const TABLE_ROWS: usize = 1000;
@@ -20,6 +23,7 @@ const TABLE_ROWS: usize = 1000;
 /// A session with the cluster that its jobs run on.
 pub struct SqlShell {
     pub session: Session,
+    pub java: Arc<Resolver>,
     /// Absent with an embedded cluster.
     pub catalog: Option<CatalogCopy>,
     pub runner: JobRunner,
@@ -59,6 +63,10 @@ impl SqlShell {
     }
 
     pub async fn plan(&mut self, statement: &Spanned) -> anyhow::Result<Planned> {
+        self.java.set_profile(self.session.options().get(PROFILE).unwrap_or_default());
+        if self.interactive {
+            self.java.refresh();
+        }
         let (cluster, catalog) = (&self.runner.client, self.catalog.as_mut());
         tokio::select! {
             biased;
@@ -69,6 +77,14 @@ impl SqlShell {
                 Err(Interrupted("interrupted while waiting for the shared catalog").into())
             }
         }
+    }
+
+    /// For completion.
+    pub fn names(&mut self) -> SessionNames {
+        self.session.use_java(Arc::new(Recollection(self.java.clone())));
+        let names = self.session.names();
+        self.session.use_java(self.java.clone());
+        names
     }
 
     pub async fn start(&mut self, planned: Planned) -> anyhow::Result<Outcome> {

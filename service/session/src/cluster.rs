@@ -1,6 +1,7 @@
 //! The calls about jobs that statements and commands make.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use tokio::sync::oneshot;
 use tonic::Code;
@@ -20,6 +21,15 @@ pub struct Cluster {
     /// Of a cluster that ends with this process: the checkpoint directory of jobs that set none. It is not a
     /// session setting, because that would turn on checkpoints and restarts.
     pub temporary_checkpoints: Option<String>,
+    /// Set if graphs can name jars that the cluster does not have yet.
+    pub jars: Option<Arc<dyn LocalJars>>,
+}
+
+/// Jars on the client's machine.
+#[tonic::async_trait]
+pub trait LocalJars: std::fmt::Debug + Send + Sync {
+    /// Makes the jars of a job that is about to be submitted available to its cluster.
+    async fn deliver(&self, environment: &mut v1::JavaEnvironment) -> Result<()>;
 }
 
 /// A job that the cluster has accepted.
@@ -35,6 +45,7 @@ impl Cluster {
         Self {
             client,
             temporary_checkpoints: None,
+            jars: None,
         }
     }
 
@@ -53,7 +64,10 @@ impl Cluster {
     }
 
     /// If this future is dropped, the job is cancelled, because nobody would know of it.
-    pub async fn submit_graph(&self, graph: v1::JobGraph, id_prefix: &str) -> Result<SubmittedJob> {
+    pub async fn submit_graph(&self, mut graph: v1::JobGraph, id_prefix: &str) -> Result<SubmittedJob> {
+        if let (Some(jars), Some(environment)) = (&self.jars, &mut graph.java) {
+            jars.deliver(environment).await?;
+        }
         let (cluster, (sender, receiver)) = (self.clone(), oneshot::channel());
         let request_id = format!("{id_prefix}{}", uuid::Uuid::new_v4());
         tokio::spawn(async move {

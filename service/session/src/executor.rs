@@ -127,9 +127,13 @@ impl Planned {
     pub fn preview(&mut self, connectors: ConnectorRegistry) -> Result<Option<Preview>, Problem> {
         match &mut self.result {
             StatementResult::Job(job) => {
+                preview::check_sources(&job.graph)?;
                 return Preview::of(job.graph.clone(), connectors).map(Some);
             }
-            StatementResult::Query(query) => preview::isolate(&mut query.graph, connectors),
+            StatementResult::Query(query) => {
+                preview::check_sources(&query.graph)?;
+                preview::isolate(&mut query.graph, connectors);
+            }
             _ => {}
         }
         Ok(None)

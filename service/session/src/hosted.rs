@@ -1,4 +1,4 @@
-//! Scripts that need Java. Flink's planner executes their statements in a JVM, which the front end supplies.
+//! Scripts that cannot run natively. Flink's planner executes their statements in a JVM, which the front end supplies.
 
 use serde::Deserialize;
 use weir_sql::java::{HostedScript, needs_flink};
@@ -16,19 +16,17 @@ pub async fn detect(
     defaults: &SessionDefaults,
     properties: Option<&Properties>,
     cluster: Option<&Cluster>,
-    has_hosted_state: bool,
+    mut environment: Environment,
 ) -> Result<Option<HostedScript>, PlanError> {
-    let mut environment = Environment {
-        has_hosted_state,
-        ..Environment::default()
-    };
-    let hosted = needs_flink(script, defaults, properties, &environment)?;
+    let java = environment.java.take();
     // Most scripts name no jar, and need not wait for the catalog.
-    let Some(cluster) = cluster.filter(|_| hosted.is_some()) else {
-        return Ok(hosted);
-    };
-    // The native planner may only have lacked the tables of the shared catalog.
-    environment.catalog = CatalogCopy::default().read(cluster).await?;
+    if matches!(needs_flink(script, defaults, properties, &environment), Ok(None)) {
+        return Ok(None);
+    }
+    environment.java = java;
+    if let Some(cluster) = cluster {
+        environment.catalog = CatalogCopy::default().read(cluster).await?;
+    }
     Ok(needs_flink(script, defaults, properties, &environment)?)
 }
 

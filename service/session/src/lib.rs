@@ -18,8 +18,8 @@ mod service;
 pub mod values;
 
 pub use catalog::CatalogCopy;
-pub use cluster::{Cluster, SubmittedJob};
+pub use cluster::{Cluster, LocalJars, SubmittedJob};
 pub use completion::Completer;
 pub use service::sample::SampleBuilder;
 pub use service::state_tables::{StoredTable, column_list, declare_state};
-pub use service::{QUERY_REQUEST_PREFIX, SqlApi};
+pub use service::{JavaProvider, QUERY_REQUEST_PREFIX, SqlApi};

@@ -5,6 +5,7 @@ use arrow::datatypes::SchemaRef;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_connectors_api::{Accepts, ConnectorRegistry, OVERWRITE_OPTION};
 use weir_dataflow::schema::decode_schema;
+use weir_proto::v1::jar_table_description::Changes;
 use weir_proto::v1::{self, operator::Kind};
 
 use crate::results::COLLECT;
@@ -28,7 +29,7 @@ pub struct ReplacedSink {
 }
 
 impl Preview {
-    /// The sinks' constraints, such as NOT NULL, still apply.
+    /// The sinks' constraints, such as NOT NULL, still apply. Unless the sources are replaced too, call [`check_sources`].
     pub fn of(mut graph: v1::JobGraph, connectors: ConnectorRegistry) -> Result<Self, Problem> {
         if graph.hosted.is_some() {
             let message = "a preview of a Flink program is not supported, because its sinks cannot be replaced";
@@ -44,15 +45,44 @@ impl Preview {
                 })?);
             }
         }
+        graph.remove_unused_hosted_vertices();
         graph.name = format!("preview of {}", graph.name);
         Ok(Self { graph, sinks })
+    }
+}
+
+/// Refuses a jar's source unless it is known to leave other readers of its table undisturbed.
+pub fn check_sources(graph: &v1::JobGraph) -> Result<(), Problem> {
+    for operator in graph.vertices.iter().flat_map(|vertex| &vertex.chain) {
+        if let Some(Kind::Source(source)) = &operator.kind
+            && let Some(effect) = jar_side_effect(source)
+        {
+            let message = format!(
+                "cannot preview or sample table '{}': its connector '{}' {effect}; use a test with given rows, or run the \
+                 statement with `weir sql`",
+                source.table, source.connector
+            );
+            return Err(Problem::new(ErrorCode::SqlUnsupported, message));
+        }
+    }
+    Ok(())
+}
+
+fn jar_side_effect(source: &v1::Source) -> Option<&'static str> {
+    source.jar.as_ref()?;
+    match source.connector.as_str() {
+        "paimon" if source.options.contains_key("consumer-id") => Some("would move the position of its 'consumer-id'"),
+        "iceberg" | "paimon" => None,
+        _ => Some("runs from a jar and could disturb a running reader, for example by advancing its replication slot"),
     }
 }
 
 /// Removes all side effects except those of sinks.
 pub(crate) fn isolate(graph: &mut v1::JobGraph, connectors: ConnectorRegistry) {
     for operator in operators(graph) {
-        if let Kind::Source(source) = operator {
+        if let Kind::Source(source) = operator
+            && source.jar.is_none()
+        {
             connectors.disable_side_effects(source);
         }
     }
@@ -72,7 +102,13 @@ fn replace(
     let schema = decode_schema(&sink.schema)?;
     // The planner has added it, and a table may not have it.
     sink.options.remove(OVERWRITE_OPTION);
-    let accepts = if sink.connector == COLLECT {
+    let accepts = if let Some(jar) = sink.jar.take() {
+        match jar.description.unwrap_or_default().changes() {
+            Changes::Inserts => Accepts::InsertOnly,
+            Changes::Upserts => Accepts::Upsert,
+            Changes::All | Changes::Unspecified => Accepts::All,
+        }
+    } else if sink.connector == COLLECT {
         Accepts::All
     } else {
         connectors
@@ -96,4 +132,28 @@ fn operators(graph: &mut v1::JobGraph) -> impl Iterator<Item = &mut Kind> {
         .iter_mut()
         .flat_map(|vertex| &mut vertex.chain);
     operators.filter_map(|operator| operator.kind.as_mut())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_jars_that_leave_no_position_are_read() {
+        for (connector, option, is_read) in [
+            ("iceberg", "streaming", true),
+            ("paimon", "path", true),
+            ("paimon", "consumer-id", false),
+            ("postgres-cdc", "slot.name", false),
+        ] {
+            let source = v1::Source {
+                connector: connector.to_owned(),
+                options: [(option.to_owned(), "a".to_owned())].into(),
+                jar: Some(Box::default()),
+                ..Default::default()
+            };
+            assert_eq!(jar_side_effect(&source).is_none(), is_read, "{connector}");
+        }
+        assert_eq!(jar_side_effect(&v1::Source::default()), None);
+    }
 }

@@ -2,6 +2,7 @@
 
 mod clients;
 mod front_ends;
+mod java;
 mod preview;
 mod rest;
 mod service;

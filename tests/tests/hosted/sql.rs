@@ -4,15 +4,22 @@ mod connectors;
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use weir_tests::eventually::eventually;
 use weir_tests::hosted::{environment, finish, jar, library, repository, weir};
+use weir_tests::process::{isolate, weir_binary};
 use weir_tests::rows::read_lines;
 use weir_tests::said::Said;
 use weir_tests::service::{Service, ServiceOptions, TIMEOUT};
+use weir_tests::terminal::Terminal;
+
+use crate::compatibility::python;
+use crate::compatibility::release::checkout;
 
 const EXAMPLE: &str = "examples/java-function";
 const FUNCTION: &str = "CREATE FUNCTION mask AS 'example.MaskEmail' USING JAR 'functions.jar';\n";
+const ON_FLINK: &str = "SET 'table.exec.planner' = 'flink'; ";
 
 fn add_jar(directory: &Path, line: &str) {
     library(line);
@@ -60,11 +67,11 @@ pub fn service() -> Service {
 
 #[test]
 #[ignore = "long: make test-full"]
-fn the_example_prints_what_its_readme_says() {
+fn the_example_prints_what_its_readme_says_on_flinks_planner() {
     let script = fs::read_to_string(repository().join(EXAMPLE).join("orders.sql")).unwrap();
-    let said = run(&script, "2.3");
+    let said = run(&format!("{ON_FLINK}{script}"), "2.3");
     assert_eq!(sorted(said.fine()), sorted(&documented_output(EXAMPLE)));
-    let warning = "warning: the script runs on Flink's planner in a JVM, not natively: line 2";
+    let warning = "warning: the script runs on Flink's planner in a JVM, not natively";
     assert!(said.err.contains(warning), "{}", said.err);
 }
 
@@ -79,7 +86,7 @@ SHOW USER FUNCTIONS;
 EXPLAIN SELECT mask(e) FROM t;
 SELECT e,
   absent FROM t;";
-    let said = run(&format!("{FUNCTION}{script}"), "1.20");
+    let said = run(&format!("{ON_FLINK}{FUNCTION}{script}"), "1.20");
     let lines: Vec<_> = said.out.lines().collect();
     let expected = [
         r#"{"e":"b***@b","zero":"1970-01-01 09:00:00.000"}"#,
@@ -87,7 +94,7 @@ SELECT e,
         r#"{"function name":"mask"}"#,
     ];
     assert_eq!(lines.get(..3), Some(&expected[..]), "{}", said.err);
-    assert!(lines[3].contains("the function 'example.MaskEmail' is a Java or Scala class"));
+    assert!(lines[3].contains("'table.exec.planner' is 'flink'"));
     assert!(lines[3].contains("== Optimized Execution Plan =="));
     assert_eq!(said.code, Some(1));
     assert!(said.err.contains("line 9, column 3: "), "{}", said.err);
@@ -117,11 +124,12 @@ fn scripts_that_need_no_jvm_do_not_start_one() {
         said.err
     );
     without_java("SELECT LENGHT('a')").refuses(&["line 1, column 8", "LENGHT"]);
-    without_java(FUNCTION).refuses(&[
+    without_java(&format!("{FUNCTION}SELECT mask('a')")).refuses(&["cannot load the jar 'functions.jar'"]);
+    without_java(&format!("{ON_FLINK}{FUNCTION}")).refuses(&[
         "line 1: cannot load the jar 'functions.jar'",
         "does not exist",
     ]);
-    let secret = format!("{FUNCTION}CREATE TABLE t (a INT) WITH ('password' = '${{secret:db}}')");
+    let secret = format!("{ON_FLINK}{FUNCTION}CREATE TABLE t (a INT) WITH ('password' = '${{secret:db}}')");
     without_java(&secret).refuses(&["line 2, column 43: a secret reference is not supported"]);
 }
 
@@ -140,6 +148,7 @@ fn an_application_runs_all_inserts_as_one_job_with_its_properties() {
     };
     let roll = "'sink.rolling-policy.file-size' = '1'";
     let script = [
+        ON_FLINK,
         FUNCTION,
         "SET 'execution.checkpointing.interval' = '200 ms';\n",
         &table("emails", "'source.monitor-interval' = '100 ms'"),
@@ -185,9 +194,15 @@ fn run_submits_a_script_to_a_cluster_and_refuses_a_query() {
                 .envs(environment()),
         )
     };
-    submit(&format!("{script}SELECT 1")).refuses(&["line 4, column 1: cannot submit a SELECT"]);
-    submit(&script).fine();
-    assert_eq!(read_lines(&output).unwrap(), ["\"a***@a\""]);
+    for planner in ["", ON_FLINK] {
+        submit(&format!("{planner}{script}SELECT 1")).refuses(&["line 4, column 1: cannot submit a SELECT"]);
+        let said = submit(&format!("{planner}{script}"));
+        said.fine();
+        assert_eq!(said.err.contains("Flink's planner"), planner == ON_FLINK, "{}", said.err);
+    }
+    let lines = read_lines(&output).unwrap();
+    let rows = Vec::from_iter(lines.iter().map(|line| line.trim_matches('"')));
+    assert_eq!(rows, ["a***@a"; 2]);
 }
 
 #[test]
@@ -201,7 +216,7 @@ fn a_script_with_hosted_state_stays_hosted() {
         CREATE TABLE t (a INT, n BIGINT) WITH ('connector' = 'blackhole');
         INSERT INTO t SELECT a, COUNT(*) FROM s GROUP BY a;";
     let script = format!("ADD JAR 'functions.jar'; {without_jar}");
-    let forced = format!("SET 'table.exec.planner' = 'flink'; {script}");
+    let forced = format!("{ON_FLINK}{script}");
     service.deploy("counts", &forced, "").fine();
     let updated = service.deploy("counts", &script, "");
     updated.fine();
@@ -224,4 +239,55 @@ fn a_script_with_hosted_state_stays_hosted() {
     let restored = submit(&script, &["--from-savepoint", savepoint.trim()]);
     restored.fine();
     assert!(restored.err.contains(REASON), "{}", restored.err);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn the_prompt_calls_a_java_function() {
+    let home = tempfile::tempdir().unwrap();
+    add_jar(home.path(), "2.3");
+    let variables = environment().into_iter();
+    let variables = Vec::from_iter(variables.map(|(name, value)| format!("{name}='{value}'")));
+    let command = format!("env {} {} sql", variables.join(" "), weir_binary().display());
+    let terminal = Terminal::start(&command, home.path()).unwrap();
+    terminal.enter(FUNCTION.trim(), TIMEOUT);
+    terminal.enter("SELECT mask('ann@a');", TIMEOUT);
+    terminal.shows("a***@a", TIMEOUT);
+    terminal.wait_for_prompt(TIMEOUT);
+    fs::write(home.path().join("functions.jar"), "a broken build").unwrap();
+    terminal.enter("SELECT mask('ann@a');", TIMEOUT);
+    terminal.shows("cannot load the jar", TIMEOUT);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_python_session_and_a_deployed_notebook_need_no_local_java() {
+    let service = service();
+    add_jar(service.dir.path(), "2.3");
+    let output = service.path("out");
+    let insert = format!(
+        "CREATE TABLE t (e STRING) WITH ('connector' = 'filesystem', 'format' = 'json', 'path' = '{}');
+         INSERT INTO t VALUES (mask('bob@b'))",
+        output.display()
+    );
+    let cells = [FUNCTION, insert.as_str()].map(|sql| serde_json::json!({"cell_type": "code", "metadata": {}, "source": format!("%%sql\n{sql}")}));
+    let notebook = serde_json::json!({"cells": cells, "metadata": {}, "nbformat": 4, "nbformat_minor": 4});
+    service.write("masking.ipynb", notebook.to_string());
+    let program = "import sys, weir
+with weir.connect(sys.argv[1]) as session:
+    session.sql(sys.argv[2])
+    print(session.sql(\"SELECT mask('ann@a') AS e\").to_arrow()['e'][0])
+    session.applications.deploy('masking.ipynb')";
+    let said = finish(
+        isolate(&mut Command::new(python::interpreter()))
+            .current_dir(service.dir.path())
+            .env("PYTHONPATH", python::package(&checkout()))
+            .env("WEIR_BIN", weir_binary())
+            .env("WEIR_JAVA__HOME", "/nonexistent")
+            .args(["-c", program, &service.grpc, FUNCTION]),
+    );
+    assert_eq!(said.fine(), "a***@a\n");
+    assert!(!said.err.contains("Flink's planner"), "{}", said.err);
+    let written = || read_lines(&output).ok().filter(|lines| !lines.is_empty());
+    assert_eq!(eventually("a row is committed", TIMEOUT, written).unwrap(), [r#"{"e":"b***@b"}"#]);
 }

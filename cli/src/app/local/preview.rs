@@ -13,7 +13,7 @@ use weir_expr::Zone;
 use weir_session::executor::Table;
 use weir_trial::{SinkTable, Sinks, Style};
 
-use super::plan_preview;
+use super::{LocalPreview, plan_preview};
 use super::sample::{End, sample};
 use crate::app::args::{Overrides, duration};
 use crate::args::{OutputFormat, RowFormat};
@@ -60,7 +60,7 @@ pub async fn run(config: &Config, args: PreviewArgs) -> anyhow::Result<()> {
         },
         ..Overrides::default()
     };
-    let plan = plan_preview(config, &args.file, overrides).await?;
+    let LocalPreview { plan, _java } = plan_preview(config, &args.file, overrides).await?;
     let zone = plan.graph.options.get("table.local-time-zone");
     let style = match args.format {
         OutputFormat::Text => {

@@ -35,7 +35,8 @@ pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
     // As in the service, the script does not choose where an application keeps its checkpoints.
     graph.checkpoint.get_or_insert_default().directory.clear();
     let interrupts = Interrupts::catch()?;
-    let (embedded, client) = start_cluster(config, &graph).await?;
+    let (embedded, mut client) = start_cluster(config, &graph).await?;
+    client.jars = Some(application.java.clone());
     let meters = embedded.keep_meters();
     let result = run_job(client, graph, interrupts).await;
     embedded.shutdown().await;

@@ -29,6 +29,7 @@ pub async fn sample(
     stop: impl Future<Output = ()>,
     receive: impl FnMut(Rows) -> anyhow::Result<ControlFlow<()>>,
 ) -> anyhow::Result<End> {
+    weir_session::preview::check_sources(&graph)?;
     let (embedded, client) = start_cluster(config, &graph).await?;
     let meters = embedded.keep_meters();
     let result = follow(

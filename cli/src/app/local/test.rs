@@ -18,7 +18,7 @@ use weir_session::preview::Preview;
 use weir_taskmanager::{PythonHost, PythonOptions};
 use weir_trial::{Case, CaseReport, Outcome, TestFile, Trial, json_lines, junit};
 
-use super::plan_preview;
+use super::{LocalPreview, plan_preview};
 use super::sample::sample;
 use crate::app::args::{Overrides, duration};
 use crate::args::OutputFormat;
@@ -88,7 +88,7 @@ pub async fn run(config: &Config, args: TestArgs) -> anyhow::Result<()> {
 struct Runner<'a> {
     config: &'a Config,
     args: &'a TestArgs,
-    /// For the code of Python functions.
+    /// For the code of Python and Java functions.
     directory: tempfile::TempDir,
     reports: Vec<CaseReport>,
 }
@@ -114,9 +114,9 @@ impl Runner<'_> {
         &self,
         file: &TestFile,
         case: &Case,
-        plans: &mut HashMap<PathBuf, Preview>,
+        plans: &mut HashMap<PathBuf, LocalPreview>,
     ) -> anyhow::Result<Outcome> {
-        let plan: &Preview = match plans.entry(case.application.clone()) {
+        let preview: &LocalPreview = match plans.entry(case.application.clone()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
                 let overrides = Overrides {
@@ -127,6 +127,7 @@ impl Runner<'_> {
                 new.insert(plan_preview(self.config, &case.application, overrides).await?)
             }
         };
+        let plan = &preview.plan;
         let trial = Trial {
             case,
             plan,

@@ -1,5 +1,6 @@
 //! The user of a session, on whose behalf it calls the gRPC API.
 
+use tonic::Status;
 use weir_access::{Identity, LocalApi, Principal, Role};
 use weir_client::Client;
 
@@ -22,5 +23,17 @@ impl Caller {
     /// Whether `SubmitJob` and `UpdateCatalog` are open to the user.
     pub fn is_operator(&self) -> bool {
         self.principal.has_role(Role::Operator) && !self.principal.is_limited()
+    }
+
+    /// `what` is to be run.
+    pub fn check_operator(&self, what: &str) -> Result<(), Status> {
+        if self.is_operator() {
+            return Ok(());
+        }
+        self.principal.check_unlimited(&format!("run {what}"))?;
+        let (name, role) = (&self.principal.name, self.principal.role);
+        Err(Status::permission_denied(format!(
+            "permission denied: {what} needs the role operator, but '{name}' has the role {role}"
+        )))
     }
 }

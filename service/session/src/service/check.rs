@@ -1,6 +1,9 @@
 //! What an editor asks about a script. Everything here works on a copy of a session.
 
+use std::sync::Arc;
+
 use tonic::Status;
+use weir_common::problem::ErrorCode;
 use weir_expr::Zone;
 use weir_proto::v1::{self, SqlStatementKind};
 use weir_sql::statement::{Explain, ExplainTarget};
@@ -9,6 +12,7 @@ use weir_sql::{
 };
 
 use super::error::StatementError;
+use super::java::Offline;
 use super::prepare::parse;
 use super::rows::Layout;
 use super::types;
@@ -16,6 +20,7 @@ use crate::Completer;
 
 const STATEMENTS_MAX: usize = 10_000;
 const CANDIDATES_MAX: usize = 1000;
+const UNPLANNED: &str = "This statement may depend on Java code. To see its plan, run it with EXPLAIN.";
 
 pub fn split(script: &str) -> Result<Vec<Piece>, Status> {
     let pieces = weir_sql::split_script(script);
@@ -33,6 +38,10 @@ pub fn script(
     request: &v1::CheckScriptRequest,
 ) -> Result<v1::CheckScriptResponse, Status> {
     let properties = types::properties(&request.properties);
+    let offline = Arc::new(Offline::default());
+    sql.use_java(offline.clone());
+    // A view that needs Java stays undefined, so later errors may be only a consequence.
+    let mut lacks_definition = false;
     let check = |piece: Piece| {
         let mut checked = v1::CheckedStatement::default();
         let outcome = statement(
@@ -42,7 +51,17 @@ pub fn script(
             request.explain,
             &mut checked,
         );
-        checked.error = outcome.err().map(|error| place(error, &piece));
+        let needs_java = offline.take_missed();
+        match outcome {
+            Ok(()) => {}
+            Err(StatementError::Sql(error)) if needs_java || (lacks_definition && error.code != ErrorCode::SqlSyntax) => {
+                lacks_definition |= definition(&mut sql, &piece).is_some();
+                if request.explain && checked.kind() != SqlStatementKind::Command {
+                    UNPLANNED.clone_into(&mut checked.plan);
+                }
+            }
+            Err(error) => checked.error = Some(place(error, &piece)),
+        }
         checked.warnings.splice(..0, sql.take_warnings());
         checked.statement = Some(types::statement(piece));
         checked
@@ -121,13 +140,19 @@ fn explanation(statement: &Spanned) -> Option<Spanned> {
     })
 }
 
+/// The piece's statement, if later ones can depend on it.
+fn definition(sql: &mut Session, piece: &Piece) -> Option<Spanned> {
+    parse(sql, &piece.text, None).ok().filter(|parsed| {
+        types::statement_kind(&parsed.statement) == SqlStatementKind::Command
+            || matches!(parsed.statement, Statement::CreateTable(_))
+    })
+}
+
 /// Executes the statements of a script that define something, as far as they are valid.
 fn define(sql: &mut Session, script: &str) -> Result<(), Status> {
+    sql.use_java(Arc::new(Offline::default()));
     for piece in split(script)? {
-        if let Ok(statement) = parse(sql, &piece.text, None)
-            && (types::statement_kind(&statement.statement) == SqlStatementKind::Command
-                || matches!(statement.statement, Statement::CreateTable(_)))
-        {
+        if let Some(statement) = definition(sql, &piece) {
             sql.execute(&statement).ok();
         }
     }

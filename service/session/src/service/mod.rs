@@ -4,6 +4,7 @@ mod caller;
 mod check;
 mod error;
 mod execute;
+mod java;
 mod memory;
 mod operation;
 mod pages;
@@ -30,6 +31,7 @@ use weir_proto::v1::sql_service_server::SqlService;
 
 use caller::Caller;
 pub use execute::QUERY_REQUEST_PREFIX;
+pub use java::JavaProvider;
 use memory::Memory;
 use planner::{Planner, Planning};
 use session::{InUse, Options};
@@ -56,13 +58,14 @@ impl SqlApi {
         api: LocalApi,
         config: &Config,
         connectors: ConnectorRegistry,
+        java: Arc<dyn JavaProvider>,
         leadership: impl Fn() -> Result<CancellationToken, Status> + Send + Sync + 'static,
     ) -> Self {
         Self {
             api,
             leadership: Box::new(leadership),
             sessions: Sessions::default(),
-            planner: Arc::new(Planner::new(config, connectors)),
+            planner: Arc::new(Planner::new(config, connectors, java)),
             memory: Memory::default(),
         }
     }

@@ -18,13 +18,16 @@ use weir_sql::{Session, SessionDefaults, SharedCatalog, Spanned};
 
 use super::caller::Caller;
 use super::error::StatementError;
+use super::java::{JavaProvider, Online};
 use crate::catalog::CatalogCopy;
 use crate::executor::{self, Planned};
+use crate::jobs::PROFILE;
 
 const THREADS: usize = 4;
 
 pub struct Planner {
     pub connectors: ConnectorRegistry,
+    java: Arc<dyn JavaProvider>,
     threads: Arc<Semaphore>,
     config: Config,
     /// For viewers, who cannot make a job read a file either.
@@ -57,11 +60,12 @@ impl Drop for CancelOnDrop {
 }
 
 impl Planner {
-    pub fn new(config: &Config, connectors: ConnectorRegistry) -> Self {
+    pub fn new(config: &Config, connectors: ConnectorRegistry, java: Arc<dyn JavaProvider>) -> Self {
         let mut closed = config.clone();
         closed.local_paths.allowed = Some(Vec::new());
         Self {
             connectors,
+            java,
             threads: Arc::new(Semaphore::new(THREADS)),
             config: config.clone(),
             no_paths: LocalPaths::new(&closed),
@@ -118,6 +122,14 @@ impl Planning {
             self.planner.no_paths.clone()
         };
         session.restrict(self.cancellation.clone(), paths);
+    }
+
+    /// Lets the session's next statement read jars and ask a JVM, with the user's rights.
+    pub fn connect_java(&self, session: &mut Session) {
+        let profile = session.options().get(PROFILE).unwrap_or_default();
+        let provider = Arc::clone(&self.planner.java);
+        let online = Online::new(provider, self.caller.clone(), profile);
+        session.use_java(Arc::new(online));
     }
 
     pub fn read_catalog(&mut self) -> Result<SharedCatalog, StatementError> {

@@ -1,6 +1,5 @@
 //! The part of a statement's execution that runs on a planner thread.
 
-use tonic::Status;
 use weir_common::limits::SQL_SCRIPT_BYTES;
 use weir_proto::v1::{self, SqlStatementKind};
 use weir_sql::statement::SpaceChange;
@@ -102,18 +101,8 @@ impl Preparation<'_> {
                 .hint("use SET, RESET, USE, CREATE, ALTER or DROP")
                 .into());
         }
-        let caller = &self.planning.caller;
-        if matches!(kind, SqlStatementKind::Insert | SqlStatementKind::Query)
-            && !caller.is_operator()
-        {
-            let (name, role) = (&caller.principal.name, caller.principal.role);
-            caller
-                .principal
-                .check_unlimited("run a query or an INSERT")?;
-            return Err(Status::permission_denied(format!(
-                "permission denied: a query or an INSERT needs the role operator, but '{name}' has the role {role}"
-            ))
-            .into());
+        if matches!(kind, SqlStatementKind::Insert | SqlStatementKind::Query) {
+            self.planning.caller.check_operator("a query or an INSERT")?;
         }
         let adds = adds_definitions(&statement.statement) || self.definitions.open_set.is_some();
         if adds && self.definitions.text_bytes() + statement.text.len() > DEFINITION_BYTES_MAX {
@@ -137,6 +126,7 @@ impl Preparation<'_> {
         if !changes_settings {
             sql.configure(&self.request.settings, self.is_lenient)?;
         }
+        self.planning.connect_java(sql);
         let read_only_reason = self.definitions.has_properties.then_some(HAS_PROPERTIES);
         let is_previewed = self.request.preview
             && types::statement_kind(&statement.statement) == SqlStatementKind::Insert;
@@ -194,6 +184,8 @@ fn adds_definitions(statement: &Statement) -> bool {
         ),
         Statement::CreateTable(_)
         | Statement::CreateView(_)
+        | Statement::CreateFunction(_)
+        | Statement::AddJar(_)
         | Statement::AlterTable(_)
         | Statement::AlterView(_)
         | Statement::Set { .. } => true,

@@ -274,7 +274,7 @@ fn a_script_is_checked_without_side_effects() {
         "{table}\n-- a; comment\nSELECT `é;`, b FROM t; SELEC 1;\n\
          BEGIN STATEMENT SET; INSERT INTO nowhere\n  SELECT 1; END;\nSELECT a FROM t;\n\
          CREATE FUNCTION f AS 'm.f' LANGUAGE PYTHON; COMPILE PLAN 'p' FOR INSERT INTO t SELECT * FROM t;\n\
-         ADD JAR 'udf.jar'; SELECT {}1{}; SELECT 'open",
+         SET 'table.exec.planner' = 'flink'; SELECT {}1{}; SELECT 'open",
         "(".repeat(5000),
         ")".repeat(5000)
     );

@@ -145,7 +145,7 @@ fn a_job_can_name_only_intact_uploads_and_its_copy_ends_with_it() {
     })
     .unwrap();
 
-    let script = "CREATE FUNCTION f AS 'a.F' USING JAR 'f.jar'; SELECT f(1);".to_owned();
+    let script = "SET 'table.exec.planner' = 'flink'; SELECT 1;".to_owned();
     let refusal = follower.submit(Program::SqlScript(script)).unwrap_err();
     assert!(refusal.message().contains("`weir run SCRIPT`"), "{refusal}");
 }

@@ -82,7 +82,7 @@ fn a_script_reads_the_changes_of_a_postgresql_table() {
     );
     let output = directory.path().join("changes");
     let statements = format!(
-        "SET 'execution.checkpointing.interval' = '500 ms';
+        "SET 'table.exec.planner' = 'flink'; SET 'execution.checkpointing.interval' = '500 ms';
          CREATE TABLE stock (id INT, amount INT, PRIMARY KEY (id) NOT ENFORCED) WITH (
            'connector' = 'postgres-cdc', 'hostname' = '127.0.0.1', 'port' = '{}', 'username' = 'weir',
            'password' = 'weirtest', 'database-name' = 'postgres', 'schema-name' = 'public', 'table-name' = 'stock',

@@ -32,7 +32,9 @@ export async function prepareRequest(
     request.codeFromVersion = targetVersion?.number ?? 0n;
     return request;
   }
-  if (kind === Program_Kind.SQL && targetVersion?.code?.pythonSha256) request.pythonFromVersion = targetVersion.number;
+  if (kind === Program_Kind.SQL && (targetVersion?.code?.pythonSha256 || targetVersion?.code?.javaSha256)) {
+    request.pythonFromVersion = targetVersion.number;
+  }
   if (form.source === "file" && form.file) {
     if (form.file.size === 0) throw new Error(`${form.file.name} is empty.`);
     if (isProgram(kind)) request.program = create(ProgramSchema, { kind, code: await upload(form.file, onProgress) });

@@ -78,9 +78,10 @@ async function updateRequest(deployment: Deployment, existing: ApplicationSummar
     properties: create(ApplicationSpecSchema, { properties: toGroups([...kept, ...properties]) }).properties,
   };
   const precondition = { version: application.targetVersion, createdMs: application.createdMs };
-  // An unchanged script is sent too, so that it gets the current catalog. Only its stored version has the jars.
+  // An unchanged script is sent too, so that it gets the current catalog. A hosted one needs its stored jars.
   const isUnchanged = code.sql === sql;
-  if (isUnchanged && (targetVersion ?? version)?.code?.jars.length) {
+  const stored = targetVersion ?? version;
+  if (isUnchanged && stored?.flinkVersion && stored.code?.jars.length) {
     return create(DeployApplicationRequestSchema, { spec, precondition, codeFromVersion: number });
   }
   return create(DeployApplicationRequestSchema, {
@@ -88,7 +89,7 @@ async function updateRequest(deployment: Deployment, existing: ApplicationSummar
     precondition,
     code: new TextEncoder().encode(sql),
     codeKind: Program_Kind.SQL,
-    pythonFromVersion: code.hasPython ? number : 0n,
+    pythonFromVersion: code.hasPython || stored?.code?.javaSha256 ? number : 0n,
   });
 }
 
