@@ -10,6 +10,7 @@ mod context;
 mod description;
 mod established;
 mod factory;
+mod jar;
 mod job_access;
 pub mod latency;
 mod lookup;
@@ -33,6 +34,7 @@ pub use factory::{
     ConnectorFactory, Formats, LocalPath, LookupFactory, Options, Partitioning, SinkFactory,
     SourceFactory,
 };
+pub use jar::{INSTALLABLE_CONNECTORS, check_jar_options, check_jar_paths};
 pub use job_access::JobAccess;
 pub use lookup::{CacheKind, LookupContext, LookupOptions, PartialCache};
 pub use options::OptionReader;

@@ -18,6 +18,7 @@ use crate::established::Established;
 use crate::factory::{
     ConnectorFactory, Formats, LookupFactory, Options, Partitioning, SinkFactory, SourceFactory,
 };
+use crate::jar;
 use crate::job_access::{self, Direction, JobAccess, for_validation};
 use crate::lookup::{self, LookupContext};
 use crate::options::{OptionReader, nearest, quoted};
@@ -138,21 +139,22 @@ impl ConnectorRegistry {
         spec: &v1::Source,
         context: SourceContext,
     ) -> Result<Box<dyn SourceReader>> {
+        let factory = self.source_of(spec, "be read outside a job's JVM")?;
         let spec = &self.resolved(spec, &context.access, &context.info)?;
         let reader = self.reader(&spec.connector, &spec.options);
-        self.source(&spec.connector)?.open(reader, spec, context)
+        factory.open(reader, spec, context)
     }
 
     /// See [`SourceFactory::disable_side_effects`].
     pub fn disable_side_effects(self, source: &mut v1::Source) {
-        if let Ok(factory) = self.source(&source.connector) {
+        if let Ok(factory) = self.source_of(source, "disable its side effects") {
             factory.disable_side_effects(&mut source.options);
         }
     }
 
     /// See [`SourceFactory::replayable`].
     pub fn replayable(self, source: &v1::Source) -> Replayable {
-        let factory = self.source(&source.connector);
+        let factory = self.source_of(source, "replay its input");
         factory.map_or(Replayable::No, |factory| factory.replayable(source))
     }
 
@@ -165,7 +167,7 @@ impl ConnectorRegistry {
         source: &v1::Source,
         position: &v1::RecordPosition,
     ) -> Result<()> {
-        let factory = self.source(&source.connector)?;
+        let factory = self.source_of(source, "skip a record")?;
         for_validation(&source.options, Direction::Read, |options| {
             factory.check_skipped_record(self.reader(&source.connector, options), source, position)
         })
@@ -190,14 +192,17 @@ impl ConnectorRegistry {
     /// See [`SourceFactory::wait`]. Invalid options are reported when the table is described or opened.
     pub(crate) fn source_wait(self, source: &v1::Source, budget: Duration) -> Duration {
         let reader = self.reader(&source.connector, &source.options);
-        let factory = self.source(&source.connector);
+        let factory = self.source_of(source, "hold records");
         factory
             .and_then(|factory| factory.wait(&reader, budget))
             .unwrap_or_default()
     }
 
-    /// See [`SinkDescription::transactional`].
+    /// See [`SinkDescription::transactional`]. A jar's connector does not tell.
     pub fn is_transactional(self, sink: &v1::Sink) -> bool {
+        if sink.jar.is_some() {
+            return false;
+        }
         let described = decode_schema(&sink.schema).and_then(|schema| {
             self.describe_sink(&sink.connector, &sink.options, &schema, &sink.primary_key)
         });
@@ -209,6 +214,7 @@ impl ConnectorRegistry {
     /// # Errors
     /// As [`Self::open_source`].
     pub fn open_sink(self, spec: &v1::Sink, context: SinkContext) -> Result<Box<dyn SinkWriter>> {
+        jar::refuse(spec.jar.as_deref(), &spec.connector, "be written outside a job's JVM")?;
         let (factory, access) = (self.find(&spec.connector), &context.access);
         let mut spec = spec.clone();
         let established = Established::new(&context.info);
@@ -236,6 +242,7 @@ impl ConnectorRegistry {
         let missing =
             || Error::Config("the job graph has a lookup join without a table".to_owned());
         let source = spec.table.as_ref().ok_or_else(missing)?;
+        jar::refuse(source.jar.as_deref(), &source.connector, "be used in a lookup join")?;
         let source = &self.resolved(source, &context.access, &context.info)?;
         let reader = self.reader(&source.connector, &source.options);
         let factory = self.lookup(&source.connector)?;
@@ -370,6 +377,12 @@ impl ConnectorRegistry {
         }
     }
 
+    /// `action` is what a jar's source cannot do.
+    fn source_of(self, source: &v1::Source, action: &str) -> Result<&'static dyn SourceFactory> {
+        jar::refuse(source.jar.as_deref(), &source.connector, action)?;
+        self.source(&source.connector)
+    }
+
     fn sink(self, connector: &str) -> Result<&'static dyn SinkFactory> {
         self.usable(connector, "used as a sink", |factory| factory.sink())
     }
@@ -390,6 +403,12 @@ impl ConnectorRegistry {
         let factory = self.find(connector);
         if let Some(part) = factory.and_then(part) {
             return Ok(part);
+        }
+        if factory.is_none() && jar::INSTALLABLE_CONNECTORS.contains(&connector) {
+            return Err(Error::Config(format!(
+                "connector '{connector}' is not built in and cannot be {verb} here; SQL jobs can use \
+                 it after `weir flink install --connector {connector}`"
+            )));
         }
         let mut known: Vec<&str> = self
             .factories()
@@ -430,6 +449,7 @@ impl ConnectorRegistry {
             None => self
                 .factories()
                 .flat_map(|factory| factory.secrets())
+                .chain(jar::SECRETS)
                 .collect(),
         };
         declared.extend(self.formats.secrets);

@@ -4,8 +4,6 @@ use weir_dataflow::{Error, Result};
 
 const FILES: &str = "write an Iceberg table with 'connector' = 'iceberg', or Parquet files with \
     'connector' = 'filesystem' and 'format' = 'parquet' instead";
-const CHANGES: &str = "capture the changes into Kafka with Debezium, and read them with \
-    'connector' = 'kafka' and 'format' = 'debezium-json'";
 const FED: &str = "write to 'kafka' or 'firehose' and load the data from there";
 /// Names that users bring from Flink and that have nothing behind them here, with what to use instead.
 const UNBUILT: &[(&str, &str)] = &[
@@ -17,10 +15,7 @@ const UNBUILT: &[(&str, &str)] = &[
     ),
     ("hudi", FILES),
     ("mongodb", FED),
-    ("mysql-cdc", CHANGES),
     ("opensearch", FED),
-    ("paimon", FILES),
-    ("postgres-cdc", CHANGES),
 ];
 
 /// By name, whatever else is wrong with the table: its options are those of another connector.
@@ -28,7 +23,7 @@ pub(crate) fn refuse_unbuilt(connector: &str) -> Result<()> {
     match UNBUILT.iter().find(|(name, _)| *name == connector) {
         None => Ok(()),
         Some((name, why)) => Err(Error::Config(format!(
-            "connector '{name}' is not supported yet: {why}; or load Flink's connector with ADD JAR in a script"
+            "connector '{name}' is not supported yet: {why}; or load Flink's connector with ADD JAR"
         ))),
     }
 }

@@ -8,11 +8,11 @@ use weir_proto::v1;
 use crate::factory::SourceFactory;
 use crate::options::OptionReader;
 
-const GROUP: &str = "scan.watermark.alignment.group";
+pub(crate) const GROUP: &str = "scan.watermark.alignment.group";
 const MAX_DRIFT: &str = "scan.watermark.alignment.max-drift";
 const UPDATE_INTERVAL: &str = "scan.watermark.alignment.update-interval";
 const IDLE_TIMEOUT: &str = "scan.watermark.idle-timeout";
-const MAX_FUTURE: &str = "scan.watermark.max-future";
+pub(crate) const MAX_FUTURE: &str = "scan.watermark.max-future";
 const STRATEGY: &str = "scan.watermark.emit.strategy";
 /// Connectors do not ask for them, and a table that is also written to or looked up in may have them.
 pub(crate) const OPTIONS: [&str; 6] = [

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use weir_common::local_paths::LocalPaths;
-use weir_connectors_api::{ConnectorRegistry, Options};
-use weir_proto::v1::JobGraph;
+use weir_connectors_api::{ConnectorRegistry, Options, check_jar_paths};
 use weir_proto::v1::operator::Kind;
+use weir_proto::v1::{JarTable, JobGraph};
 
 use crate::error::{Result, SqlError};
 
@@ -13,6 +13,7 @@ struct UsedTable<'a> {
     name: &'a str,
     connector: &'a str,
     options: &'a Options,
+    jar: Option<&'a JarTable>,
 }
 
 fn tables(graph: &JobGraph) -> impl Iterator<Item = UsedTable<'_>> {
@@ -31,6 +32,7 @@ fn tables(graph: &JobGraph) -> impl Iterator<Item = UsedTable<'_>> {
             name,
             connector,
             options,
+            jar: operator.jar().and_then(|jar| jar.table.as_ref()),
         })
     })
 }
@@ -47,13 +49,14 @@ pub fn check_table_paths(
     tables(graph).try_for_each(|table| {
         connectors
             .check_table_paths(table.connector, table.options, paths)
+            .and_then(|()| table.jar.map_or(Ok(()), |jar| check_jar_paths(jar, paths)))
             .map_err(|error| SqlError::new(format!("table '{}': {error}", table.name)))
     })
 }
 
 /// One warning for each table option that has no effect.
 pub(crate) fn warnings(graph: &JobGraph, connectors: ConnectorRegistry) -> BTreeSet<String> {
-    let warnings = tables(graph).flat_map(|table| {
+    let warnings = tables(graph).filter(|table| table.jar.is_none()).flat_map(|table| {
         let warnings = connectors
             .warnings(table.connector, table.options)
             .into_iter();

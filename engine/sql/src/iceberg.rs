@@ -1,6 +1,6 @@
 //! Iceberg catalogs. The planner never contacts one: statements declare its tables, and the sink creates them.
 //!
-//! A table gets its catalog's options only when it is written, so its definition has none of the catalog's secrets.
+//! A table gets its catalog's options only when it is used, so its definition has none of the catalog's secrets.
 
 mod statements;
 #[cfg(test)]
@@ -76,8 +76,8 @@ pub(crate) fn declare(table: &mut Table, path: &Path) -> Result<()> {
     .hint("use CREATE TEMPORARY TABLE or another catalog; to copy only the columns of a table, use LIKE t (EXCLUDING OPTIONS)"))
 }
 
-/// The table with all options that its sink needs. Tables of other connectors are unchanged.
-pub(crate) fn as_sink(catalog: &Catalog, path: &Path, mut table: Table) -> Result<Table> {
+/// The table with all options that its connector needs. Tables of other connectors are unchanged.
+pub(crate) fn with_catalog_options(catalog: &Catalog, path: &Path, mut table: Table) -> Result<Table> {
     if !is_iceberg_table(&table) {
         return Ok(table);
     }
@@ -104,10 +104,17 @@ pub(crate) fn undeclared(path: &Path, unknown: SqlError) -> SqlError {
     SqlError {
         message: format!(
             "table '{path}' is not declared, and Weir does not read definitions from an Iceberg \
-             catalog; to write to it, declare its columns with CREATE TABLE IF NOT EXISTS"
+             catalog; to use it, declare its columns with CREATE TABLE IF NOT EXISTS"
         ),
         ..unknown
     }
+}
+
+/// Whether writing replaces rows by key, which the native sink cannot do.
+pub(crate) fn has_upserts(table: &Table, has_updates: bool) -> bool {
+    let mut enabled = ["upsert-enabled", "write.upsert.enabled"].into_iter().filter_map(|key| table.options.get(key));
+    enabled.any(|value| value.trim().eq_ignore_ascii_case("true"))
+        || (has_updates && !table.primary_key.is_empty())
 }
 
 fn is_iceberg_table(table: &Table) -> bool {

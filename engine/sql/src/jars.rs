@@ -1,6 +1,4 @@
-//! JARs of Flink whose contents are built in here: a script that loads them runs as it is.
-
-use crate::error::SqlError;
+//! What the name of a jar tells about its content. A jar whose content is built in is never loaded.
 
 /// The settings that list jars.
 pub(crate) const JAR_SETTINGS: [&str; 2] = ["pipeline.jars", "pipeline.classpaths"];
@@ -41,26 +39,27 @@ const BUILT_IN: &[&str] = &[
 
 /// Whether a path or URL names one of them: `/opt/flink/lib/flink-sql-connector-kafka-4.0.1-2.0.jar`.
 pub(crate) fn is_built_in(path: &str) -> bool {
+    BUILT_IN.iter().any(|known| is_artifact(path, known))
+}
+
+/// Whether it is the published jar of a connector that can also be installed.
+pub(crate) fn is_connector(path: &str, connector: &str) -> bool {
+    match connector {
+        "iceberg" => is_artifact(path, "iceberg-flink-runtime"),
+        "paimon" => is_artifact(path, "paimon-flink"),
+        _ => is_artifact(path, &format!("flink-sql-connector-{connector}")),
+    }
+}
+
+fn is_artifact(path: &str, artifact: &str) -> bool {
     let file = path.trim().rsplit('/').next().unwrap_or_default();
-    let Some(name) = file.strip_suffix(".jar") else {
-        return false;
-    };
-    BUILT_IN.iter().any(|known| {
-        name.strip_prefix(*known)
-            .is_some_and(|rest| rest.is_empty() || is_version(rest))
-    })
+    let rest = file.strip_suffix(".jar").and_then(|name| name.strip_prefix(artifact));
+    rest.is_some_and(|rest| rest.is_empty() || is_version(rest))
 }
 
 /// The entries of one of [`JAR_SETTINGS`].
 pub(crate) fn split(list: &str) -> impl Iterator<Item = &str> {
     list.split(';').map(str::trim).filter(|it| !it.is_empty())
-}
-
-/// For something that needs a JVM, in a session that runs one statement at a time.
-pub(crate) fn only_in_scripts(what: &str) -> SqlError {
-    SqlError::new(format!("{what} is supported only in scripts")).hint(
-        "put the statements in a file, and run it with `weir sql`, `weir run` or `weir app deploy`",
-    )
 }
 
 /// `-4.0.1-2.0`, or with Scala's in front: `_2.12-1.14.0`.

@@ -3,29 +3,30 @@
 //! Such a script may use syntax that only Flink knows, so it is examined as tokens.
 
 pub(crate) mod lexer;
+mod resolver;
 mod statements;
 #[cfg(test)]
 mod tests;
+mod trial;
 
 use sqlparser::tokenizer::Location;
 use weir_common::problem::{Action, Remedy};
-use weir_proto::v1::operator::Kind;
+pub use weir_connectors_api::INSTALLABLE_CONNECTORS;
+use weir_proto::v1;
 
 use crate::application::RESTORE_PATH;
-use crate::budget::Budget;
 use crate::error::{Result, SqlError};
-use crate::iceberg::ICEBERG;
 use crate::jars::{self, JAR_SETTINGS};
 use crate::options::current_key;
 use crate::plan::DEAD_LETTER_TABLE;
 use crate::properties::Properties;
-use crate::session::{Session, SessionDefaults, StatementResult};
-use crate::statement::{SpaceChange, Statement};
+use crate::python::{Language, functions_in};
+use crate::session::SessionDefaults;
 use crate::submitted::Environment;
-use crate::{parse, stack};
+pub use resolver::{JavaResolver, question_key};
 use statements::{Outline, Role};
 
-/// With the value `flink`, a script runs on Flink's planner even if Weir's could run it.
+/// With `flink`, a script runs on Flink's planner even if Weir's could run it. With `weir`, it never does.
 pub const PLANNER: &str = "table.exec.planner";
 
 const FORMER_RESTORE_PATH: &str = "execution.savepoint.path";
@@ -46,6 +47,14 @@ pub struct Jar {
     pub path: String,
     /// Of the statement. `None` for a setting from outside the script.
     pub line: Option<u64>,
+}
+
+/// The arguments of [`crate::Session::register_java_function`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct JavaObject {
+    pub name: String,
+    pub class_name: String,
+    pub instance: Vec<u8>,
 }
 
 /// A statement for Flink's parser.
@@ -74,13 +83,14 @@ impl HostedScript {
 /// Whether a script needs Flink's planner. `properties` are those of an application.
 ///
 /// `None` means that Weir's planner handles the script, its mistakes included. A script that names
-/// a jar but has no Java function is planned in `environment` to find out.
+/// a jar is planned in `environment` to find out.
 ///
 /// Native operators cannot read hosted state. A script that names a jar and starts from such state
 /// therefore stays hosted, whatever Weir's planner has learned since the state was written.
 ///
 /// # Errors
-/// If the script needs Flink's planner, but uses something that is only available natively.
+/// If the script needs Flink's planner, but uses something that is only available natively, or if
+/// the environment's [`JavaResolver`] fails.
 pub fn needs_flink(
     text: &str,
     defaults: &SessionDefaults,
@@ -94,26 +104,66 @@ pub fn needs_flink(
         Err(_) => return Ok(None),
     };
     let jars = named_jars(&outlines, defaults);
-    let python = outlines.iter().find(|it| it.role == Role::PythonFunction);
-    let reason = match stated_reason(&outlines, defaults, &jars) {
-        Some(reason) => reason,
-        None if python.is_some() || jars.is_empty() => return Ok(None),
-        None if environment.has_hosted_state => {
-            "it starts from state that only Flink's operators can read".to_owned()
-        }
-        None if jars.iter().all(|jar| jars::is_built_in(&jar.path)) => return Ok(None),
-        None => match plan_natively(text, defaults, properties, environment)? {
-            Ok(()) => return Ok(None),
-            Err(error) => as_reason(error),
-        },
+    let planner = setting(&outlines, defaults, PLANNER).map_or("", |value| value.trim());
+    let has_python = outlines.iter().any(|outline| outline.role == Role::PythonFunction);
+    let has_dead_letters =
+        setting(&outlines, defaults, DEAD_LETTER_TABLE).is_some_and(|name| !name.is_empty());
+    let has_secret = outlines.iter().any(|outline| outline.secret.is_some());
+    let function = jvm_function(&outlines);
+    let loads_nothing = function.is_none() && jars.iter().all(|jar| jars::is_built_in(&jar.path));
+    let has_resolver = environment.java.is_some();
+    let reason = if planner.eq_ignore_ascii_case("flink") {
+        format!("'{PLANNER}' is 'flink'")
+    } else if requires_native(planner) || jars.is_empty() || (has_python && function.is_none()) {
+        return Ok(None);
+    } else if environment.has_hosted_state {
+        "it starts from state that only Flink's operators can read".to_owned()
+    } else if loads_nothing || (has_resolver && (has_python || has_secret || has_dead_letters)) {
+        return Ok(None);
+    } else if let Some(reason) = function.filter(|_| !has_resolver) {
+        reason
+    } else if let Some(error) = trial::obstacle(text, defaults, properties, environment, &jars)? {
+        as_reason(error)
+    } else {
+        return Ok(None);
     };
     outlines.iter().try_for_each(check_hosted)?;
-    if setting(&outlines, defaults, DEAD_LETTER_TABLE).is_some_and(|name| !name.is_empty()) {
+    if has_dead_letters {
         return Err(SqlError::unsupported(format!(
             "'{DEAD_LETTER_TABLE}' in a script that runs on Flink's planner ({reason})"
         )));
     }
     Ok(Some(HostedScript { reason, jars }))
+}
+
+/// Whether a value of [`PLANNER`] rules Flink's planner out.
+pub fn requires_native(value: &str) -> bool {
+    value.trim().eq_ignore_ascii_case("weir")
+}
+
+/// The jars that a native plan of the script may load, so without those whose content is built in.
+///
+/// # Errors
+/// An undefined property in a script that names a jar.
+pub fn script_jars(
+    text: &str,
+    defaults: &SessionDefaults,
+    properties: Option<&Properties>,
+) -> Result<Vec<Jar>> {
+    let outlines = match statements::outline(text, properties) {
+        Ok(outlines) => outlines,
+        Err(error) if names_jars(text) => return Err(error),
+        // The parser reports it.
+        Err(_) => Vec::new(),
+    };
+    let mut named = named_jars(&outlines, defaults);
+    named.retain(|jar| !jars::is_built_in(&jar.path));
+    Ok(named)
+}
+
+/// The function of each Java call in a job.
+pub fn functions_of(graph: &v1::JobGraph) -> impl Iterator<Item = &v1::PythonFunction> {
+    functions_in(graph, Language::Java)
 }
 
 /// The snapshot that the script's settings start from, if [`needs_flink`] may depend on who wrote it.
@@ -125,6 +175,12 @@ pub fn deciding_snapshot(
     let outlines = statements::outline(text, properties).ok()?;
     let path = setting(&outlines, defaults, RESTORE_PATH).filter(|path| !path.is_empty())?;
     (!named_jars(&outlines, defaults).is_empty()).then(|| path.clone())
+}
+
+/// The value of a setting at the end of a script, found without planning it.
+pub fn script_setting(text: &str, defaults: &SessionDefaults, name: &str) -> Option<String> {
+    let outlines = statements::outline(text, None).unwrap_or_default();
+    setting(&outlines, defaults, name).cloned()
 }
 
 /// For a native job that is to start from hosted state.
@@ -217,65 +273,15 @@ fn setting<'a>(
     set.or_else(|| configured.find_map(|(key, value)| is_named(key).then_some(value)))
 }
 
-/// A reason that needs no planning. Without a jar, a Java function is more likely a Python
-/// function whose LANGUAGE is missing.
-fn stated_reason(outlines: &[Outline], defaults: &SessionDefaults, jars: &[Jar]) -> Option<String> {
-    let planner = setting(outlines, defaults, PLANNER);
-    if planner.is_some_and(|it| it.trim().eq_ignore_ascii_case("flink")) {
-        return Some(format!("'{PLANNER}' is 'flink'"));
-    }
-    outlines.iter().find_map(|it| match &it.role {
-        Role::JvmFunction { class } if !jars.is_empty() => {
+/// The script's first Java or Scala function, as a reason to host it.
+fn jvm_function(outlines: &[Outline]) -> Option<String> {
+    outlines.iter().find_map(|outline| match &outline.role {
+        Role::JvmFunction { class } => {
             let reason = SqlError::new(format!("the function '{class}' is a Java or Scala class"));
-            Some(reason.at_location(it.start).to_string())
+            Some(reason.at_location(outline.start).to_string())
         }
         _ => None,
     })
-}
-
-/// The inner error is the first thing that Weir's planner cannot do.
-fn plan_natively(
-    text: &str,
-    defaults: &SessionDefaults,
-    properties: Option<&Properties>,
-    environment: &Environment,
-) -> Result<Result<()>> {
-    // Dropping the syntax trees needs the large stack too.
-    stack::with_large(|| {
-        let mut budget = Budget::script(environment.cancellation.clone());
-        let statements = parse::parse_within(text, properties, &mut budget)?;
-        let mut session = environment.clone().session(defaults.clone(), budget)?;
-        for statement in &statements {
-            // A trial must not read or write plan files.
-            if !matches!(
-                statement.statement,
-                Statement::CompilePlan(_) | Statement::ExecutePlan(_)
-            ) {
-                let result = session.execute(statement)?;
-                if uses_iceberg(&session, &statement.statement, &result) {
-                    let reason = "it uses Iceberg and names a jar; without jars, it uses the built-in \
-                                  Iceberg sink, which cannot take over Flink's state";
-                    return Err(SqlError::new(reason).at_location(statement.start));
-                }
-            }
-        }
-        Ok(())
-    })
-}
-
-/// Such a script keeps Flink's connector, which may be in any of its jars. Whether the built-in sink could
-/// replace it depends on the existing table, which the planner does not see.
-fn uses_iceberg(session: &Session, statement: &Statement, result: &StatementResult) -> bool {
-    match (statement, result) {
-        (Statement::Space(SpaceChange::CreateCatalog { name, .. }), _) => {
-            session.catalog().is_iceberg(&name.value)
-        }
-        (_, StatementResult::Job(job)) => {
-            let mut operators = job.graph.vertices.iter().flat_map(|vertex| &vertex.chain);
-            operators.any(|operator| matches!(&operator.kind, Some(Kind::Sink(sink)) if sink.connector == ICEBERG))
-        }
-        _ => false,
-    }
 }
 
 /// Without the advice on what to use instead, which does not apply to a script that has the jar.

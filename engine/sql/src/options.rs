@@ -22,6 +22,7 @@ pub const PARALLELISM: &str = "parallelism.default";
 pub const TOLERATED_SHARE: &str = "table.exec.row-problems.tolerated-share";
 const MAX_PARALLELISM: &str = "pipeline.max-parallelism";
 const CHECKPOINT_INTERVAL: &str = "execution.checkpointing.interval";
+const UNALIGNED: &str = "execution.checkpointing.unaligned.enabled";
 const CHECKPOINT_DIRECTORY: &str = "execution.checkpointing.dir";
 /// Applies if a checkpoint directory is set, but no interval.
 const DEFAULT_CHECKPOINT_INTERVAL_MS: u64 = 10_000;
@@ -135,6 +136,18 @@ impl SessionOptions {
         let mut options = self.clone();
         let interval = options.values.entry(CHECKPOINT_INTERVAL.to_owned());
         interval.or_insert_with(|| "0".to_owned());
+        options
+    }
+
+    /// For a job with connector jars. Flink's operators need aligned checkpoints, and many make no
+    /// progress in an unbounded job without periodic ones.
+    pub(crate) fn for_mixed_job(&self, is_bounded: bool) -> Self {
+        let mut options = self.clone();
+        options.values.remove(UNALIGNED);
+        if !is_bounded {
+            let interval = options.values.entry(CHECKPOINT_INTERVAL.to_owned());
+            interval.or_insert_with(|| format!("{DEFAULT_CHECKPOINT_INTERVAL_MS} ms"));
+        }
         options
     }
 
@@ -295,7 +308,7 @@ impl SessionOptions {
             tolerable_failures: tolerable
                 .unwrap_or(DEFAULT_TOLERABLE_FAILURES)
                 .saturating_add(1),
-            unaligned: self.flag("execution.checkpointing.unaligned.enabled", false),
+            unaligned: self.flag(UNALIGNED, false),
             aligned_timeout_ms: self
                 .millis("execution.checkpointing.aligned-checkpoint-timeout")
                 .unwrap_or(0),

@@ -53,8 +53,17 @@ pub(crate) fn path(file: &PlanFile) -> Result<PathBuf> {
     Ok(PathBuf::from(path))
 }
 
+/// A plan file would refer to jars that it does not contain.
+pub(crate) fn with_java() -> SqlError {
+    SqlError::unsupported("a plan file with Java functions or connector jars")
+        .hint("run the INSERT statements directly")
+}
+
 /// Writes a plan. One that is there is replaced as a whole.
 pub(crate) fn write(file: &PlanFile, graph: JobGraph) -> Result<()> {
+    if graph.java.is_some() {
+        return Err(with_java());
+    }
     let failed = |error: String| {
         SqlError::new(format!(
             "failed to write plan file '{}': {error}",

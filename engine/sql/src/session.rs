@@ -106,8 +106,6 @@ pub struct Session {
     local_paths: LocalPaths,
     warnings: Vec<String>,
     catalog_changes: Vec<CatalogChange>,
-    /// See [`Self::ignore_jars`].
-    ignores_jars: bool,
 }
 
 impl Session {
@@ -130,7 +128,6 @@ impl Session {
             local_paths: LocalPaths::default(),
             warnings: Vec::new(),
             catalog_changes: Vec::new(),
-            ignores_jars: false,
         })
     }
 
@@ -322,6 +319,8 @@ impl Session {
         graph.warnings.extend(self.options.ignored_jvm_zone());
         let ignored = graph_tables::warnings(graph, self.catalog.connectors());
         graph.warnings.extend(ignored);
+        let unused = self.unused_jars(graph);
+        graph.warnings.extend(unused);
     }
 
     fn execute_here(&mut self, statement: &Statement) -> Result<StatementResult> {
@@ -375,7 +374,8 @@ impl Session {
                 spaces::use_(&mut self.catalog, catalog.as_ref(), database.as_ref()).map(ok)
             }
             Statement::Jobs(jobs) => Ok(StatementResult::Jobs(jobs.clone())),
-            Statement::Jar(path) => self.name_jar("ADD JAR or REMOVE JAR", path).map(ok),
+            Statement::AddJar(path) => self.add_jar(path).map(ok),
+            Statement::RemoveJar(path) => self.remove_jar(path).map(ok),
             Statement::Insert(insert) => self.job(std::slice::from_ref(insert), JobKind::Insert),
             Statement::StatementSet(inserts) => self.job(inserts, JobKind::StatementSet),
             Statement::CompilePlan(compile) => self.compile_plan(compile),
@@ -392,7 +392,7 @@ impl Session {
             self.warnings.push(format!("SET has no effect: {unknown}"));
             return Ok(ok(format!("'{key}' is set")));
         }
-        let checked = self.check_java_setting(key, value);
+        let checked = java::check_planner(key, value);
         let result = checked.and_then(|()| self.options.set(key, value));
         result.map_err(|error| error.at_location(location))?;
         Ok(ok(format!("'{key}' is set")))
@@ -441,6 +441,9 @@ impl Session {
 
     fn execute_plan(&self, file: &PlanFile) -> Result<StatementResult> {
         let compiled = plan_file::read(file)?;
+        if compiled.java.is_some() {
+            return Err(plan_file::with_java());
+        }
         let name = match self.options.pipeline_name() {
             Some(name) => name.to_owned(),
             None => compiled.name.clone(),

@@ -59,7 +59,7 @@ pub(crate) fn show(
             boolean: Some(1),
             rows: vec![["core", "TRUE"].map(|cell| Some(cell.to_owned())).into()],
         }),
-        Show::Jars => Ok(list("jars", Vec::new())),
+        Show::Jars => Ok(list("jars", catalog.functions().jars(options))),
         Show::Models => Ok(list("model name", Vec::new())),
         Show::CreateTable(name) => match catalog.resolve(name)? {
             Relation::Table(table) => Ok(one_cell(

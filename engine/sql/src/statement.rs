@@ -63,8 +63,10 @@ pub enum Statement {
     },
     /// SHOW JOBS, DESCRIBE JOB, STOP JOB
     Jobs(JobStatement),
-    /// ADD JAR 'path', REMOVE JAR 'path'
-    Jar(String),
+    /// ADD JAR 'path'
+    AddJar(String),
+    /// REMOVE JAR 'path'
+    RemoveJar(String),
     /// [EXECUTE] INSERT INTO
     Insert(Insert),
     /// EXECUTE STATEMENT SET BEGIN ... END: all INSERTs are one job.
@@ -86,7 +88,8 @@ impl Statement {
                 | Self::Reset(_)
                 | Self::ShowSettings
                 | Self::Jobs(_)
-                | Self::Jar(_)
+                | Self::AddJar(_)
+                | Self::RemoveJar(_)
                 | Self::ExecutePlan(_)
         )
     }
@@ -400,14 +403,22 @@ impl FunctionScope {
     }
 }
 
-/// CREATE FUNCTION ... LANGUAGE PYTHON
+/// CREATE FUNCTION
 #[derive(Debug, Clone)]
 pub struct CreateFunction {
     pub scope: FunctionScope,
     pub if_not_exists: bool,
     pub name: ObjectName,
+    pub code: FunctionCode,
+}
+
+/// What follows AS in CREATE FUNCTION.
+#[derive(Debug, Clone)]
+pub enum FunctionCode {
     /// `module.attribute`
-    pub import_path: String,
+    Python(String),
+    /// A Java or Scala class, and the paths of USING JAR.
+    Java { class_name: String, jars: Vec<String> },
 }
 
 /// DROP FUNCTION

@@ -28,15 +28,6 @@ const fn not_yet(syntax: &'static str, example: &'static str) -> Form {
     }
 }
 
-/// A whole script with one of these runs on Flink's planner.
-const fn in_scripts(syntax: &'static str, example: &'static str) -> Form {
-    Form {
-        syntax,
-        example,
-        refused: Some("is supported only in scripts"),
-    }
-}
-
 /// Flink refuses these as well when a job streams.
 const fn batch(syntax: &'static str, example: &'static str) -> Form {
     Form {
@@ -81,7 +72,7 @@ pub const FORMS: &[Form] = &[
         "CREATE [TEMPORARY [SYSTEM]] FUNCTION (Python)",
         "CREATE TEMPORARY SYSTEM FUNCTION f AS 'x.y' LANGUAGE PYTHON",
     ),
-    in_scripts(
+    works(
         "CREATE FUNCTION (Java, Scala)",
         "CREATE TEMPORARY SYSTEM FUNCTION f AS 'x.Y'",
     ),
@@ -231,7 +222,7 @@ pub const FORMS: &[Form] = &[
         "ADD JAR, REMOVE JAR (built-in connectors and formats)",
         "ADD JAR '/opt/flink/lib/flink-sql-connector-kafka-4.0.1-2.0.jar'",
     ),
-    in_scripts("ADD JAR, REMOVE JAR (other JARs)", "ADD JAR 'x.jar'"),
+    works("ADD JAR, REMOVE JAR (other JARs)", "ADD JAR 'x.jar'"),
     works(
         "STATE_TTL hint",
         "SELECT /*+ STATE_TTL('t' = '1 d') */ a, COUNT(*) FROM t GROUP BY a",

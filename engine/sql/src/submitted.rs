@@ -1,11 +1,14 @@
 //! Plans a whole script that was submitted to a cluster.
 
+use std::sync::Arc;
+
 use weir_common::local_paths::LocalPaths;
 use weir_proto::v1::{JobGraph, PythonBundle};
 
 use crate::budget::{Budget, Cancellation};
 use crate::catalog::SharedCatalog;
 use crate::error::{Result, SqlError};
+use crate::java::{JavaObject, JavaResolver};
 use crate::session::{Session, SessionDefaults, StatementResult};
 use crate::statement::{Spanned, Statement};
 use crate::{parse, stack};
@@ -21,6 +24,10 @@ pub struct Environment {
     pub local_paths: LocalPaths,
     /// The Python functions and files that came with the script.
     pub python: PythonBundle,
+    /// Without it, a native job has no Java functions or connector jars.
+    pub java: Option<Arc<dyn JavaResolver>>,
+    /// The functions that a Table API program has registered.
+    pub java_functions: Vec<JavaObject>,
     /// The job starts from state that Flink's operators wrote. See [`crate::java::needs_flink`].
     pub has_hosted_state: bool,
 }
@@ -32,7 +39,12 @@ impl Environment {
             let reason = "only `weir sql --jobmanager` changes the shared catalog";
             session.use_shared_catalog(self.catalog.read_only(reason));
         }
-        session.ignore_jars();
+        if let Some(resolver) = self.java {
+            session.use_java(resolver);
+        }
+        for function in self.java_functions {
+            session.register_java_function(&function.name, &function.class_name, function.instance);
+        }
         session.use_python_bundle(self.python)?;
         Ok(session)
     }

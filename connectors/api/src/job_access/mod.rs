@@ -10,9 +10,11 @@ use weir_common::config::Config;
 use weir_common::local_paths::LocalPaths;
 use weir_common::secrets::SecretStore;
 use weir_dataflow::Result;
+use weir_proto::v1::JarTable;
 
 use crate::established::Established;
 use crate::factory::{ConnectorFactory, Options};
+use crate::jar::{self, AnyJar};
 pub(crate) use paths::check_unresolved;
 pub(crate) use references::{Direction, for_validation};
 
@@ -35,6 +37,14 @@ impl JobAccess {
                 config.taskmanager.profile.as_deref().unwrap_or_default(),
             ),
         }
+    }
+
+    /// The options that a connector in a JVM gets. Blocks.
+    ///
+    /// # Errors
+    /// If a secret is missing or misplaced, or the job may not use a path.
+    pub fn resolve_for_jar(&self, table: &JarTable) -> Result<Options> {
+        self.resolve(Some(&AnyJar), &table.options, jar::direction(table), &Established::default())
     }
 
     /// The options with which a table is opened. Blocks.

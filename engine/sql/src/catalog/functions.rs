@@ -1,12 +1,16 @@
-//! User-defined functions. They belong to the session and are never in the shared catalog.
+//! User-defined functions and jars. They belong to the session and are never in the shared catalog.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sqlparser::ast::ObjectName;
+use weir_proto::v1::JavaCall;
 
 use super::{Catalog, Space};
 use crate::error::{Result, SqlError};
+use crate::jars::{self, JAR_SETTINGS};
+use crate::java::JavaResolver;
+use crate::options::SessionOptions;
 use crate::python::{PythonResolver, Signature};
 use crate::statement::{FunctionScope, parts};
 
@@ -14,6 +18,28 @@ use crate::statement::{FunctionScope, parts};
 pub(crate) struct Functions {
     pub defined: BTreeMap<FunctionKey, Function>,
     pub resolver: Option<Arc<dyn PythonResolver>>,
+    pub java_resolver: Option<Arc<dyn JavaResolver>>,
+    /// The paths of ADD JAR and USING JAR.
+    pub added_jars: Vec<String>,
+}
+
+impl Functions {
+    pub fn has_java(&self) -> bool {
+        self.defined.values().any(|function| matches!(function, Function::Java(_)))
+    }
+
+    /// The paths of the class path, in order.
+    pub fn jars(&self, options: &SessionOptions) -> Vec<String> {
+        let lists = JAR_SETTINGS.iter().filter_map(|key| options.get(key));
+        let added = self.added_jars.iter().map(String::as_str);
+        let all = lists.flat_map(jars::split).chain(added);
+        let mut seen = BTreeSet::new();
+        let loaded = all.filter(|path| {
+            crate::budget::charge(1);
+            !jars::is_built_in(path) && seen.insert(*path)
+        });
+        loaded.map(str::to_owned).collect()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,6 +57,18 @@ pub(crate) enum Function {
     Imported(String),
     /// From a client, with its description.
     Registered(Arc<Signature>),
+    /// Without arguments. Each call gets its own signature.
+    Java(Arc<JavaCall>),
+}
+
+impl Function {
+    pub fn java(class_name: &str, instance: Vec<u8>) -> Self {
+        Self::Java(Arc::new(JavaCall {
+            class_name: class_name.to_owned(),
+            instance,
+            arguments: Vec::new(),
+        }))
+    }
 }
 
 impl FunctionKey {

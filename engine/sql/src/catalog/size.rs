@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Catalog, ColumnKind, Relation};
+use super::{Catalog, ColumnKind, Function, Relation};
 
 /// Counted for each object and column, in addition to its text.
 const OVERHEAD: usize = 32;
@@ -18,7 +18,12 @@ impl Catalog {
             let databases = databases.map(|(name, it)| bytes(name, &it.comment, &it.options));
             bytes(name, &catalog.comment, &catalog.options) + databases.sum::<usize>()
         });
-        relations.chain(spaces).sum()
+        let jars = self.functions.added_jars.iter().map(|path| OVERHEAD + path.len());
+        let functions = self.functions.defined.iter().map(|(key, function)| match function {
+            Function::Java(call) => OVERHEAD + key.name.len() + call.class_name.len(),
+            Function::Imported(_) | Function::Registered(_) => OVERHEAD + key.name.len(),
+        });
+        relations.chain(spaces).chain(jars).chain(functions).sum()
     }
 }
 

@@ -1,3 +1,7 @@
+mod fake;
+mod functions;
+mod tables;
+
 use std::collections::BTreeMap;
 
 use super::*;
@@ -23,7 +27,7 @@ fn texts(text: &str, properties: Option<&Properties>) -> Vec<String> {
 }
 
 #[test]
-fn a_java_function_needs_flink_and_all_jars() {
+fn without_a_resolver_a_java_function_needs_flink_and_all_jars() {
     let text = format!("ADD JAR 'b.jar';\nSET pipeline.jars = file:///c.jar;\n{FUNCTION}");
     let script = examine(&text).unwrap().unwrap();
     assert_eq!(paths(&script), ["b.jar", "file:///c.jar", "a.jar"]);
@@ -118,29 +122,33 @@ fn native_only_features_are_refused_with_their_position() {
 }
 
 #[test]
-fn a_script_with_a_jar_keeps_flinks_iceberg_connector() {
-    let options = "'catalog-type' = 'rest', 'uri' = 'http://127.0.0.1:1'";
-    let table = format!(
-        "CREATE TABLE t (a INT) WITH ('connector' = 'iceberg', 'catalog-name' = 'c', {options});"
-    );
-    for text in [
-        format!("CREATE CATALOG c WITH ('type' = 'iceberg', {options})"),
-        format!("{table} INSERT INTO t VALUES (1)"),
+fn a_script_is_hosted_only_for_what_needs_flinks_planner() {
+    let examine = |script: &str| {
+        let text = format!("{} {script}", fake::DEFINITIONS);
+        let environment = fake::environment(&fake::Fake::built('1'));
+        needs_flink(&text, &SessionDefaults::new(CONNECTORS), None, &environment)
+    };
+    for native in [
+        "INSERT INTO lake SELECT id, same(s) FROM cdc",
+        "SET 'table.exec.planner' = 'weir'; SELECT middle(id) FROM t",
+        "CREATE FUNCTION m AS 'x.Missing'; SELECT m(1)",
+        "SET 'some.key' = '1'; SELECT same(1)",
+        "SELECT middle(id) FROM cdc /*+ OPTIONS('password' = '${secret:db}') */",
     ] {
-        let script = examine(&format!("ADD JAR 'all.jar'; {text}"))
-            .unwrap()
-            .unwrap();
-        assert!(script.reason.contains("without jars"), "{}", script.reason);
-        assert_eq!(examine(&text), Ok(None));
-        assert_eq!(
-            examine(&format!("ADD JAR 'flink-json.jar'; {text}")),
-            Ok(None)
-        );
+        assert_eq!(examine(native), Ok(None), "{native}");
     }
-    assert_eq!(
-        examine(&format!("ADD JAR 'all.jar'; {table} SELECT 1")),
-        Ok(None)
-    );
+    for (hosted, expected) in [
+        ("SELECT s, middle(id) FROM t GROUP BY s", "is an aggregate function"),
+        ("CREATE FUNCTION m AS 'x.Missing'; SELECT m(1); ADD JAR 'late.jar'", "no such class"),
+        ("SET 'some.key' = '1'; SELECT * FROM cdc", "'some.key'"),
+        ("SET 'pipeline.cached-files' = 'a'", "'pipeline.cached-files'"),
+        ("COMPILE PLAN 'p' FOR INSERT INTO lake SELECT id, s FROM t", "a plan file"),
+    ] {
+        let reason = examine(hosted).unwrap().unwrap().reason;
+        assert!(reason.contains(expected), "{hosted}: {reason}");
+    }
+    let outage = examine("CREATE FUNCTION d AS 'x.Down'; SELECT d(1)").unwrap_err();
+    assert_eq!(outage.message, "no JVM");
 }
 
 #[test]

@@ -17,7 +17,7 @@ const KEYS: &[(&str, Kind)] = &[
     ("execution.jvm-options", Text),
     ("pipeline.jars", Kind::Jars),
     ("pipeline.classpaths", Kind::Jars),
-    ("table.exec.planner", OneOf(&["auto", "flink"])),
+    ("table.exec.planner", OneOf(&["auto", "flink", "weir"])),
     ("python.files", Text),
     ("python.archives", Text),
     ("python.requirements", Text),
@@ -25,6 +25,8 @@ const KEYS: &[(&str, Kind)] = &[
     ("python.client.executable", Text),
     ("python.worker.timeout", Duration),
     ("python.worker.memory-limit", Memory(u64::MAX)),
+    ("java.worker.timeout", Duration),
+    ("java.worker.heap-size", Memory(u64::MAX)),
     ("pipeline.cached-files", Unbuilt),
     ("pipeline.jobvertex-parallelism-overrides", Unbuilt),
     (

@@ -6,7 +6,7 @@ use sqlparser::tokenizer::Location;
 use super::errors;
 use super::words::{self, accept, is_word_at};
 use crate::error::SqlError;
-use crate::statement::{CreateFunction, DropFunction, FunctionScope};
+use crate::statement::{CreateFunction, DropFunction, FunctionCode, FunctionScope};
 
 type Parsed<T> = Result<T, ParserError>;
 
@@ -23,18 +23,45 @@ pub(super) fn scope(parser: &mut Parser) -> Option<FunctionScope> {
     Some(scope)
 }
 
-/// `[IF NOT EXISTS] name AS 'module.attribute' LANGUAGE PYTHON`
-pub(super) fn create(
-    parser: &mut Parser,
-    scope: FunctionScope,
-    start: Location,
-) -> Parsed<CreateFunction> {
+/// `[IF NOT EXISTS] name AS 'code' [LANGUAGE name] [USING JAR 'path', ...]`
+pub(super) fn create(parser: &mut Parser, scope: FunctionScope) -> Parsed<CreateFunction> {
     let if_not_exists = accept(parser, "IF NOT EXISTS");
     let name = words::object_name(parser)?;
     words::expect(parser, "AS")?;
     let place = parser.peek_token_ref().span.start;
-    let import_path = words::string(parser, "'module.function' in single quotes")?;
-    language(parser, start)?;
+    let written = words::string(parser, "a class name or 'module.function' in single quotes")?;
+    // Flink's default is Java.
+    let code = if !accept(parser, "LANGUAGE") || accept(parser, "JAVA") || accept(parser, "SCALA") {
+        java(parser, written)?
+    } else if accept(parser, "PYTHON") {
+        python(parser, written, place)?
+    } else {
+        return parser.expected("PYTHON, JAVA or SCALA", parser.peek_token());
+    };
+    Ok(CreateFunction {
+        scope,
+        if_not_exists,
+        name,
+        code,
+    })
+}
+
+fn java(parser: &mut Parser, class_name: String) -> Parsed<FunctionCode> {
+    let jars = if accept(parser, "USING") {
+        parser.parse_comma_separated(jar)?
+    } else {
+        Vec::new()
+    };
+    Ok(FunctionCode::Java { class_name, jars })
+}
+
+/// `JAR 'path'`
+pub(super) fn jar(parser: &mut Parser) -> Parsed<String> {
+    words::expect(parser, "JAR")?;
+    words::string(parser, "a JAR path in single quotes")
+}
+
+fn python(parser: &Parser, import_path: String, place: Location) -> Parsed<FunctionCode> {
     if !is_import_path(&import_path) {
         let error = SqlError::new(format!("'{import_path}' is not a Python import path"))
             .hint("use 'module.function', and list the module's file in 'python.files'");
@@ -45,36 +72,7 @@ pub(super) fn create(
             .hint("list the function's files in 'python.files'");
         return errors::refuse(error.at_location(parser.peek_token_ref().span.start));
     }
-    Ok(CreateFunction {
-        scope,
-        if_not_exists,
-        name,
-        import_path,
-    })
-}
-
-/// Succeeds only for Python. Flink's default is Java.
-fn language(parser: &mut Parser, start: Location) -> Parsed<()> {
-    let language = match accept(parser, "LANGUAGE") {
-        true => ["PYTHON", "JAVA", "SCALA"]
-            .into_iter()
-            .find(|it| accept(parser, it)),
-        false => Some("JAVA"),
-    };
-    match language {
-        Some("PYTHON") => Ok(()),
-        Some(other) => errors::refuse(
-            SqlError::new(format!(
-                "CREATE FUNCTION in {other} is supported only in scripts that name a jar"
-            ))
-            .hint(
-                "add USING JAR 'file.jar' and run the script with `weir sql`, `weir run` or \
-                 `weir app deploy`; for a Python function, add LANGUAGE PYTHON",
-            )
-            .at_location(start),
-        ),
-        None => parser.expected("PYTHON, JAVA or SCALA", parser.peek_token()),
-    }
+    Ok(FunctionCode::Python(import_path))
 }
 
 fn is_import_path(text: &str) -> bool {

@@ -46,7 +46,8 @@ pub(crate) fn parse(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statemen
         "SHOW" if accept(parser, "SHOW JOBS") => Ok(Statement::Jobs(JobStatement::Show)),
         "SHOW" => show::parse(parser).map(Statement::Show),
         "STOP" => stop_job(parser),
-        "ADD" | "REMOVE" => jar(parser),
+        "ADD" => jar(parser).map(Statement::AddJar),
+        "REMOVE" => jar(parser).map(Statement::RemoveJar),
         "DESCRIBE" | "DESC" => {
             parser.advance_token();
             if accept(parser, "JOB") {
@@ -102,10 +103,9 @@ fn stop_job(parser: &mut Parser) -> Parsed<Statement> {
 }
 
 /// ADD JAR 'path', REMOVE JAR 'path'
-fn jar(parser: &mut Parser) -> Parsed<Statement> {
+fn jar(parser: &mut Parser) -> Parsed<String> {
     parser.advance_token();
-    words::expect(parser, "JAR")?;
-    words::string(parser, "a JAR path in single quotes").map(Statement::Jar)
+    functions::jar(parser)
 }
 
 fn query(parser: &mut Parser) -> Parsed<Box<Query>> {
@@ -246,10 +246,9 @@ fn statement_set(parser: &mut Parser) -> Parsed<Vec<Insert>> {
 }
 
 fn create(parser: &mut Parser, source: &Source<'_>) -> Parsed<Statement> {
-    let start = parser.peek_token_ref().span.start;
     words::expect(parser, "CREATE")?;
     if let Some(scope) = functions::scope(parser) {
-        return functions::create(parser, scope, start).map(Statement::CreateFunction);
+        return functions::create(parser, scope).map(Statement::CreateFunction);
     }
     if accept(parser, "OR REPLACE TABLE") {
         let table = create_table::parse(parser, source, false, Replace::IfThere)?;

@@ -160,7 +160,12 @@ impl Planner<'_> {
             TableFactor::Table { with_hints, .. } => with_hints,
             _ => &[],
         });
-        let rel = scan::looked_up(&table.with_options(&options)).map_err(|mut error| {
+        let table = table.with_options(&options);
+        if self.functions.class_path.reads(&table) {
+            let what = format!("a lookup join with connector '{}'", scan::connector(&table)?);
+            return Err(scan::in_table(&table, super::java::unsupported(&what)).at(name));
+        }
+        let rel = scan::looked_up(&table).map_err(|mut error| {
             error.position = None;
             error.at(name)
         })?;

@@ -7,6 +7,7 @@ use weir_dataflow::schema::encode_schema;
 use weir_dataflow::types::LogicalType;
 use weir_proto::v1::{self, operator::Kind};
 
+use super::java::{ClassPath, bridge};
 use super::lower::{Lowering, Node};
 use super::rel::Column;
 use super::scan::{connector, in_table, read_schema, with_embedded_schemas};
@@ -27,7 +28,7 @@ pub(super) fn sink(catalog: &Catalog, options: &SessionOptions) -> Result<Option
         .get(DEAD_LETTER_TABLE)
         .filter(|name| !name.is_empty());
     let sink = name
-        .map(|name| sink_of(&resolve(catalog, name)?))
+        .map(|name| sink_of(&resolve(catalog, name)?, &ClassPath::new(catalog, options)))
         .transpose();
     sink.map_err(|mut error| {
         error.message = format!("invalid '{DEAD_LETTER_TABLE}': {}", error.message);
@@ -48,7 +49,7 @@ fn resolve(catalog: &Catalog, text: &str) -> Result<Table> {
     })?;
     match catalog.resolve(&name) {
         Ok(Relation::Table(table)) => {
-            iceberg::as_sink(catalog, &catalog.path(&name)?, Table::clone(table))
+            iceberg::with_catalog_options(catalog, &catalog.path(&name)?, Table::clone(table))
         }
         Ok(Relation::View(_)) => Err(SqlError::new(format!("'{text}' is a view"))),
         // The error's position refers to the setting's value, and not to the script.
@@ -56,7 +57,7 @@ fn resolve(catalog: &Catalog, text: &str) -> Result<Table> {
     }
 }
 
-fn sink_of(table: &Table) -> Result<v1::Sink> {
+fn sink_of(table: &Table, class_path: &ClassPath) -> Result<v1::Sink> {
     let table = &with_embedded_schemas(table)?;
     let refuse = |message: String| in_table(table, SqlError::new(message));
     let columns = written_columns(table);
@@ -82,6 +83,9 @@ fn sink_of(table: &Table) -> Result<v1::Sink> {
             .hint("remove 'sink.parallelism'"));
     }
     let (connector, schema) = (connector(table)?, read_schema(&columns));
+    if class_path.may_provide(connector) {
+        return Err(refuse(format!("dead letters need a built-in connector, which '{connector}' is not")));
+    }
     zone::connectors()
         .describe_sink(connector, &table.options, &schema, &[])
         .map_err(|error| refuse(error.to_string()))?;
@@ -142,7 +146,7 @@ pub(super) fn sink_in(nodes: &[Node]) -> Option<&v1::Sink> {
 /// What a node sends to the table.
 pub(super) fn of(node: &Node, nodes: &[Node]) -> v1::DeadLetters {
     let reads_updates = match node.kind {
-        _ if sink_in(nodes).is_none() => return v1::DeadLetters::Unspecified,
+        _ if sink_in(nodes).is_none() || bridge::is_sink(&node.kind) => return v1::DeadLetters::Unspecified,
         Kind::Sink(_) if node.inputs.is_empty() => return v1::DeadLetters::Unspecified,
         Kind::Source(_) => node.updating,
         _ => node.inputs.iter().any(|input| nodes[input.from].updating),
@@ -160,6 +164,9 @@ pub(super) fn add_edges(nodes: &[Node], vertices: &[v1::Vertex], edges: &mut Vec
         return;
     };
     for source in sources {
+        if source.chain.iter().flat_map(|operator| &operator.kind).any(bridge::is_sink) {
+            continue;
+        }
         edges.push(v1::Edge {
             id: encode::index(edges.len()),
             source_vertex: source.id,

@@ -3,6 +3,7 @@
 use weir_proto::v1::{self, Partitioning, operator::Kind};
 
 use super::identity::{Identity, identities};
+use super::java::bridge;
 use super::lower::{Lowering, Node, NodeId};
 use super::{dead_letters, encode};
 
@@ -30,6 +31,7 @@ pub(super) fn layout(nodes: &[Node], parallelism: u32) -> Layout {
             [only]
                 if only.partitioning == Partitioning::Forward
                     && !is_first(&node.kind)
+                    && !bridge::is_sink(&node.kind)
                     && !settles
                     && consumers[only.from] == 1
                     && nodes[only.from].single == node.single

@@ -106,8 +106,11 @@ fn lineages(nodes: &[Node], has_relevant_filter: fn(&Node) -> bool) -> Vec<Strin
 
 /// Equal nodes are told apart by a number.
 fn unique(identity: &str, taken: &mut HashSet<String>) -> String {
-    let uid = format!("{:032x}", xxh3_128(identity.as_bytes()));
-    let mut unique = uid.clone();
+    numbered(&format!("{:032x}", xxh3_128(identity.as_bytes())), taken)
+}
+
+pub(super) fn numbered(uid: &str, taken: &mut HashSet<String>) -> String {
+    let mut unique = uid.to_owned();
     let mut number = 1;
     while !taken.insert(unique.clone()) {
         number += 1;

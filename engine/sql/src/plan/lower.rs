@@ -9,6 +9,7 @@ use weir_proto::v1::{self, Partitioning, operator::Kind};
 
 use super::describe::{condition_texts, select_detail, window_detail};
 use super::encode;
+use super::java::bridge;
 use super::rel::{Column, Rel, RelOp, RelRef, Scan, Window};
 use super::scan::{connector, key_places, option, physical_schema, read_schema};
 use super::sink::SinkPlan;
@@ -136,6 +137,7 @@ impl Lowering {
             drop_null_rows: self.settings.drop_null_rows,
             length_enforcer: self.settings.length_enforcer.into(),
             nested_enforcer: self.settings.nested_enforcer.into(),
+            jar: None,
         };
         let columns: Vec<_> = (0..plan.rel.columns.len()).collect();
         let mut detail = format!(
@@ -166,8 +168,7 @@ impl Lowering {
             None if own_parallelism.is_none() => (forward(&inputs), self.are_single(&inputs)),
             None => (forward(&inputs), false),
         };
-        // Two INSERTs into one table are two sinks: no search for an equal one.
-        self.nodes.push(Node {
+        let mut node = Node {
             kind: Kind::Sink(sink),
             schema: Vec::new(),
             name: format!("Sink: {}", plan.table),
@@ -180,7 +181,12 @@ impl Lowering {
             own_parallelism,
             updating: plan.rel.updating,
             every_change: false,
-        });
+        };
+        if let Some(jar) = &plan.jar {
+            bridge::attach(&mut node, jar.clone());
+        }
+        // Two INSERTs into one table are two sinks: no search for an equal one.
+        self.nodes.push(node);
         Ok(())
     }
 
@@ -351,6 +357,7 @@ impl Lowering {
             table_schema: encode_schema(&stored),
             python_steps,
             skipped_records: Vec::new(),
+            jar: None,
             projection,
             filter: scan
                 .filter
@@ -371,7 +378,7 @@ impl Lowering {
         if let Some(filter) = &source.filter {
             detail.push_str(&format!(", where=[{}]", filter.text));
         }
-        Ok(Node {
+        let mut node = Node {
             name: format!("Source: {}", source.table),
             // What is read of a table may change, its splits are the same.
             meaning: format!("{} {}", source.table, source.connector),
@@ -385,7 +392,12 @@ impl Lowering {
             updating: rel.updating,
             every_change: false,
             bounded: scan.bounded,
-        })
+        };
+        if let Some(mut jar) = scan.jar.as_deref().cloned() {
+            jar.table.get_or_insert_default().columns = read.into_iter().map(|column| column.name).collect();
+            bridge::attach(&mut node, jar);
+        }
+        Ok(node)
     }
 
     /// A node that takes its input as it comes.

@@ -29,6 +29,7 @@ mod grouping_sets;
 mod guard;
 mod identity;
 mod interval;
+mod java;
 mod join;
 mod json;
 mod keys;
@@ -225,6 +226,7 @@ fn plan_text(catalog: &Catalog, options: &SessionOptions, explained: &Explain) -
     let heads = graph
         .vertices
         .iter()
+        .filter(|vertex| !vertex.is_hosted())
         .filter_map(|vertex| vertex.chain.first());
     let waits: Vec<_> = heads
         .map(|head| source_wait(&graph, &head.uid, catalog.connectors()))
@@ -235,6 +237,7 @@ fn plan_text(catalog: &Catalog, options: &SessionOptions, explained: &Explain) -
         &waits,
         explained.changelog_mode,
     );
+    text.push_str(&java::explain(&graph));
     if explained.plan_advice {
         text.push_str(&explain::advice(&advice::advice(&lowering, &sinks)));
     }
@@ -333,8 +336,7 @@ fn sinks(catalog: &Catalog, options: &SessionOptions, inserts: &[Insert]) -> Res
             overwrite::check_mode(insert, options)?;
             let query = Planner::new(catalog, options).query(&insert.query)?;
             determinism::resolved(options, &query, |query| {
-                let mut plan = sink::plan(catalog, insert, query.clone(), nested)?;
-                plan.rel = optimized(options, &plan.rel)?;
+                let mut plan = sink::plan(catalog, options, insert, query.clone())?;
                 sink::check_updates(&plan)
                     .and_then(|()| materialize::settle(&mut plan, insert.on_conflict, options))
                     .map_err(|error| error.at(&insert.target))?;
@@ -413,7 +415,7 @@ fn job(
     name: &str,
 ) -> Result<JobGraph> {
     let (vertices, edges) = graph::build(lowering);
-    let graph = v1::JobGraph {
+    let mut graph = v1::JobGraph {
         format_version: graph::format_version(&lowering.nodes),
         vertices,
         edges,
@@ -421,7 +423,15 @@ fn job(
         warnings: advice::advice(lowering, sinks),
         ..v1::JobGraph::default()
     };
-    with_settings(graph, options, name)
+    java::add_environment(&mut graph)?;
+    if graph.jars().next().is_none() {
+        return with_settings(graph, options, name);
+    }
+    java::bridge::add_hosted_vertices(&mut graph)?;
+    let mut graph = with_settings(graph, &options.for_mixed_job(lowering.bounded()), name)?;
+    let warning = java::bridge::warning(&graph, options);
+    graph.warnings.extend(warning);
+    Ok(graph)
 }
 
 /// A job of a plan: what a session's settings say of how it runs.

@@ -156,7 +156,8 @@ pub(super) fn narrow(rels: &mut [RelRef]) {
 }
 
 fn narrow_scan(rel: RelRef) -> RelRef {
-    let RelOp::Scan(scan) = &rel.op else {
+    // Only whole columns come from a jar.
+    let RelOp::Scan(scan @ Scan { jar: None, .. }) = &rel.op else {
         return rel;
     };
     let mut uses = FieldUses::default();

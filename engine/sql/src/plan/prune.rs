@@ -233,6 +233,7 @@ fn prune_scan(rel: &Rel, scan: &Scan, needed: &Needed) -> Pruned {
             }),
         bounded: scan.bounded,
         looked_up: scan.looked_up,
+        jar: scan.jar.clone(),
     };
     finish(rel, RelOp::Scan(pruned), places)
 }

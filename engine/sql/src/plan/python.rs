@@ -1,4 +1,4 @@
-//! Calls of Python functions.
+//! Calls of Python functions, and of Java functions, which differ only in how they get their signatures.
 //!
 //! A scalar call stays inside its expression while the query is optimized, so keys, time
 //! attributes and column pruning treat it like a built-in function. It is never constant, and it
@@ -28,6 +28,7 @@ use weir_dataflow::types::LogicalField;
 use weir_proto::v1::JobGraph;
 
 use super::guard;
+use super::java::ClassPath;
 use super::rel::RelRef;
 use crate::catalog::Catalog;
 use crate::error::{Result, SqlError};
@@ -99,6 +100,8 @@ pub(super) struct Callee {
     site: Location,
     /// False in views and tables, whose positions refer to another statement.
     in_statement: bool,
+    /// Set for a Java call until the types of its arguments, and so its signature, are known.
+    unresolved: Option<Arc<ClassPath>>,
 }
 
 impl Callee {
@@ -113,6 +116,7 @@ impl Callee {
             function,
             site,
             in_statement,
+            unresolved: None,
         }
     }
 
@@ -128,10 +132,8 @@ impl Callee {
     }
 
     fn refusal(&self, place: &str) -> SqlError {
-        let name = self.function.name();
-        self.locate(SqlError::unsupported(format!(
-            "Python function '{name}' in {place}"
-        )))
+        let label = self.function.label();
+        self.locate(SqlError::unsupported(format!("{label} in {place}")))
     }
 }
 
@@ -174,7 +176,7 @@ impl ScalarUDFImpl for Callee {
     }
 
     fn invoke_with_args(&self, _: ScalarFunctionArgs) -> DfResult<ColumnarValue> {
-        internal_err!("'{}' runs only in a Python worker", self.function.name())
+        internal_err!("'{}' runs only in a worker", self.function.name())
     }
 }
 

@@ -123,6 +123,8 @@ pub(super) struct Scan {
     pub bounded: bool,
     /// The table is not read: its rows are looked up by key.
     pub looked_up: bool,
+    /// Set if the connector runs in the JVM. It lists all columns, whatever `read` is.
+    pub jar: Option<Arc<weir_proto::v1::Jar>>,
 }
 
 /// WATERMARK FOR: both over the scan's output columns.

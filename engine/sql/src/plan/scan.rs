@@ -1,30 +1,41 @@
 //! Tables as relations: physical and metadata columns are read, computed ones are projected, the watermark is attached.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sqlparser::ast::ObjectName;
 use weir_connectors_api::{ConnectorRegistry, Options};
 use weir_dataflow::types::{LogicalField, LogicalType, METADATA_KEY};
+use weir_proto::v1::Jar;
 
 use super::expr::{Analyzer, column};
 use super::order_by::is_bounded;
-use super::python::computed::Deferred;
+use super::python::computed::{Deferred, inputs_of};
 use super::query::Planner;
 use super::rel::{Column, Rel, RelOp, RelRef, Scan, ScanWatermark, input_ref};
 use super::scope::Scope;
-use super::{TimeAttribute, call, changelog_normalize, nested_enforcer, python};
+use super::{TimeAttribute, call, changelog_normalize, java, nested_enforcer, python};
 use crate::catalog::{ColumnKind, Table};
 use crate::error::{Result, SqlError};
+use crate::iceberg;
 
 impl Planner<'_> {
     /// A table under the name by which a query has it.
     pub(super) fn read(&self, table: &Table, name: &ObjectName) -> Result<RelRef> {
-        if !self.batch {
+        let class_path = &self.functions.class_path;
+        let is_in_jar = class_path.reads(table);
+        if !self.batch && !is_in_jar {
             super::source_watermark::refuse(table).map_err(|error| error.at(name))?;
         }
         let readable = nested_enforcer::readable(table, self.nested_enforcer);
-        let functions = self.functions.within(&self.catalog.path(name)?.space);
-        let rel = functions.apply(|| scan(&readable, self.changes_repeat));
+        let path = self.catalog.path(name)?;
+        let rel = self.functions.within(&path.space).apply(|| {
+            if !is_in_jar {
+                return scan(&readable, self.changes_repeat, None);
+            }
+            let table = iceberg::with_catalog_options(self.catalog, &path, readable)?;
+            scan(&table, self.changes_repeat, Some(class_path.source(&table, &path)?))
+        });
         let rel = rel.map_err(|mut error| {
             // Positions in a table's expressions and in a view's query are of another statement.
             error.position = None;
@@ -53,17 +64,42 @@ pub(super) fn with_embedded_schemas(table: &Table) -> Result<Table> {
     })
 }
 
+/// The table as its native source or sink sees it. Partitions and formats are up to a jar's connector.
+pub(super) fn for_operator(table: &Table, jar: Option<&Jar>) -> Result<Table> {
+    if jar.is_none() {
+        return with_embedded_schemas(table);
+    }
+    Ok(Table {
+        partitioned_by: Vec::new(),
+        ..table.clone()
+    })
+}
+
+/// The names of the columns from which Flink computes the watermark of a jar's table.
+pub(super) fn watermark_inputs(table: &Table) -> Result<BTreeSet<String>> {
+    let (columns, projection, watermark) = resolve(table, &read_columns(table))?;
+    let mut names = BTreeSet::new();
+    for place in watermark.iter().flat_map(inputs_of) {
+        python::refuse(&projection[place], "the watermark of a connector from a jar")?;
+        names.insert(columns[place].name.clone());
+    }
+    Ok(names)
+}
+
 /// The relation that a table is when it is read.
 ///
 /// `changes_repeat`: 'table.exec.source.cdc-events-duplicate'.
-pub(super) fn scan(table: &Table, changes_repeat: bool) -> Result<RelRef> {
-    let table = &with_embedded_schemas(table)?;
+pub(super) fn scan(table: &Table, changes_repeat: bool, jar: Option<Jar>) -> Result<RelRef> {
+    let table = &for_operator(table, jar.as_ref())?;
     let read = read_columns(table);
     let schema = read_schema(&read);
     let key = key_places(table, &schema);
-    let description = super::zone::connectors()
-        .describe_source(connector(table)?, &table.options, &schema, &key)
-        .map_err(|error| in_table(table, SqlError::new(error.to_string())))?;
+    let description = match &jar {
+        Some(jar) => java::table::source_description(jar),
+        None => super::zone::connectors()
+            .describe_source(connector(table)?, &table.options, &schema, &key)
+            .map_err(|error| in_table(table, SqlError::new(error.to_string())))?,
+    };
     let (mut columns, mut projection, mut watermark) = resolve(table, &read)?;
     let deferred = Deferred::take(&mut columns, &mut projection, watermark.as_mut());
     let scan = Rel {
@@ -75,6 +111,7 @@ pub(super) fn scan(table: &Table, changes_repeat: bool) -> Result<RelRef> {
             watermark,
             bounded: description.bounded,
             looked_up: false,
+            jar: jar.map(Arc::new),
         }),
         columns,
         window: None,
@@ -124,6 +161,7 @@ pub(super) fn looked_up(table: &Table) -> Result<RelRef> {
             watermark: None,
             bounded: true,
             looked_up: true,
+            jar: None,
         }),
         columns,
         window: None,

@@ -7,18 +7,21 @@ use datafusion_common::ScalarValue;
 use datafusion_expr::Expr;
 use weir_connectors_api::Accepts;
 use weir_dataflow::types::{LogicalField, LogicalType};
+use weir_proto::v1::Jar;
 use weir_proto::v1::sink::NestedEnforcer;
 
 use super::call::implicit_cast;
 use super::expr::{Analyzer, column, literal_expr};
-use super::nested_enforcer::with_nulls;
+use super::java::{self, ClassPath};
+use super::nested_enforcer::{self, with_nulls};
 use super::rel::{Column, Rel, RelOp, RelRef, expr_schema, input_ref};
 use super::scan::{connector, in_table, partition_key, read_schema};
 use super::scope::Scope;
 use crate::catalog::{Catalog, ColumnKind, Relation, Table};
 use crate::error::{Result, SqlError};
 use crate::iceberg;
-use crate::statement::{CATALOG, DATABASE, Insert};
+use crate::options::SessionOptions;
+use crate::statement::{CATALOG, DATABASE, Insert, OnConflict};
 
 /// A table that is written to, and what is written.
 pub(super) struct SinkPlan {
@@ -35,28 +38,32 @@ pub(super) struct SinkPlan {
     pub gathered_by: Option<Vec<usize>>,
     /// `rel` ends with what leaves one row for each key.
     pub materialized: bool,
+    /// Set if the connector runs in the JVM.
+    pub jar: Option<Jar>,
 }
 
 impl SinkPlan {
     /// Whether the sink replaces and deletes rows by its PRIMARY KEY.
     pub fn is_keyed(&self) -> bool {
-        self.accepts == Accepts::Upsert && !self.primary_key.is_empty()
+        // Connectors such as Iceberg's accept all changes, and still apply them by key.
+        let is_jar = self.jar.is_some() && self.accepts == Accepts::All;
+        (self.accepts == Accepts::Upsert || is_jar) && !self.primary_key.is_empty()
     }
 
     /// A sink that is updated by the key of the changelog itself has no use for `-U` rows.
     pub fn needs_update_before(&self) -> bool {
         let wanted = BTreeSet::from_iter(&self.primary_key);
         let keys = super::keys::upsert_keys(&self.rel);
-        !(self.is_keyed() && keys.iter().any(|key| BTreeSet::from_iter(key) == wanted))
+        self.accepts == Accepts::All || !(self.is_keyed() && keys.iter().any(|key| BTreeSet::from_iter(key) == wanted))
     }
 }
 
-/// Checks an INSERT against its table.
+/// Checks an INSERT against its table, and optimizes its query.
 pub(super) fn plan(
     catalog: &Catalog,
+    options: &SessionOptions,
     insert: &Insert,
     query: RelRef,
-    nested: NestedEnforcer,
 ) -> Result<SinkPlan> {
     let table = match catalog.resolve(&insert.target)? {
         Relation::Table(table) => table,
@@ -69,31 +76,35 @@ pub(super) fn plan(
         }
     };
     let path = catalog.path(&insert.target)?;
-    iceberg::as_sink(catalog, &path, table.with_options(&insert.options))
-        .and_then(|table| target(&table, insert, query, nested))
-        .map_err(|error| error.at(&insert.target))
+    let at_target = |error: SqlError| error.at(&insert.target);
+    let table = iceberg::with_catalog_options(catalog, &path, table.with_options(&insert.options));
+    let table = table.map_err(at_target)?;
+    let columns = written_columns(&table);
+    let rel = align(&table, insert, query, &columns, nested_enforcer::of(options)).map_err(at_target)?;
+    let key = primary_key(&table, &columns, rel.updating).map_err(at_target)?;
+    let rel = super::optimized(options, &rel)?;
+    // Materialization turns insertions into updates.
+    let is_forced = matches!(insert.on_conflict, Some(OnConflict::Nothing))
+        || options.get("table.exec.sink.upsert-materialize") == Some("FORCE");
+    let has_updates = rel.updating || (is_forced && !key.is_empty());
+    let class_path = ClassPath::new(catalog, options);
+    let jar = class_path.writes(&table, rel.updating).then(|| class_path.sink(&table, &path, has_updates));
+    jar.transpose()
+        .and_then(|jar| target(&table, rel, key, jar))
+        .map_err(at_target)
 }
 
-fn target(
-    table: &Table,
-    insert: &Insert,
-    query: RelRef,
-    nested: NestedEnforcer,
-) -> Result<SinkPlan> {
-    let table = &super::scan::with_embedded_schemas(table)?;
+fn target(table: &Table, rel: RelRef, primary_key: Vec<usize>, jar: Option<Jar>) -> Result<SinkPlan> {
+    let table = &super::scan::for_operator(table, jar.as_ref())?;
     let columns = written_columns(table);
-    let rel = align(table, insert, query, &columns, nested)?;
-    let primary_key = primary_key(table, &columns, rel.updating)?;
     let positions: Vec<u32> = super::encode::indexes(&primary_key);
     let connector = connector(table)?;
-    let description = super::zone::connectors()
-        .describe_sink(
-            connector,
-            &table.options,
-            &read_schema(&columns),
-            &positions,
-        )
-        .map_err(|error| in_table(table, SqlError::new(error.to_string())))?;
+    let description = match &jar {
+        Some(jar) => java::table::sink_description(jar, &primary_key),
+        None => super::zone::connectors()
+            .describe_sink(connector, &table.options, &read_schema(&columns), &positions)
+            .map_err(|error| in_table(table, SqlError::new(error.to_string())))?,
+    };
     Ok(SinkPlan {
         rel,
         table: table.name.clone(),
@@ -104,6 +115,7 @@ fn target(
         accepts: description.accepts,
         gathered_by: description.gathered_by,
         materialized: false,
+        jar,
     })
 }
 
@@ -439,6 +451,7 @@ pub(super) fn collect(query: RelRef) -> SinkPlan {
         accepts: Accepts::All,
         gathered_by: None,
         materialized: false,
+        jar: None,
         rel: Arc::clone(&query),
     }
 }

@@ -1,5 +1,5 @@
-//! `WATERMARK FOR ts AS SOURCE_WATERMARK()` asks the connector for watermarks. None of the
-//! connectors provides them, so as in Flink the table can be declared but not read as a stream.
+//! `WATERMARK FOR ts AS SOURCE_WATERMARK()` asks the connector for watermarks. No built-in
+//! connector provides them, so as in Flink the table can be declared but not read as a stream.
 
 use std::borrow::Cow;
 

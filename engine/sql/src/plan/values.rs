@@ -123,5 +123,5 @@ fn numbers(count: usize) -> Result<RelRef> {
         comment: None,
         options: BTreeMap::from(options.map(|(key, value)| (key.to_owned(), value))),
     };
-    scan::scan(&table, false)
+    scan::scan(&table, false, None)
 }

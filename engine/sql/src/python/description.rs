@@ -1,11 +1,38 @@
 //! Reads and checks the description of a function.
 
+use std::fmt;
+
 use serde_json::Value;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::{self, python_function::Kind};
 
 use crate::error::{Result, SqlError};
 use crate::parse::types::parse_type_text;
+
+/// Which kind of worker runs a function.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Language {
+    Python,
+    Java,
+}
+
+impl Language {
+    pub fn of(function: &v1::PythonFunction) -> Self {
+        match function.code {
+            Some(v1::python_function::Code::Java(_)) => Self::Java,
+            _ => Self::Python,
+        }
+    }
+}
+
+impl fmt::Display for Language {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Python => "Python",
+            Self::Java => "Java",
+        })
+    }
+}
 
 /// A description with its types parsed.
 #[derive(Debug, PartialEq)]
@@ -36,6 +63,15 @@ impl Signature {
 
     pub fn name(&self) -> &str {
         &self.function.name
+    }
+
+    pub fn language(&self) -> Language {
+        Language::of(&self.function)
+    }
+
+    /// For messages: "Java function 'f'".
+    pub fn label(&self) -> String {
+        format!("{} function '{}'", self.language(), self.name())
     }
 
     pub fn is_table_function(&self) -> bool {

@@ -1,20 +1,26 @@
-//! The Python functions of a job graph.
+//! The user-defined functions of a job graph.
 
 use weir_proto::v1::{self, JobGraph, operator::Kind, python_function};
 
+use super::Language;
 use crate::error::{Result, SqlError};
 
-/// The function of each call in a job. A function that is called twice occurs twice.
+/// The function of each Python call in a job. A function that is called twice occurs twice.
 pub fn functions_of(graph: &JobGraph) -> impl Iterator<Item = &v1::PythonFunction> {
+    functions_in(graph, Language::Python)
+}
+
+pub(crate) fn functions_in(graph: &JobGraph, language: Language) -> impl Iterator<Item = &v1::PythonFunction> {
     let kinds = operators(graph).flat_map(|operator| &operator.kind);
-    kinds.flat_map(Kind::python_functions)
+    let functions = kinds.flat_map(Kind::python_functions);
+    functions.filter(move |function| Language::of(function) == language)
 }
 
 fn operators(graph: &JobGraph) -> impl Iterator<Item = &v1::Operator> {
     graph.vertices.iter().flat_map(|vertex| &vertex.chain)
 }
 
-/// Checks the Python operators and artifact references of a submitted graph.
+/// Checks the function calls and artifact references of a submitted graph.
 ///
 /// # Errors
 /// If a task manager could not run them.
@@ -29,7 +35,15 @@ pub fn check_graph(graph: &JobGraph) -> Result<()> {
             _ => functions.len(),
         };
         let invalid = |reason| SqlError::new(format!("operator '{}' {reason}", operator.name));
-        if graph.format_version < 2 || graph.python.is_none() {
+        let has = |language| functions.iter().any(|function| Language::of(function) == language);
+        if has(Language::Java) && (graph.format_version < 3 || graph.java.is_none()) {
+            return Err(invalid("requires job graph format 3 and a Java environment"));
+        }
+        if mixes_languages(kind) {
+            return Err(invalid("calls both Java and Python functions"));
+        }
+        let needs_python = has(Language::Python) || functions.is_empty();
+        if needs_python && (graph.format_version < 2 || graph.python.is_none()) {
             return Err(invalid(
                 "requires job graph format 2 and a Python environment",
             ));
@@ -49,12 +63,23 @@ pub fn check_graph(graph: &JobGraph) -> Result<()> {
     });
     let environment = graph.python.iter();
     let files = environment.flat_map(|it| it.files.iter().chain(&it.packages));
-    files.chain(pickles).try_for_each(check_artifact)
+    let jars = graph.java.iter().flat_map(|java| &java.jars);
+    files.chain(pickles).chain(jars).try_for_each(check_artifact)
+}
+
+/// Each step of a source has a worker of its own.
+fn mixes_languages(operator: &Kind) -> bool {
+    if let Kind::Source(source) = operator {
+        return source.python_steps.iter().flat_map(|step| &step.kind).any(mixes_languages);
+    }
+    let functions = operator.python_functions();
+    functions.windows(2).any(|pair| Language::of(pair[0]) != Language::of(pair[1]))
 }
 
 fn is_runnable(function: &v1::PythonFunction, operator: &Kind) -> bool {
-    use python_function::Kind::{Aggregate, Table, Unspecified};
+    use python_function::Kind::{Aggregate, Scalar, Table, Unspecified};
     function.code.is_some()
+        && (Language::of(function) == Language::Python || matches!(function.kind(), Scalar | Table))
         && match operator {
             Kind::PythonCorrelate(_) => function.kind() == Table,
             Kind::GroupAggregate(_) => function.kind() == Aggregate,

@@ -6,7 +6,7 @@ use crate::error::{Result, SqlError};
 use crate::options::{SessionOptions, unknown_key};
 use crate::properties::Properties;
 use crate::session::SessionDefaults;
-use crate::statement::{Spanned, Statement};
+use crate::statement::{CreateFunction, FunctionCode, Spanned, Statement};
 use crate::{parse, stack};
 
 /// The result of [`script_needs`].
@@ -43,9 +43,10 @@ fn collect(mut options: SessionOptions, statements: &[Spanned]) -> Result<Script
     for spanned in statements {
         let at = |error: SqlError| error.at_location(spanned.start);
         match &spanned.statement {
-            Statement::CreateFunction(create) if !import_paths.contains(&create.import_path) => {
-                import_paths.push(create.import_path.clone());
-            }
+            Statement::CreateFunction(CreateFunction {
+                code: FunctionCode::Python(path),
+                ..
+            }) if !import_paths.contains(path) => import_paths.push(path.clone()),
             Statement::Set { key, value, .. } if unknown_key(key).is_none() => {
                 options.set(key, value).map_err(at)?;
             }

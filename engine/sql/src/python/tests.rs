@@ -220,8 +220,8 @@ fn mistakes_are_reported_with_their_position() {
             "column 82: Python function 'f' in a WATERMARK expression",
         ),
         (
-            "CREATE FUNCTION h AS 'a.B' LANGUAGE SCALA",
-            "CREATE FUNCTION in SCALA is supported only in scripts",
+            "CREATE FUNCTION h AS 'a.B'; SELECT h(1)",
+            "for a Python function, add LANGUAGE PYTHON",
         ),
         (
             "CREATE FUNCTION h AS 'm.py/h' LANGUAGE PYTHON",

@@ -9,7 +9,7 @@ use crate::catalog::{Function, FunctionKey};
 use crate::error::{Result, SqlError};
 use crate::plan;
 use crate::python::{PythonResolver, Signature};
-use crate::statement::{CreateFunction, DropFunction, FunctionScope, relation_name};
+use crate::statement::{CreateFunction, DropFunction, FunctionCode, FunctionScope, relation_name};
 
 impl Session {
     /// Sets what describes the functions of CREATE FUNCTION and collects the files of a job.
@@ -75,7 +75,15 @@ impl Session {
         if let Some(space) = &key.space {
             self.catalog.declare_database(space);
         }
-        let function = Function::Imported(create.import_path.clone());
+        let function = match &create.code {
+            FunctionCode::Python(import_path) => Function::Imported(import_path.clone()),
+            FunctionCode::Java { class_name, jars } => {
+                for path in jars {
+                    self.add_jar(path)?;
+                }
+                Function::java(class_name, Vec::new())
+            }
+        };
         self.catalog.functions_mut().defined.insert(key, function);
         Ok(ok(format!("{kind} '{name}' is created")))
     }

@@ -11,7 +11,7 @@ use crate::error::{Result, SqlError};
 use crate::options::{SessionOptions, is_ignorable};
 use crate::parse;
 use crate::properties::Properties;
-use crate::statement::{Spanned, Statement};
+use crate::statement::{FunctionCode, Spanned, Statement};
 
 impl Session {
     /// Gives the following statements the planning budget of one script, and restricts the schema
@@ -86,7 +86,7 @@ fn refusal(statement: &Statement) -> Option<SqlError> {
             "COMPILE PLAN and EXECUTE PLAN are",
             "plan files are on the client, so use `weir sql --jobmanager`",
         ),
-        Statement::CreateFunction(_) => (
+        Statement::CreateFunction(create) if matches!(create.code, FunctionCode::Python(_)) => (
             "Python functions are",
             "their code is on the client, so run the script with `weir sql --jobmanager`, \
              `weir app deploy` or the Python client",

@@ -1,19 +1,23 @@
-//! Reads a call of a Python function and checks its arguments.
+//! Reads a call of a user-defined function and checks its arguments.
+
+use std::sync::Arc;
 
 use datafusion_common::DFSchema;
 use datafusion_common::tree_node::{Transformed, TreeNode};
 use datafusion_expr::Expr;
-use datafusion_expr::expr::ScalarFunction;
 use sqlparser::ast::{Function, FunctionArg, FunctionArgExpr, FunctionArguments};
+use weir_common::problem::ErrorCode;
 use weir_dataflow::types::LogicalType;
 use weir_expr::coerce::Coercer;
 
 use super::{Callee, as_call, is_called, names};
 use crate::error::{Result, SqlError};
 use crate::plan::expr::{Analyzer, type_of};
+use crate::plan::java;
 use crate::plan::sink::fits;
+use crate::python::Language;
 
-/// The call, if its name is that of a scalar Python function.
+/// The call, if its name is that of a scalar user-defined function.
 pub(in crate::plan) fn scalar_call(
     analyzer: &mut Analyzer<'_>,
     function: &Function,
@@ -22,19 +26,31 @@ pub(in crate::plan) fn scalar_call(
         return Ok(None);
     };
     if callee.function.is_table_function() {
-        let name = callee.function.name();
-        return Err(SqlError::new(format!("'{name}' is a table function"))
-            .hint(format!(
-                "call it in FROM, as in FROM t, LATERAL TABLE({name}(...))"
-            ))
-            .at(&function.name));
+        return Err(outside_from(&callee).at(&function.name));
     }
     check_clause(&callee, analyzer.clause)?;
     if callee.function.is_aggregate() {
         return Ok(None);
     }
     let arguments = plain_arguments(&callee, function)?;
-    read_call(analyzer, callee, arguments).map(Some)
+    let may_aggregate = callee.unresolved.is_some() && analyzer.aggregates.is_some();
+    let values = read_arguments(analyzer, &callee, arguments)?;
+    let call = callee.call(values);
+    // The error for a Java aggregate function would otherwise be that its argument is not grouped.
+    if may_aggregate
+        && let Err(error) = analyzer.coerced(call.clone())
+        && error.code == ErrorCode::SqlUnsupported
+    {
+        return Err(error);
+    }
+    Ok(Some(call))
+}
+
+fn outside_from(callee: &Callee) -> SqlError {
+    let name = callee.function.name();
+    SqlError::new(format!("'{name}' is a table function")).hint(format!(
+        "call it in FROM, as in FROM t, LATERAL TABLE({name}(...))"
+    ))
 }
 
 /// These clauses are evaluated inside an operator, which cannot wait for a worker.
@@ -69,6 +85,10 @@ pub(super) fn plain_arguments<'f>(
         {
             Ok(&list.args)
         }
+        _ if callee.unresolved.is_some() => {
+            let what = format!("{} as an aggregate function", callee.function.label());
+            Err(java::unsupported(&what).at(&function.name))
+        }
         _ => Err(SqlError::new(format!(
             "Python function '{}' is not an aggregate function",
             callee.function.name()
@@ -76,15 +96,6 @@ pub(super) fn plain_arguments<'f>(
         .hint("remove DISTINCT, FILTER, OVER and similar clauses")
         .at(&function.name)),
     }
-}
-
-pub(super) fn read_call(
-    analyzer: &mut Analyzer<'_>,
-    callee: Callee,
-    arguments: &[FunctionArg],
-) -> Result<Expr> {
-    let values = read_arguments(analyzer, &callee, arguments)?;
-    Ok(callee.call(values))
 }
 
 pub(super) fn read_arguments(
@@ -100,8 +111,8 @@ pub(super) fn read_arguments(
     let mut values = Vec::with_capacity(arguments.len());
     for argument in arguments {
         let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument else {
-            let name = callee.function.name();
-            let what = format!("a named argument or * in a call of Python function '{name}'");
+            let label = callee.function.label();
+            let what = format!("a named argument or * in a call of {label}");
             return Err(at_call(
                 SqlError::unsupported(what).hint("list the arguments in order"),
             ));
@@ -122,22 +133,15 @@ pub(in crate::plan) fn cast_arguments(
     }
     let mut failure = None;
     let cast = expr.transform_up(|node| {
-        let (Some((callee, arguments)), Expr::ScalarFunction(call), None) =
-            (as_call(&node), &node, &failure)
-        else {
+        let (Some((callee, arguments)), None) = (as_call(&node), &failure) else {
             return Ok(Transformed::no(node));
         };
         // Its arguments were cast before they were collected.
         if callee.function.is_aggregate() {
             return Ok(Transformed::no(node));
         }
-        let numbered = arguments.iter().enumerate();
-        let cast = numbered.map(|(at, value)| cast_argument(callee, at, value, coercer, schema));
-        match cast.collect::<Result<Vec<_>>>() {
-            Ok(arguments) => {
-                let call = ScalarFunction::new_udf(call.func.clone(), arguments);
-                Ok(Transformed::yes(Expr::ScalarFunction(call)))
-            }
+        match cast_call(callee, arguments, coercer, schema) {
+            Ok(call) => Ok(Transformed::yes(call)),
             Err(error) => {
                 failure = Some(error);
                 Ok(Transformed::no(node))
@@ -150,6 +154,29 @@ pub(in crate::plan) fn cast_arguments(
             .map(|it| it.data)
             .map_err(|error| crate::plan::error::translate(&error)),
     }
+}
+
+fn cast_call(written: &Callee, arguments: &[Expr], coercer: &Coercer, schema: &DFSchema) -> Result<Expr> {
+    let callee = resolve(written, arguments, schema)?;
+    if written.unresolved.is_some() && callee.function.is_table_function() {
+        return Err(callee.locate(outside_from(&callee)));
+    }
+    let numbered = arguments.iter().enumerate();
+    let cast = numbered.map(|(at, value)| cast_argument(&callee, at, value, coercer, schema));
+    let cast = cast.collect::<Result<Vec<_>>>()?;
+    Ok(callee.call(cast))
+}
+
+/// The callee with the signature that it has for these arguments.
+pub(super) fn resolve(callee: &Callee, arguments: &[Expr], schema: &DFSchema) -> Result<Callee> {
+    let Some(class_path) = &callee.unresolved else {
+        return Ok(callee.clone());
+    };
+    let arguments = arguments.iter().map(|value| java::function::argument(value, schema));
+    let arguments = arguments.collect::<Result<Vec<_>>>()?;
+    let signature = java::function::resolve(class_path, &callee.function, arguments)
+        .map_err(|error| callee.locate(error))?;
+    Ok(Callee::new(Arc::new(signature), callee.site, callee.in_statement))
 }
 
 pub(super) fn cast_argument(
@@ -168,7 +195,8 @@ pub(super) fn cast_argument(
         _ if given == LogicalType::Null => LogicalType::VarChar(u32::MAX),
         _ => return Ok(value),
     };
-    if !fits(&given, &wanted) {
+    // Flink's type inference has checked a Java call.
+    if callee.function.language() == Language::Python && !fits(&given, &wanted) {
         let error = SqlError::new(format!(
             "argument {} of Python function '{}' must be {wanted}, not {given}",
             at + 1,

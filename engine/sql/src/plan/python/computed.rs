@@ -93,7 +93,8 @@ pub(in crate::plan) fn with_fallible_columns_deferred(rel: &Rel, scan: &Scan) ->
     })))
 }
 
-fn inputs_of(watermark: &ScanWatermark) -> BTreeSet<usize> {
+/// The columns on which a watermark depends.
+pub(in crate::plan) fn inputs_of(watermark: &ScanWatermark) -> BTreeSet<usize> {
     let mut read = BTreeSet::from([watermark.column]);
     collect_inputs(&watermark.expr, &mut read);
     read

@@ -8,6 +8,7 @@ use crate::error::Result;
 use crate::plan::lower::{Lowering, Node};
 use crate::plan::rel::{Column, Rel, RelOp, RelRef, Scan};
 use crate::plan::{encode, text};
+use crate::python::Language;
 
 impl Lowering {
     /// Its identity has the names of the functions but not their code. A restore compares their
@@ -25,7 +26,7 @@ impl Lowering {
                 let calls = calls.iter().map(ColumnCall::encode).collect();
                 (
                     Kind::PythonCalc(v1::PythonCalc { calls }),
-                    "PythonCalc",
+                    "Calc",
                     format!("calls=[{texts}]"),
                 )
             }
@@ -37,12 +38,14 @@ impl Lowering {
                 let join_type = if *outer { ", joinType=[LEFT]" } else { "" };
                 (
                     Kind::PythonCorrelate(spec),
-                    "PythonCorrelate",
+                    "Correlate",
                     format!("call=[{texts}]{join_type}"),
                 )
             }
         };
-        Ok(self.chained(rel, kind, name, detail, &inputs))
+        let first = op.calls.all().first();
+        let language = first.map_or(Language::Python, |call| call.function.language());
+        Ok(self.chained(rel, kind, &format!("{language}{name}"), detail, &inputs))
     }
 }
 

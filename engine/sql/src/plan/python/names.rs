@@ -15,6 +15,7 @@ use super::Callee;
 use crate::catalog::{Catalog, Function, FunctionKey, Space};
 use crate::error::{Result, SqlError};
 use crate::options::SessionOptions;
+use crate::plan::java::{self, ClassPath};
 use crate::plan::{aggregate, over};
 use crate::python::{PythonSettings, Signature};
 use crate::statement::{FunctionScope, parts};
@@ -28,6 +29,7 @@ thread_local! {
 pub(in crate::plan) struct Names {
     catalog: Rc<Catalog>,
     settings: Rc<PythonSettings>,
+    pub class_path: Arc<ClassPath>,
     /// The database of the view or table that is being planned. It is searched first.
     owner: Option<Space>,
 }
@@ -37,6 +39,7 @@ impl Names {
         Self {
             catalog: Rc::new(catalog.clone()),
             settings: Rc::new(PythonSettings::of(options)),
+            class_path: Arc::new(ClassPath::new(catalog, options)),
             owner: None,
         }
     }
@@ -83,9 +86,14 @@ impl Names {
             return Ok(None);
         }
         let candidates = self.candidates(name);
+        let mut unresolved = None;
         let signature = match candidates.iter().find_map(|key| defined.get_key_value(key)) {
             None => return Ok(None),
             Some((_, Function::Registered(signature))) => signature.clone(),
+            Some((key, Function::Java(call))) => {
+                unresolved = Some(Arc::clone(&self.class_path));
+                Arc::new(java::function::unresolved(&key.name, call))
+            }
             Some((key, Function::Imported(path))) => {
                 Arc::new(self.load(&key.name, path).map_err(|mut error| {
                     let reason = error.message;
@@ -96,11 +104,10 @@ impl Names {
                 })?)
             }
         };
-        Ok(Some(Callee::new(
-            signature,
-            name.span().start,
-            self.owner.is_none(),
-        )))
+        Ok(Some(Callee {
+            unresolved,
+            ..Callee::new(signature, name.span().start, self.owner.is_none())
+        }))
     }
 
     fn load(&self, name: &str, import_path: &str) -> Result<Signature> {
@@ -115,7 +122,7 @@ impl Names {
     }
 }
 
-/// The Python function that a name stands for, if any.
+/// The user-defined function that a name stands for, if any.
 pub(super) fn find(name: &ObjectName) -> Result<Option<Callee>> {
     let names = CURRENT.with_borrow(Clone::clone);
     names.map_or(Ok(None), |names| names.find(name))

@@ -112,7 +112,7 @@ impl Round {
     }
 
     fn replace_call(&mut self, node: Expr, path: &Path) -> Expr {
-        let Some((_, arguments)) = as_call(&node) else {
+        let Some((callee, arguments)) = as_call(&node) else {
             return node;
         };
         budget::charge(self.values.len());
@@ -123,9 +123,13 @@ impl Round {
         {
             return input_ref(self.width + known);
         }
-        match !path.blocked && arguments.iter().all(|it| self.is_ready(it)) {
-            true => self.add(node, path),
-            false => node,
+        // A worker runs one language, so calls in the other one wait for a later round.
+        let first = self.values.iter().find_map(Value::as_call);
+        let shares_worker = first.is_none_or(|(function, _)| function.language() == callee.function.language());
+        if shares_worker && !path.blocked && arguments.iter().all(|argument| self.is_ready(argument)) {
+            self.add(node, path)
+        } else {
+            node
         }
     }
 

@@ -6,7 +6,7 @@ use datafusion_expr::Expr;
 use sqlparser::ast::{self, FunctionArg, FunctionArgExpr, TableAlias, TableFactor};
 use weir_dataflow::types::{LogicalField, LogicalType};
 
-use super::analyze::{plain_arguments, read_call};
+use super::analyze::{plain_arguments, read_arguments, resolve};
 use super::{Callee, Calls, ColumnCall, PythonOp, as_call, names};
 use crate::error::{Result, SqlError};
 use crate::plan::expr::{Analyzer, column, type_of};
@@ -32,6 +32,11 @@ pub(in crate::plan) fn read(
     let Some((callee, arguments, alias)) = written(factor)? else {
         return Ok(None);
     };
+    let mut analyzer = Analyzer::new(left, "the arguments of a table function")?;
+    let values = read_arguments(&mut analyzer, &callee, arguments)?;
+    let site = callee.site;
+    let callee = resolve(&callee, &values, &expr_schema(&left.row_in_sight())?)
+        .map_err(|error| error.at_location(site))?;
     let function = callee.function.clone();
     if !function.is_table_function() {
         return Err(
@@ -53,11 +58,8 @@ pub(in crate::plan) fn read(
             SqlError::unsupported("a table function WITH ORDINALITY").at_location(callee.site)
         );
     }
-    let site = callee.site;
-    let mut analyzer = Analyzer::new(left, "the arguments of a table function")?;
-    let call = read_call(&mut analyzer, callee, arguments)?;
     let (call, _) = analyzer
-        .coerced(call)
+        .coerced(callee.call(values))
         .map_err(|error| error.at_location(site))?;
     let columns = columns(&function, alias).map_err(|error| error.at_location(site))?;
     let scope = Scope::of_relation(alias.map(|alias| alias.name.value.as_str()), &columns);
@@ -94,7 +96,7 @@ pub(in crate::plan) fn lateral_function(factor: &TableFactor) -> Option<&ast::Fu
     }
 }
 
-/// `[LATERAL] TABLE(f(...))` or `[LATERAL] f(...)`, where `f` is a Python function.
+/// `[LATERAL] TABLE(f(...))` or `[LATERAL] f(...)`, where `f` is a user-defined function.
 fn written(factor: &TableFactor) -> Result<Option<Written<'_>>> {
     let (function, alias) = match (factor, lateral_function(factor)) {
         (TableFactor::Function { alias, .. }, Some(function))

@@ -1,0 +1,89 @@
+//! What applies to a table whose connector is in a jar. The connector itself validates its options.
+
+use weir_common::local_paths::LocalPaths;
+use weir_dataflow::{Error, Result};
+use weir_proto::v1;
+
+use crate::factory::{ConnectorFactory, LocalPath};
+use crate::job_access::{Direction, check_unresolved, for_validation};
+use crate::secrets::{SecretOption, is_sensitive};
+use crate::{throttle, watermark_options};
+
+/// The names that `weir flink install --connector` takes.
+pub const INSTALLABLE_CONNECTORS: [&str; 4] = ["iceberg", "mysql-cdc", "paimon", "postgres-cdc"];
+
+/// Common secrets of connectors that cannot declare theirs, besides those that [`is_sensitive`] finds.
+pub(crate) const SECRETS: [SecretOption; 8] = [
+    SecretOption::Value("api.key"),
+    SecretOption::Value("connection-string"),
+    SecretOption::Value("passphrase"),
+    SecretOption::Value("passwd"),
+    SecretOption::Value("private-key"),
+    SecretOption::Value("private.key"),
+    SecretOption::Group {
+        name: "azure.account.key.",
+        except: &[],
+    },
+    SecretOption::Url("jdbc-url", |name, _| is_sensitive(name)),
+];
+
+/// Stands for any jar's connector in the checks of paths.
+pub(crate) struct AnyJar;
+
+impl ConnectorFactory for AnyJar {
+    fn name(&self) -> &'static str {
+        "jar"
+    }
+
+    fn local_paths(&self, key: &str, value: &str) -> Vec<LocalPath> {
+        let path = match key {
+            "location" | "write.data.path" | "write.metadata.path" => LocalPath::Data(value.to_owned()),
+            // That of a REST catalog can be a name or an ARN.
+            "warehouse" if value.starts_with(['/', '.']) || value.contains(":/") => LocalPath::Data(value.to_owned()),
+            "hadoop-conf-dir" | "hive-conf-dir" => LocalPath::File(value.to_owned()),
+            _ => return Vec::new(),
+        };
+        vec![path]
+    }
+}
+
+/// The planner's checks before a connector sees the options. Blocks.
+///
+/// # Errors
+/// [`Error::Config`], naming the option.
+pub fn check_jar_options(table: &v1::JarTable, paths: &LocalPaths) -> Result<()> {
+    let native: &[&str] = if table.is_sink {
+        &[throttle::ROWS_PER_SECOND]
+    } else {
+        &[watermark_options::GROUP, watermark_options::MAX_FUTURE]
+    };
+    if let Some(key) = native.iter().find(|key| table.options.contains_key(**key)) {
+        return Err(Error::Config(format!(
+            "option '{key}' is not supported with a connector from a jar"
+        )));
+    }
+    for_validation(&table.options, direction(table), |_| Ok(()))?;
+    check_jar_paths(table, paths)
+}
+
+/// As [`crate::ConnectorRegistry::check_table_paths`].
+///
+/// # Errors
+/// [`Error::Config`], naming the option.
+pub fn check_jar_paths(table: &v1::JarTable, paths: &LocalPaths) -> Result<()> {
+    check_unresolved(Some(&AnyJar), &table.options, paths)
+}
+
+pub(crate) fn direction(table: &v1::JarTable) -> Direction {
+    if table.is_sink { Direction::Write } else { Direction::Read }
+}
+
+/// Keeps a jar's table away from the built-in connector of the same name.
+pub(crate) fn refuse(jar: Option<&v1::Jar>, connector: &str, action: &str) -> Result<()> {
+    if jar.is_none() {
+        return Ok(());
+    }
+    Err(Error::Config(format!(
+        "connector '{connector}' is from a jar, so it cannot {action}"
+    )))
+}
