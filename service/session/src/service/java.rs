@@ -88,8 +88,8 @@ impl Offline {
 }
 
 impl JavaResolver for Offline {
-    fn jar(&self, path: &str) -> Result<v1::Artifact> {
-        check_url(path)?;
+    /// Even a local path may be right, if the script belongs to an application that has the jar.
+    fn jar(&self, _: &str) -> Result<v1::Artifact> {
         Err(self.miss())
     }
 
