@@ -4,6 +4,8 @@ import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.net.URL;
 import java.net.URLClassLoader;
+import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.CoreOptions;
@@ -24,6 +26,20 @@ public final class UserClassLoaders {
     configure(jars, adjusted);
     return FlinkUserCodeClassLoaders.create(
         jars.toArray(URL[]::new), UserClassLoaders.class.getClassLoader(), adjusted);
+  }
+
+  /** As {@link #create}, for the local jar files of a native job. */
+  public static URLClassLoader ofPaths(List<String> paths, Configuration configuration) {
+    try {
+      List<URL> jars = new ArrayList<>();
+      for (String path : paths) {
+        jars.add(Path.of(path).toUri().toURL());
+      }
+      jars.add(RuntimeLibrary.hadoopAdapterJar().toUri().toURL());
+      return create(jars, configuration);
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
   }
 
   /**

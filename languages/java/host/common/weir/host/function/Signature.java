@@ -1,0 +1,53 @@
+package weir.host.function;
+
+import java.util.List;
+import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
+import org.apache.flink.table.functions.TableFunction;
+import org.apache.flink.table.functions.UserDefinedFunction;
+import org.apache.flink.table.types.DataType;
+import org.apache.flink.table.types.logical.LogicalType;
+import org.apache.flink.table.types.logical.RowType;
+import org.apache.flink.table.types.logical.RowType.RowField;
+import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
+import org.apache.flink.table.types.logical.utils.LogicalTypeUtils;
+import weir.host.arrow.SqlTypes;
+
+/**
+ * A resolved call. {@code parameters} and {@code result} have the classes that {@code eval} uses,
+ * and the other types are those of the engine's columns. Omitted optional parameters have no
+ * column.
+ */
+record Signature(
+    UserDefinedFunction function,
+    List<DataType> parameters,
+    DataType result,
+    List<LogicalType> argumentTypes,
+    boolean isDeterministic) {
+  boolean isTable() {
+    return function instanceof TableFunction;
+  }
+
+  boolean returnsRows() {
+    return LogicalTypeChecks.isCompositeType(result.getLogicalType());
+  }
+
+  LogicalType resultType() {
+    LogicalType type = result.getLogicalType();
+    if (!isTable()) {
+      return type;
+    }
+    return returnsRows()
+        ? LogicalTypeUtils.toRowType(type).copy(true)
+        : new RowType(List.of(new RowField("EXPR$0", type)));
+  }
+
+  /** A JavaSignature of {@code java.proto}. */
+  ObjectNode toJson() {
+    ObjectNode json = JsonNodeFactory.instance.objectNode();
+    argumentTypes.stream().map(SqlTypes::text).forEach(json.putArray("argument_types")::add);
+    return json.put("is_table_function", isTable())
+        .put("result_type", SqlTypes.text(resultType()))
+        .put("non_deterministic", !isDeterministic);
+  }
+}
