@@ -120,6 +120,7 @@ bench-nexmark: bench-weir
 
 bench-pipelines: bench-weir
 	tools/setup.sh bench
+	$(WEIR) flink install 2.3
 	$(call driver,bench-pipelines) $(call option,pipelines,$(PIPELINES)) $(call option,engines,$(ENGINES)) $(call option,rates,$(RATES)) \
 		$(call option,events,$(EVENTS)) $(call option,warm-up,$(WARM_UP)) $(call option,seconds,$(DURATION)) $(call option,output,$(OUTPUT))
 

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Apache Flink, its SQL gateway, the Kafka connector, Avro, Parquet and the sources in the folders beside this file, into $WEIR_CACHE/flink-VERSION. About a minute;
+# Apache Flink, its SQL gateway, the Kafka and Iceberg connectors, Avro, Parquet and the sources in the folders beside this file, into $WEIR_CACHE/flink-VERSION. About a minute;
 # afterwards only a changed source is compiled again. Flink comes from its PyPI wheels, the rest from Maven Central. Prints the folder.
 # With the argument "s3", also installs the S3 file system into s3-plugins/, for use as FLINK_PLUGINS_DIR.
 set -euo pipefail
 VERSION="${FLINK_VERSION:-2.3.0}"
 KAFKA_CONNECTOR=5.0.0-2.2 # the newest; it names 2.2, and works with 2.3
+ICEBERG_CONNECTOR=iceberg-flink-runtime-2.1:1.12.0 # there is none for 2.3, but its sink works there
 HERE="$(cd "$(dirname "$0")" && pwd)"
 DIR="${WEIR_CACHE:-$HOME/.cache/weir}/flink-$VERSION"
 
@@ -42,6 +43,10 @@ compile_sources() {
   printf '%s\n' weir.nexmark.NexmarkTableFactory weir.rows.RowsTableFactory weir.side.SideTableFactory > "$out/META-INF/services/org.apache.flink.table.factories.Factory"
   rm -f "$DIR"/home/lib/weir-*.jar
   jar cf "$DIR/home/lib/weir-sources.jar" -C "$out" .
+  jar cf "$DIR/functions.jar" -C "$out" weir/pipelines/LowerCase.class
+  # A program brings its own connectors.
+  cp "$DIR/home/lib/flink-sql-connector-kafka-$KAFKA_CONNECTOR.jar" "$DIR/window.jar"
+  jar ufe "$DIR/window.jar" weir.pipelines.WindowProgram -C "$out" weir/pipelines/WindowProgram.class
   touch "$DIR/source-$stamp"
 }
 
@@ -52,6 +57,12 @@ install_formats() {
     mvn -q -B dependency:copy -Dartifact="$artifact" -DoutputDirectory="$DIR/home/lib"
   done
   touch "$DIR/formats"
+}
+
+install_iceberg() {
+  need mvn
+  mvn -q -B dependency:copy -Dartifact="org.apache.iceberg:$ICEBERG_CONNECTOR" -DoutputDirectory="$DIR/home/lib"
+  touch "$DIR/iceberg"
 }
 
 # Presto's implementation is the one that Flink recommends for checkpoints.
@@ -65,6 +76,7 @@ install_s3() {
 
 [ -e "$DIR/whole" ] || install_flink >&2
 [ -e "$DIR/formats" ] || install_formats >&2
+[ -e "$DIR/iceberg" ] || install_iceberg >&2
 compile_sources >&2
 [ "${1:-}" != s3 ] || install_s3 >&2
 echo "$DIR"

@@ -1,7 +1,7 @@
 //! Apache Flink, controlled through a script in `tests/bench/flink` that answers each line of its input with a line of JSON.
 
 use std::io::{BufRead, BufReader, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
@@ -14,6 +14,14 @@ use crate::process::run;
 use crate::s3::S3Server;
 
 const SETUP_TIMEOUT: Duration = Duration::from_secs(900);
+
+/// Runs `setup.sh` in `folder`, and returns the directory of the installation.
+pub fn install(folder: &Path, s3: Option<&S3Server>) -> anyhow::Result<PathBuf> {
+    let mut setup = Command::new(folder.join("setup.sh"));
+    setup.args(s3.map(|_| "s3"));
+    let home = run(&mut setup, None, SETUP_TIMEOUT).context("cannot install Flink")?;
+    Ok(home.trim().into())
+}
 
 /// Dropping it stops the cluster.
 pub struct FlinkCluster {
@@ -32,12 +40,9 @@ impl FlinkCluster {
 
     /// Installs Flink if necessary, and starts a script in `folder`.
     pub fn spawn(folder: &Path, script: &str, s3: Option<&S3Server>) -> anyhow::Result<Self> {
-        let mut setup = Command::new(folder.join("setup.sh"));
-        setup.args(s3.map(|_| "s3"));
-        let home = run(&mut setup, None, SETUP_TIMEOUT).context("cannot install Flink")?;
-        let home = Path::new(home.trim());
+        let home = install(folder, s3)?;
         let mut command = Command::new("python3");
-        command.arg(folder.join(script)).arg(home);
+        command.arg(folder.join(script)).arg(&home);
         if let Some(s3) = s3 {
             s3.connect(command.env("FLINK_PLUGINS_DIR", home.join("s3-plugins")));
         }

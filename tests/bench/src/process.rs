@@ -1,5 +1,6 @@
 //! What the kernel counts of a process, and children that end with their owner.
 
+use std::collections::HashMap;
 use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -46,6 +47,25 @@ pub struct Usage {
 }
 
 impl Usage {
+    /// This process and its running descendants.
+    pub fn with_descendants(self) -> anyhow::Result<Vec<Self>> {
+        let mut children: HashMap<u64, Vec<Self>> = HashMap::new();
+        for entry in std::fs::read_dir("/proc")?.flatten() {
+            if let Ok(pid) = entry.file_name().to_string_lossy().parse::<u32>()
+                && let Ok(stat) = std::fs::read_to_string(entry.path().join("stat"))
+                && let Some(parent) = stat_field(&stat, 4)
+            {
+                children.entry(parent).or_default().push(Self { pid });
+            }
+        }
+        let (mut all, mut pending) = (Vec::new(), vec![self]);
+        while let Some(process) = pending.pop() {
+            pending.extend(children.remove(&u64::from(process.pid)).unwrap_or_default());
+            all.push(process);
+        }
+        Ok(all)
+    }
+
     /// Starts a new period for [`Self::peak_rss_mb`].
     pub fn reset_peak(&self) -> anyhow::Result<()> {
         Ok(std::fs::write(
@@ -54,7 +74,7 @@ impl Usage {
         )?)
     }
 
-    /// User and system time of all its threads so far.
+    /// User and system time of all its threads so far, and of the children that it has waited for.
     pub fn cpu_seconds(&self) -> anyhow::Result<f64> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid))?;
         let ticks = ticks(&stat).context("/proc/PID/stat has no times")?;
@@ -86,12 +106,15 @@ impl Drop for Process {
     }
 }
 
-/// utime + stime, the 14th and 15th field; the second, in brackets, may contain blanks.
+/// utime + stime + cutime + cstime.
 fn ticks(stat: &str) -> Option<u64> {
-    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
-    let user: u64 = fields.next()?.parse().ok()?;
-    let system: u64 = fields.next()?.parse().ok()?;
-    Some(user + system)
+    (14..=17).map(|number| stat_field(stat, number)).sum()
+}
+
+/// Fields count from 1. The second, in brackets, may contain blanks.
+fn stat_field(stat: &str, number: usize) -> Option<u64> {
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+    fields.nth(number - 3)?.parse().ok()
 }
 
 fn kilobytes(status: &str, name: &str) -> Option<u64> {
@@ -153,8 +176,8 @@ mod tests {
 
     #[test]
     fn times_are_found_behind_a_name_with_blanks_and_brackets() {
-        let stat = "7 (a) b)) S 1 7 7 0 -1 4194560 100 0 0 0 321 45 0 0 20 0 1 0 5";
-        assert_eq!(ticks(stat), Some(366));
+        let stat = "7 (a) b)) S 1 7 7 0 -1 4194560 100 0 0 0 321 45 3 1 20 0 1 0 5";
+        assert_eq!(ticks(stat), Some(370));
         assert_eq!(ticks("7 (x) S 1"), None);
     }
 
@@ -169,6 +192,10 @@ mod tests {
             assert!(Instant::now() < deadline, "no CPU time is counted");
         }
         assert!(process.usage().peak_rss_mb().unwrap() > 0.0);
+        let pid = std::process::id();
+        let tree = Usage { pid }.with_descendants().unwrap();
+        assert!(tree.iter().any(|usage| usage.pid == process.usage().pid));
+        assert_eq!(process.usage().with_descendants().unwrap().len(), 1);
     }
 
     #[test]

@@ -2,18 +2,21 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::Context;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use weir_bench::flink_cluster::FlinkCluster;
-use weir_bench::process::{Process, Usage};
+use weir_bench::process::{Process, Usage, run};
 use weir_bench::s3::S3Server;
 use weir_bench::{free_port, roles};
 
 use crate::pipeline::{Pipeline, Topics};
 use crate::{Options, PARALLELISM};
+
+const PROGRAM_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -25,6 +28,8 @@ pub enum Engine {
     FlinkHeld,
     /// With one task manager per subtask.
     WeirDistributed,
+    /// With the query as a Table API program, on the native engine.
+    WeirTableApi,
     /// Only reads the records.
     Consumer,
     /// Only copies the records.
@@ -64,6 +69,7 @@ impl Engine {
             Self::Flink => pipeline != Pipeline::Kinesis,
             Self::FlinkHeld => pipeline.hold_ms() > 0,
             Self::WeirDistributed => pipeline == Pipeline::Group,
+            Self::WeirTableApi => pipeline == Pipeline::Window,
             Self::Consumer | Self::Copier => pipeline == Pipeline::Filter,
         }
     }
@@ -78,12 +84,12 @@ impl Engine {
     ) -> anyhow::Result<Running> {
         let mut running = Running::default();
         match self {
-            Self::Weir | Self::WeirDistributed => {
+            Self::Weir | Self::WeirDistributed | Self::WeirTableApi => {
                 let (binary, address) = (&options.weir, format!("127.0.0.1:{}", free_port()?));
                 running
                     .processes
                     .push(roles::job_manager(binary, directory, &address, s3)?);
-                let slots = if self == Self::Weir { PARALLELISM } else { 1 };
+                let slots = if self == Self::WeirDistributed { 1 } else { PARALLELISM };
                 for index in 0..PARALLELISM / slots {
                     let data = directory.join(format!("taskmanager-{index}"));
                     let mut command = roles::task_manager(binary, &data, &address, slots);
@@ -92,7 +98,11 @@ impl Engine {
                     }
                     running.add_worker(&mut command, directory)?;
                 }
-                roles::submit(binary, &address, directory, statements, PARALLELISM, s3)?;
+                if self == Self::WeirTableApi {
+                    submit_program(options, &address, statements)?;
+                } else {
+                    roles::submit(binary, &address, directory, statements, PARALLELISM, s3)?;
+                }
             }
             Self::Flink | Self::FlinkHeld => {
                 let request = json!({
@@ -131,4 +141,18 @@ impl Engine {
         }
         Ok(running)
     }
+}
+
+/// The program takes the place of the INSERT.
+fn submit_program(options: &Options, address: &str, statements: &[String]) -> anyhow::Result<()> {
+    let mut command = Command::new(&options.weir);
+    command
+        .args(["run", "--jobmanager", address, "--flink", "2.3"])
+        .args(["--parallelism", &PARALLELISM.to_string()])
+        .args(["--set", "table.exec.planner=weir"])
+        .arg(options.jar("window.jar")?)
+        .arg("--")
+        .args(statements.iter().filter(|text| text.starts_with("CREATE")));
+    run(&mut command, None, PROGRAM_TIMEOUT).context("cannot start the program")?;
+    Ok(())
 }

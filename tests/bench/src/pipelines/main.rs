@@ -2,6 +2,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod catalog;
 mod engine;
 mod events;
 mod floor;
@@ -16,7 +17,7 @@ mod run;
 use std::path::PathBuf;
 
 use clap::{Parser, value_parser};
-use weir_bench::{broker, figures, roles};
+use weir_bench::{broker, figures, flink_cluster, roles};
 
 use engine::Engine;
 use pipeline::Pipeline;
@@ -33,14 +34,14 @@ struct Options {
         long,
         value_enum,
         value_delimiter = ',',
-        default_value = "filter,avro,window,group,deduplicate,parquet,cdc-join,kinesis"
+        default_value = "filter,avro,window,group,deduplicate,parquet,cdc-join,kinesis,iceberg,java-function"
     )]
     pipelines: Vec<Pipeline>,
     #[arg(
         long,
         value_enum,
         value_delimiter = ',',
-        default_value = "weir,flink,flink-held,weir-distributed,consumer,copier"
+        default_value = "weir,flink,flink-held,weir-distributed,weir-table-api,consumer,copier"
     )]
     engines: Vec<Engine>,
     /// Events per second of the live phases. 0 measures an idle job.
@@ -67,6 +68,13 @@ struct Options {
     /// Acts as the first of the engines, a plain client, for the run with this name.
     #[arg(long, hide = true)]
     floor: Option<String>,
+}
+
+impl Options {
+    /// A jar that `setup.sh` builds from `tests/bench/flink/pipelines`.
+    fn jar(&self, name: &str) -> anyhow::Result<PathBuf> {
+        Ok(flink_cluster::install(&self.root.join("tests/bench/flink"), None)?.join(name))
+    }
 }
 
 fn main() -> anyhow::Result<()> {

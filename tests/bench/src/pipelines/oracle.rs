@@ -82,6 +82,10 @@ impl Oracle {
         let open = self.windows.split_off(&(phase.end_ms() / 1000, ""));
         for ((_, country), window) in std::mem::replace(&mut self.windows, open) {
             let (id, users, amount) = (window.id, window.users.len(), window.amount);
+            let country = match pipeline {
+                Pipeline::JavaFunction => country.to_lowercase(),
+                _ => country.to_owned(),
+            };
             let row =
                 format!(r#"{{"id":{id},"country":"{country}","users":{users},"amount":{amount}}}"#);
             self.table.apply(None, Some(row.as_bytes()));
@@ -96,7 +100,7 @@ impl Oracle {
                 let url = event.url();
                 format!(r#"{{"id":{id},"user_id":{user},"amount":{amount},"country":"{country}","url":"{url}"}}"#)
             }),
-            Pipeline::Window | Pipeline::Kinesis => {
+            Pipeline::Window | Pipeline::Kinesis | Pipeline::JavaFunction => {
                 let window = self.windows.entry((event.time_ms / 1000, country));
                 window.or_default().add(event).users.insert(user);
                 None
@@ -109,7 +113,7 @@ impl Oracle {
                 let uuid = event.uuid();
                 format!(r#"{{"id":{id},"uuid":"{uuid}","user_id":{user},"amount":{amount}}}"#)
             }),
-            Pipeline::Parquet => Some(event.json()),
+            Pipeline::Parquet | Pipeline::Iceberg => Some(event.json()),
             Pipeline::CdcJoin => Some(format!(
                 r#"{{"id":{id},"order_id":{},"amount":{amount},"name":"customer-{user}","country":"{country}"}}"#,
                 event.original().id

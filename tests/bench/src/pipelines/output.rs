@@ -1,7 +1,7 @@
 //! Reads a job's results as JSON records.
 
 use std::collections::HashSet;
-use std::fs::File;
+use std::fs::{DirEntry, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -9,6 +9,8 @@ use arrow::json::LineDelimitedWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReader;
 use rdkafka::Message;
 use rdkafka::consumer::BaseConsumer;
+
+use crate::catalog::Catalog;
 
 const POLL: Duration = Duration::from_millis(50);
 
@@ -30,10 +32,29 @@ impl Record<'_> {
     }
 }
 
+pub enum Files {
+    Directory(PathBuf),
+    Iceberg(Box<Catalog>),
+}
+
+impl Files {
+    /// Includes at least those that were committed since the last call.
+    fn committed(&mut self) -> anyhow::Result<Vec<PathBuf>> {
+        match self {
+            Self::Directory(directory) => {
+                let mut entries = std::fs::read_dir(directory)?.collect::<Result<Vec<_>, _>>()?;
+                entries.retain(|entry| entry.file_name().to_string_lossy().starts_with("part-"));
+                Ok(entries.iter().map(DirEntry::path).collect())
+            }
+            Self::Iceberg(catalog) => catalog.poll_files(),
+        }
+    }
+}
+
 pub enum Output {
     Topic(BaseConsumer),
     Parquet {
-        directory: PathBuf,
+        files: Files,
         read: HashSet<PathBuf>,
     },
 }
@@ -51,14 +72,12 @@ impl Output {
                     });
                 }
             }
-            Self::Parquet { directory, read } => {
+            Self::Parquet { files, read } => {
                 std::thread::sleep(POLL);
                 let seen_at = Instant::now();
-                for entry in std::fs::read_dir(directory)?.collect::<Result<Vec<_>, _>>()? {
-                    if entry.file_name().to_string_lossy().starts_with("part-")
-                        && read.insert(entry.path())
-                    {
-                        read_file(&entry.path(), |row| {
+                for path in files.committed()? {
+                    if read.insert(path.clone()) {
+                        read_file(&path, |row| {
                             take(Record {
                                 key: None,
                                 value: Some(row),

@@ -20,6 +20,8 @@ pub enum Pipeline {
     Parquet,
     CdcJoin,
     Kinesis,
+    Iceberg,
+    JavaFunction,
 }
 
 pub struct Topics {
@@ -46,7 +48,7 @@ impl Topics {
 
 impl Pipeline {
     pub fn has_state(self) -> bool {
-        !matches!(self, Self::Filter | Self::Avro | Self::Parquet)
+        !matches!(self, Self::Filter | Self::Avro | Self::Parquet | Self::Iceberg)
     }
 
     /// How long brokers hold Weir's fetches by default.
@@ -54,17 +56,17 @@ impl Pipeline {
         match self {
             Self::Filter | Self::Avro | Self::Kinesis => 0,
             Self::Group | Self::Deduplicate | Self::CdcJoin => 90,
-            Self::Window => 180,
-            Self::Parquet => 450,
+            Self::Window | Self::JavaFunction => 180,
+            Self::Parquet | Self::Iceberg => 450,
         }
     }
 
-    /// With `is_held`, the sources have Weir's fetch settings as explicit properties.
+    /// `endpoint` is that of Kinesis or of the Iceberg catalog. With `is_held`, the sources have Weir's fetch settings as explicit properties.
     pub fn statements(
         self,
         topics: &Topics,
         files_url: &str,
-        kinesis_url: &str,
+        endpoint: &str,
         is_held: bool,
     ) -> Vec<String> {
         let topic =
@@ -91,13 +93,13 @@ impl Pipeline {
             )
         };
         let mut statements = match self {
-            Self::Filter | Self::Group | Self::Parquet => vec![events("", "json")],
+            Self::Filter | Self::Group | Self::Parquet | Self::Iceberg => vec![events("", "json")],
             Self::Avro => vec![events("", "avro")],
             Self::Deduplicate => vec![events(", arrived AS PROCTIME()", "json")],
-            Self::Window => vec![events(EVENT_TIME, "json")],
+            Self::Window | Self::JavaFunction => vec![events(EVENT_TIME, "json")],
             Self::Kinesis => vec![format!(
                 "CREATE TABLE events ({COLUMNS}{EVENT_TIME}) WITH ('connector' = 'kinesis', 'stream' = 'events', 'format' = 'json', \
-                 'aws.region' = 'us-east-1', 'aws.endpoint' = '{kinesis_url}', 'source.init.position' = 'TRIM_HORIZON')"
+                 'aws.region' = 'us-east-1', 'aws.endpoint' = '{endpoint}', 'source.init.position' = 'TRIM_HORIZON')"
             )],
             Self::CdcJoin => {
                 let orders = "order_id BIGINT PRIMARY KEY NOT ENFORCED, id BIGINT, user_id BIGINT, amount BIGINT, url STRING";
@@ -115,6 +117,11 @@ impl Pipeline {
             Self::Parquet | Self::Kinesis => {
                 format!("'filesystem', 'path' = '{files_url}', 'format' = 'parquet'")
             }
+            // The engines have different default levels.
+            Self::Iceberg => format!(
+                "'iceberg', 'catalog-name' = 'lake', 'catalog-type' = 'rest', 'uri' = '{endpoint}', 'catalog-database' = 'bench', \
+                 'write.parquet.compression-codec' = 'zstd', 'write.parquet.compression-level' = '1'"
+            ),
             Self::Group | Self::CdcJoin => {
                 format!("'upsert-kafka', {results}, 'key.format' = 'json'")
             }
@@ -139,6 +146,11 @@ impl Pipeline {
                 "SELECT MAX(id), geo.country, COUNT(DISTINCT user_id), SUM(amount) \
                  FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' SECOND)) GROUP BY window_start, window_end, geo.country",
             ),
+            Self::JavaFunction => (
+                Self::Window.query().0,
+                "SELECT MAX(id), lower_case(geo.country), COUNT(DISTINCT user_id), SUM(amount) \
+                 FROM TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), INTERVAL '1' SECOND)) GROUP BY window_start, window_end, lower_case(geo.country)",
+            ),
             Self::Group => (
                 "id BIGINT, user_id BIGINT PRIMARY KEY NOT ENFORCED, n BIGINT, amount BIGINT",
                 "SELECT MAX(id), user_id, COUNT(*), SUM(amount) FROM events GROUP BY user_id",
@@ -148,7 +160,7 @@ impl Pipeline {
                 "SELECT id, uuid, user_id, amount \
                  FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY uuid ORDER BY arrived) AS n FROM events) WHERE n = 1",
             ),
-            Self::Parquet => (COLUMNS, "SELECT * FROM events"),
+            Self::Parquet | Self::Iceberg => (COLUMNS, "SELECT * FROM events"),
             Self::CdcJoin => (
                 "id BIGINT, order_id BIGINT PRIMARY KEY NOT ENFORCED, amount BIGINT, name STRING, country STRING",
                 "SELECT id, order_id, amount, name, country FROM orders LEFT JOIN customers ON orders.user_id = customers.user_id",

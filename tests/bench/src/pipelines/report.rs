@@ -51,7 +51,7 @@ pub fn table(outcomes: &[Outcome]) -> String {
     sorted.sort_by_key(|outcome| (outcome.rate, outcome.pipeline, outcome.engine));
     let cell = |figure: Option<f64>| {
         figure
-            .map(|figure| format!("{figure:.1}"))
+            .map(|figure| format!("{figure:.2}"))
             .unwrap_or_default()
     };
     let row = |outcome: &Outcome| {

@@ -7,11 +7,12 @@ use weir_bench::broker;
 use weir_bench::process::Usage;
 use weir_bench::s3::S3Server;
 
+use crate::catalog::Catalog;
 use crate::engine::Engine;
 use crate::events::Phase;
 use crate::input::Input;
 use crate::oracle::{Checksum, Oracle, Table};
-use crate::output::Output;
+use crate::output::{Files, Output};
 use crate::pipeline::{Pipeline, Topics};
 use crate::report::{Outcome, percentile_ms};
 use crate::{Options, PARTITIONS};
@@ -24,6 +25,8 @@ const PHASE_TIMEOUT: Duration = Duration::from_secs(7200);
 const SETTLE_SECONDS: u64 = 10;
 /// A checkpoint interval, and time to write the checkpoint. Until then, an engine may keep changed state in memory.
 const STATE_WRITE_WAIT: Duration = Duration::from_secs(12);
+/// A child that is exiting cannot be read. After this time, its CPU time is part of its parent's.
+const CHILD_EXIT_WAIT: Duration = Duration::from_millis(500);
 
 /// Adds the outcome of each phase.
 pub fn measure(
@@ -61,13 +64,30 @@ fn run_job(
         None => (format!("file://{}", local.display()), local),
     };
     std::fs::create_dir(&files)?;
-    let kinesis_url = kinesis.map_or("", |stream| &stream.endpoint);
-    let statements =
-        pipeline.statements(topics, &files_url, kinesis_url, engine == Engine::FlinkHeld);
+    let catalog = (pipeline == Pipeline::Iceberg)
+        .then(|| Catalog::start(&options.root, directory.path(), &files_url))
+        .transpose()?;
+    let endpoint = match &catalog {
+        Some(catalog) => catalog.endpoint.as_str(),
+        None => kinesis.map_or("", |stream| &stream.endpoint),
+    };
+    let mut statements =
+        pipeline.statements(topics, &files_url, endpoint, engine == Engine::FlinkHeld);
+    if pipeline == Pipeline::JavaFunction {
+        let function = format!(
+            "CREATE TEMPORARY FUNCTION lower_case AS 'weir.pipelines.LowerCase' LANGUAGE JAVA USING JAR '{}'",
+            options.jar("functions.jar")?.display()
+        );
+        statements.insert(0, function);
+        if engine == Engine::Weir {
+            // Rules out a fallback to Flink's operators.
+            statements.insert(0, "SET 'table.exec.planner' = 'weir'".to_owned());
+        }
+    }
     let mut running = engine.start(options, topics, &statements, directory.path(), s3.as_ref())?;
-    let output = if matches!(pipeline, Pipeline::Parquet | Pipeline::Kinesis) {
+    let output = if matches!(pipeline, Pipeline::Parquet | Pipeline::Kinesis | Pipeline::Iceberg) {
         Output::Parquet {
-            directory: files,
+            files: catalog.map(Box::new).map_or(Files::Directory(files), Files::Iceberg),
             read: Default::default(),
         }
     } else {
@@ -102,6 +122,10 @@ struct Job<'a> {
 impl Job<'_> {
     fn run_phases(&mut self, options: &Options, outcomes: &mut Vec<Outcome>) -> anyhow::Result<()> {
         self.run_phase(options.warm_up, None, 0)?;
+        anyhow::ensure!(
+            self.engine != Engine::WeirTableApi || self.each(|usage| Ok(usage.pid))?.len() == 1,
+            "the program has a worker process, so it does not run natively"
+        );
         if options.events > 0 {
             outcomes.push(self.run_phase(options.events, None, 0)?);
         }
@@ -113,8 +137,23 @@ impl Job<'_> {
         Ok(())
     }
 
+    /// Reads the workers and their descendants, such as the JVMs of functions.
+    fn each<T>(&self, read: fn(&Usage) -> anyhow::Result<T>) -> anyhow::Result<Vec<T>> {
+        let attempt = || -> anyhow::Result<Vec<T>> {
+            let mut processes = Vec::new();
+            for worker in &self.workers {
+                processes.extend(worker.with_descendants()?);
+            }
+            processes.iter().map(read).collect()
+        };
+        attempt().or_else(|_| {
+            std::thread::sleep(CHILD_EXIT_WAIT);
+            attempt()
+        })
+    }
+
     fn total(&self, figure: fn(&Usage) -> anyhow::Result<f64>) -> anyhow::Result<f64> {
-        self.workers.iter().map(figure).sum()
+        Ok(self.each(figure)?.iter().sum())
     }
 
     fn run_phase(
@@ -135,7 +174,7 @@ impl Job<'_> {
             Duration::ZERO
         };
         std::thread::sleep(write_wait.saturating_sub(prepared_from.elapsed()));
-        self.workers.iter().try_for_each(Usage::reset_peak)?;
+        self.each(Usage::reset_peak)?;
         eprintln!("{:?} on {:?}: {events} events", self.pipeline, self.engine);
         let (cpu_before, start) = (self.total(Usage::cpu_seconds)?, Instant::now());
         let mut latencies = std::thread::scope(|scope| {
@@ -183,7 +222,7 @@ impl Results {
         while self.table.checksum != expected || start.elapsed() < at_least {
             self.output.poll(&mut |record| {
                 self.table.apply(record.key, record.value);
-                changed_at = changed_at.max(record.seen_at);
+                changed_at = changed_at.max(Instant::now());
                 let event = phase
                     .rate
                     .and_then(|_| record.event())
