@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Regenerates languages/flink/locks: the jars of each runtime library, with size and SHA-256.
+"""Regenerates languages/flink/locks: the jars of each runtime library and connector, with size and SHA-256.
 
 Edit the lists below, run this script (it needs Maven), and review the difference.
 """
@@ -51,6 +51,14 @@ LINES = {
         "s3": "2.3.0",
     },
 }
+HADOOP = [f"org.apache.hadoop:hadoop-client-{name}:3.4.3" for name in ["api", "runtime"]]
+# For Flink 1.20, and taken without their dependencies. A job can have all of them on one class path.
+CONNECTORS = {
+    "postgres-cdc": [f"{FLINK}:flink-sql-connector-postgres-cdc:3.5.0"],
+    "mysql-cdc": [f"{FLINK}:flink-sql-connector-mysql-cdc:3.5.0", "com.mysql:mysql-connector-j:8.0.33"],
+    "iceberg": [*(f"org.apache.iceberg:iceberg-{name}:1.11.0" for name in ["flink-runtime-1.20", "aws-bundle"]), *HADOOP],
+    "paimon": ["org.apache.paimon:paimon-flink-1.20:1.3.1", *HADOOP],
+}
 RESOLVED = re.compile(r"\s*([^:\s]+):([^:]+):jar:([^:]+):(?:compile|runtime):(/.*?\.jar)")
 
 
@@ -87,6 +95,10 @@ def lock_file(release, extra, s3):
         COMPILER: "compiler",
     }
     jars = resolve([dependency(jar, EXCLUDED) for jar in class_path] + [dependency(jar, ["*:*"]) for jar in directories])
+    return listing(jars, directories)
+
+
+def listing(jars, directories):
     lines = []
     for coordinates, file in jars.items():
         content = file.read_bytes()
@@ -98,3 +110,5 @@ def lock_file(release, extra, s3):
 if __name__ == "__main__":
     for line, versions in LINES.items():
         (LOCKS / f"flink-{line}.lock").write_text(lock_file(**versions))
+    for connector, names in CONNECTORS.items():
+        (LOCKS / f"{connector}.lock").write_text(listing(resolve([dependency(jar, ["*:*"]) for jar in names]), {}))

@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
 use weir_common::config::{Config, JavaConfig};
 use weir_flink::{
-    HostFile, Java, Library, Line, Progress, PyFlinkError, Runtime, RuntimeError, Status,
+    Connector, ConnectorError, HostFile, Java, Library, Line, Progress, PyFlinkError, Runtime, RuntimeError, Status,
 };
 
 use crate::args::OutputFormat;
@@ -23,21 +23,40 @@ static HOST: Dir<'static> = include_dir!("$CARGO_MANIFEST_DIR/../languages/java/
 pub enum FlinkCommand {
     /// Download and verify runtime libraries ahead of their first use, or repair them.
     Install(InstallArgs),
-    /// Show the supported Flink versions, and which of them are installed.
+    /// Show the supported Flink versions and connectors, and which of them are installed.
     List(ListArgs),
 }
 
 #[derive(Debug, Args)]
 pub struct InstallArgs {
-    /// The Flink versions to install, for example 1.20. Default: all.
+    /// The Flink versions to install, for example 1.20. Default: all, or the one that --connector needs.
     #[arg(value_name = "VERSION")]
     versions: Vec<Line>,
+    /// Also install a connector's jars: postgres-cdc, mysql-cdc, iceberg or paimon. Can be repeated.
+    #[arg(long = "connector", value_name = "NAME", value_delimiter = ',')]
+    connectors: Vec<Connector>,
     /// Also install PyFlink, unless the Python interpreter already has it.
     #[arg(long)]
     python: bool,
     /// Output format. JSON has one object per version.
     #[arg(long, value_enum, default_value_t = OutputFormat::Text)]
     format: OutputFormat,
+}
+
+impl InstallArgs {
+    fn lines(&self) -> Result<Vec<Line>, ConnectorError> {
+        match (self.versions.first(), self.connectors.first()) {
+            (None, None) => Ok(Line::ALL.to_vec()),
+            (None, Some(_)) => Ok(vec![Connector::LINE]),
+            (Some(&line), Some(&connector)) if !self.versions.contains(&Connector::LINE) => {
+                Err(ConnectorError::WrongLine { connector, line })
+            }
+            (Some(_), _) => Ok(Line::ALL
+                .into_iter()
+                .filter(|line| self.versions.contains(line))
+                .collect()),
+        }
+    }
 }
 
 #[derive(Debug, Args)]
@@ -82,9 +101,9 @@ pub async fn run(config: &Config, command: FlinkCommand) -> anyhow::Result<()> {
 }
 
 async fn install(config: &Config, args: InstallArgs) -> anyhow::Result<()> {
+    let lines = args.lines()?;
     let java = Java::locate(&config.java).await?;
-    let is_selected = |line: &Line| args.versions.is_empty() || args.versions.contains(line);
-    for line in Line::ALL.into_iter().filter(is_selected) {
+    for line in lines {
         let library =
             Library::install(&config.java, line, &java, &TerminalProgress::default()).await?;
         let mut text = format!(
@@ -92,7 +111,13 @@ async fn install(config: &Config, args: InstallArgs) -> anyhow::Result<()> {
             line.release(),
             library.dir().display()
         );
-        let mut object = describe(line, &Library::status(&config.java, line)?);
+        for connector in connectors_of(line).filter(|connector| args.connectors.contains(connector)) {
+            connector
+                .install(&config.java, &TerminalProgress::default())
+                .await?;
+            text.push_str(&format!("\nThe connector {connector} is installed"));
+        }
+        let mut object = describe(&config.java, line)?;
         object["class_path"] = library
             .jars()
             .iter()
@@ -116,24 +141,37 @@ async fn install(config: &Config, args: InstallArgs) -> anyhow::Result<()> {
 
 fn list(config: &JavaConfig, format: OutputFormat) -> anyhow::Result<()> {
     let mut table = listing::table(&["VERSION", "RELEASE", "STATE", "SIZE", "DIRECTORY"]);
+    let mut connectors = listing::table(&["CONNECTOR", "FLINK", "STATE", "SIZE"]);
     let mut objects = Vec::new();
+    let size = |status: &Status| format!("{} MB", status.bytes.div_ceil(1_000_000));
     for line in Line::ALL {
         let status = Library::status(config, line)?;
-        let size = format!("{} MB", status.bytes.div_ceil(1_000_000));
         table.add_row([
             line.as_str(),
             line.release(),
             state(&status),
-            &size,
+            &size(&status),
             &status.dir.to_string_lossy(),
         ]);
-        objects.push(describe(line, &status).to_string());
+        for connector in connectors_of(line) {
+            let status = connector.status(config)?;
+            connectors.add_row([connector.name(), line.as_str(), state(&status), &size(&status)]);
+        }
+        objects.push(describe(config, line)?.to_string());
     }
     let lines = match format {
-        OutputFormat::Text => listing::lines(table),
+        OutputFormat::Text => {
+            [listing::lines(table), vec![String::new()], listing::lines(connectors)].concat()
+        }
         OutputFormat::Json => objects,
     };
     Ok(writeln!(io::stdout(), "{}", lines.join("\n"))?)
+}
+
+fn connectors_of(line: Line) -> impl Iterator<Item = Connector> {
+    Connector::ALL
+        .into_iter()
+        .filter(move |_| line == Connector::LINE)
 }
 
 fn state(status: &Status) -> &'static str {
@@ -144,14 +182,26 @@ fn state(status: &Status) -> &'static str {
     }
 }
 
-fn describe(line: Line, status: &Status) -> Value {
-    json!({
+fn describe(config: &JavaConfig, line: Line) -> anyhow::Result<Value> {
+    let mut connectors = Vec::new();
+    for connector in connectors_of(line) {
+        let status = connector.status(config)?;
+        connectors.push(json!({
+            "name": connector.name(),
+            "state": state(&status),
+            "bytes": status.bytes,
+            "directory": status.dir.to_string_lossy(),
+        }));
+    }
+    let status = Library::status(config, line)?;
+    Ok(json!({
         "version": line.as_str(),
         "release": line.release(),
-        "state": state(status),
+        "state": state(&status),
         "bytes": status.bytes,
         "directory": status.dir.to_string_lossy(),
-    })
+        "connectors": connectors,
+    }))
 }
 
 /// A line for each step, and on a terminal a bar for the download.
@@ -180,5 +230,28 @@ impl Progress for TerminalProgress {
         if let Some(bar) = &*self.bar.lock().unwrap_or_else(PoisonError::into_inner) {
             bar.set_position(bytes);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_connector_selects_its_flink_version() {
+        let lines = |versions: &[Line], connectors: &[Connector]| {
+            let args = InstallArgs {
+                versions: versions.to_vec(),
+                connectors: connectors.to_vec(),
+                python: false,
+                format: OutputFormat::Text,
+            };
+            args.lines().ok()
+        };
+        let iceberg = [Connector::Iceberg];
+        assert_eq!(lines(&[], &[]), Some(Line::ALL.to_vec()));
+        assert_eq!(lines(&[], &iceberg), Some(vec![Line::V1_20]));
+        assert_eq!(lines(&Line::ALL, &iceberg), Some(Line::ALL.to_vec()));
+        assert_eq!(lines(&[Line::V2_3], &iceberg), None);
     }
 }

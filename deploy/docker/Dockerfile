@@ -70,8 +70,11 @@ RUN apt-get update \
 COPY --from=build /src/bin/weir /usr/local/bin/weir
 # The arguments of `weir flink install`. For a smaller image, pass for example "1.20".
 ARG FLINK_INSTALL=--python
+# For example "postgres-cdc,iceberg". They add Flink 1.20.
+ARG FLINK_CONNECTORS=
 RUN JAVA_HOME=/usr/lib/jvm/java-17-openjdk-$(dpkg --print-architecture) WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink \
     weir flink install $FLINK_INSTALL \
+ && if [ -n "$FLINK_CONNECTORS" ]; then WEIR_JAVA__LIBRARY_DIR=/opt/weir/flink weir flink install --connector "$FLINK_CONNECTORS"; fi \
  && chmod -R a+rX /opt/weir
 
 FROM system AS flink

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::connector::Connector;
 use crate::line::Line;
 
 /// A Flink version for which Weir has no runtime library.
@@ -95,6 +96,28 @@ impl LibraryError {
         let path = path.to_owned();
         |source| Self::Io { path, source }
     }
+}
+
+/// The jars of a connector are not available.
+#[derive(Debug, thiserror::Error)]
+pub enum ConnectorError {
+    #[error(
+        "Weir cannot install the connector '{0}', only {known}. Name the jar of any other connector with ADD JAR.",
+        known = Connector::ALL.map(Connector::name).join(", ")
+    )]
+    Unknown(String),
+    #[error(
+        "the connector '{connector}' needs Flink {needed}, but Flink {line} is selected. Select Flink {needed}, or \
+         no version.", needed = Connector::LINE
+    )]
+    WrongLine { connector: Connector, line: Line },
+    #[error(
+        "the connector '{connector}' is not installed in {}. Run `weir flink install --connector {connector}` on \
+         each machine that plans or runs the job.", dir.display()
+    )]
+    NotInstalled { connector: Connector, dir: PathBuf },
+    #[error(transparent)]
+    Library(#[from] LibraryError),
 }
 
 /// A JVM for Flink programs cannot be prepared.

@@ -7,6 +7,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod connector;
 mod error;
 mod java;
 mod library;
@@ -16,10 +17,12 @@ mod package;
 mod pyflink;
 mod runtime;
 
-pub use error::{JavaError, LibraryError, PackageError, RuntimeError, UnsupportedVersion};
+pub use connector::{Connector, connector_jars, connector_line};
+pub use error::{ConnectorError, JavaError, LibraryError, PackageError, RuntimeError, UnsupportedVersion};
 pub use java::Java;
 pub use library::{HostFile, Library, LogProgress, Progress, Status, register_host};
 pub use line::{Line, LineChoice};
+pub use options::split as split_options;
 pub use package::{Package, PackageKind, extract};
 pub use pyflink::{PyFlinkError, pyflink};
 pub use runtime::{Runtime, prepare, prepare_with, set_process_options, set_s3_defaults};

@@ -5,7 +5,8 @@
 
 mod download;
 mod host;
-mod lock_file;
+mod jars;
+pub(crate) mod lock_file;
 
 use std::env;
 use std::fs::{self, File, TryLockError};
@@ -18,7 +19,8 @@ use crate::error::LibraryError;
 use crate::java::Java;
 use crate::line::Line;
 pub use host::{HostFile, register_host};
-use lock_file::{Artifact, LockFile};
+pub(crate) use jars::Jars;
+use lock_file::LockFile;
 
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 const LOCK_POLL: Duration = Duration::from_millis(100);
@@ -40,7 +42,7 @@ impl Progress for LogProgress {
     }
 }
 
-/// How much of a library is on disk.
+/// How much of a library or a connector is on disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
     pub dir: PathBuf,
@@ -61,13 +63,7 @@ pub struct Library {
 impl Library {
     /// Where the library is or would be installed. Weir releases with the same jars share it.
     pub fn dir_for(config: &JavaConfig, line: Line) -> Result<PathBuf, LibraryError> {
-        let root = config
-            .library_dir
-            .clone()
-            .or_else(default_root)
-            .ok_or(LibraryError::NoDirectory)?;
-        let root = std::path::absolute(&root).map_err(LibraryError::io(&root))?;
-        Ok(root.join(format!(
+        Ok(root(config)?.join(format!(
             "{}-{}",
             line.release(),
             LockFile::of(line).fingerprint()
@@ -75,20 +71,15 @@ impl Library {
     }
 
     pub fn status(config: &JavaConfig, line: Line) -> Result<Status, LibraryError> {
-        let dir = Library::dir_for(config, line)?;
-        let bytes = LockFile::of(line)
-            .artifacts
-            .iter()
-            .map(|artifact| artifact.size)
-            .sum();
-        let missing_bytes = missing(line, &dir)
-            .iter()
-            .map(|artifact| artifact.size)
-            .sum();
-        Ok(Status {
-            dir,
-            bytes,
-            missing_bytes,
+        Ok(Library::published(config, line)?.status())
+    }
+
+    fn published(config: &JavaConfig, line: Line) -> Result<Jars, LibraryError> {
+        Ok(Jars {
+            title: format!("the runtime library of Flink {}", line.release()),
+            line,
+            dir: Library::dir_for(config, line)?,
+            artifacts: &LockFile::of(line).artifacts,
         })
     }
 
@@ -99,11 +90,9 @@ impl Library {
         java: &Java,
         progress: &dyn Progress,
     ) -> Result<Library, LibraryError> {
-        let dir = Library::dir_for(config, line)?;
-        if !missing(line, &dir).is_empty() {
-            let _lock = lock(line, &dir, progress).await?;
-            download::all(config, line, &dir, &missing(line, &dir), progress).await?;
-        }
+        let jars = Library::published(config, line)?;
+        jars.complete(config, progress).await?;
+        let dir = jars.dir;
         let host_jar = host::jar(line, &dir, java, progress).await?;
         Ok(Library {
             line,
@@ -119,17 +108,8 @@ impl Library {
         java: &Java,
         progress: &dyn Progress,
     ) -> Result<Library, LibraryError> {
-        let dir = Library::dir_for(config, line)?;
-        let mut damaged = Vec::new();
-        for artifact in &LockFile::of(line).artifacts {
-            if artifact.is_in(&dir) && !download::is_intact(artifact, &dir).await {
-                damaged.push(artifact);
-            }
-        }
-        if !damaged.is_empty() {
-            let _lock = lock(line, &dir, progress).await?;
-            download::all(config, line, &dir, &damaged, progress).await?;
-        }
+        let jars = Library::published(config, line)?;
+        jars.repair(config, progress).await?;
         Library::open(config, line, java, progress).await
     }
 
@@ -168,6 +148,16 @@ pub fn join_class_path(jars: &[PathBuf]) -> Result<String, LibraryError> {
     Ok(texts.collect::<Result<Vec<_>, _>>()?.join(":"))
 }
 
+/// The directory of all libraries and connectors.
+pub(crate) fn root(config: &JavaConfig) -> Result<PathBuf, LibraryError> {
+    let root = config
+        .library_dir
+        .clone()
+        .or_else(default_root)
+        .ok_or(LibraryError::NoDirectory)?;
+    std::path::absolute(&root).map_err(LibraryError::io(&root))
+}
+
 fn default_root() -> Option<PathBuf> {
     let variable = |name| {
         env::var_os(name)
@@ -178,14 +168,6 @@ fn default_root() -> Option<PathBuf> {
         || variable("XDG_CACHE_HOME").or_else(|| Some(env::home_dir()?.join(".cache")));
     let cache = variable("WEIR_CACHE").or_else(|| Some(user_cache()?.join("weir")))?;
     Some(cache.join("flink"))
-}
-
-fn missing(line: Line, dir: &Path) -> Vec<&'static Artifact> {
-    LockFile::of(line)
-        .artifacts
-        .iter()
-        .filter(|artifact| !artifact.is_in(dir))
-        .collect()
 }
 
 /// Excludes other installers from `dir` until the file is closed.

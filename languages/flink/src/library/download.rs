@@ -19,7 +19,6 @@ use weir_common::config::JavaConfig;
 use super::Progress;
 use super::lock_file::Artifact;
 use crate::error::LibraryError;
-use crate::line::Line;
 
 const MAVEN_CENTRAL: &str = "https://repo.maven.apache.org/maven2/";
 const PARALLEL_DOWNLOADS: usize = 6;
@@ -35,7 +34,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// Downloads the artifacts into `library`. The caller holds the library's lock.
 pub async fn all(
     config: &JavaConfig,
-    line: Line,
+    title: &str,
     library: &Path,
     artifacts: &[&Artifact],
     progress: &dyn Progress,
@@ -45,11 +44,8 @@ pub async fn all(
     }
     let downloader = Downloader::new(config, library, progress)?;
     let bytes: u64 = artifacts.iter().map(|artifact| artifact.size).sum();
-    let (release, megabytes) = (line.release(), bytes.div_ceil(1_000_000));
-    progress.step(
-        &format!("Downloading the runtime library of Flink {release} ({megabytes} MB)"),
-        Some(bytes),
-    );
+    let megabytes = bytes.div_ceil(1_000_000);
+    progress.step(&format!("Downloading {title} ({megabytes} MB)"), Some(bytes));
     let downloads = FuturesUnordered::new();
     for artifact in artifacts {
         downloads.push(downloader.install(artifact));

@@ -1,10 +1,11 @@
-//! The jars of each runtime library, from the files that `tools/flink-lock.py` generates.
+//! The jars of each runtime library and connector, from the files that `tools/flink-lock.py` generates.
 
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use sha2::{Digest, Sha256};
 
+use crate::connector::Connector;
 use crate::line::Line;
 
 /// The directory of the jars on the class path.
@@ -18,6 +19,14 @@ static V1_20: LazyLock<LockFile> =
     LazyLock::new(|| LockFile::parse(include_str!("../../locks/flink-1.20.lock")));
 static V2_3: LazyLock<LockFile> =
     LazyLock::new(|| LockFile::parse(include_str!("../../locks/flink-2.3.lock")));
+static POSTGRES_CDC: LazyLock<LockFile> =
+    LazyLock::new(|| LockFile::parse(include_str!("../../locks/postgres-cdc.lock")));
+static MYSQL_CDC: LazyLock<LockFile> =
+    LazyLock::new(|| LockFile::parse(include_str!("../../locks/mysql-cdc.lock")));
+static ICEBERG: LazyLock<LockFile> =
+    LazyLock::new(|| LockFile::parse(include_str!("../../locks/iceberg.lock")));
+static PAIMON: LazyLock<LockFile> =
+    LazyLock::new(|| LockFile::parse(include_str!("../../locks/paimon.lock")));
 
 pub struct LockFile {
     pub artifacts: Vec<Artifact>,
@@ -40,6 +49,15 @@ impl LockFile {
         match line {
             Line::V1_20 => &V1_20,
             Line::V2_3 => &V2_3,
+        }
+    }
+
+    pub fn of_connector(connector: Connector) -> &'static LockFile {
+        match connector {
+            Connector::PostgresCdc => &POSTGRES_CDC,
+            Connector::MysqlCdc => &MYSQL_CDC,
+            Connector::Iceberg => &ICEBERG,
+            Connector::Paimon => &PAIMON,
         }
     }
 
