@@ -11,6 +11,7 @@ use weir_common::config::Config;
 use weir_common::problem::Problem;
 use weir_proto::v1::{self, JobState};
 
+use super::engine::{self, Engine, HOSTED_STATE, hosting_warning};
 use super::launch::{Launched, artifacts};
 use super::messages::{JobDescription, Request};
 use super::session::Reply;
@@ -19,6 +20,7 @@ use super::watch::{Job, Watcher, failure_report};
 use crate::args::OutputFormat;
 use crate::embedded::EmbeddedCluster;
 use crate::jobs::{absolute, state_name};
+use crate::sql::hosted::asks_for_hosting;
 use crate::terminal::notice;
 
 /// The cluster that a program's jobs run on.
@@ -54,6 +56,7 @@ pub struct Cluster<'a> {
     local_slots: Option<u32>,
     submissions: Cell<u32>,
     uploaded: RefCell<BTreeSet<String>>,
+    native_jobs: RefCell<BTreeSet<String>>,
     warned: RefCell<BTreeSet<String>>,
 }
 
@@ -74,6 +77,7 @@ impl<'a> Cluster<'a> {
             local_slots: target.embedded.map(EmbeddedCluster::slots),
             submissions: Cell::new(0),
             uploaded: RefCell::default(),
+            native_jobs: RefCell::default(),
             warned: RefCell::default(),
         }
     }
@@ -82,6 +86,8 @@ impl<'a> Cluster<'a> {
         let client = &self.jobs.client;
         let header = match request {
             Request::Artifact { path } => return self.program.register(path).await,
+            Request::Explain(request) => return Ok(engine::explain(self.program, *request).await),
+            Request::Accumulators { job_id } if self.native_jobs.borrow().contains(&job_id) => json!({}),
             Request::Accumulators { job_id } => return self.accumulators(job_id).await,
             Request::Call { job_id } => return self.call(job_id, payloads.concat()).await,
             Request::Locate { path } => self.locate(path).await?,
@@ -124,7 +130,25 @@ impl<'a> Cluster<'a> {
     }
 
     async fn submit(&self, job: &JobDescription) -> anyhow::Result<String> {
-        let mut graph = self.program.graph(job, self.local).await?;
+        let request_id = self.next_request_id();
+        match engine::choose(self.program, job, self.local).await? {
+            Engine::Native(graph) => match self.submit_graph(job, *graph, &request_id).await {
+                Ok(id) => {
+                    self.native_jobs.borrow_mut().insert(id.clone());
+                    return Ok(id);
+                }
+                // The savepoint may be readable only on the cluster.
+                Err(error) if asks_for_hosting(&error) => self.warn(hosting_warning(HOSTED_STATE)),
+                Err(error) => return Err(error),
+            },
+            Engine::Hosted { warning: Some(warning) } => self.warn(warning),
+            Engine::Hosted { warning: None } => {}
+        }
+        let graph = self.program.graph(job, self.local).await?;
+        self.submit_graph(job, graph, &request_id).await
+    }
+
+    async fn submit_graph(&self, job: &JobDescription, mut graph: v1::JobGraph, request_id: &str) -> anyhow::Result<String> {
         let needed = graph
             .vertices
             .iter()
@@ -137,15 +161,13 @@ impl<'a> Cluster<'a> {
                  pass --parallelism {needed}"
             );
         }
-        if let Some(hosted) = &mut graph.hosted {
-            self.provide_artifacts(hosted).await?;
-        }
+        self.provide_artifacts(&mut graph).await?;
         let restore = job
             .restore
             .as_ref()
             .filter(|it| it.flink_checkpoint_id.is_none());
         let request = v1::SubmitJobRequest {
-            request_id: self.next_request_id(),
+            request_id: request_id.to_owned(),
             program: Some(v1::submit_job_request::Program::Graph(graph)),
             from_savepoint: restore.map(|it| it.path.clone()).unwrap_or_default(),
             allow_non_restored_state: restore.is_some_and(|it| it.allow_non_restored_state),
@@ -201,14 +223,19 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    async fn provide_artifacts(&self, hosted: &mut v1::HostedJob) -> anyhow::Result<()> {
+    async fn provide_artifacts(&self, graph: &mut v1::JobGraph) -> anyhow::Result<()> {
         let files = self.program.files.borrow().clone();
         if self.local {
             let location = self.program.scratch().join("artifacts");
-            hosted.location = format!("file://{}", location.display());
-            return artifacts(hosted).try_for_each(|artifact| files.link(artifact, &location));
+            let url = format!("file://{}", location.display());
+            if let Some(hosted) = &mut graph.hosted {
+                hosted.location = url;
+            } else if let Some(java) = &mut graph.java {
+                java.location = url;
+            }
+            return artifacts(graph).try_for_each(|artifact| files.link(artifact, &location));
         }
-        for artifact in artifacts(hosted) {
+        for artifact in artifacts(graph) {
             if !self.uploaded.borrow().contains(&artifact.sha256) {
                 upload(&self.jobs.client.client, &files, artifact).await?;
                 self.uploaded.borrow_mut().insert(artifact.sha256.clone());

@@ -11,7 +11,7 @@ use super::settings::{IGNORE_UNCLAIMED, RESTORE_PATH, Settings};
 const RESTART_TYPE: &str = "restart-strategy.type";
 const COLLECT_INTERVAL: &str = "1 s";
 /// The job manager's limit.
-const RETAINED_MAX: u32 = 1000;
+pub const RETAINED_MAX: u32 = 1000;
 const BOUNDED_JOB_RESTARTS: &str = "3";
 
 /// `settings` are those that `main()` was started with. `local`: the job runs in this process.
@@ -60,7 +60,7 @@ pub fn build(
 }
 
 /// The settings that Weir applies. The others are in the plan, where Flink's operators read them.
-fn options(
+pub fn options(
     job: &JobDescription,
     settings: &Settings,
     local: bool,

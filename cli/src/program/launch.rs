@@ -31,7 +31,10 @@ pub struct Launched {
     /// The name of the user's file.
     pub name: String,
     pub files: RefCell<Files>,
-    settings: Settings,
+    pub config: Config,
+    pub settings: Settings,
+    /// Empty unless the program is planned as an application.
+    pub native: v1::NativePlanning,
     /// What all jobs of the program have in common.
     template: v1::HostedJob,
     scratch: tempfile::TempDir,
@@ -84,10 +87,15 @@ impl Launched {
             settings: for_main,
             properties: program.properties_json.clone(),
             scratch: scratch.path().to_owned(),
+            // A script's engine is already chosen, and an older job manager expects a hosted graph.
+            follows_tables: program.kind() != Kind::Sql && (mode != Mode::Planning || program.native.is_some()),
+            describes_all_tables: mode == Mode::Planning,
         };
         let launched = Self {
             name: artifact.name.clone(),
+            config: config.clone(),
             settings: settings::merge(program.settings),
+            native: program.native.unwrap_or_default(),
             template: v1::HostedJob {
                 flink_version: choice.line.to_string(),
                 properties_json: program.properties_json,
@@ -102,6 +110,19 @@ impl Launched {
 
     pub fn scratch(&self) -> &Path {
         self.scratch.path()
+    }
+
+    pub fn flink_version(&self) -> &str {
+        &self.template.flink_version
+    }
+
+    /// The files of the artifacts with these hashes.
+    pub fn paths(&self, hashes: &[String]) -> anyhow::Result<Vec<String>> {
+        let files = self.files.borrow();
+        let path = |hash: &String| -> anyhow::Result<String> {
+            Ok(files.path(&files.artifact(hash)?)?.to_string_lossy().into_owned())
+        };
+        hashes.iter().map(path).collect()
     }
 
     /// Answers [`Request::Artifact`](super::messages::Request::Artifact).
@@ -123,7 +144,7 @@ impl Launched {
         Ok(artifact)
     }
 
-    /// The graph of a job, whose artifacts have no content.
+    /// The hosted graph of a job, whose artifacts have no content.
     pub async fn graph(&self, job: &JobDescription, local: bool) -> anyhow::Result<v1::JobGraph> {
         let plan = self.add(job.plan.clone()).await?;
         let files = self.files.borrow();
@@ -158,11 +179,8 @@ fn choose_line(program: &v1::Program, code: &Path, jars: &[PathBuf]) -> anyhow::
     )?)
 }
 
-/// All artifacts of a hosted job.
-pub fn artifacts(hosted: &mut v1::HostedJob) -> impl Iterator<Item = &mut v1::Artifact> {
-    hosted
-        .plan
-        .iter_mut()
-        .chain(&mut hosted.jars)
-        .chain(&mut hosted.files)
+/// All artifacts of a program's job.
+pub fn artifacts(graph: &mut v1::JobGraph) -> impl Iterator<Item = &mut v1::Artifact> {
+    let hosted = graph.hosted.iter_mut().flat_map(|job| job.plan.iter_mut().chain(&mut job.jars).chain(&mut job.files));
+    hosted.chain(graph.java.iter_mut().flat_map(|java| &mut java.jars))
 }

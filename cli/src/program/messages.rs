@@ -22,6 +22,8 @@ pub enum Request {
     },
     /// Reply: `job_id`.
     Submit(Box<JobDescription>),
+    /// Reply: the `text` that a table's `explain()` returns.
+    Explain(Box<Explanation>),
     /// Reply: `state`.
     Status {
         job_id: String,
@@ -75,6 +77,10 @@ pub struct Launch {
     pub settings: BTreeMap<String, String>,
     pub properties: String,
     pub scratch: PathBuf,
+    /// Jobs that ask for Weir's planner get a [`TableJob`].
+    pub follows_tables: bool,
+    /// So do the other table jobs.
+    pub describes_all_tables: bool,
 }
 
 /// A job that `main()` has built.
@@ -100,6 +106,49 @@ pub struct JobDescription {
     /// Hashes from [`Request::Artifact`].
     pub jars: Vec<String>,
     pub files: Vec<String>,
+    pub table: Option<TableJob>,
+}
+
+/// A job's table operations as SQL, from `weir.host.tableapi`.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub struct TableJob {
+    /// 'table.exec.planner' is 'weir'.
+    pub requested: bool,
+    /// Why the job has no statements.
+    pub needs_flink: Option<String>,
+    /// The program has nested jars or cached files, which only hosted Java code gets.
+    pub needs_program_files: bool,
+    /// Flink's whole configuration.
+    pub settings: BTreeMap<String, String>,
+    pub functions: BTreeMap<String, TableFunction>,
+    pub definitions: Vec<TableStatement>,
+    /// What the job runs, or what is to be explained.
+    pub statements: Vec<TableStatement>,
+    /// The names of Flink's `ExplainDetail`.
+    pub details: Vec<String>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+pub struct TableFunction {
+    pub class_name: String,
+    /// The serialized object in hexadecimal. Empty if it has no fields.
+    pub instance: String,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+pub struct TableStatement {
+    pub sql: String,
+    /// Flink's column types for each of its queries.
+    pub results: Vec<Vec<String>>,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Explanation {
+    pub table: TableJob,
+    /// As in [`JobDescription`].
+    pub jars: Vec<String>,
+    pub flink_plan: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]

@@ -3,6 +3,7 @@
 mod args;
 mod cluster;
 mod command;
+mod engine;
 mod files;
 mod graph;
 mod kinds;
@@ -14,6 +15,7 @@ mod properties;
 mod run;
 mod session;
 mod settings;
+mod table;
 mod watch;
 
 pub use args::{PlanProgramArgs, ProgramArgs};

@@ -13,7 +13,9 @@ use prost::Message;
 use serde_json::json;
 use weir_common::config::Config;
 use weir_proto::v1::{self, program::Kind};
+use weir_sql::java::PLANNER;
 
+use super::engine::{self, Engine};
 use super::launch::{Launched, Mode, artifacts};
 use super::load::kind_of_content;
 use super::messages::{JobDescription, Request};
@@ -54,8 +56,8 @@ async fn write_graph(config: &Config, args: &PlanProgramArgs) -> anyhow::Result<
             launched.name
         );
     };
-    let mut graph = launched.graph(&job.description, false).await?;
-    let produced = graph.hosted.iter_mut().flat_map(artifacts);
+    let mut graph = graph_of(&launched, &job.description).await?;
+    let produced = artifacts(&mut graph);
     let produced = produced.filter(|artifact| !given.contains(&artifact.sha256));
     export(produced, &launched.files.borrow(), &args.output)?;
     job.replier.send(Ok(
@@ -79,6 +81,20 @@ async fn write_graph(config: &Config, args: &PlanProgramArgs) -> anyhow::Result<
         .with_context(|| format!("cannot write {}", file.display()))
 }
 
+async fn graph_of(launched: &Launched, job: &JobDescription) -> anyhow::Result<v1::JobGraph> {
+    let warning = match engine::choose(launched, job, false).await? {
+        Engine::Native(graph) => return Ok(*graph),
+        Engine::Hosted { warning } => warning,
+    };
+    let mut graph = launched.graph(job, false).await?;
+    graph.warnings.extend(warning);
+    // Tells the job manager to plan again when the application drops its state.
+    if job.table.as_ref().is_some_and(|table| table.requested) {
+        graph.options.insert(PLANNER.to_owned(), "weir".to_owned());
+    }
+    Ok(graph)
+}
+
 struct Submission {
     description: Box<JobDescription>,
     replier: Replier,
@@ -97,6 +113,7 @@ async fn next_job(
         } = session.next().await?;
         let reply = match request {
             Request::Artifact { path } => launched.register(path).await,
+            Request::Explain(request) => Ok(engine::explain(launched, *request).await),
             Request::Locate { path } => {
                 Ok(json!({"written_by_flink": path == flink_savepoint, "path": path}).into())
             }

@@ -3,6 +3,7 @@
 //! Plans of two runs of main() cannot be compared, so its inputs are: while they stay the same, a
 //! deployment reuses the latest version's plan.
 
+mod native;
 mod settings;
 
 use tonic::Status;
@@ -14,7 +15,8 @@ use super::candidate::{Latest, Planned, invalid};
 use super::compatibility::State;
 use super::site::Site;
 use crate::application::storage::StoredFiles;
-use crate::job::{hosted, programs, validate};
+use crate::job::{artifacts, hosted, programs, validate};
+use native::NativeSettings;
 use settings::{ProgramSettings, remove_restore_options};
 
 /// The option of a plan with the parallelism that main() was given. Flink's chains, and so its generated operator IDs, depend on it.
@@ -39,28 +41,41 @@ impl ProgramCandidate<'_> {
         let earlier = latest.or(newest.as_ref()).map(|earlier| &earlier.plan);
         let settings =
             ProgramSettings::new(self.spec, self.code, job_defaults, earlier).map_err(invalid)?;
+        let native = NativeSettings {
+            connectors: self.site.leader.connectors,
+            spec: settings.fields(),
+            job_defaults,
+            state: self.state,
+        };
         // Only main() can check a savepoint of Flink against the job.
         let migrates = self.restore.kind() == v1::restore::Kind::Savepoint
             && self.state.is_some_and(|it| it.flink_savepoint.is_some());
         let same = latest.filter(|it| !migrates && settings.can_reuse(it.version, &it.plan));
+        let same = same.filter(|latest| native.can_reuse(&latest.plan, latest.version.parallelism));
         let reused = same.filter(|_| !self.site.reruns_main);
         let (graph, directory) = match reused {
             Some(it) => (it.plan.clone(), it.record.directory_of(it.version)),
             None => {
                 let mut program = settings.program();
-                if let Some(same) = same {
+                program.native = Some(native.request());
+                if let Some(same) = same.filter(|latest| latest.plan.hosted.is_some()) {
                     let planned = self.planned_parallelism(same).await?;
                     (program.settings).insert(PARALLELISM_SETTING.to_owned(), planned);
                 }
                 self.run_main(program).await?
             }
         };
-        let plan = settings.complete(graph, same.is_some()).map_err(invalid)?;
+        let completed = match reused {
+            _ if graph.hosted.is_some() => settings.complete(graph, same.is_some()),
+            Some(latest) => native.rescale(&graph, latest.version.parallelism),
+            None => native.complete(graph),
+        };
+        let mut plan = completed.map_err(invalid)?;
         validate::graph(&plan.graph).map_err(Status::invalid_argument)?;
         let code = self.code.code.iter().chain(&self.code.jars);
-        let produced = plan.graph.hosted.iter().flat_map(hosted::artifacts);
+        let produced = artifacts::needed(&mut plan.graph);
         Ok(Planned {
-            stored: StoredFiles::new(&directory, code.chain(produced)),
+            stored: StoredFiles::new(&directory, code.chain(&produced)),
             files: Vec::new(),
             program_sha256: settings.digest(),
             keeps_job: reused.is_some(),
@@ -118,14 +133,17 @@ impl ProgramCandidate<'_> {
         }
         let mut graph = programs::plan(planner, program.clone()).await?;
         remove_restore_options(&mut graph, &program).map_err(invalid)?;
-        let given = program.settings.remove(PARALLELISM_SETTING);
-        (graph.options).extend(given.map(|value| (PLANNED_PARALLELISM.to_owned(), value)));
-        let Some(job) = &mut graph.hosted else {
-            return Err(Status::internal("main() has produced no Flink job"));
-        };
-        uploads
-            .take_all(hosted::artifacts_mut(job).collect())
-            .await?;
+        if graph.python.is_some() || graph.replay.is_some() {
+            return Err(Status::internal("main() has produced a job that no program can build"));
+        }
+        if let Some(job) = &mut graph.hosted {
+            let given = program.settings.remove(PARALLELISM_SETTING);
+            (graph.options).extend(given.map(|value| (PLANNED_PARALLELISM.to_owned(), value)));
+            uploads.take_all(hosted::artifacts_mut(job).collect()).await?;
+        }
+        if let Some(java) = &mut graph.java {
+            uploads.take_all(java.jars.iter_mut().collect()).await?;
+        }
         Ok((graph, uploads.url().to_owned()))
     }
 }

@@ -76,6 +76,15 @@ impl<'a> ProgramSettings<'a> {
         })
     }
 
+    /// The spec without its `settings`, except that their parallelism becomes the field.
+    pub fn fields(&self) -> v1::ApplicationSpec {
+        v1::ApplicationSpec {
+            settings: BTreeMap::new(),
+            parallelism: self.parallelism,
+            ..self.spec.clone()
+        }
+    }
+
     /// See `ApplicationVersion.program_sha256`.
     pub fn digest(&self) -> String {
         let mut program = self.program.clone();

@@ -10,8 +10,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.stream.Stream;
-import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.PipelineOptions;
+import org.apache.flink.configuration.ReadableConfig;
 import org.apache.flink.runtime.jobgraph.JobGraph;
 import org.apache.flink.util.FileUtils;
 import weir.host.bridge.Frame;
@@ -30,7 +30,7 @@ final class JobFiles {
   }
 
   /** The program's jars, followed by those that it has added to its configuration. */
-  List<String> jars(Configuration configuration) throws IOException {
+  List<String> jars(ReadableConfig configuration) throws IOException {
     List<String> hashes = new ArrayList<>(session.jars().stream().map(this::register).toList());
     List<String> added =
         Stream.of(PipelineOptions.JARS, PipelineOptions.CLASSPATHS)
@@ -46,6 +46,10 @@ final class JobFiles {
       }
     }
     return hashes.stream().distinct().toList();
+  }
+
+  boolean hasNestedJars() throws IOException {
+    return !session.jars().isEmpty() && UserCode.hasLibraries(session.jars().get(0));
   }
 
   /** A class loader for all of {@link #jars}. */

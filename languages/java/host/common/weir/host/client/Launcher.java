@@ -15,6 +15,8 @@ import weir.host.bridge.Endpoint;
 import weir.host.bridge.Frame;
 import weir.host.library.RuntimeLibrary;
 import weir.host.library.UserClassLoaders;
+import weir.host.tableapi.CallSites;
+import weir.host.tableapi.TableJobs;
 
 /** The entry point that calls a program's main(), as {@code flink run} does. */
 public final class Launcher {
@@ -44,6 +46,9 @@ public final class Launcher {
 
   private static PackagedProgram load(Session session)
       throws IOException, ProgramInvocationException {
+    if (session.followsTables()) {
+      CallSites.redirect();
+    }
     Configuration configuration = session.configuration();
     configuration.set(DeploymentOptions.TARGET, WeirExecutorFactory.NAME);
     String mainClass = session.mainClass().isEmpty() ? manifestMain(session) : session.mainClass();
@@ -61,6 +66,9 @@ public final class Launcher {
     ClassLoader userCode = program.getUserCodeClassLoader();
     Thread.currentThread().setContextClassLoader(userCode);
     WeirExecutor executor = new WeirExecutor(session, userCode);
+    if (session.followsTables()) {
+      TableJobs.configure(session.describesAllTables(), executor::explain);
+    }
     WeirEnvironment.install(WeirExecutorFactory.activate(executor), configuration, userCode);
     return program;
   }

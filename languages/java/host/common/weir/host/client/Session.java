@@ -63,6 +63,14 @@ final class Session {
     return all;
   }
 
+  boolean followsTables() {
+    return launch.path("follows_tables").asBoolean();
+  }
+
+  boolean describesAllTables() {
+    return launch.path("describes_all_tables").asBoolean();
+  }
+
   String properties() {
     return launch.path("properties").asText();
   }

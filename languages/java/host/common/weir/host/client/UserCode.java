@@ -61,7 +61,7 @@ public final class UserCode {
     List<Path> libraries = new ArrayList<>();
     try (ZipFile zip = open(jar)) {
       for (ZipEntry entry : Collections.list(zip.entries())) {
-        if (entry.getName().startsWith("lib/") && entry.getName().endsWith(".jar")) {
+        if (isLibrary(entry)) {
           Path library = directory.resolve("library-" + libraries.size() + ".jar");
           try (InputStream in = zip.getInputStream(entry)) {
             Files.copy(in, library);
@@ -71,6 +71,16 @@ public final class UserCode {
       }
     }
     return libraries;
+  }
+
+  static boolean hasLibraries(Path jar) throws IOException {
+    try (ZipFile zip = open(jar)) {
+      return zip.stream().anyMatch(UserCode::isLibrary);
+    }
+  }
+
+  private static boolean isLibrary(ZipEntry entry) {
+    return entry.getName().startsWith("lib/") && entry.getName().endsWith(".jar");
   }
 
   private static Path writeResources(List<Path> jars, String properties, Path directory)

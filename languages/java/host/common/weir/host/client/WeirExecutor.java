@@ -1,6 +1,7 @@
 package weir.host.client;
 
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HashMap;
@@ -10,6 +11,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import org.apache.flink.api.dag.Pipeline;
 import org.apache.flink.configuration.Configuration;
+import org.apache.flink.configuration.ReadableConfig;
 import org.apache.flink.core.execution.CacheSupportedPipelineExecutor;
 import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.runtime.jobgraph.JobGraph;
@@ -25,6 +27,7 @@ import weir.host.runtime.LocalJobs;
 import weir.host.runtime.Plan;
 import weir.host.runtime.Unsupported;
 import weir.host.state.FlinkSavepoint;
+import weir.host.tableapi.TableJobs;
 
 /** Turns a pipeline into a plan and a description, and has the command submit them. */
 public final class WeirExecutor implements CacheSupportedPipelineExecutor {
@@ -41,7 +44,7 @@ public final class WeirExecutor implements CacheSupportedPipelineExecutor {
   public static JobClient submit(JobGraph graph, Configuration configuration, ClassLoader userCode)
       throws IOException {
     WeirExecutor executor = WeirExecutorFactory.activeExecutor();
-    return executor.submit(graph, Map.of(), List.of(), configuration, userCode);
+    return executor.submit(graph, Map.of(), List.of(), null, configuration, userCode);
   }
 
   @Override
@@ -61,7 +64,8 @@ public final class WeirExecutor implements CacheSupportedPipelineExecutor {
     Map<Integer, StreamNode> nodes = new HashMap<>();
     streamGraph.getStreamNodes().forEach(node -> nodes.put(node.getId(), node));
     JobGraph graph = streamGraph.getJobGraph(userCode, null);
-    AbstractJobClient job = submit(graph, nodes, warnings, configuration, userCode);
+    ObjectNode table = TableJobs.of(pipeline, configuration);
+    AbstractJobClient job = submit(graph, nodes, warnings, table, configuration, userCode);
     cachedStreams.submitted(cached, job);
     return CompletableFuture.completedFuture(job);
   }
@@ -80,10 +84,23 @@ public final class WeirExecutor implements CacheSupportedPipelineExecutor {
     return CompletableFuture.completedFuture(null);
   }
 
+  String explain(ObjectNode table, ReadableConfig settings, String flinkPlan) {
+    ObjectNode request = Frame.header("explain").put("flink_plan", flinkPlan);
+    try {
+      JobFiles files = new JobFiles(session, session.scratch());
+      files.jars(settings).forEach(request.putArray("jars")::add);
+      request.set("table", table.put("needs_program_files", files.hasNestedJars()));
+    } catch (IOException cause) {
+      throw new UncheckedIOException(cause);
+    }
+    return session.call(request).header().path("text").asText();
+  }
+
   private AbstractJobClient submit(
       JobGraph graph,
       Map<Integer, StreamNode> nodes,
       List<String> warnings,
+      ObjectNode table,
       Configuration configuration,
       ClassLoader userCode)
       throws IOException {
@@ -95,6 +112,12 @@ public final class WeirExecutor implements CacheSupportedPipelineExecutor {
     ObjectNode request = Frame.header("submit");
     warnings.forEach(request.putArray("warnings")::add);
     jars.forEach(request.putArray("jars")::add);
+    if (table != null) {
+      request.set(
+          "table",
+          table.put(
+              "needs_program_files", files.hasNestedJars() || !graph.getUserArtifacts().isEmpty()));
+    }
     try {
       Unsupported.check(graph, jobCode);
     } catch (UnsupportedOperationException unsupported) {

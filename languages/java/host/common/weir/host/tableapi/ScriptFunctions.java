@@ -1,0 +1,133 @@
+package weir.host.tableapi;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.nio.charset.StandardCharsets;
+import java.util.HashSet;
+import java.util.Locale;
+import java.util.Set;
+import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
+import org.apache.flink.table.api.internal.TableEnvironmentImpl;
+import org.apache.flink.table.catalog.CatalogFunction;
+import org.apache.flink.table.catalog.FunctionLanguage;
+import org.apache.flink.table.catalog.UnresolvedIdentifier;
+import org.apache.flink.table.expressions.CallExpression;
+import org.apache.flink.table.functions.BuiltInFunctionDefinition;
+import org.apache.flink.table.functions.FunctionDefinition;
+import org.apache.flink.table.functions.FunctionIdentifier;
+import org.apache.flink.table.functions.ScalarFunction;
+import org.apache.flink.table.functions.TableFunction;
+import org.apache.flink.table.functions.TemporalTableFunction;
+import org.apache.flink.table.functions.UserDefinedFunction;
+import org.apache.flink.table.functions.UserDefinedFunctionHelper;
+import org.apache.flink.table.functions.python.PythonFunction;
+import org.apache.flink.table.utils.EncodingUtils;
+import org.apache.flink.util.InstantiationUtil;
+
+/** The user-defined functions of a script. Each becomes a temporary system function. */
+final class ScriptFunctions {
+  /** The job graph has a copy for each call. */
+  private static final int INSTANCE_BYTES_MAX = 256 << 10;
+
+  private final TableEnvironmentImpl tables;
+  private final ObjectNode byName;
+  private final Set<String> builtIns = new HashSet<>();
+
+  ScriptFunctions(TableEnvironmentImpl tables, ObjectNode byName) {
+    this.tables = tables;
+    this.byName = byName;
+  }
+
+  /** Adds a function that SQL text calls. */
+  void addNamed(String name, CatalogFunction function) {
+    // Looking it up would start an interpreter.
+    if (function.getFunctionLanguage() == FunctionLanguage.PYTHON) {
+      throw python(name);
+    }
+    FunctionDefinition definition =
+        Definitions.functionCatalog(tables)
+            .lookupFunction(UnresolvedIdentifier.of(name))
+            .orElseThrow()
+            .getDefinition();
+    if (!(definition instanceof BuiltInFunctionDefinition)) {
+      byName.set(name, describe(name, definition));
+    }
+  }
+
+  /** Adds the function of an expression, and returns a name that hides no other function. */
+  String add(CallExpression call) {
+    FunctionDefinition definition = call.getFunctionDefinition();
+    String label =
+        call.getFunctionIdentifier()
+            .map(FunctionIdentifier::getFunctionName)
+            .orElse(definition.getClass().getSimpleName());
+    ObjectNode function = describe(label, definition);
+    for (int number = 1; ; number++) {
+      String name = label.toLowerCase(Locale.ROOT) + "$" + number;
+      byName.putIfAbsent(name, function);
+      if (byName.get(name).equals(function)) {
+        return Sql.name(name);
+      }
+    }
+  }
+
+  /** Notes that an expression calls a built-in function by this name. */
+  void useBuiltIn(String name) {
+    builtIns.add(name.toLowerCase(Locale.ROOT));
+  }
+
+  void requireDistinctNames() {
+    for (String name : builtIns) {
+      if (byName.has(name)) {
+        throw new NeedsFlink("it calls both the built-in function '" + name + "' and its own");
+      }
+    }
+  }
+
+  private ObjectNode describe(String name, FunctionDefinition definition) {
+    if (definition instanceof PythonFunction) {
+      throw python(name);
+    }
+    if (definition instanceof TemporalTableFunction
+        || !(definition instanceof ScalarFunction || definition instanceof TableFunction)) {
+      throw new NeedsFlink(
+          "function '"
+              + name
+              + "' is not a plain scalar or table function, or was added with registerFunction()");
+    }
+    UserDefinedFunction function = (UserDefinedFunction) definition;
+    try {
+      if (readsProperties(function.getClass())) {
+        throw new NeedsFlink(
+            "function '" + name + "' reads runtime properties; pass the values to its constructor");
+      }
+      byte[] instance =
+          UserDefinedFunctionHelper.isClassNameSerializable(function)
+              ? new byte[0]
+              : InstantiationUtil.serializeObject(function);
+      if (instance.length > INSTANCE_BYTES_MAX) {
+        throw new NeedsFlink(
+            "function '" + name + "' is larger than 256 KiB; load its data in open()");
+      }
+      return byName
+          .objectNode()
+          .put("class_name", function.getClass().getName())
+          .put("instance", EncodingUtils.hex(instance));
+    } catch (IOException failure) {
+      throw new NeedsFlink("function '" + name + "' cannot be serialized: " + failure);
+    }
+  }
+
+  private static boolean readsProperties(Class<?> function) throws IOException {
+    try (InputStream code =
+        function.getResourceAsStream("/" + function.getName().replace('.', '/') + ".class")) {
+      return code != null
+          && new String(code.readAllBytes(), StandardCharsets.ISO_8859_1)
+              .contains("/KinesisAnalyticsRuntime");
+    }
+  }
+
+  private static NeedsFlink python(String name) {
+    return new NeedsFlink("function '" + name + "' is written in Python");
+  }
+}

@@ -1,0 +1,23 @@
+package weir.host.tableapi;
+
+import org.apache.flink.table.expressions.CallExpression;
+import org.apache.flink.table.operations.CalculatedQueryOperation;
+import org.apache.flink.table.operations.QueryOperation;
+import org.apache.flink.table.operations.SinkModifyOperation;
+
+/** The table operations that are particular to Flink 1.20. */
+final class TableLine {
+  private TableLine() {}
+
+  static CallExpression lateralCall(QueryOperation operation) {
+    var lateral = (CalculatedQueryOperation) operation;
+    return lateral
+        .getResolvedFunction()
+        .toCallExpression(
+            lateral.getArguments(), lateral.getResolvedSchema().toPhysicalRowDataType());
+  }
+
+  static String onConflict(SinkModifyOperation sink) {
+    return "";
+  }
+}
