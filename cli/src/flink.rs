@@ -10,7 +10,8 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
 use weir_common::config::{Config, JavaConfig};
 use weir_flink::{
-    Connector, ConnectorError, HostFile, Java, Library, Line, Progress, PyFlinkError, Runtime, RuntimeError, Status,
+    Connector, ConnectorError, HostFile, Java, Library, Line, Progress, PyFlinkError, Runtime,
+    RuntimeError, Status,
 };
 
 use crate::args::OutputFormat;
@@ -111,7 +112,8 @@ async fn install(config: &Config, args: InstallArgs) -> anyhow::Result<()> {
             line.release(),
             library.dir().display()
         );
-        for connector in connectors_of(line).filter(|connector| args.connectors.contains(connector)) {
+        for connector in connectors_of(line).filter(|connector| args.connectors.contains(connector))
+        {
             connector
                 .install(&config.java, &TerminalProgress::default())
                 .await?;
@@ -155,14 +157,22 @@ fn list(config: &JavaConfig, format: OutputFormat) -> anyhow::Result<()> {
         ]);
         for connector in connectors_of(line) {
             let status = connector.status(config)?;
-            connectors.add_row([connector.name(), line.as_str(), state(&status), &size(&status)]);
+            connectors.add_row([
+                connector.name(),
+                line.as_str(),
+                state(&status),
+                &size(&status),
+            ]);
         }
         objects.push(describe(config, line)?.to_string());
     }
     let lines = match format {
-        OutputFormat::Text => {
-            [listing::lines(table), vec![String::new()], listing::lines(connectors)].concat()
-        }
+        OutputFormat::Text => [
+            listing::lines(table),
+            vec![String::new()],
+            listing::lines(connectors),
+        ]
+        .concat(),
         OutputFormat::Json => objects,
     };
     Ok(writeln!(io::stdout(), "{}", lines.join("\n"))?)
@@ -206,7 +216,7 @@ fn describe(config: &JavaConfig, line: Line) -> anyhow::Result<Value> {
 
 /// A line for each step, and on a terminal a bar for the download.
 #[derive(Default)]
-struct TerminalProgress {
+pub struct TerminalProgress {
     bar: Mutex<Option<ProgressBar>>,
 }
 

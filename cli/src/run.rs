@@ -56,9 +56,16 @@ pub async fn run(config: Config, command: RunCommand) -> anyhow::Result<()> {
         return run_script_locally(config, as_sql_command(command)?).await;
     }
     let client = connect(&config, &command.cluster.jobmanager)?;
-    let (files, flink_version) = ([command.file.as_path()], command.program.flink.clone().unwrap_or_default());
+    let (files, flink_version) = (
+        [command.file.as_path()],
+        command.program.flink.clone().unwrap_or_default(),
+    );
     let script = Script::of_command(&config, &script, &files, &command.settings)?;
-    let java = Arc::new(Resolver::new(&config, &flink_version).beside(&files).on_cluster(&client));
+    let java = Arc::new(
+        Resolver::new(&config, &flink_version)
+            .beside(&files)
+            .on_cluster(&client),
+    );
     let mut hosted = match script.hosted(Venue::Cluster(&client), Some(&java)).await? {
         Some(hosted) => hosted,
         None => match submit_script(&config, &command, &script, &java).await {
@@ -123,7 +130,12 @@ fn as_sql_command(command: RunCommand) -> anyhow::Result<SqlCommand> {
     })
 }
 
-async fn submit_script(config: &Config, command: &RunCommand, script: &Script<'_>, java: &Resolver) -> anyhow::Result<()> {
+async fn submit_script(
+    config: &Config,
+    command: &RunCommand,
+    script: &Script<'_>,
+    java: &Resolver,
+) -> anyhow::Result<()> {
     // The job manager reports a script that cannot be read.
     let jars = script_jars(script.text, &script.defaults, None).unwrap_or_default();
     let preamble = Preamble::new(&settings::parse(&command.settings)?);

@@ -139,7 +139,8 @@ async fn serve(
     exiting: &watch::Sender<bool>,
 ) -> anyhow::Result<()> {
     let java = sql::java_resolver(&config, command)?;
-    let shell = sql::open_shell(config, command, true, embedded, java, Interrupts::catch()?).await?;
+    let shell =
+        sql::open_shell(config, command, true, embedded, java, Interrupts::catch()?).await?;
     let state = Arc::new(State::new(shell, embedded));
     loop {
         let connection = match listener.accept().await {

@@ -20,7 +20,9 @@ pub async fn run() -> anyhow::Result<()> {
         Assignment::Job(job) => {
             let metrics = Metrics::install()?;
             parent
-                .host(&config, job, |job| metrics.worker_page(job))
+                .host(&config, job, weir_connectors::CONNECTORS, |job| {
+                    metrics.worker_page(job)
+                })
                 .await?;
         }
         Assignment::Plan(plan) => {

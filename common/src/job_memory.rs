@@ -107,13 +107,19 @@ impl Need {
             return None;
         };
         let spare = self.slot_bytes?.saturating_sub(workers.bytes(1));
-        Some(spare.checked_div(workers.java + workers.python)?.saturating_add(JAVA_WORKER_HEAP_BYTES))
+        Some(
+            spare
+                .checked_div(workers.java + workers.python)?
+                .saturating_add(JAVA_WORKER_HEAP_BYTES),
+        )
     }
 
     fn least_bytes(self, slots: usize) -> u64 {
         match self.runtime {
             Runtime::Native | Runtime::Functions(_) => self.overhead_bytes(slots),
-            Runtime::Mixed(_) | Runtime::Jvm | Runtime::PyFlink => JVM_DATA_BYTES + self.overhead_bytes(slots),
+            Runtime::Mixed(_) | Runtime::Jvm | Runtime::PyFlink => {
+                JVM_DATA_BYTES + self.overhead_bytes(slots)
+            }
         }
     }
 

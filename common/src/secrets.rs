@@ -7,7 +7,7 @@ mod redaction;
 mod store;
 
 pub use redaction::{RedactingWriter, protect, redact};
-pub use store::SecretStore;
+pub use store::{GrantedSecrets, SecretStore};
 
 /// The start of a reference. With another `$` before it, it is ordinary text.
 pub const REFERENCE_START: &str = "${secret:";
@@ -41,6 +41,9 @@ pub enum SecretError {
         /// The files and variables that were tried.
         places: Vec<String>,
     },
+    /// A worker process has not received it. The text is the task manager's error.
+    #[error("{0}")]
+    NotGranted(String),
     /// It exists but cannot be used.
     #[error("cannot read secret '{name}' from {place}: {reason}")]
     Unreadable {

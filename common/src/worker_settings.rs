@@ -42,7 +42,13 @@ impl WorkerSettings {
 
 /// False for a JVM option that assumes the job's heap, or takes a port that its running worker has.
 pub fn suits_any_jvm(option: &str) -> bool {
-    let prefixes = ["-Xms", "-Xmn", "-agentlib:", "-javaagent:", "-Dcom.sun.management.jmxremote"];
+    let prefixes = [
+        "-Xms",
+        "-Xmn",
+        "-agentlib:",
+        "-javaagent:",
+        "-Dcom.sun.management.jmxremote",
+    ];
     !prefixes.iter().any(|prefix| option.starts_with(prefix))
 }
 

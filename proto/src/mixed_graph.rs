@@ -73,7 +73,11 @@ impl JobGraph {
         }
         let used: BTreeSet<String> = self.jars().flat_map(Jar::operator_ids).collect();
         let unused = self.vertices.extract_if(.., |vertex| {
-            vertex.is_hosted() && !vertex.chain.iter().any(|operator| used.contains(&operator.uid))
+            vertex.is_hosted()
+                && !vertex
+                    .chain
+                    .iter()
+                    .any(|operator| used.contains(&operator.uid))
         });
         let unused: BTreeSet<u32> = unused.map(|vertex| vertex.id).collect();
         self.edges.retain(|edge| !touches(edge, &unused));

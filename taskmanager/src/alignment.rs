@@ -61,7 +61,9 @@ fn is_ahead(own_ms: i64, lowest_ms: i64, max_drift_ms: u64) -> bool {
 
 fn spec_of(vertex: &v1::Vertex) -> Option<&v1::WatermarkAlignment> {
     match &vertex.chain.first()?.kind {
-        Some(Kind::Source(source)) if source.jar.is_none() => source.watermark.as_ref()?.alignment.as_ref(),
+        Some(Kind::Source(source)) if source.jar.is_none() => {
+            source.watermark.as_ref()?.alignment.as_ref()
+        }
         _ => None,
     }
 }

@@ -204,7 +204,10 @@ async fn heartbeats(
     let mut reporter = MemoryReporter::default();
     loop {
         let wanted = alignment::update_interval(&node.all_regions());
-        let wanted = wanted.into_iter().chain(node.workers.alignment_interval()).min();
+        let wanted = wanted
+            .into_iter()
+            .chain(node.workers.alignment_interval())
+            .min();
         let least = Duration::from_millis(*INTERVAL_MS.start());
         let pause = wanted.map_or(interval, |wanted| wanted.clamp(least, interval));
         // A refusal somewhere may mean that an attempt is over: ask at once.
@@ -221,7 +224,11 @@ async fn heartbeats(
             leader_term: node.fences.lock().term().0,
             running,
             draining,
-            aligned: [alignment::report(&node.all_regions()), node.workers.aligned()].concat(),
+            aligned: [
+                alignment::report(&node.all_regions()),
+                node.workers.aligned(),
+            ]
+            .concat(),
             logs: logs_to_send(node, unsent_logs),
             memory,
         };

@@ -57,8 +57,8 @@ pub struct TaskManagerOptions {
     pub s3: S3Config,
     /// The secrets and local paths that jobs may use.
     pub job_access: weir_connectors_api::JobAccess,
-    /// How Python functions are run.
-    pub python: crate::PythonOptions,
+    /// How Python and Java functions are run.
+    pub functions: crate::FunctionOptions,
     /// How Flink programs are run.
     pub hosted: crate::HostedOptions,
     /// Which process runs them.
@@ -81,7 +81,7 @@ impl TaskManagerOptions {
             auth: config.auth.clone(),
             s3: config.s3.clone(),
             job_access: weir_connectors_api::JobAccess::new(config),
-            python: crate::PythonOptions::new(config),
+            functions: crate::FunctionOptions::new(config),
             hosted: crate::HostedOptions::new(config),
             hosting: Hosting::InProcess,
             clock: Clock::System,

@@ -224,7 +224,10 @@ impl TaskManagerControl for Service {
             .iter()
             .try_for_each(|graph| self.check_user_code(graph))?;
         self.inherit_copies(&key, &request);
-        let is_hosted = request.graph.as_ref().is_some_and(v1::JobGraph::has_hosted_vertices);
+        let is_hosted = request
+            .graph
+            .as_ref()
+            .is_some_and(v1::JobGraph::has_hosted_vertices);
         match &self.node.options.hosting {
             Hosting::Workers(config) if is_hosted => {
                 self.node.deploy_to_worker(config, key, request).await?;

@@ -210,7 +210,7 @@ async fn a_panic_fails_its_own_job_only() {
         },
         tls: None,
         job_access: weir_connectors_api::JobAccess::default(),
-        python: weir_taskmanager::PythonOptions::default(),
+        functions: weir_taskmanager::FunctionOptions::default(),
         hosted: weir_taskmanager::HostedOptions::new(&Default::default()),
         hosting: weir_taskmanager::Hosting::InProcess,
         inference: None,

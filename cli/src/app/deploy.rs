@@ -123,7 +123,12 @@ async fn with_code(
 }
 
 fn is_unparsable(error: &anyhow::Error) -> bool {
-    problem_of(error).is_some_and(|problem| matches!(problem.code, ErrorCode::SqlSyntax | ErrorCode::SqlUnsupported))
+    problem_of(error).is_some_and(|problem| {
+        matches!(
+            problem.code,
+            ErrorCode::SqlSyntax | ErrorCode::SqlUnsupported
+        )
+    })
 }
 
 /// A script or program replaces only the code of an existing application. Returns the version that supplied

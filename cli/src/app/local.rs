@@ -63,7 +63,11 @@ impl LocalApplication {
             path.display()
         );
         let java = Arc::new(Resolver::new(config, &spec.flink_version).beside(&definition.files()));
-        Ok(Self { definition, spec, java })
+        Ok(Self {
+            definition,
+            spec,
+            java,
+        })
     }
 
     fn is_program(&self) -> bool {
@@ -155,7 +159,9 @@ async fn plan_preview(
          cannot be replaced; use `weir run --local`"
     );
     if let Some(Hosted { warning, .. }) = application.hosted(config, None).await? {
-        bail!("{path}: tests and previews are not supported, because {warning}; use `weir run --local`");
+        bail!(
+            "{path}: tests and previews are not supported, because {warning}; use `weir run --local`"
+        );
     }
     let planned = application.plan(config, weir_sql::plan_application_or_query)?;
     let mut graph = planned.graph;

@@ -53,7 +53,11 @@ pub async fn of_script(
 }
 
 /// The job manager decides whether the script is native, so this needs no JVM.
-async fn with_jars(api: &Api, venue: Venue<'_>, script: &Script<'_>) -> anyhow::Result<Option<LocalProgram>> {
+async fn with_jars(
+    api: &Api,
+    venue: Venue<'_>,
+    script: &Script<'_>,
+) -> anyhow::Result<Option<LocalProgram>> {
     // The detection or the job manager reports a script that cannot be read.
     let own = script_jars(script.text, &script.defaults, script.properties).unwrap_or_default();
     if own.is_empty() || !java::is_supported(&api.cluster).await? {
@@ -76,7 +80,9 @@ async fn with_jars(api: &Api, venue: Venue<'_>, script: &Script<'_>) -> anyhow::
         let is_required = needs_java && own.contains(jar);
         !jar.path.starts_with("s3://") && (is_required || script.locate(jar).is_ok())
     });
-    (!jars.is_empty()).then(|| script.program(&jars)).transpose()
+    (!jars.is_empty())
+        .then(|| script.program(&jars))
+        .transpose()
 }
 
 /// Returns `DeployApplicationRequest.program`.

@@ -43,7 +43,9 @@ impl Jars {
         }
         check_jar(&build.path)?;
         let name = build.path.file_name().unwrap_or_default().to_string_lossy();
-        let copy = self.files.add_content(&name, &std::fs::read(&build.path)?)?;
+        let copy = self
+            .files
+            .add_content(&name, &std::fs::read(&build.path)?)?;
         self.copies.insert(build, copy.clone());
         Ok(copy)
     }
@@ -51,7 +53,9 @@ impl Jars {
     /// The URL of a directory in which a local job finds the jars.
     pub fn location(&mut self, jars: &[v1::Artifact]) -> anyhow::Result<String> {
         let links = self.links.take().map_or_else(tempfile::tempdir, Ok);
-        let links = self.links.insert(links.context("cannot create a temporary directory")?);
+        let links = self
+            .links
+            .insert(links.context("cannot create a temporary directory")?);
         for jar in jars {
             self.files.link(jar, links.path())?;
         }
@@ -64,12 +68,16 @@ pub fn locate(written: &str, scripts: &[impl AsRef<Path>]) -> anyhow::Result<Pat
     let path = match written.split_once(':') {
         Some(("file", rest)) => rest.strip_prefix("//").unwrap_or(rest),
         Some((scheme, rest)) if rest.starts_with("//") => {
-            bail!("{scheme}:// is not supported for jars; download the file and name its local path")
+            bail!(
+                "{scheme}:// is not supported for jars; download the file and name its local path"
+            )
         }
         _ => written,
     };
     let directories = scripts.iter().filter_map(|script| script.as_ref().parent());
-    let mut candidates = directories.chain([Path::new("")]).map(|directory| directory.join(path));
+    let mut candidates = directories
+        .chain([Path::new("")])
+        .map(|directory| directory.join(path));
     candidates.find(|candidate| candidate.exists()).context(
         "the file does not exist; a relative path is looked up beside the script and in the working directory",
     )
@@ -77,7 +85,11 @@ pub fn locate(written: &str, scripts: &[impl AsRef<Path>]) -> anyhow::Result<Pat
 
 pub fn check_jar(path: &Path) -> anyhow::Result<()> {
     // A jar may contain only resources.
-    let is_jar = path.is_file() && matches!(Package::inspect(path), Ok(_) | Err(PackageError::NoProgram { .. }));
+    let is_jar = path.is_file()
+        && matches!(
+            Package::inspect(path),
+            Ok(_) | Err(PackageError::NoProgram { .. })
+        );
     ensure!(is_jar, "it is not a jar file");
     Ok(())
 }
@@ -89,7 +101,13 @@ mod tests {
     /// A zip file without entries.
     fn jar(comment: &str) -> Vec<u8> {
         let length = u16::try_from(comment.len()).unwrap().to_le_bytes();
-        [b"PK\x05\x06".as_slice(), &[0; 16], &length, comment.as_bytes()].concat()
+        [
+            b"PK\x05\x06".as_slice(),
+            &[0; 16],
+            &length,
+            comment.as_bytes(),
+        ]
+        .concat()
     }
 
     #[test]
@@ -102,7 +120,13 @@ mod tests {
         };
         let first = build(&jar("first")).unwrap();
         assert_ne!(build(&jar("second")).unwrap().sha256, first.sha256);
-        assert_eq!(build(b"text").unwrap_err().to_string(), "it is not a jar file");
-        assert_eq!(std::fs::read(jars.files.path(&first).unwrap()).unwrap(), jar("first"));
+        assert_eq!(
+            build(b"text").unwrap_err().to_string(),
+            "it is not a jar file"
+        );
+        assert_eq!(
+            std::fs::read(jars.files.path(&first).unwrap()).unwrap(),
+            jar("first")
+        );
     }
 }

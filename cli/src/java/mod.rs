@@ -70,7 +70,10 @@ impl Resolver {
 
     /// See [`locate`].
     pub fn beside(self, scripts: &[impl AsRef<Path>]) -> Self {
-        let scripts = scripts.iter().map(|script| script.as_ref().to_owned()).collect();
+        let scripts = scripts
+            .iter()
+            .map(|script| script.as_ref().to_owned())
+            .collect();
         Self { scripts, ..self }
     }
 
@@ -128,7 +131,10 @@ impl Resolver {
             let Ok(artifact) = self.load(&jar.path) else {
                 continue;
             };
-            match remote.upload(&self.files(), std::slice::from_ref(&artifact)).await {
+            match remote
+                .upload(&self.files(), std::slice::from_ref(&artifact))
+                .await
+            {
                 Ok(()) => bundle.jars.extend([(jar.path.clone(), artifact)]),
                 Err(error) => notice(&format!("warning: {error:#}")),
             }
@@ -162,7 +168,10 @@ impl Resolver {
                 remote.ask(question, &files, profile).await
             }
             Jvm::Local(inspector) => {
-                let paths = environment.jars.iter().map(|jar| files.path(jar).map(Path::to_owned));
+                let paths = environment
+                    .jars
+                    .iter()
+                    .map(|jar| files.path(jar).map(Path::to_owned));
                 let paths = paths.collect::<anyhow::Result<Vec<_>>>()?;
                 let inspector = Arc::clone(inspector);
                 Ok(tokio::task::spawn_blocking(move || inspector.ask(&question, &paths)).await??)
@@ -170,7 +179,10 @@ impl Resolver {
         }
     }
 
-    async fn unless_interrupted<T>(&self, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    async fn unless_interrupted<T>(
+        &self,
+        work: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<T> {
         if !self.is_interruptible {
             return work.await;
         }

@@ -38,7 +38,9 @@ impl Remote {
 
     pub async fn upload(&self, files: &Files, jars: &[v1::Artifact]) -> anyhow::Result<()> {
         for jar in jars {
-            let age = lock(&self.uploaded).get(&jar.sha256).and_then(|time| time.elapsed().ok());
+            let age = lock(&self.uploaded)
+                .get(&jar.sha256)
+                .and_then(|time| time.elapsed().ok());
             if age.is_none_or(|age| age > UPLOAD_LIFETIME) {
                 upload(&self.cluster.client, files, jar).await?;
                 lock(&self.uploaded).insert(jar.sha256.clone(), SystemTime::now());
@@ -47,9 +49,15 @@ impl Remote {
         Ok(())
     }
 
-    pub async fn ask(&self, question: v1::JavaQuestion, files: &Files, profile: String) -> anyhow::Result<v1::JavaAnswer> {
+    pub async fn ask(
+        &self,
+        question: v1::JavaQuestion,
+        files: &Files,
+        profile: String,
+    ) -> anyhow::Result<v1::JavaAnswer> {
         if !is_supported(&self.cluster).await? {
-            let reason = format!("Java code in a native job requires cluster version {CLUSTER_VERSION_3}");
+            let reason =
+                format!("Java code in a native job requires cluster version {CLUSTER_VERSION_3}");
             return Ok(v1::JavaAnswer {
                 result: Some(Answer::NeedsFlink(reason)),
                 ..Default::default()

@@ -87,7 +87,9 @@ impl<'a> Cluster<'a> {
         let header = match request {
             Request::Artifact { path } => return self.program.register(path).await,
             Request::Explain(request) => return Ok(engine::explain(self.program, *request).await),
-            Request::Accumulators { job_id } if self.native_jobs.borrow().contains(&job_id) => json!({}),
+            Request::Accumulators { job_id } if self.native_jobs.borrow().contains(&job_id) => {
+                json!({})
+            }
             Request::Accumulators { job_id } => return self.accumulators(job_id).await,
             Request::Call { job_id } => return self.call(job_id, payloads.concat()).await,
             Request::Locate { path } => self.locate(path).await?,
@@ -141,14 +143,21 @@ impl<'a> Cluster<'a> {
                 Err(error) if asks_for_hosting(&error) => self.warn(hosting_warning(HOSTED_STATE)),
                 Err(error) => return Err(error),
             },
-            Engine::Hosted { warning: Some(warning) } => self.warn(warning),
+            Engine::Hosted {
+                warning: Some(warning),
+            } => self.warn(warning),
             Engine::Hosted { warning: None } => {}
         }
         let graph = self.program.graph(job, self.local).await?;
         self.submit_graph(job, graph, &request_id).await
     }
 
-    async fn submit_graph(&self, job: &JobDescription, mut graph: v1::JobGraph, request_id: &str) -> anyhow::Result<String> {
+    async fn submit_graph(
+        &self,
+        job: &JobDescription,
+        mut graph: v1::JobGraph,
+        request_id: &str,
+    ) -> anyhow::Result<String> {
         let needed = graph
             .vertices
             .iter()

@@ -27,14 +27,23 @@ pub fn hosting_warning(reason: &str) -> String {
 }
 
 /// `local`: the job runs in this process.
-pub async fn choose(program: &Launched, job: &JobDescription, local: bool) -> anyhow::Result<Engine> {
+pub async fn choose(
+    program: &Launched,
+    job: &JobDescription,
+    local: bool,
+) -> anyhow::Result<Engine> {
     let Some(table) = &job.table else {
         return Ok(Engine::Hosted { warning: None });
     };
     if !table.requested {
-        return Ok(Engine::Hosted { warning: advice(program, job).await });
+        return Ok(Engine::Hosted {
+            warning: advice(program, job).await,
+        });
     }
-    let migrates = job.restore.as_ref().is_some_and(|restore| restore.flink_checkpoint_id.is_some());
+    let migrates = job
+        .restore
+        .as_ref()
+        .is_some_and(|restore| restore.flink_checkpoint_id.is_some());
     let planned = if migrates || program.native.has_hosted_state {
         Err(anyhow!(HOSTED_STATE))
     } else {
@@ -46,7 +55,9 @@ pub async fn choose(program: &Launched, job: &JobDescription, local: bool) -> an
             "the application's state is native, but the job needs Flink's operators, which cannot \
              read it: {reason:#}; change the program, or start it without state"
         ),
-        Err(reason) => Ok(Engine::Hosted { warning: Some(hosting_warning(&format!("{reason:#}"))) }),
+        Err(reason) => Ok(Engine::Hosted {
+            warning: Some(hosting_warning(&format!("{reason:#}"))),
+        }),
     }
 }
 
@@ -60,7 +71,14 @@ pub async fn explain(program: &Launched, request: Explanation) -> Reply {
     let planned = if program.native.has_hosted_state {
         Err(anyhow!(HOSTED_STATE))
     } else {
-        plan(program, &job, resolver(program), false, TablePlanner::explain).await
+        plan(
+            program,
+            &job,
+            resolver(program),
+            false,
+            TablePlanner::explain,
+        )
+        .await
     };
     let text = match planned {
         Ok(plan) => format!("== Engine ==\nNative\n\n{plan}"),

@@ -88,7 +88,8 @@ impl Launched {
             properties: program.properties_json.clone(),
             scratch: scratch.path().to_owned(),
             // A script's engine is already chosen, and an older job manager expects a hosted graph.
-            follows_tables: program.kind() != Kind::Sql && (mode != Mode::Planning || program.native.is_some()),
+            follows_tables: program.kind() != Kind::Sql
+                && (mode != Mode::Planning || program.native.is_some()),
             describes_all_tables: mode == Mode::Planning,
         };
         let launched = Self {
@@ -120,7 +121,10 @@ impl Launched {
     pub fn paths(&self, hashes: &[String]) -> anyhow::Result<Vec<String>> {
         let files = self.files.borrow();
         let path = |hash: &String| -> anyhow::Result<String> {
-            Ok(files.path(&files.artifact(hash)?)?.to_string_lossy().into_owned())
+            Ok(files
+                .path(&files.artifact(hash)?)?
+                .to_string_lossy()
+                .into_owned())
         };
         hashes.iter().map(path).collect()
     }
@@ -181,6 +185,11 @@ fn choose_line(program: &v1::Program, code: &Path, jars: &[PathBuf]) -> anyhow::
 
 /// All artifacts of a program's job.
 pub fn artifacts(graph: &mut v1::JobGraph) -> impl Iterator<Item = &mut v1::Artifact> {
-    let hosted = graph.hosted.iter_mut().flat_map(|job| job.plan.iter_mut().chain(&mut job.jars).chain(&mut job.files));
+    let hosted = graph.hosted.iter_mut().flat_map(|job| {
+        job.plan
+            .iter_mut()
+            .chain(&mut job.jars)
+            .chain(&mut job.files)
+    });
     hosted.chain(graph.java.iter_mut().flat_map(|java| &mut java.jars))
 }

@@ -8,14 +8,23 @@ use weir_proto::v1;
 use weir_sql::java::JavaResolver;
 use weir_sql::options::unknown_key;
 use weir_sql::statement::{Explain, ExplainTarget};
-use weir_sql::{Session, SessionDefaults, Spanned, SqlError, Statement, StatementResult, parse_script, string_literal};
+use weir_sql::{
+    Session, SessionDefaults, Spanned, SqlError, Statement, StatementResult, parse_script,
+    string_literal,
+};
 
 use super::graph::{self, RETAINED_MAX};
 use super::messages::{JobDescription, TableJob, TableStatement};
 use super::settings::{self, Settings};
 
 /// Prefixes of the settings that only serve to run `main()`, or that name its temporary files.
-const OF_MAIN: [&str; 5] = ["execution.attached", "execution.batch.adaptive.", "pipeline.jars", "pipeline.classpaths", "python."];
+const OF_MAIN: [&str; 5] = [
+    "execution.attached",
+    "execution.batch.adaptive.",
+    "pipeline.jars",
+    "pipeline.classpaths",
+    "python.",
+];
 const SCHEDULER: &str = "jobmanager.scheduler";
 const TABLE_PARALLELISM: &str = "table.exec.resource.default-parallelism";
 
@@ -56,7 +65,9 @@ impl TablePlanner {
         };
         statement.statement = Statement::Explain(explain);
         match session.execute(&statement).map_err(reason)? {
-            StatementResult::Rows { rows, .. } => Ok(rows.into_iter().flatten().flatten().collect()),
+            StatementResult::Rows { rows, .. } => {
+                Ok(rows.into_iter().flatten().flatten().collect())
+            }
             _ => bail!("its statement has no plan"),
         }
     }
@@ -73,7 +84,9 @@ impl TablePlanner {
         );
         graph.warnings.splice(..0, session.take_warnings());
         // The user has not added the program's jar for the job's sake.
-        graph.warnings.retain(|warning| !self.jars.iter().any(|jar| warning.contains(jar.as_str())));
+        graph
+            .warnings
+            .retain(|warning| !self.jars.iter().any(|jar| warning.contains(jar.as_str())));
         if let Some(checkpoint) = &mut graph.checkpoint {
             checkpoint.retained = checkpoint.retained.min(RETAINED_MAX);
         }
@@ -81,7 +94,11 @@ impl TablePlanner {
     }
 
     fn table(&self) -> anyhow::Result<&TableJob> {
-        let table = self.job.table.as_ref().context("it has no table operations")?;
+        let table = self
+            .job
+            .table
+            .as_ref()
+            .context("it has no table operations")?;
         match &table.needs_flink {
             Some(reason) => bail!("{reason}"),
             None => Ok(table),
@@ -97,11 +114,16 @@ impl TablePlanner {
             session.execute(&statement).map_err(reason)?;
         }
         let mut statements = table.statements.iter();
-        let mut job = checked(&mut session, statements.next().context("it has no statement")?)?;
+        let mut job = checked(
+            &mut session,
+            statements.next().context("it has no statement")?,
+        )?;
         for statement in statements {
             let next = checked(&mut session, statement)?;
             match (&mut job.statement, next.statement) {
-                (Statement::StatementSet(inserts), Statement::StatementSet(more)) => inserts.extend(more),
+                (Statement::StatementSet(inserts), Statement::StatementSet(more)) => {
+                    inserts.extend(more)
+                }
                 _ => bail!("its statement set has other statements than INSERT"),
             }
             job.warnings.extend(next.warnings);
@@ -111,7 +133,11 @@ impl TablePlanner {
 
     fn session(&self, table: &TableJob) -> anyhow::Result<Session> {
         // main() always sees the default scheduler.
-        let own = table.settings.clone().into_iter().filter(|(key, _)| key != SCHEDULER);
+        let own = table
+            .settings
+            .clone()
+            .into_iter()
+            .filter(|(key, _)| key != SCHEDULER);
         let mut all = settings::merge(self.defaults.clone().into_iter().chain(own));
         all.retain(|key, _| !OF_MAIN.iter().any(|prefix| key.starts_with(prefix)));
         all.retain(|key, value| key != TABLE_PARALLELISM || value != "-1");
@@ -120,21 +146,34 @@ impl TablePlanner {
         // These can change results, so an unsupported value is not ignored.
         for (key, value) in all.iter().filter(|(key, _)| key.starts_with("table.")) {
             match unknown_key(key) {
-                Some(_) => warnings.push(format!("the setting '{key}' has no effect on a native job")),
+                Some(_) => {
+                    warnings.push(format!("the setting '{key}' has no effect on a native job"))
+                }
                 None => options.set(key, value)?,
             }
         }
         let mut session = Session::new(SessionDefaults {
-            options: options.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+            options: options
+                .iter()
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .collect(),
             ..SessionDefaults::new(CONNECTORS)
         })?;
-        warnings.into_iter().for_each(|warning| session.warn(warning));
+        warnings
+            .into_iter()
+            .for_each(|warning| session.warn(warning));
         session.use_java(Arc::clone(&self.java));
         for jar in &self.jars {
-            session.execute(&parse(&format!("ADD JAR {}", string_literal(jar)))?).map_err(reason)?;
+            session
+                .execute(&parse(&format!("ADD JAR {}", string_literal(jar)))?)
+                .map_err(reason)?;
         }
         for (name, function) in &table.functions {
-            session.register_java_function(name, &function.class_name, hex::decode(&function.instance)?);
+            session.register_java_function(
+                name,
+                &function.class_name,
+                hex::decode(&function.instance)?,
+            );
         }
         Ok(session)
     }
@@ -153,9 +192,14 @@ fn checked(session: &mut Session, given: &TableStatement) -> anyhow::Result<Span
         other => other,
     };
     if let Statement::StatementSet(inserts) = &parsed.statement {
-        ensure!(inserts.len() == given.results.len(), "it runs a parsed statement in part, or more than once");
+        ensure!(
+            inserts.len() == given.results.len(),
+            "it runs a parsed statement in part, or more than once"
+        );
     }
-    session.check_result_types(&parsed.statement, &given.results).map_err(reason)?;
+    session
+        .check_result_types(&parsed.statement, &given.results)
+        .map_err(reason)?;
     Ok(parsed)
 }
 
@@ -179,7 +223,8 @@ mod tests {
     use crate::program::engine::NoJvm;
 
     fn planner(settings: Value, result: &str) -> TablePlanner {
-        let insert = json!({"sql": "INSERT INTO t SELECT 'a', 1 + 1", "results": [["STRING", result]]});
+        let insert =
+            json!({"sql": "INSERT INTO t SELECT 'a', 1 + 1", "results": [["STRING", result]]});
         let table = json!({
             "settings": settings,
             "definitions": [{"sql": "CREATE TABLE t (s STRING, n BIGINT) WITH ('connector' = 'print')", "results": []}],
@@ -202,7 +247,10 @@ mod tests {
         let settings = json!({"execution.target": "weir", "python.files": "/a.py", "shop.region": "north", TABLE_PARALLELISM: "-1"});
         let planner = planner(settings, "INT");
         let graph = planner.graph().unwrap();
-        assert_eq!(Vec::from_iter(graph.options.keys()), ["pipeline.max-parallelism"]);
+        assert_eq!(
+            Vec::from_iter(graph.options.keys()),
+            ["pipeline.max-parallelism"]
+        );
         assert_eq!((graph.java, graph.warnings), (None, Vec::new()));
         assert!(planner.explain().unwrap().contains("Sink"));
     }
@@ -211,6 +259,12 @@ mod tests {
     fn another_type_or_an_unsupported_table_setting_is_a_reason() {
         let reason = |settings, result| planner(settings, result).graph().unwrap_err().to_string();
         assert!(reason(json!({}), "BIGINT").contains("BIGINT on Flink, but INT"));
-        assert!(reason(json!({"table.dynamic-table-options.enabled": "false"}), "INT").contains("not supported"));
+        assert!(
+            reason(
+                json!({"table.dynamic-table-options.enabled": "false"}),
+                "INT"
+            )
+            .contains("not supported")
+        );
     }
 }

@@ -75,11 +75,22 @@ impl<'a> Script<'a> {
             default_parallelism: 0,
             options: settings.clone(),
         };
-        Self { text, files, defaults, properties, settings }
+        Self {
+            text,
+            files,
+            defaults,
+            properties,
+            settings,
+        }
     }
 
     /// For a command with `--set` flags.
-    pub fn of_command(config: &Config, text: &'a str, files: &'a [&'a Path], flags: &[String]) -> anyhow::Result<Self> {
+    pub fn of_command(
+        config: &Config,
+        text: &'a str,
+        files: &'a [&'a Path],
+        flags: &[String],
+    ) -> anyhow::Result<Self> {
         let flags = key_values("--set", flags)?.into_iter().collect();
         let mut script = Self::new(text, files, flags, None);
         // A program gets the job defaults when it starts, below --parallelism.
@@ -89,7 +100,11 @@ impl<'a> Script<'a> {
     }
 
     /// `None` if the script is native. Without `java`, one that needs Java is hosted.
-    pub async fn hosted(&self, venue: Venue<'_>, java: Option<&Arc<Resolver>>) -> anyhow::Result<Option<Hosted>> {
+    pub async fn hosted(
+        &self,
+        venue: Venue<'_>,
+        java: Option<&Arc<Resolver>>,
+    ) -> anyhow::Result<Option<Hosted>> {
         let Some(hosted) = self.detect(venue, java).await? else {
             return Ok(None);
         };
@@ -100,10 +115,16 @@ impl<'a> Script<'a> {
     }
 
     /// Like [`Self::hosted`], without loading the jars.
-    pub async fn detect(&self, venue: Venue<'_>, java: Option<&Arc<Resolver>>) -> anyhow::Result<Option<HostedScript>> {
+    pub async fn detect(
+        &self,
+        venue: Venue<'_>,
+        java: Option<&Arc<Resolver>>,
+    ) -> anyhow::Result<Option<HostedScript>> {
         let mut environment = Environment::default();
         if let Some(java) = java {
-            java.set_profile(&script_setting(self.text, &self.defaults, PROFILE).unwrap_or_default());
+            java.set_profile(
+                &script_setting(self.text, &self.defaults, PROFILE).unwrap_or_default(),
+            );
             environment.java = Some(java.clone());
         }
         let cluster = match venue {
@@ -126,7 +147,13 @@ impl<'a> Script<'a> {
                 None
             }
         };
-        let found = weir_session::hosted::detect(self.text, &self.defaults, self.properties, cluster, environment);
+        let found = weir_session::hosted::detect(
+            self.text,
+            &self.defaults,
+            self.properties,
+            cluster,
+            environment,
+        );
         Ok(found.await.map_err(Problem::from)?)
     }
 
@@ -138,7 +165,8 @@ impl<'a> Script<'a> {
             let found = self.locate(jar).and_then(|path| files.add(path));
             let place = jar.line.map(|line| format!("line {line}: "));
             let place = place.unwrap_or_default();
-            artifacts.push(found.with_context(|| format!("{place}cannot load the jar '{}'", jar.path))?);
+            artifacts
+                .push(found.with_context(|| format!("{place}cannot load the jar '{}'", jar.path))?);
         }
         let name = self.files.first().and_then(|file| file.file_name());
         let name = name.map_or("script.sql".into(), |name| name.to_string_lossy());
@@ -159,7 +187,13 @@ impl<'a> Script<'a> {
     }
 
     fn can_be_hosted(&self) -> bool {
-        needs_flink(self.text, &self.defaults, self.properties, &Environment::default()).is_ok()
+        needs_flink(
+            self.text,
+            &self.defaults,
+            self.properties,
+            &Environment::default(),
+        )
+        .is_ok()
     }
 
     /// `None` if this process cannot read the snapshot. A wrong path is reported when the job is submitted.

@@ -87,7 +87,10 @@ async fn run_on(
     let java = java_resolver(&config, command)?;
     if let Some(text) = input.whole_script() {
         let client = connect(&mut config, command, embedded)?;
-        let (files, properties) = (script_files(command), crate::app::property_flags(&command.property)?);
+        let (files, properties) = (
+            script_files(command),
+            crate::app::property_flags(&command.property)?,
+        );
         let mut script = hosted::Script::of_command(&config, &text, &files, &command.settings)?;
         script.properties = properties.as_ref();
         let venue = match embedded {
@@ -125,7 +128,9 @@ pub fn java_resolver(config: &Config, command: &SqlCommand) -> anyhow::Result<Ar
     if !command.jobmanager.is_empty() {
         resolver = resolver.on_cluster(&client::connect(config, &command.jobmanager)?);
     }
-    Ok(Arc::new(resolver.beside(&script_files(command)).interruptible()))
+    Ok(Arc::new(
+        resolver.beside(&script_files(command)).interruptible(),
+    ))
 }
 
 fn connect(

@@ -63,7 +63,8 @@ impl SqlShell {
     }
 
     pub async fn plan(&mut self, statement: &Spanned) -> anyhow::Result<Planned> {
-        self.java.set_profile(self.session.options().get(PROFILE).unwrap_or_default());
+        self.java
+            .set_profile(self.session.options().get(PROFILE).unwrap_or_default());
         if self.interactive {
             self.java.refresh();
         }
@@ -81,7 +82,8 @@ impl SqlShell {
 
     /// For completion.
     pub fn names(&mut self) -> SessionNames {
-        self.session.use_java(Arc::new(Recollection(self.java.clone())));
+        self.session
+            .use_java(Arc::new(Recollection(self.java.clone())));
         let names = self.session.names();
         self.session.use_java(self.java.clone());
         names

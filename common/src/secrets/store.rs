@@ -1,8 +1,11 @@
 //! Reads secrets from files and environment variables. Nothing is cached, so that a restarted job gets a rotated secret.
 
+use std::collections::BTreeMap;
 use std::env::VarError;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
+
+use serde::{Deserialize, Serialize};
 
 use super::{SecretError, check_name, protect};
 use crate::config::{Secret, SecretsConfig};
@@ -14,6 +17,15 @@ const SECRET_BYTES_MAX: u64 = 1 << 20;
 #[derive(Debug, Clone, Default)]
 pub struct SecretStore {
     config: SecretsConfig,
+    granted: GrantedSecrets,
+}
+
+/// Secrets that were read for a process without sources of its own.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrantedSecrets {
+    values: BTreeMap<String, Secret>,
+    /// Why the others could not be read.
+    errors: BTreeMap<String, String>,
 }
 
 impl SecretStore {
@@ -21,7 +33,32 @@ impl SecretStore {
     pub fn new(config: &SecretsConfig) -> Self {
         Self {
             config: config.clone(),
+            granted: GrantedSecrets::default(),
         }
+    }
+
+    /// Has only these secrets.
+    pub fn granted(granted: GrantedSecrets) -> Self {
+        Self {
+            config: SecretsConfig::default(),
+            granted,
+        }
+    }
+
+    /// Reads secrets for another process. Blocks.
+    pub fn grant<'a>(&self, names: impl IntoIterator<Item = &'a str>) -> GrantedSecrets {
+        let mut granted = GrantedSecrets::default();
+        for name in names {
+            match self.get(name) {
+                Ok(value) => {
+                    granted.values.insert(name.to_owned(), value);
+                }
+                Err(error) => {
+                    granted.errors.insert(name.to_owned(), error.to_string());
+                }
+            }
+        }
+        granted
     }
 
     /// Reads a secret and registers its value for redaction. Blocks.
@@ -40,6 +77,12 @@ impl SecretStore {
         environment: impl Fn(&str) -> Result<String, VarError>,
     ) -> Result<String, SecretError> {
         check_name(name)?;
+        if let Some(value) = self.granted.values.get(name) {
+            return Ok(value.0.clone());
+        }
+        if let Some(error) = self.granted.errors.get(name) {
+            return Err(SecretError::NotGranted(error.clone()));
+        }
         let unreadable = |place: String, reason: String| SecretError::Unreadable {
             name: name.to_owned(),
             place,

@@ -37,9 +37,13 @@ impl ConnectorFactory for AnyJar {
 
     fn local_paths(&self, key: &str, value: &str) -> Vec<LocalPath> {
         let path = match key {
-            "location" | "write.data.path" | "write.metadata.path" => LocalPath::Data(value.to_owned()),
+            "location" | "write.data.path" | "write.metadata.path" => {
+                LocalPath::Data(value.to_owned())
+            }
             // That of a REST catalog can be a name or an ARN.
-            "warehouse" if value.starts_with(['/', '.']) || value.contains(":/") => LocalPath::Data(value.to_owned()),
+            "warehouse" if value.starts_with(['/', '.']) || value.contains(":/") => {
+                LocalPath::Data(value.to_owned())
+            }
             "hadoop-conf-dir" | "hive-conf-dir" => LocalPath::File(value.to_owned()),
             _ => return Vec::new(),
         };
@@ -75,7 +79,11 @@ pub fn check_jar_paths(table: &v1::JarTable, paths: &LocalPaths) -> Result<()> {
 }
 
 pub(crate) fn direction(table: &v1::JarTable) -> Direction {
-    if table.is_sink { Direction::Write } else { Direction::Read }
+    if table.is_sink {
+        Direction::Write
+    } else {
+        Direction::Read
+    }
 }
 
 /// Keeps a jar's table away from the built-in connector of the same name.

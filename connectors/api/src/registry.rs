@@ -214,7 +214,11 @@ impl ConnectorRegistry {
     /// # Errors
     /// As [`Self::open_source`].
     pub fn open_sink(self, spec: &v1::Sink, context: SinkContext) -> Result<Box<dyn SinkWriter>> {
-        jar::refuse(spec.jar.as_deref(), &spec.connector, "be written outside a job's JVM")?;
+        jar::refuse(
+            spec.jar.as_deref(),
+            &spec.connector,
+            "be written outside a job's JVM",
+        )?;
         let (factory, access) = (self.find(&spec.connector), &context.access);
         let mut spec = spec.clone();
         let established = Established::new(&context.info);
@@ -242,7 +246,11 @@ impl ConnectorRegistry {
         let missing =
             || Error::Config("the job graph has a lookup join without a table".to_owned());
         let source = spec.table.as_ref().ok_or_else(missing)?;
-        jar::refuse(source.jar.as_deref(), &source.connector, "be used in a lookup join")?;
+        jar::refuse(
+            source.jar.as_deref(),
+            &source.connector,
+            "be used in a lookup join",
+        )?;
         let source = &self.resolved(source, &context.access, &context.info)?;
         let reader = self.reader(&source.connector, &source.options);
         let factory = self.lookup(&source.connector)?;

@@ -225,8 +225,8 @@ fn check_supported(reader: &OptionReader<'_>, properties: &HashMap<String, Strin
 
 pub(crate) fn not_supported(key: &str, value: &str, instead: &str) -> Error {
     Error::Config(format!(
-        "'{key}' = '{value}' is not supported by the native Iceberg sink; {instead}, or run the \
-         script on Flink by naming Iceberg's runtime jar in ADD JAR"
+        "'{key}' = '{value}' is not supported by the native Iceberg sink; {instead}, or use \
+         Flink's connector by naming Iceberg's runtime jar in ADD JAR"
     ))
 }
 

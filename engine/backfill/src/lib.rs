@@ -2,6 +2,8 @@
 //!
 //! Owns: how the sources and sinks of two versions correspond. Must not depend on: I/O, operators, or the SQL planner.
 
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
 mod assemble;
 mod checkpoint;
 mod clock;

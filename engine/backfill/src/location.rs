@@ -102,7 +102,9 @@ impl<'a> Location<'a> {
 /// Differs for sources in which one position may hold different records. Hashes of it are stored, and it can have credentials.
 pub fn source_origin(source: &v1::Source) -> String {
     let location = Location::of_source(source);
-    let addresses = ADDRESSES.iter().filter_map(|key| Some(format!("{key} {}", location.address(key)?)));
+    let addresses = ADDRESSES
+        .iter()
+        .filter_map(|key| Some(format!("{key} {}", location.address(key)?)));
     let mut parts = Vec::from_iter(addresses);
     parts.extend(location.names);
     parts.sort();
@@ -145,9 +147,19 @@ mod tests {
     #[test]
     fn an_origin_depends_on_the_cluster_and_the_topics() {
         let origin = |servers: &str, topic: &str, group: &str| {
-            let options = [("properties.bootstrap.servers", servers), ("topic", topic), ("properties.group.id", group)];
-            let v1::Sink { connector, options, .. } = sink("kafka", &options);
-            source_origin(&v1::Source { connector, options, ..Default::default() })
+            let options = [
+                ("properties.bootstrap.servers", servers),
+                ("topic", topic),
+                ("properties.group.id", group),
+            ];
+            let v1::Sink {
+                connector, options, ..
+            } = sink("kafka", &options);
+            source_origin(&v1::Source {
+                connector,
+                options,
+                ..Default::default()
+            })
         };
         let original = origin("one:9092", "a;b", "first");
         assert_eq!(origin("one:9092", "b; a", "second"), original);

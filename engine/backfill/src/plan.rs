@@ -53,7 +53,9 @@ impl<'a> Plan<'a> {
         let plan = Self(graph);
         if let Some(table) = graph.jars().find_map(|jar| jar.table.as_ref()) {
             let name = table.path.last().map_or("", String::as_str);
-            return Err(BackfillError::Unsupported(format!("table '{name}', whose connector runs in a JVM")));
+            return Err(BackfillError::Unsupported(format!(
+                "table '{name}', whose connector runs in a JVM"
+            )));
         }
         let unsupported = if graph.hosted.is_some() {
             "Flink programs, or SQL that runs on Flink's operators"
@@ -164,12 +166,30 @@ mod tests {
 
     #[test]
     fn a_table_of_a_jar_is_refused_by_name() {
-        let table = v1::JarTable { path: vec!["shop".to_owned(), "orders".to_owned()], ..Default::default() };
-        let jar = v1::Jar { table: Some(table), ..Default::default() };
-        let source = v1::Source { jar: Some(Box::new(jar)), ..Default::default() };
-        let operator = v1::Operator { kind: Some(Kind::Source(source)), ..Default::default() };
-        let vertex = v1::Vertex { chain: vec![operator], ..Default::default() };
-        let graph = v1::JobGraph { vertices: vec![vertex], ..Default::default() };
+        let table = v1::JarTable {
+            path: vec!["shop".to_owned(), "orders".to_owned()],
+            ..Default::default()
+        };
+        let jar = v1::Jar {
+            table: Some(table),
+            ..Default::default()
+        };
+        let source = v1::Source {
+            jar: Some(Box::new(jar)),
+            ..Default::default()
+        };
+        let operator = v1::Operator {
+            kind: Some(Kind::Source(source)),
+            ..Default::default()
+        };
+        let vertex = v1::Vertex {
+            chain: vec![operator],
+            ..Default::default()
+        };
+        let graph = v1::JobGraph {
+            vertices: vec![vertex],
+            ..Default::default()
+        };
         let refusal = Plan::new(&graph).err().unwrap().to_string();
         assert!(refusal.contains("table 'orders'"), "{refusal}");
     }

@@ -169,11 +169,16 @@ fn forget_replaced_sinks(graph: &v1::JobGraph, manifest: &mut v1::Manifest) {
         if matches!(&operator.kind, Some(v1::operator::Kind::Sink(sink)) if sink.connector == "collect")
         {
             let of_jar = manifest.descriptions.iter();
-            let of_jar = of_jar.filter(|old| old.kind == hosted::KIND && old.lineage == operator.uid);
+            let of_jar =
+                of_jar.filter(|old| old.kind == hosted::KIND && old.lineage == operator.uid);
             let mut uids = Vec::from_iter(of_jar.map(|old| old.operator_uid.clone()));
             uids.push(operator.uid.clone());
-            manifest.operators.retain(|old| !uids.contains(&old.operator_uid));
-            manifest.descriptions.retain(|old| !uids.contains(&old.operator_uid));
+            manifest
+                .operators
+                .retain(|old| !uids.contains(&old.operator_uid));
+            manifest
+                .descriptions
+                .retain(|old| !uids.contains(&old.operator_uid));
         }
     }
 }

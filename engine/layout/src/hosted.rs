@@ -40,7 +40,9 @@ pub fn stateful(manifest: &v1::Manifest) -> BTreeSet<&str> {
 /// Prepares a hosted job for a restore: vertices whose program has set no max parallelism take that
 /// of their keyed state, and checkpoint IDs continue. Must precede [`crate::fit`].
 pub fn adopt(graph: &mut v1::JobGraph, manifest: &v1::Manifest) {
-    if graph.is_mixed() && let Some(java) = &mut graph.java {
+    if graph.is_mixed()
+        && let Some(java) = &mut graph.java
+    {
         java.restored_checkpoint_id = manifest.checkpoint_id;
     }
     let Some(hosted) = &mut graph.hosted else {

@@ -56,11 +56,13 @@ pub fn check_table_paths(
 
 /// One warning for each table option that has no effect.
 pub(crate) fn warnings(graph: &JobGraph, connectors: ConnectorRegistry) -> BTreeSet<String> {
-    let warnings = tables(graph).filter(|table| table.jar.is_none()).flat_map(|table| {
-        let warnings = connectors
-            .warnings(table.connector, table.options)
-            .into_iter();
-        warnings.map(move |warning| format!("table '{}': {warning}", table.name))
-    });
+    let warnings = tables(graph)
+        .filter(|table| table.jar.is_none())
+        .flat_map(|table| {
+            let warnings = connectors
+                .warnings(table.connector, table.options)
+                .into_iter();
+            warnings.map(move |warning| format!("table '{}': {warning}", table.name))
+        });
     warnings.collect()
 }

@@ -77,7 +77,11 @@ pub(crate) fn declare(table: &mut Table, path: &Path) -> Result<()> {
 }
 
 /// The table with all options that its connector needs. Tables of other connectors are unchanged.
-pub(crate) fn with_catalog_options(catalog: &Catalog, path: &Path, mut table: Table) -> Result<Table> {
+pub(crate) fn with_catalog_options(
+    catalog: &Catalog,
+    path: &Path,
+    mut table: Table,
+) -> Result<Table> {
     if !is_iceberg_table(&table) {
         return Ok(table);
     }
@@ -112,7 +116,9 @@ pub(crate) fn undeclared(path: &Path, unknown: SqlError) -> SqlError {
 
 /// Whether writing replaces rows by key, which the native sink cannot do.
 pub(crate) fn has_upserts(table: &Table, has_updates: bool) -> bool {
-    let mut enabled = ["upsert-enabled", "write.upsert.enabled"].into_iter().filter_map(|key| table.options.get(key));
+    let mut enabled = ["upsert-enabled", "write.upsert.enabled"]
+        .into_iter()
+        .filter_map(|key| table.options.get(key));
     enabled.any(|value| value.trim().eq_ignore_ascii_case("true"))
         || (has_updates && !table.primary_key.is_empty())
 }

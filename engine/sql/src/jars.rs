@@ -53,7 +53,9 @@ pub(crate) fn is_connector(path: &str, connector: &str) -> bool {
 
 fn is_artifact(path: &str, artifact: &str) -> bool {
     let file = path.trim().rsplit('/').next().unwrap_or_default();
-    let rest = file.strip_suffix(".jar").and_then(|name| name.strip_prefix(artifact));
+    let rest = file
+        .strip_suffix(".jar")
+        .and_then(|name| name.strip_prefix(artifact));
     rest.is_some_and(|rest| rest.is_empty() || is_version(rest))
 }
 

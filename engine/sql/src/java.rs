@@ -105,7 +105,9 @@ pub fn needs_flink(
     };
     let jars = named_jars(&outlines, defaults);
     let planner = setting(&outlines, defaults, PLANNER).map_or("", |value| value.trim());
-    let has_python = outlines.iter().any(|outline| outline.role == Role::PythonFunction);
+    let has_python = outlines
+        .iter()
+        .any(|outline| outline.role == Role::PythonFunction);
     let has_dead_letters =
         setting(&outlines, defaults, DEAD_LETTER_TABLE).is_some_and(|name| !name.is_empty());
     let has_secret = outlines.iter().any(|outline| outline.secret.is_some());

@@ -5,6 +5,7 @@ mod functions;
 mod java;
 mod relations;
 mod remote;
+mod result_types;
 
 use std::collections::BTreeMap;
 

@@ -418,7 +418,10 @@ pub enum FunctionCode {
     /// `module.attribute`
     Python(String),
     /// A Java or Scala class, and the paths of USING JAR.
-    Java { class_name: String, jars: Vec<String> },
+    Java {
+        class_name: String,
+        jars: Vec<String>,
+    },
 }
 
 /// DROP FUNCTION

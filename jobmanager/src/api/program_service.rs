@@ -64,12 +64,16 @@ impl ProgramService for Programs {
         Ok(Response::new(v1::UploadArtifactResponse {}))
     }
 
-    async fn inspect_java(&self, request: Request<v1::InspectJavaRequest>) -> Answer<v1::InspectJavaResponse> {
+    async fn inspect_java(
+        &self,
+        request: Request<v1::InspectJavaRequest>,
+    ) -> Answer<v1::InspectJavaResponse> {
         let caller = Principal::of(&request)?;
         let v1::InspectJavaRequest { question, profile } = request.into_inner();
         let leader = self.leader.get()?;
         let question = question.filter(|question| question.subject.is_some());
-        let question = question.ok_or_else(|| Status::invalid_argument("question: set either 'call' or 'table'"))?;
+        let question = question
+            .ok_or_else(|| Status::invalid_argument("question: set either 'call' or 'table'"))?;
         let java = Java::of_caller(&leader, &caller, &profile, v1::JavaBundle::default());
         let answer = Some(java.ask(question).await?);
         Ok(Response::new(v1::InspectJavaResponse { answer }))

@@ -26,8 +26,14 @@ pub fn service(
     config: &Config,
     connectors: ConnectorRegistry,
 ) -> SqlApi {
-    let java = Arc::new(ClusterJava { leader: leader.clone(), runtime: Handle::current(), waiting: Arc::new(Semaphore::new(JAVA_WAITERS)) });
-    SqlApi::new(api, config, connectors, java, move || Ok(leader.get()?.ended()))
+    let java = Arc::new(ClusterJava {
+        leader: leader.clone(),
+        runtime: Handle::current(),
+        waiting: Arc::new(Semaphore::new(JAVA_WAITERS)),
+    });
+    SqlApi::new(api, config, connectors, java, move || {
+        Ok(leader.get()?.ended())
+    })
 }
 
 struct ClusterJava {
@@ -39,7 +45,12 @@ struct ClusterJava {
 impl JavaProvider for ClusterJava {
     fn resolver(&self, caller: &Principal, profile: &str) -> Result<Arc<dyn JavaResolver>, Status> {
         let _context = self.runtime.enter();
-        Ok(java_resolver(&self.leader.get()?, caller.clone(), profile.to_owned(), Arc::clone(&self.waiting)))
+        Ok(java_resolver(
+            &self.leader.get()?,
+            caller.clone(),
+            profile.to_owned(),
+            Arc::clone(&self.waiting),
+        ))
     }
 }
 

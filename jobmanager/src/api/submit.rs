@@ -254,8 +254,10 @@ async fn graphs(
                 options: job_defaults.clone(),
             };
             let (text, settings) = (script.clone(), defaults.clone());
-            let find_profile = move |_| Ok(script_setting(&text, &settings, PROFILE_SETTING).unwrap_or_default());
-            let profile: String = plan_in_background(leader, &caller.profiles, find_profile).await?;
+            let find_profile =
+                move |_| Ok(script_setting(&text, &settings, PROFILE_SETTING).unwrap_or_default());
+            let profile: String =
+                plan_in_background(leader, &caller.profiles, find_profile).await?;
             let java = Java::of_caller(leader, caller, &profile, java);
             let plan = move |environment: Environment| {
                 let environment = Environment {

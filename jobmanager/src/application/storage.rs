@@ -125,11 +125,14 @@ pub struct StoredFiles {
 impl StoredFiles {
     pub fn new<'a>(directory: &str, files: impl Iterator<Item = &'a v1::Artifact>) -> Self {
         let entries = files.map(|file| (file.sha256.clone(), directory.to_owned()));
-        Self { directory_by_hash: entries.collect() }
+        Self {
+            directory_by_hash: entries.collect(),
+        }
     }
 
     pub fn add(&mut self, directory: &str, file: &v1::Artifact) {
-        self.directory_by_hash.insert(file.sha256.clone(), directory.to_owned());
+        self.directory_by_hash
+            .insert(file.sha256.clone(), directory.to_owned());
     }
 
     pub fn merge(&mut self, other: Self) {

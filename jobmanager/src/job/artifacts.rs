@@ -125,7 +125,9 @@ pub async fn store(
     }
     let mut java = graph.java.take();
     store_python(leader, &profile, job_id, graph).await?;
-    if let Some(java) = &mut java && !is_in_place(&java.location) {
+    if let Some(java) = &mut java
+        && !is_in_place(&java.location)
+    {
         let jars = java.jars.iter_mut().collect();
         java.location = store_uploads(leader, caller, &profile, job_id, jars).await?;
     }
@@ -133,7 +135,12 @@ pub async fn store(
     Ok(())
 }
 
-async fn store_python(leader: &Arc<Leadership>, profile: &Profile<'_>, job_id: &str, graph: &mut v1::JobGraph) -> Result<(), Status> {
+async fn store_python(
+    leader: &Arc<Leadership>,
+    profile: &Profile<'_>,
+    job_id: &str,
+    graph: &mut v1::JobGraph,
+) -> Result<(), Status> {
     let size: usize = artifacts(graph).iter().map(|it| it.content.len()).sum();
     if size <= INLINE_BYTES {
         return verify(graph);
@@ -182,7 +189,11 @@ pub fn adopt(leader: &Arc<Leadership>) {
             graph.java.as_ref().map(|java| &java.location),
             graph.hosted.as_ref().map(|program| &program.location),
         ];
-        if let Some(location) = locations.into_iter().flatten().find(|location| location.ends_with(&job.job_id)) {
+        if let Some(location) = locations
+            .into_iter()
+            .flatten()
+            .find(|location| location.ends_with(&job.job_id))
+        {
             delete_after_job(leader, job.job_id.clone(), location.clone());
         }
     }

@@ -82,7 +82,8 @@ pub fn restored_checkpoint_id(graph: &v1::JobGraph) -> u64 {
 
 /// Whether the job may commit output with its checkpoints. Any of Flink's operators can.
 pub fn commits_output(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> bool {
-    graph.has_hosted_vertices() || !weir_sql::guarantee::exactly_once_sinks(graph, connectors).is_empty()
+    graph.has_hosted_vertices()
+        || !weir_sql::guarantee::exactly_once_sinks(graph, connectors).is_empty()
 }
 
 pub fn artifacts(job: &v1::HostedJob) -> impl Iterator<Item = &v1::Artifact> {

@@ -173,8 +173,12 @@ fn edges(graph: &v1::JobGraph, order: &BTreeMap<u32, usize>) -> Result<(), Refus
     let vertices = graph.vertices.iter().enumerate();
     // Flink chains sources into operators that also have other inputs.
     for (position, vertex) in vertices.filter(|(_, vertex)| !vertex.is_hosted()) {
-        let head = vertex.chain.first().and_then(|operator| operator.kind.as_ref());
-        let is_source = matches!(head, Some(v1::operator::Kind::Source(source)) if source.jar.is_none());
+        let head = vertex
+            .chain
+            .first()
+            .and_then(|operator| operator.kind.as_ref());
+        let is_source =
+            matches!(head, Some(v1::operator::Kind::Source(source)) if source.jar.is_none());
         if is_source == fed.contains(&position) {
             return Err(format!(
                 "vertex {} ({}) {}",

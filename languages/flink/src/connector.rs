@@ -153,9 +153,17 @@ mod tests {
     fn errors_say_how_to_get_a_connector() {
         let dir = tempfile::tempdir().unwrap();
         for (line, name, expected) in [
-            (Line::V1_20, "paimon", "`weir flink install --connector paimon`"),
+            (
+                Line::V1_20,
+                "paimon",
+                "`weir flink install --connector paimon`",
+            ),
             (Line::V2_3, "paimon", "needs Flink 1.20"),
-            (Line::V1_20, "hudi", "postgres-cdc, mysql-cdc, iceberg, paimon"),
+            (
+                Line::V1_20,
+                "hudi",
+                "postgres-cdc, mysql-cdc, iceberg, paimon",
+            ),
         ] {
             let error = connector_jars(&config(&dir), line, &[name.to_owned()]).unwrap_err();
             assert!(error.to_string().contains(expected), "{error}");

@@ -18,7 +18,9 @@ mod pyflink;
 mod runtime;
 
 pub use connector::{Connector, connector_jars, connector_line};
-pub use error::{ConnectorError, JavaError, LibraryError, PackageError, RuntimeError, UnsupportedVersion};
+pub use error::{
+    ConnectorError, JavaError, LibraryError, PackageError, RuntimeError, UnsupportedVersion,
+};
 pub use java::Java;
 pub use library::{HostFile, Library, LogProgress, Progress, Status, register_host};
 pub use line::{Line, LineChoice};

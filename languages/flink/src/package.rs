@@ -81,6 +81,12 @@ impl Package {
     }
 }
 
+/// Whether the file is a readable archive with an entry whose name has this ending.
+pub fn has_entry(path: &Path, ending: &str) -> bool {
+    let archive = open(path).and_then(|file| Archive::new(&path.to_string_lossy(), file));
+    archive.is_ok_and(|archive| !archive.names(|name| name.ends_with(ending)).is_empty())
+}
+
 fn open(path: &Path) -> Result<BufReader<File>, PackageError> {
     let unreadable = |reason: String| PackageError::Read {
         name: path.display().to_string(),

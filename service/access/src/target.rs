@@ -230,11 +230,13 @@ fn submission(request: v1::SubmitJobRequest) -> Target {
 
 fn java_subject(request: v1::InspectJavaRequest) -> Target {
     use v1::java_question::Subject;
-    Target::new(match request.question.and_then(|question| question.subject) {
-        Some(Subject::Call(call)) => format!("class/{}", call.class_name),
-        Some(Subject::Table(table)) => format!("table/{}", table.path.join(".")),
-        None => String::new(),
-    })
+    Target::new(
+        match request.question.and_then(|question| question.subject) {
+            Some(Subject::Call(call)) => format!("class/{}", call.class_name),
+            Some(Subject::Table(table)) => format!("table/{}", table.path.join(".")),
+            None => String::new(),
+        },
+    )
 }
 
 fn job_manager(id: u64) -> Target {

@@ -32,7 +32,7 @@ impl Method {
             "GetJob" | "ListJobs" | "GetCluster" => 5,
             "UploadArtifact" => 3600,
             // These may start a task manager, download a runtime library and run a program's main().
-            "DeployApplication" | "RescaleApplication" => 1800,
+            "DeployApplication" | "RescaleApplication" | "InspectJava" => 1800,
             // These may start a task manager.
             "InferTable" | "TestScript" => 600,
             // These wait for a savepoint.
@@ -61,7 +61,7 @@ impl Method {
             (_, "CancelJob" | "RescaleJob" | "UpdateMetadata" | "RecoverApplications") => true,
             (_, "AddJobManager" | "RemoveJobManager") => true,
             // These change nothing.
-            (_, "InferTable" | "TestScript") => true,
+            (_, "InferTable" | "TestScript" | "InspectJava") => true,
             // A session belongs to one job manager, and expires.
             _ => self.is_read() || self.0.parent_service().name() == "SqlService",
         }

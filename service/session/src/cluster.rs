@@ -64,7 +64,11 @@ impl Cluster {
     }
 
     /// If this future is dropped, the job is cancelled, because nobody would know of it.
-    pub async fn submit_graph(&self, mut graph: v1::JobGraph, id_prefix: &str) -> Result<SubmittedJob> {
+    pub async fn submit_graph(
+        &self,
+        mut graph: v1::JobGraph,
+        id_prefix: &str,
+    ) -> Result<SubmittedJob> {
         if let (Some(jars), Some(environment)) = (&self.jars, &mut graph.java) {
             jars.deliver(environment).await?;
         }

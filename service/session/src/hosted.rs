@@ -20,7 +20,10 @@ pub async fn detect(
 ) -> Result<Option<HostedScript>, PlanError> {
     let java = environment.java.take();
     // Most scripts name no jar, and need not wait for the catalog.
-    if matches!(needs_flink(script, defaults, properties, &environment), Ok(None)) {
+    if matches!(
+        needs_flink(script, defaults, properties, &environment),
+        Ok(None)
+    ) {
         return Ok(None);
     }
     environment.java = java;

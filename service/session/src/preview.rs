@@ -71,9 +71,13 @@ pub fn check_sources(graph: &v1::JobGraph) -> Result<(), Problem> {
 fn jar_side_effect(source: &v1::Source) -> Option<&'static str> {
     source.jar.as_ref()?;
     match source.connector.as_str() {
-        "paimon" if source.options.contains_key("consumer-id") => Some("would move the position of its 'consumer-id'"),
+        "paimon" if source.options.contains_key("consumer-id") => {
+            Some("would move the position of its 'consumer-id'")
+        }
         "iceberg" | "paimon" => None,
-        _ => Some("runs from a jar and could disturb a running reader, for example by advancing its replication slot"),
+        _ => Some(
+            "runs from a jar and could disturb a running reader, for example by advancing its replication slot",
+        ),
     }
 }
 

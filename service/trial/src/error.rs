@@ -21,7 +21,9 @@ pub enum TrialError {
     },
     #[error("the script uses different tables that are named '{0}'; rename one of them")]
     Ambiguous(String),
-    #[error("cannot record table '{table}', because its connector '{connector}' is in a jar; write the rows yourself")]
+    #[error(
+        "cannot record table '{table}', because its connector '{connector}' is in a jar; write the rows yourself"
+    )]
     NotRecordable { table: String, connector: String },
     #[error(transparent)]
     Job(#[from] weir_dataflow::Error),

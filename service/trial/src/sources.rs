@@ -94,7 +94,10 @@ impl<'a> SourceTable<'a> {
     ) -> Result<v1::JobGraph> {
         let (table, schema) = (&self.spec.table, encode_schema(&self.schema));
         if self.spec.jar.is_some() {
-            return Err(TrialError::NotRecordable { table: table.clone(), connector: self.spec.connector.clone() });
+            return Err(TrialError::NotRecordable {
+                table: table.clone(),
+                connector: self.spec.connector.clone(),
+            });
         }
         let source = v1::Source {
             table: table.clone(),

@@ -149,7 +149,10 @@ impl Region<'_> {
     }
 
     /// `None` if the attempt ends first.
-    async fn connect(&self, wiring: Wiring) -> std::result::Result<Option<Connected>, SubtaskFailure> {
+    async fn connect(
+        &self,
+        wiring: Wiring,
+    ) -> std::result::Result<Option<Connected>, SubtaskFailure> {
         let streams = connect_all(self.node, self.attempt, wiring.outgoing);
         let Some(remote) = self.attempt.cancel.run_until_cancelled(streams).await else {
             return Ok(None);
@@ -165,7 +168,11 @@ impl Region<'_> {
 
     /// Of all subtasks, in their order.
     fn ends(&self, connected: Option<Connected>) -> std::result::Result<Vec<Ends>, SubtaskFailure> {
-        let Some(Connected { mut senders, mut receivers }) = connected else {
+        let Some(Connected {
+            mut senders,
+            mut receivers,
+        }) = connected
+        else {
             return Ok(Vec::new());
         };
         let ends = |&id: &SubtaskId| {

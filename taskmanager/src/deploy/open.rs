@@ -151,9 +151,9 @@ pub struct Site {
     pub s3: S3Config,
     /// The secrets and local paths that jobs may use.
     pub job_access: weir_connectors_api::JobAccess,
-    /// How Python functions are run.
-    pub python: crate::PythonOptions,
-    /// Grants memory to Python workers.
+    /// How Python and Java functions are run.
+    pub functions: crate::FunctionOptions,
+    /// Grants memory to function workers.
     pub account: Option<Arc<crate::user_code::Account>>,
     /// Opens what is outside.
     pub connectors: Arc<dyn Connectors>,
@@ -429,7 +429,7 @@ impl Site {
             buffer_bytes: self.connector_bytes,
             ..SourceContext::new(context, schema, splits, &self.graph, wait, access, runtime)
         };
-        let python = crate::PythonHost::of(self).open_in_source(spec, context)?;
+        let python = crate::FunctionHost::of(self).open_in_source(spec, context)?;
         let reader = self.connectors.open_source(spec, source)?;
         let replay = self
             .graph
@@ -488,7 +488,7 @@ impl Site {
         } = link;
         let operator: Box<dyn Operator> = match &spec.kind {
             Some(Kind::Source(source)) if source.jar.is_some() => {
-                let calls = crate::PythonHost::of(self).open_in_source(source, context)?;
+                let calls = crate::FunctionHost::of(self).open_in_source(source, context)?;
                 Box::new(JarSource::new(source, calls, context)?)
             }
             Some(Kind::Source(_)) => return Ok(()),
@@ -512,7 +512,7 @@ impl Site {
                 Box::new(LookupJoinOperator::new(join.clone(), table)?)
             }
             Some(kind) if !kind.python_functions().is_empty() => {
-                crate::PythonHost::of(self).open(kind, spec.every_change, context)?
+                crate::FunctionHost::of(self).open(kind, spec.every_change, context)?
             }
             _ => weir_operators::create(spec)?,
         };

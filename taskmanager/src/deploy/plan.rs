@@ -150,7 +150,8 @@ impl Plan {
     /// The buffers of all sources and sinks get a quarter of the budget. The governor takes what they use from the state pools.
     pub fn connector_bytes(&self, node: &Node) -> usize {
         self.share(node, node.options.config.memory_bytes / 4, |operator| {
-            matches!(operator.kind, Some(Kind::Source(_) | Kind::Sink(_))) && operator.jar().is_none()
+            matches!(operator.kind, Some(Kind::Source(_) | Kind::Sink(_)))
+                && operator.jar().is_none()
         })
     }
 

@@ -141,7 +141,7 @@ impl Node {
             clock: self.options.clock.clone(),
             s3,
             job_access,
-            python: self.options.python.clone(),
+            functions: self.options.functions.clone(),
             account: self.account.clone(),
             connectors: Arc::clone(&self.options.connectors),
             job_managers: JobManagers {

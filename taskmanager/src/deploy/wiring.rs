@@ -129,7 +129,11 @@ pub fn targets_of(graph: &v1::JobGraph, edge: &v1::Edge, source: u32) -> Result<
     let from = vertex(graph, edge.source_vertex)?;
     let is_hosted = from.is_hosted() && target.is_hosted();
     if edge.partitioning() == Partitioning::Pointwise || (is_forward && is_hosted) {
-        return Ok(pointwise_targets(source, from.parallelism, target.parallelism));
+        return Ok(pointwise_targets(
+            source,
+            from.parallelism,
+            target.parallelism,
+        ));
     }
     if is_forward {
         if from.parallelism != target.parallelism {

@@ -24,7 +24,9 @@ use super::signals::Signals;
 use super::store::OperatorStore;
 use super::subtask::{HostedOperator, HostedSubtask};
 use crate::attempt::Attempt;
-use crate::deploy::bring_up::{Connected, Region, Senders, SubtaskFailure, connect_all, forget_copies};
+use crate::deploy::bring_up::{
+    Connected, Region, Senders, SubtaskFailure, connect_all, forget_copies,
+};
 use crate::deploy::open::Site;
 use crate::deploy::wiring::{Places, Wiring, vertex};
 use crate::input::InputChannel;
@@ -57,7 +59,10 @@ impl BringUp {
             site: &self.site,
             wakers: &self.native,
         };
-        match native.restore(self.open_unless_cancelled(wiring).boxed()).await {
+        match native
+            .restore(self.open_unless_cancelled(wiring).boxed())
+            .await
+        {
             Ok(true) => {
                 forget_copies(self.attempt(), &self.site);
                 for id in self.native.keys() {
@@ -73,8 +78,17 @@ impl BringUp {
         &self,
         wiring: Wiring,
     ) -> std::result::Result<Option<Connected>, SubtaskFailure> {
-        let opened = self.attempt().cancel.run_until_cancelled(self.open(wiring)).await;
-        let first = self.signals.keys().chain(self.native.keys()).next().copied();
+        let opened = self
+            .attempt()
+            .cancel
+            .run_until_cancelled(self.open(wiring))
+            .await;
+        let first = self
+            .signals
+            .keys()
+            .chain(self.native.keys())
+            .next()
+            .copied();
         let first = first.unwrap_or_else(|| SubtaskId::from(v1::SubtaskId::default()));
         opened.transpose().map_err(|error| (first, error))
     }

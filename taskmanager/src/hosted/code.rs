@@ -33,7 +33,8 @@ impl Code {
         if let Some(job) = &site.graph.hosted {
             let fetch = |artifact| artifacts::fetch(artifact, &job.location, &cache, &site.s3);
             let plan = job.plan.as_ref();
-            let plan = plan.ok_or_else(|| Error::Config("the hosted job has no plan".to_owned()))?;
+            let plan =
+                plan.ok_or_else(|| Error::Config("the hosted job has no plan".to_owned()))?;
             code.plan = Some(fetch(plan).await?);
             for jar in &job.jars {
                 code.jars.push(fetch(jar).await?);
@@ -67,7 +68,9 @@ pub fn settings(graph: &v1::JobGraph) -> Result<v1::HostedJob> {
             flink_version: environment.flink_version.clone(),
             ..Default::default()
         }),
-        (None, None) => Err(Error::Config("the job has hosted vertices but no Java code".to_owned())),
+        (None, None) => Err(Error::Config(
+            "the job has hosted vertices but no Java code".to_owned(),
+        )),
     }
 }
 
@@ -81,7 +84,9 @@ fn jar_tables(site: &Site) -> Result<Secret> {
     let mut jars = Vec::new();
     for jar in site.graph.jars() {
         let (Some(table), Some(description)) = (&jar.table, &jar.description) else {
-            return Err(Error::Config("a table of a connector jar is not described".to_owned()));
+            return Err(Error::Config(
+                "a table of a connector jar is not described".to_owned(),
+            ));
         };
         let table = java::table_json(table, &site.job_access)
             .map_err(|error| established.classify("secrets", error))?;

@@ -39,7 +39,11 @@ impl Node {
         checkpoint_base: &str,
     ) -> Result<()> {
         check(&plan)?;
-        let in_jvm = plan.graph.vertices.iter().filter(|vertex| vertex.is_hosted());
+        let in_jvm = plan
+            .graph
+            .vertices
+            .iter()
+            .filter(|vertex| vertex.is_hosted());
         let in_jvm: BTreeSet<u32> = in_jvm.map(|vertex| vertex.id).collect();
         for edge in &mut plan.graph.edges {
             if in_jvm.contains(&edge.source_vertex) && in_jvm.contains(&edge.target_vertex) {

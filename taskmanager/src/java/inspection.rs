@@ -46,16 +46,27 @@ impl Request<'_> {
     async fn message(&self) -> Result<(Line, Value)> {
         let empty = v1::JavaEnvironment::default();
         let environment = self.question.environment.as_ref().unwrap_or(&empty);
-        let class_path = ClassPath::of(environment, self.jars.clone(), &self.options.config).await?;
-        let paths: Vec<_> = class_path.paths.iter().map(|path| path.to_string_lossy()).collect();
+        let class_path =
+            ClassPath::of(environment, self.jars.clone(), &self.options.config).await?;
+        let paths: Vec<_> = class_path
+            .paths
+            .iter()
+            .map(|path| path.to_string_lossy())
+            .collect();
         let message = match &self.question.subject {
-            Some(Subject::Call(call)) => json!({"paths": paths, "call": to_json(call, "JavaCall")?}),
+            Some(Subject::Call(call)) => {
+                json!({"paths": paths, "call": to_json(call, "JavaCall")?})
+            }
             Some(Subject::Table(table)) => {
                 let (table, access) = (table.clone(), self.access.clone());
                 let table = blocking(move || table_json(&table, &access)).await?;
                 json!({"paths": paths, "table": table})
             }
-            None => return Err(Error::Config("the question names neither a call nor a table".to_owned())),
+            None => {
+                return Err(Error::Config(
+                    "the question names neither a call nor a table".to_owned(),
+                ));
+            }
         };
         Ok((class_path.line, message))
     }
@@ -72,13 +83,20 @@ pub struct Inspection {
 
 impl Inspection {
     pub fn new(directory: TempDir, grant: Option<Grant>) -> Self {
-        Self { jvm: None, loaded: BTreeSet::new(), directory, grant }
+        Self {
+            jvm: None,
+            loaded: BTreeSet::new(),
+            directory,
+            grant,
+        }
     }
 
     /// Downloads the question's jars.
     pub async fn fetch(&self, question: &v1::JavaQuestion, s3: &S3Config) -> Result<Vec<PathBuf>> {
         match &question.environment {
-            Some(environment) => jars::fetch(environment, &self.directory.path().join("artifacts"), s3).await,
+            Some(environment) => {
+                jars::fetch(environment, &self.directory.path().join("artifacts"), s3).await
+            }
             None => Ok(Vec::new()),
         }
     }
@@ -88,12 +106,18 @@ impl Inspection {
         let (line, message) = match request.message().await {
             Err(error @ Error::Config(_)) => {
                 let result = Some(java_answer::Result::Mistake(error.to_string()));
-                return Ok(v1::JavaAnswer { result, ..Default::default() });
+                return Ok(v1::JavaAnswer {
+                    result,
+                    ..Default::default()
+                });
             }
             prepared => prepared?,
         };
         self.loaded.extend(hashes(request.question));
-        let running = self.jvm.take().and_then(|mut jvm| (jvm.line == line && jvm.process.is_running()).then_some(jvm));
+        let running = self
+            .jvm
+            .take()
+            .and_then(|mut jvm| (jvm.line == line && jvm.process.is_running()).then_some(jvm));
         let mut jvm = match running {
             Some(jvm) => jvm,
             None => Jvm::start(&request, line, self.directory.path()).await?,
@@ -109,10 +133,16 @@ impl Inspection {
                 return Ok(answer);
             }
             Ok(Err(_)) => self.explain_end(&mut jvm.process).await,
-            Err(_) => format!("did not answer within {} s; check that the systems it connects to can be reached", ANSWER_TIMEOUT.as_secs()),
+            Err(_) => format!(
+                "did not answer within {} s; check that the systems it connects to can be reached",
+                ANSWER_TIMEOUT.as_secs()
+            ),
         };
         jvm.process.finish().await;
-        let message = format!("the JVM that inspects the jars {failure}\n{}", jvm.output.tail());
+        let message = format!(
+            "the JVM that inspects the jars {failure}\n{}",
+            jvm.output.tail()
+        );
         Err(Language::Java.restartable(message.trim_end().to_owned()))
     }
 
@@ -128,7 +158,10 @@ impl Inspection {
 }
 
 fn hashes(question: &v1::JavaQuestion) -> BTreeSet<String> {
-    let jars = question.environment.iter().flat_map(|environment| &environment.jars);
+    let jars = question
+        .environment
+        .iter()
+        .flat_map(|environment| &environment.jars);
     jars.map(|jar| jar.sha256.clone()).collect()
 }
 
@@ -136,7 +169,9 @@ fn read_answer(tag: u8, payload: &[u8]) -> Result<v1::JavaAnswer> {
     match tag {
         _ if payload.len() > CONTROL_MESSAGE_BYTES => Err(invalid_answer("it is too large")),
         protocol::BATCH => parse_answer(payload),
-        protocol::ERROR => Err(Language::Java.restartable(String::from_utf8_lossy(payload).into_owned())),
+        protocol::ERROR => {
+            Err(Language::Java.restartable(String::from_utf8_lossy(payload).into_owned()))
+        }
         _ => Err(invalid_answer(format_args!("unknown frame {tag}"))),
     }
 }
@@ -155,16 +190,37 @@ impl Jvm {
         let mut options = runtime.options.clone();
         // Nothing runs often enough for the optimizing compiler.
         options.push("-XX:TieredStopAtLevel=1".to_owned());
-        let spec = JvmSpec { main_class: MAIN_CLASS, options, heap_bytes: request.options.heap_bytes, directory };
-        let (command, arguments) = request.options.command(&runtime, spec).map_err(not_started)?;
+        let spec = JvmSpec {
+            main_class: MAIN_CLASS,
+            options,
+            heap_bytes: request.options.heap_bytes,
+            directory,
+        };
+        let (command, arguments) = request
+            .options
+            .command(&runtime, spec)
+            .map_err(not_started)?;
         let output = Output::default();
-        let started = Process::start(command, |stdout, stderr| output.clone().copy(Language::Java, stdout, stderr));
+        let started = Process::start(command, |stdout, stderr| {
+            output.clone().copy(Language::Java, stdout, stderr)
+        });
         let (process, socket) = started.map_err(not_started)?;
-        Ok(Self { line, process, socket: BufStream::new(socket), output, arguments: Some(arguments) })
+        Ok(Self {
+            line,
+            process,
+            socket: BufStream::new(socket),
+            output,
+            arguments: Some(arguments),
+        })
     }
 
     async fn exchange(&mut self, message: &Value) -> std::io::Result<(u8, Vec<u8>)> {
-        protocol::write(&mut self.socket, protocol::SETUP, message.to_string().as_bytes()).await?;
+        protocol::write(
+            &mut self.socket,
+            protocol::SETUP,
+            message.to_string().as_bytes(),
+        )
+        .await?;
         let frame = protocol::read(&mut self.socket).await?;
         drop(self.arguments.take());
         Ok(frame)
@@ -184,7 +240,10 @@ impl IdleInspection {
     /// Ends one that has run the code of other jars, which could read the question's secrets or forge its answer.
     pub fn take(&self, question: &v1::JavaQuestion) -> Option<Inspection> {
         let inspection = self.0.lock().take()?.inspection;
-        inspection.loaded.is_subset(&hashes(question)).then_some(inspection)
+        inspection
+            .loaded
+            .is_subset(&hashes(question))
+            .then_some(inspection)
     }
 
     /// Needs a runtime.
@@ -209,7 +268,13 @@ async fn expire(holder: Weak<Mutex<Option<Idle>>>, since: Instant) {
         let Some(idle) = held.as_ref().filter(|idle| idle.since == since) else {
             return;
         };
-        if since.elapsed() >= IDLE_TIME || idle.inspection.grant.as_ref().is_some_and(Grant::has_to_give_way) {
+        if since.elapsed() >= IDLE_TIME
+            || idle
+                .inspection
+                .grant
+                .as_ref()
+                .is_some_and(Grant::has_to_give_way)
+        {
             *held = None;
             return;
         }
@@ -221,14 +286,26 @@ mod tests {
     use super::*;
 
     fn question(hashes: &[&str]) -> v1::JavaQuestion {
-        let jars = hashes.iter().map(|hash| v1::Artifact { sha256: (*hash).to_owned(), ..Default::default() });
-        let environment = v1::JavaEnvironment { jars: jars.collect(), ..Default::default() };
-        v1::JavaQuestion { environment: Some(environment), ..Default::default() }
+        let jars = hashes.iter().map(|hash| v1::Artifact {
+            sha256: (*hash).to_owned(),
+            ..Default::default()
+        });
+        let environment = v1::JavaEnvironment {
+            jars: jars.collect(),
+            ..Default::default()
+        };
+        v1::JavaQuestion {
+            environment: Some(environment),
+            ..Default::default()
+        }
     }
 
     #[tokio::test]
     async fn a_jvm_serves_only_those_who_name_all_its_jars() {
-        let (idle, mut inspection) = (IdleInspection::default(), Inspection::new(TempDir::new().unwrap(), None));
+        let (idle, mut inspection) = (
+            IdleInspection::default(),
+            Inspection::new(TempDir::new().unwrap(), None),
+        );
         inspection.loaded.insert("a".to_owned());
         idle.keep(inspection);
         idle.keep(idle.take(&question(&["a", "b"])).unwrap());

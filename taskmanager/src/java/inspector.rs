@@ -34,8 +34,16 @@ struct Shared {
 impl Inspector {
     /// With the Java installation and the secrets of this process.
     pub fn new(config: &Config) -> Self {
-        let shared = Shared { options: JavaOptions::new(config), access: JobAccess::new(config), idle: IdleInspection::default() };
-        Self { shared: Arc::new(shared), progress: Arc::new(LogProgress), runtime: Mutex::new(None) }
+        let shared = Shared {
+            options: JavaOptions::new(config),
+            access: JobAccess::new(config),
+            idle: IdleInspection::default(),
+        };
+        Self {
+            shared: Arc::new(shared),
+            progress: Arc::new(LogProgress),
+            runtime: Mutex::new(None),
+        }
     }
 
     /// Reports the installation of a runtime library there, and not in the log.
@@ -57,7 +65,9 @@ impl Inspector {
             let answer = shared.ask(&question, jars, &*progress).await;
             drop(sender.send(answer));
         });
-        answer.recv().map_err(|_| Error::Internal("the inspection of the jars has panicked".to_owned()))?
+        answer
+            .recv()
+            .map_err(|_| Error::Internal("the inspection of the jars has panicked".to_owned()))?
     }
 
     fn handle(&self) -> Result<Handle> {
@@ -65,18 +75,36 @@ impl Inspector {
         if let Some(runtime) = &*runtime {
             return Ok(runtime.handle().clone());
         }
-        let built = Builder::new_multi_thread().worker_threads(1).thread_name("java-inspector").enable_all().build();
+        let built = Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_name("java-inspector")
+            .enable_all()
+            .build();
         Ok(runtime.insert(built.map_err(not_started)?).handle().clone())
     }
 }
 
 impl Shared {
-    async fn ask(&self, question: &v1::JavaQuestion, jars: Vec<PathBuf>, progress: &dyn Progress) -> Result<v1::JavaAnswer> {
+    async fn ask(
+        &self,
+        question: &v1::JavaQuestion,
+        jars: Vec<PathBuf>,
+        progress: &dyn Progress,
+    ) -> Result<v1::JavaAnswer> {
         let mut inspection = match self.idle.take(question) {
             Some(inspection) => inspection,
-            None => Inspection::new(TempDir::with_prefix("weir-java-").map_err(not_started)?, None),
+            None => Inspection::new(
+                TempDir::with_prefix("weir-java-").map_err(not_started)?,
+                None,
+            ),
         };
-        let request = Request { question, jars, options: &self.options, access: &self.access, progress };
+        let request = Request {
+            question,
+            jars,
+            options: &self.options,
+            access: &self.access,
+            progress,
+        };
         let answer = inspection.ask(request).await?;
         self.idle.keep(inspection);
         Ok(answer)
@@ -108,13 +136,19 @@ mod tests {
         let (directory, mut config) = (TempDir::new().unwrap(), Config::default());
         config.java.library_dir = Some(directory.path().to_owned());
         let question = v1::JavaQuestion {
-            environment: Some(v1::JavaEnvironment { connectors: vec!["paimon".to_owned()], ..Default::default() }),
+            environment: Some(v1::JavaEnvironment {
+                connectors: vec!["paimon".to_owned()],
+                ..Default::default()
+            }),
             subject: Some(v1::java_question::Subject::Table(v1::JarTable::default())),
         };
         let answer = Inspector::new(&config).ask(&question, &[]).unwrap();
         let Some(v1::java_answer::Result::Mistake(text)) = &answer.result else {
             panic!("{answer:?}");
         };
-        assert!(text.contains("weir flink install --connector paimon"), "{text}");
+        assert!(
+            text.contains("weir flink install --connector paimon"),
+            "{text}"
+        );
     }
 }

@@ -14,12 +14,21 @@ use crate::user_code::artifacts;
 ///
 /// # Errors
 /// If a jar is unavailable, or a connector is not installed.
-pub async fn class_path(environment: &v1::JavaEnvironment, config: &JavaConfig, cache: &Path, s3: &S3Config) -> Result<Vec<PathBuf>> {
+pub async fn class_path(
+    environment: &v1::JavaEnvironment,
+    config: &JavaConfig,
+    cache: &Path,
+    s3: &S3Config,
+) -> Result<Vec<PathBuf>> {
     let jars = fetch(environment, cache, s3).await?;
     Ok(ClassPath::of(environment, jars, config).await?.paths)
 }
 
-pub async fn fetch(environment: &v1::JavaEnvironment, cache: &Path, s3: &S3Config) -> Result<Vec<PathBuf>> {
+pub async fn fetch(
+    environment: &v1::JavaEnvironment,
+    cache: &Path,
+    s3: &S3Config,
+) -> Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for jar in &environment.jars {
         paths.push(artifacts::fetch(jar, &environment.location, cache, s3).await?);
@@ -35,16 +44,33 @@ pub struct ClassPath {
 
 impl ClassPath {
     /// `jars` are the local copies of the environment's.
-    pub async fn of(environment: &v1::JavaEnvironment, jars: Vec<PathBuf>, config: &JavaConfig) -> Result<Self> {
-        let (version, connectors, config) = (environment.flink_version.clone(), environment.connectors.clone(), config.clone());
+    pub async fn of(
+        environment: &v1::JavaEnvironment,
+        jars: Vec<PathBuf>,
+        config: &JavaConfig,
+    ) -> Result<Self> {
+        let (version, connectors, config) = (
+            environment.flink_version.clone(),
+            environment.connectors.clone(),
+            config.clone(),
+        );
         blocking(move || Self::choose(&version, &connectors, jars, &config)).await
     }
 
-    fn choose(version: &str, connectors: &[String], mut paths: Vec<PathBuf>, config: &JavaConfig) -> Result<Self> {
+    fn choose(
+        version: &str,
+        connectors: &[String],
+        mut paths: Vec<PathBuf>,
+        config: &JavaConfig,
+    ) -> Result<Self> {
         // Two releases of one connector must not mix.
         let mut installed = connectors.to_vec();
         installed.retain(|name| !provides(&paths, name));
-        let declared = || paths.iter().find_map(|jar| Package::inspect(jar).ok()?.flink_version);
+        let declared = || {
+            paths
+                .iter()
+                .find_map(|jar| Package::inspect(jar).ok()?.flink_version)
+        };
         let line = if !version.is_empty() {
             parse_line(version)?
         } else if let Some(line) = connector_line(&installed) {
@@ -66,7 +92,9 @@ fn provides(jars: &[PathBuf], connector: &str) -> bool {
 }
 
 fn parse_line(version: &str) -> Result<Line> {
-    version.parse::<Line>().map_err(|error| Error::Config(error.to_string()))
+    version
+        .parse::<Line>()
+        .map_err(|error| Error::Config(error.to_string()))
 }
 
 #[cfg(test)]

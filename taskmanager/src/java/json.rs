@@ -19,7 +19,9 @@ use crate::user_code::function::Language;
 pub fn to_json(message: &impl Message, name: &str) -> Result<Value> {
     let dynamic = DynamicMessage::decode(descriptor(name)?, message.encode_to_vec().as_slice());
     let dynamic = dynamic.map_err(|error| Error::Internal(error.to_string()))?;
-    let options = SerializeOptions::new().use_proto_field_name(true).skip_default_fields(false);
+    let options = SerializeOptions::new()
+        .use_proto_field_name(true)
+        .skip_default_fields(false);
     let json = dynamic.serialize_with_options(serde_json::value::Serializer, &options);
     json.map_err(|error| Error::Internal(error.to_string()))
 }
@@ -29,17 +31,23 @@ pub fn to_json(message: &impl Message, name: &str) -> Result<Value> {
 /// # Errors
 /// If the job may not use one of its secrets or paths.
 pub fn table_json(table: &v1::JarTable, access: &JobAccess) -> Result<Value> {
-    let resolved = v1::JarTable { options: access.resolve_for_jar(table)?, ..table.clone() };
+    let resolved = v1::JarTable {
+        options: access.resolve_for_jar(table)?,
+        ..table.clone()
+    };
     to_json(&resolved, "JarTable")
 }
 
 /// Its messages have no secrets.
 pub fn parse_answer(json: &[u8]) -> Result<v1::JavaAnswer> {
     let mut reader = serde_json::Deserializer::from_slice(json);
-    let dynamic = DynamicMessage::deserialize(descriptor("JavaAnswer")?, &mut reader).map_err(invalid_answer)?;
+    let dynamic = DynamicMessage::deserialize(descriptor("JavaAnswer")?, &mut reader)
+        .map_err(invalid_answer)?;
     let mut answer: v1::JavaAnswer = dynamic.transcode_to().map_err(invalid_answer)?;
     match &mut answer.result {
-        Some(java_answer::Result::Mistake(text) | java_answer::Result::NeedsFlink(text)) => *text = redact(text).into_owned(),
+        Some(java_answer::Result::Mistake(text) | java_answer::Result::NeedsFlink(text)) => {
+            *text = redact(text).into_owned()
+        }
         Some(_) => {}
         None => return Err(invalid_answer("it has no result")),
     }
@@ -51,8 +59,11 @@ pub fn invalid_answer(reason: impl std::fmt::Display) -> Error {
 }
 
 fn descriptor(name: &str) -> Result<MessageDescriptor> {
-    static POOL: LazyLock<Option<DescriptorPool>> = LazyLock::new(|| DescriptorPool::decode(weir_proto::DESCRIPTORS).ok());
-    let found = POOL.as_ref().and_then(|pool| pool.get_message_by_name(&format!("weir.v1.{name}")));
+    static POOL: LazyLock<Option<DescriptorPool>> =
+        LazyLock::new(|| DescriptorPool::decode(weir_proto::DESCRIPTORS).ok());
+    let found = POOL
+        .as_ref()
+        .and_then(|pool| pool.get_message_by_name(&format!("weir.v1.{name}")));
     found.ok_or_else(|| Error::Internal(format!("there is no message {name}")))
 }
 
@@ -68,12 +79,22 @@ mod tests {
         std::fs::write(directory.path().join("db"), "jar-table-password").unwrap();
         let mut config = Config::default();
         config.secrets.directories.push(directory.path().to_owned());
-        let table = v1::JarTable { options: [("password".to_owned(), "${secret:db}".to_owned())].into(), ..Default::default() };
+        let table = v1::JarTable {
+            options: [("password".to_owned(), "${secret:db}".to_owned())].into(),
+            ..Default::default()
+        };
         let json = table_json(&table, &JobAccess::new(&config)).unwrap();
         assert_eq!(json["options"]["password"], "jar-table-password");
         assert_eq!(json["is_sink"].as_bool(), Some(false));
-        let answer = parse_answer(br#"{"flink_version": "1.20", "mistake": "wrong: jar-table-password"}"#).unwrap();
-        assert_eq!(answer.result, Some(java_answer::Result::Mistake("wrong: ${secret:db}".to_owned())));
+        let answer =
+            parse_answer(br#"{"flink_version": "1.20", "mistake": "wrong: jar-table-password"}"#)
+                .unwrap();
+        assert_eq!(
+            answer.result,
+            Some(java_answer::Result::Mistake(
+                "wrong: ${secret:db}".to_owned()
+            ))
+        );
     }
 
     #[test]

@@ -14,7 +14,13 @@ use weir_flink::{Line, Progress, Runtime, RuntimeError};
 
 use crate::user_code::Environment;
 
-const COLLECTORS: [&str; 5] = ["-XX:+UseSerialGC", "-XX:+UseParallelGC", "-XX:+UseG1GC", "-XX:+UseZGC", "-XX:+UseShenandoahGC"];
+const COLLECTORS: [&str; 5] = [
+    "-XX:+UseSerialGC",
+    "-XX:+UseParallelGC",
+    "-XX:+UseG1GC",
+    "-XX:+UseZGC",
+    "-XX:+UseShenandoahGC",
+];
 
 /// How a process starts JVMs.
 #[derive(Debug, Clone)]
@@ -41,24 +47,41 @@ pub(super) struct JvmSpec<'a> {
 
 impl JavaOptions {
     pub fn new(config: &Config) -> Self {
-        Self { config: config.java.clone(), heap_bytes: config.worker.min_heap_bytes, environment: Environment::new(config) }
+        Self {
+            config: config.java.clone(),
+            heap_bytes: config.worker.min_heap_bytes,
+            environment: Environment::new(config),
+        }
     }
 
     /// Finds Java, and installs the runtime library if necessary.
-    pub(super) async fn prepare(&self, line: Line, progress: &dyn Progress) -> Result<Arc<Runtime>> {
+    pub(super) async fn prepare(
+        &self,
+        line: Line,
+        progress: &dyn Progress,
+    ) -> Result<Arc<Runtime>> {
         let prepared = weir_flink::prepare_with(&self.config, line, progress).await;
         prepared.map_err(|error| match error {
             RuntimeError::Java(error) => Error::Config(error.to_string()),
-            RuntimeError::Library(error) => Error::External { system: "Flink runtime", message: error.to_string() },
+            RuntimeError::Library(error) => Error::External {
+                system: "Flink runtime",
+                message: error.to_string(),
+            },
         })
     }
 
     /// The file must exist until the JVM has started. It has the options, because they can contain
     /// credentials and everybody can read a command line.
-    pub(super) fn command(&self, runtime: &Runtime, spec: JvmSpec<'_>) -> io::Result<(Command, NamedTempFile)> {
+    pub(super) fn command(
+        &self,
+        runtime: &Runtime,
+        spec: JvmSpec<'_>,
+    ) -> io::Result<(Command, NamedTempFile)> {
         let mut file = NamedTempFile::new_in(spec.directory)?;
         let mut command = self.environment.command(&runtime.java.executable);
-        command.arg(format!("@{}", file.path().display())).arg(spec.main_class);
+        command
+            .arg(format!("@{}", file.path().display()))
+            .arg(spec.main_class);
         for option in spec.into_options() {
             writeln!(file, "{}", quote(&option))?;
         }
@@ -73,7 +96,10 @@ impl JvmSpec<'_> {
         // With -Xrs, no signal could make it print its stacks.
         options.retain(|option| option != "-Xrs" && suits_any_jvm(option));
         // It starts fastest, and only one thread does the work.
-        if !options.iter().any(|option| COLLECTORS.contains(&option.as_str())) {
+        if !options
+            .iter()
+            .any(|option| COLLECTORS.contains(&option.as_str()))
+        {
             options.push("-XX:+UseSerialGC".to_owned());
         }
         options.extend([
@@ -81,7 +107,10 @@ impl JvmSpec<'_> {
             format!("-Xmx{}m", self.heap_bytes >> 20),
             "-XX:+ExitOnOutOfMemoryError".to_owned(),
             "-XX:-CreateCoredumpOnCrash".to_owned(),
-            format!("-XX:ErrorFile={}", self.directory.join("crash.log").display()),
+            format!(
+                "-XX:ErrorFile={}",
+                self.directory.join("crash.log").display()
+            ),
             format!("-Djava.io.tmpdir={}", self.directory.display()),
             "-Dweir.log.format=text".to_owned(),
         ]);
@@ -105,9 +134,23 @@ mod tests {
 
     #[test]
     fn options_for_the_jobs_own_jvm_do_not_break_a_child() {
-        let given = ["-Xrs", "-Xms4g", "-Xmx4g", "-XX:+UseG1GC", "-agentlib:jdwp=address=5005"];
-        let spec = JvmSpec { main_class: "Main", options: given.map(String::from).into(), heap_bytes: 64 << 20, directory: Path::new("/data") };
-        assert_eq!(spec.into_options()[..4], ["-Xmx4g", "-XX:+UseG1GC", "-Xms64m", "-Xmx64m"]);
+        let given = [
+            "-Xrs",
+            "-Xms4g",
+            "-Xmx4g",
+            "-XX:+UseG1GC",
+            "-agentlib:jdwp=address=5005",
+        ];
+        let spec = JvmSpec {
+            main_class: "Main",
+            options: given.map(String::from).into(),
+            heap_bytes: 64 << 20,
+            directory: Path::new("/data"),
+        };
+        assert_eq!(
+            spec.into_options()[..4],
+            ["-Xmx4g", "-XX:+UseG1GC", "-Xms64m", "-Xmx64m"]
+        );
     }
 
     #[test]

@@ -17,7 +17,9 @@ pub(crate) use worker::program;
 use weir_dataflow::{Error, Result};
 
 /// Runs file I/O outside of the runtime's own threads.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     let joined = tokio::task::spawn_blocking(work).await;
     joined.map_err(|error| Error::Internal(error.to_string()))?
 }

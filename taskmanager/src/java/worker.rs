@@ -23,9 +23,15 @@ const EXIT_OUT_OF_MEMORY: i32 = 3;
 pub fn program(host: &FunctionHost<'_>, context: &OpenContext) -> Result<Program> {
     let (options, environment) = (&host.options.java, environment(host, context)?);
     let cache = host.folder.join("artifacts");
-    let jars = host.runtime.block_on(jars::fetch(&environment, &cache, host.s3))?;
-    let class_path = host.runtime.block_on(ClassPath::of(&environment, jars, &options.config))?;
-    let runtime = host.runtime.block_on(options.prepare(class_path.line, &LogProgress))?;
+    let jars = host
+        .runtime
+        .block_on(jars::fetch(&environment, &cache, host.s3))?;
+    let class_path = host
+        .runtime
+        .block_on(ClassPath::of(&environment, jars, &options.config))?;
+    let runtime = host
+        .runtime
+        .block_on(options.prepare(class_path.line, &LogProgress))?;
     std::fs::create_dir_all(host.folder).map_err(not_started)?;
     let directory = TempDir::with_prefix_in("java-", host.folder).map_err(not_started)?;
     let heap_bytes = heap_bytes(host.graph, options.heap_bytes)?;
@@ -42,7 +48,11 @@ pub fn program(host: &FunctionHost<'_>, context: &OpenContext) -> Result<Program
         paths: class_path.paths,
         pickles: Vec::new(),
         memory_bytes: None,
-        diagnosis: Box::new(FunctionJvm { heap_bytes, _arguments: arguments, _directory: directory }),
+        diagnosis: Box::new(FunctionJvm {
+            heap_bytes,
+            _arguments: arguments,
+            _directory: directory,
+        }),
     })
 }
 
@@ -52,23 +62,39 @@ fn environment(host: &FunctionHost<'_>, context: &OpenContext) -> Result<v1::Jav
     let Some(replay) = host.replay_of(context) else {
         return Ok(current.clone());
     };
-    Ok(v1::JavaEnvironment { location: current.location.clone(), ..replay.previous_java.clone().ok_or_else(missing)? })
+    Ok(v1::JavaEnvironment {
+        location: current.location.clone(),
+        ..replay.previous_java.clone().ok_or_else(missing)?
+    })
 }
 
 fn heap_bytes(graph: &v1::JobGraph, configured_bytes: u64) -> Result<u64> {
     let stated = Need::of(graph).stated_function_heap_bytes();
-    let (key, default) = (Language::Java.memory_setting(), configured_bytes.max(stated.unwrap_or(0)));
-    let bytes = limit(&graph.options, key, parse_bytes, default)?.filter(|bytes| *bytes >= MIN_HEAP_BYTES);
-    bytes.ok_or_else(|| Error::Config(format!("'{key}' must be at least {} mb", MIN_HEAP_BYTES >> 20)))
+    let (key, default) = (
+        Language::Java.memory_setting(),
+        configured_bytes.max(stated.unwrap_or(0)),
+    );
+    let bytes =
+        limit(&graph.options, key, parse_bytes, default)?.filter(|bytes| *bytes >= MIN_HEAP_BYTES);
+    bytes.ok_or_else(|| {
+        Error::Config(format!(
+            "'{key}' must be at least {} mb",
+            MIN_HEAP_BYTES >> 20
+        ))
+    })
 }
 
 fn jvm_options(runtime: &Runtime, job: &WorkerSettings) -> Result<Vec<String>> {
     let mut options = runtime.options.clone();
     // Functions do not get the keys of Weir's storage.
     options.retain(|option| !option.starts_with("-Dweir.s3."));
-    options.push(format!("-Dweir.log.level={}", job.log_level.unwrap_or("INFO")));
+    options.push(format!(
+        "-Dweir.log.level={}",
+        job.log_level.unwrap_or("INFO")
+    ));
     let own = weir_flink::split_options(&job.jvm_options);
-    options.extend(own.map_err(|error| Error::Config(format!("invalid '{JVM_OPTIONS}': {error}")))?);
+    options
+        .extend(own.map_err(|error| Error::Config(format!("invalid '{JVM_OPTIONS}': {error}")))?);
     Ok(options)
 }
 
@@ -85,9 +111,13 @@ impl Diagnosis for FunctionJvm {
 
     fn exited(&self, functions: &str, code: i32, tail: &str) -> Option<Error> {
         if tail.contains("Could not create the Java Virtual Machine") {
-            return Some(Error::Config(format!("cannot start a JVM for {functions}; check 'java.options' and '{JVM_OPTIONS}':\n{tail}")));
+            return Some(Error::Config(format!(
+                "cannot start a JVM for {functions}; check 'java.options' and '{JVM_OPTIONS}':\n{tail}"
+            )));
         }
-        let cause = tail.lines().find_map(|line| line.strip_prefix("Terminating due to "));
+        let cause = tail
+            .lines()
+            .find_map(|line| line.strip_prefix("Terminating due to "));
         let cause = cause.filter(|_| code == EXIT_OUT_OF_MEMORY)?;
         Some(Language::Java.restartable(format!(
             "the worker for {functions} ended with {cause}; reduce its memory use or raise '{}' ({} MiB)",
@@ -105,11 +135,20 @@ mod tests {
     fn a_job_can_choose_any_heap_that_a_jvm_starts_with() {
         let heap = |size: &str| {
             let options = [("java.worker.heap-size".to_owned(), size.to_owned())].into();
-            heap_bytes(&v1::JobGraph { options, ..Default::default() }, 512 << 20)
+            heap_bytes(
+                &v1::JobGraph {
+                    options,
+                    ..Default::default()
+                },
+                512 << 20,
+            )
         };
         assert_eq!(heap("64 mb").unwrap(), 64 << 20);
         for size in ["0", "1 mb", "much"] {
-            assert!(heap(size).unwrap_err().to_string().contains("heap-size"), "{size}");
+            assert!(
+                heap(size).unwrap_err().to_string().contains("heap-size"),
+                "{size}"
+            );
         }
     }
 }

@@ -25,7 +25,7 @@ pub async fn serve(
     if let Some(wanted) = request.tap {
         return sample(node, job, wanted).await.map(Response::new);
     }
-    let mut workers = crate::python::stacks::of_job(&job).await;
+    let mut workers = crate::user_code::function::stacks::of_job(&job).await;
     workers.extend(jvm::stacks().await);
     Ok(Response::new(v1::ProbeResponse {
         workers,

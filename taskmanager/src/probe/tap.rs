@@ -11,7 +11,7 @@ use tonic::Status;
 use weir_dataflow::Batch;
 use weir_proto::v1;
 
-use crate::python::protocol::encode;
+use crate::user_code::function::protocol::encode;
 
 /// Bounds the work and the memory that samples cost one subtask.
 const CONCURRENT_SAMPLES: usize = 32;
@@ -150,7 +150,7 @@ mod tests {
     use arrow::array::{ArrayRef, RecordBatch, StringArray};
 
     use super::*;
-    use crate::python::protocol::decode;
+    use crate::user_code::function::protocol::decode;
 
     const WANTED: v1::RowTap = v1::RowTap {
         attempt: 1,

@@ -16,8 +16,14 @@ const DEFAULT_MEMORY_BYTES: u64 = 2 << 30;
 const LOG_LEVEL_VARIABLE: &str = "PYTHON_WORKER_LOG_LEVEL";
 
 /// Makes the job's code available on this machine. Blocks.
-pub fn program(host: &FunctionHost<'_>, calls: &[BoundCall], context: &OpenContext) -> Result<Program> {
-    let environment = host.replay_of(context).map_or(&host.graph.python, |replay| &replay.previous_python);
+pub fn program(
+    host: &FunctionHost<'_>,
+    calls: &[BoundCall],
+    context: &OpenContext,
+) -> Result<Program> {
+    let environment = host
+        .replay_of(context)
+        .map_or(&host.graph.python, |replay| &replay.previous_python);
     let environment = environment.clone().unwrap_or_default();
     let interpreter = host.options.python.interpreter(&environment.executable);
     let local = code::localize(host, &environment, &interpreter)?;
@@ -29,7 +35,9 @@ pub fn program(host: &FunctionHost<'_>, calls: &[BoundCall], context: &OpenConte
             Some(Code::ImportPath(_)) => {}
             Some(Code::Java(_)) | None => {
                 let name = &call.function.name;
-                return Err(Error::Config(format!("function '{name}' has no Python code")));
+                return Err(Error::Config(format!(
+                    "function '{name}' has no Python code"
+                )));
             }
         }
     }
@@ -42,7 +50,12 @@ pub fn program(host: &FunctionHost<'_>, calls: &[BoundCall], context: &OpenConte
         command,
         paths: local.paths,
         pickles,
-        memory_bytes: limit(&context.job_options, Language::Python.memory_setting(), parse_bytes, default_bytes)?,
+        memory_bytes: limit(
+            &context.job_options,
+            Language::Python.memory_setting(),
+            parse_bytes,
+            default_bytes,
+        )?,
         diagnosis: Box::new(interpreter),
     })
 }

@@ -37,7 +37,8 @@ impl Service<http::Request<Body>> for Jobs {
             if request.uri().path() != "/weir.v1.JobService/GetJob" {
                 return Ok(super::relay::forbidden().into_http::<Body>());
             }
-            let mut grpc = Grpc::new(ProstCodec::<v1::GetJobResponse, v1::GetJobRequest>::default());
+            let mut grpc =
+                Grpc::new(ProstCodec::<v1::GetJobResponse, v1::GetJobRequest>::default());
             Ok(grpc.unary(method, request).await)
         })
     }
@@ -55,9 +56,14 @@ impl UnaryService<v1::GetJobRequest> for GetJob {
 }
 
 /// Leaves out what the sink does not need, such as failures, which can quote rows.
-async fn get_job(node: Arc<Node>, request: v1::GetJobRequest) -> Result<Response<v1::GetJobResponse>, Status> {
+async fn get_job(
+    node: Arc<Node>,
+    request: v1::GetJobRequest,
+) -> Result<Response<v1::GetJobResponse>, Status> {
     let client = Client::new(&node.options.config.jobmanagers, node.credentials.clone());
-    let mut jobs = client.map_err(|error| Status::internal(error.to_string()))?.jobs();
+    let mut jobs = client
+        .map_err(|error| Status::internal(error.to_string()))?
+        .jobs();
     let answer = jobs.get_job(request).await;
     // The metadata could redirect the worker to the leader.
     let answer = answer.map_err(|status| Status::new(status.code(), status.message()))?;

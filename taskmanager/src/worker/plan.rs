@@ -192,14 +192,21 @@ async fn inspect(
 }
 
 /// The JVM gets no secrets other than those of the question's table.
-async fn ask_java(node: &Node, log_id: &JobId, question: &v1::JavaQuestion) -> Result<v1::JavaAnswer, Status> {
+async fn ask_java(
+    node: &Node,
+    log_id: &JobId,
+    question: &v1::JavaQuestion,
+) -> Result<v1::JavaAnswer, Status> {
     let idle = &node.workers.inspection;
     let mut inspection = match idle.take(question) {
         Some(inspection) => inspection,
         None => {
             // The next task manager removes a directory with such a name.
             let name = format!("{DIRECTORY_PREFIX}-{}", uuid::Uuid::new_v4().simple());
-            let directory = tempfile::Builder::new().prefix(&name).rand_bytes(0).tempdir_in(&node.folder);
+            let directory = tempfile::Builder::new()
+                .prefix(&name)
+                .rand_bytes(0)
+                .tempdir_in(&node.folder);
             let directory = directory.map_err(cannot_run)?;
             Inspection::new(directory, grant(node, log_id).await)
         }

@@ -15,9 +15,9 @@ use weir_common::ids::JobId;
 use weir_proto::v1;
 
 use super::access::TableAccess;
-use super::{Hosting, results};
 use super::cause::Cause;
 use super::supervisor::{Deployed, Worker};
+use super::{Hosting, results};
 use crate::alignment::Relayed;
 use crate::node::Node;
 use crate::subtask::AttemptKey;
@@ -33,6 +33,7 @@ pub struct Workers {
     lifecycles: Mutex<HashMap<JobId, Weak<tokio::sync::Mutex<()>>>>,
     /// Limits the processes that run a `main()`.
     pub(super) planners: OnceLock<Semaphore>,
+    pub(super) inspection: crate::java::IdleInspection,
 }
 
 impl Workers {
@@ -46,12 +47,16 @@ impl Workers {
 
     /// The attempts in workers, for heartbeats.
     pub fn running(&self) -> Vec<v1::RunningAttempt> {
-        self.attempts().filter_map(|attempt| attempt.status.lock().clone()).collect()
+        self.attempts()
+            .filter_map(|attempt| attempt.status.lock().clone())
+            .collect()
     }
 
     /// See [`crate::alignment::report`].
     pub fn aligned(&self) -> Vec<v1::AlignedGroup> {
-        self.attempts().flat_map(|attempt| attempt.alignment.lock().reported.clone()).collect()
+        self.attempts()
+            .flat_map(|attempt| attempt.alignment.lock().reported.clone())
+            .collect()
     }
 
     /// See [`crate::alignment::hear`].
@@ -63,7 +68,9 @@ impl Workers {
 
     /// See [`crate::alignment::update_interval`].
     pub fn alignment_interval(&self) -> Option<Duration> {
-        self.attempts().filter_map(|attempt| attempt.alignment.lock().interval).min()
+        self.attempts()
+            .filter_map(|attempt| attempt.alignment.lock().interval)
+            .min()
     }
 
     fn attempts(&self) -> impl Iterator<Item = Arc<Deployed>> {
@@ -229,7 +236,11 @@ async fn deploy(
     let access = table_access(config, &request).await?;
     let worker = match previous {
         // The heap cannot grow with the number of slots, and a rotated secret needs a new process too.
-        Some(worker) if worker.slots == slots && worker.access == access && worker.assign(&attempt) => worker,
+        Some(worker)
+            if worker.slots == slots && worker.access == access && worker.assign(&attempt) =>
+        {
+            worker
+        }
         unusable => {
             if let Some(worker) = unusable {
                 node.workers.retire(&worker).await;
@@ -258,13 +269,17 @@ async fn deploy(
     answer
 }
 
-async fn table_access(config: &Arc<Config>, request: &v1::DeployRequest) -> Result<Option<TableAccess>, Status> {
+async fn table_access(
+    config: &Arc<Config>,
+    request: &v1::DeployRequest,
+) -> Result<Option<TableAccess>, Status> {
     let Some(graph) = request.graph.as_ref().filter(|graph| graph.is_mixed()) else {
         return Ok(None);
     };
     let (config, graph) = (Arc::clone(config), graph.clone());
     let read = tokio::task::spawn_blocking(move || TableAccess::read(&config, &graph)).await;
-    read.map(Some).map_err(|error| Status::internal(error.to_string()))
+    read.map(Some)
+        .map_err(|error| Status::internal(error.to_string()))
 }
 
 /// The attempt is gone afterwards: a worker that does not cancel it in time is killed.

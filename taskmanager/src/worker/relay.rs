@@ -212,7 +212,10 @@ impl JobManagerControl for Relay {
     }
 
     /// Only for watermark alignment. The task manager's own heartbeats carry the groups on.
-    async fn heartbeat(&self, request: Request<v1::HeartbeatRequest>) -> Answer<v1::HeartbeatResponse> {
+    async fn heartbeat(
+        &self,
+        request: Request<v1::HeartbeatRequest>,
+    ) -> Answer<v1::HeartbeatResponse> {
         let attempt = self.worker.attempt().ok_or_else(forbidden)?;
         let mut alignment = attempt.alignment.lock();
         if alignment.interval.is_none() {

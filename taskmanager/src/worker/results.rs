@@ -34,7 +34,11 @@ pub(super) fn addresses(graph: &v1::JobGraph) -> BTreeMap<String, String> {
 
 /// Without an address, a sink uses the configured job manager, which for a worker is its relay.
 pub fn send_to_relay(graph: &mut v1::JobGraph) {
-    for operator in graph.vertices.iter_mut().flat_map(|vertex| &mut vertex.chain) {
+    for operator in graph
+        .vertices
+        .iter_mut()
+        .flat_map(|vertex| &mut vertex.chain)
+    {
         if let Some(Kind::Sink(sink)) = &mut operator.kind {
             sink.options.remove(ADDRESS);
         }

@@ -47,7 +47,7 @@ impl Cluster {
                 config,
                 tls: None,
                 job_access: weir_connectors_api::JobAccess::default(),
-                python: weir_taskmanager::PythonOptions::default(),
+                functions: weir_taskmanager::FunctionOptions::default(),
                 hosted: weir_taskmanager::HostedOptions::new(&Default::default()),
                 hosting: weir_taskmanager::Hosting::InProcess,
                 inference: None,

@@ -3,6 +3,7 @@
 mod adaptive;
 mod disaster;
 mod life_cycle;
+mod native_java;
 mod uploads;
 
 use std::path::Path;

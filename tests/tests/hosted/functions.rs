@@ -7,7 +7,10 @@ use std::process::Command;
 
 use weir_tests::dead_letters::Letters;
 use weir_tests::eventually::eventually;
-use weir_tests::hosted::{JVM_OPTIONS, LINES, class_path, finish, install_connectors, jar, maven_jar, repository, succeed, weir};
+use weir_tests::hosted::{
+    JVM_OPTIONS, LINES, class_path, finish, install_connectors, jar, maven_jar, repository,
+    succeed, weir,
+};
 use weir_tests::said::Said;
 use weir_tests::service::TIMEOUT;
 
@@ -58,14 +61,24 @@ const CALL_RESULTS: [&str; 3] = [
 ];
 
 fn run_with_jar(jar: &Path, script: &str, line: &str) -> Said {
-    let script = format!("SET 'parallelism.default' = '1'; SET 'restart-strategy.type' = 'none'; ADD JAR '{}'; {script}", jar.display());
+    let script = format!(
+        "SET 'parallelism.default' = '1'; SET 'restart-strategy.type' = 'none'; ADD JAR '{}'; {script}",
+        jar.display()
+    );
     finish(weir().args(["sql", "--format=json", "--flink", line, "-e", &script]))
 }
 
 /// With the planner `weir`, a script cannot fall back to Flink's.
 fn run(planner: &str, script: &str, line: &str) -> Said {
-    let declare = |class: &str| format!("CREATE TEMPORARY FUNCTION {} AS 'Functions${class}';", class.to_lowercase());
-    let functions = ["Same", "Seen", "Overloaded", "Words", "Faulty"].map(declare).concat();
+    let declare = |class: &str| {
+        format!(
+            "CREATE TEMPORARY FUNCTION {} AS 'Functions${class}';",
+            class.to_lowercase()
+        )
+    };
+    let functions = ["Same", "Seen", "Overloaded", "Words", "Faulty"]
+        .map(declare)
+        .concat();
     let script = format!("SET 'table.exec.planner' = '{planner}'; {functions}\n{script}");
     run_with_jar(&jar(PROGRAM, line), &script, line)
 }
@@ -76,11 +89,18 @@ fn faulty_query(fault: &str) -> String {
 
 fn check_types(line: &str) {
     let query = |function: &str| {
-        let column = |(index, value)| format!("{function}(CASE WHEN n = 1 THEN {value} END) AS c{index}");
+        let column =
+            |(index, value)| format!("{function}(CASE WHEN n = 1 THEN {value} END) AS c{index}");
         let columns: Vec<_> = VALUES.iter().enumerate().map(column).collect();
-        format!("SELECT {} FROM (SELECT n, COLLECT(CAST(n AS STRING)) AS bag FROM (VALUES (1), (1), (2)) t(n) GROUP BY n)", columns.join(", "))
+        format!(
+            "SELECT {} FROM (SELECT n, COLLECT(CAST(n AS STRING)) AS bag FROM (VALUES (1), (1), (2)) t(n) GROUP BY n)",
+            columns.join(", ")
+        )
     };
-    let (plain, returned) = (run("weir", &query(""), line), run("weir", &query("same"), line));
+    let (plain, returned) = (
+        run("weir", &query(""), line),
+        run("weir", &query("same"), line),
+    );
     assert_eq!(plain.fine().lines().count(), 2);
     assert_eq!(sorted(returned.fine()), sorted(plain.fine()));
 }
@@ -101,7 +121,11 @@ fn both_planners_and_flink_versions_give_the_same_rows() {
     check_types("1.20");
     assert_eq!(sorted(run("weir", CALLS, "1.20").fine()), CALL_RESULTS);
     for line in LINES {
-        assert_eq!(sorted(run("flink", CALLS, line).fine()), CALL_RESULTS, "{line}");
+        assert_eq!(
+            sorted(run("flink", CALLS, line).fine()),
+            CALL_RESULTS,
+            "{line}"
+        );
     }
 }
 
@@ -111,22 +135,47 @@ fn an_exception_fails_the_job_unless_it_has_a_dead_letter_table() {
     run("weir", &query, "2.3").refuses(&["'faulty'", "no such customer", "Functions.java"]);
 
     let letters = Letters::create();
-    let script = format!("{} CREATE TABLE results (s STRING) WITH ('connector' = 'print'); INSERT INTO results {query}", letters.statements());
+    let script = format!(
+        "{} CREATE TABLE results (s STRING) WITH ('connector' = 'print'); INSERT INTO results {query}",
+        letters.statements()
+    );
     let said = run("weir", &script, "2.3");
-    assert!(said.fine().contains("+I[works]") && !said.out.contains("throws"), "{said:?}");
+    assert!(
+        said.fine().contains("+I[works]") && !said.out.contains("throws"),
+        "{said:?}"
+    );
     let letters = letters.read();
     assert_eq!(letters.len(), 1, "{letters:?}");
-    assert!(letters[0].reason.contains("no such customer") && letters[0].record.contains("throws"), "{letters:?}");
+    assert!(
+        letters[0].reason.contains("no such customer") && letters[0].record.contains("throws"),
+        "{letters:?}"
+    );
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn the_end_of_a_worker_is_explained() {
     for (fault, setting, expected) in [
-        ("hangs", "SET 'java.worker.timeout' = '3 s';", ["java.worker.timeout", "Faulty.eval"]),
-        ("grows", "SET 'java.worker.heap-size' = '64 mb';", ["OutOfMemoryError", "'java.worker.heap-size' (64 MiB)"]),
-        ("halts", "", ["the worker for faulty ended unexpectedly", "exit status: 7"]),
-        ("works", "SET 'execution.jvm-options' = '-XX:+Absent';", ["execution.jvm-options", "Absent"]),
+        (
+            "hangs",
+            "SET 'java.worker.timeout' = '3 s';",
+            ["java.worker.timeout", "Faulty.eval"],
+        ),
+        (
+            "grows",
+            "SET 'java.worker.heap-size' = '64 mb';",
+            ["OutOfMemoryError", "'java.worker.heap-size' (64 MiB)"],
+        ),
+        (
+            "halts",
+            "",
+            ["the worker for faulty ended unexpectedly", "exit status: 7"],
+        ),
+        (
+            "works",
+            "SET 'execution.jvm-options' = '-XX:+Absent';",
+            ["execution.jvm-options", "Absent"],
+        ),
     ] {
         run("weir", &format!("{setting}{}", faulty_query(fault)), "2.3").refuses(&expected);
     }
@@ -137,7 +186,11 @@ fn the_example_runs_natively_and_passes_its_test() {
     let directory = tempfile::tempdir().unwrap();
     fs::copy(jar(EXAMPLE, "2.3"), directory.path().join("functions.jar")).unwrap();
     for name in ["orders.csv", "orders.sql", "orders.test.yaml"] {
-        fs::copy(repository().join(EXAMPLE).join(name), directory.path().join(name)).unwrap();
+        fs::copy(
+            repository().join(EXAMPLE).join(name),
+            directory.path().join(name),
+        )
+        .unwrap();
     }
     let run = |arguments: &[&str]| finish(weir().current_dir(directory.path()).args(arguments));
     let said = run(&["sql", "orders.sql", "--format=json"]);
@@ -160,13 +213,22 @@ fn an_application_keeps_its_state_with_a_new_jar() {
          INSERT INTO counts SELECT MAX(mask(e)), COUNT(*) FROM emails GROUP BY e;",
         input.display()
     );
-    for (code, file, expected) in [(EXAMPLE, "1.csv", "[a***@a, 1]"), (PROGRAM, "2.csv", "[hidden, 2]")] {
+    for (code, file, expected) in [
+        (EXAMPLE, "1.csv", "[a***@a, 1]"),
+        (PROGRAM, "2.csv", "[hidden, 2]"),
+    ] {
         fs::copy(jar(code, "2.3"), service.path("functions.jar")).unwrap();
         let said = service.deploy("counts", &script, "");
         said.fine();
         assert!(!said.err.contains(HOSTED), "{}", said.err);
         fs::rename(service.write(file, "ann@a\n"), input.join(file)).unwrap();
-        let printed = || service.app(&["logs", "counts"]).out.contains(expected).then_some(());
+        let printed = || {
+            service
+                .app(&["logs", "counts"])
+                .out
+                .contains(expected)
+                .then_some(())
+        };
         eventually(expected, TIMEOUT, printed).unwrap();
         // Only the state can now count this row.
         fs::remove_file(input.join(file)).unwrap();
@@ -181,18 +243,29 @@ fn a_scala_function_uses_the_scala_of_flink() {
     let mut jars = class_path("1.20");
     jars.push(maven_jar("org.scala-lang:scala-compiler:2.12.20"));
     let mut compiler = Command::new("java");
-    compiler.args(JVM_OPTIONS.split(' ')).arg("-cp").arg(std::env::join_paths(jars).unwrap());
-    compiler.args(["scala.tools.nsc.Main", "-usejavacp", "-d"]).arg(&output);
+    compiler
+        .args(JVM_OPTIONS.split(' '))
+        .arg("-cp")
+        .arg(std::env::join_paths(jars).unwrap());
+    compiler
+        .args(["scala.tools.nsc.Main", "-usejavacp", "-d"])
+        .arg(&output);
     succeed(compiler.arg(repository().join(PROGRAM).join("Twice.scala")));
     let script = "SET 'table.exec.planner' = 'weir'; CREATE FUNCTION twice AS 'Twice' LANGUAGE SCALA; SELECT twice('a') AS s";
-    assert_eq!(run_with_jar(&output, script, "1.20").fine(), "{\"s\":\"a-a\"}\n");
+    assert_eq!(
+        run_with_jar(&output, script, "1.20").fine(),
+        "{\"s\":\"a-a\"}\n"
+    );
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn a_test_replaces_the_table_of_a_connector_jar() {
     install_connectors(&["postgres-cdc"]);
-    let (directory, unused) = (tempfile::tempdir().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (directory, unused) = (
+        tempfile::tempdir().unwrap(),
+        TcpListener::bind("127.0.0.1:0").unwrap(),
+    );
     let script = format!(
         "CREATE FUNCTION mask AS 'example.MaskEmail' USING JAR '{}';
          CREATE TABLE users (e STRING) WITH ('connector' = 'postgres-cdc', 'hostname' = '127.0.0.1', 'port' = '{}', 'username' = 'reader',
@@ -203,6 +276,15 @@ fn a_test_replaces_the_table_of_a_connector_jar() {
     );
     let case = "{name: masks, given: {users: [{e: 'ann@a'}]}, expect: {result: [{e: 'a***@a'}]}}";
     fs::write(directory.path().join("users.sql"), script).unwrap();
-    fs::write(directory.path().join("test.yaml"), format!("application: users.sql\ncases: [{case}]")).unwrap();
-    finish(weir().current_dir(directory.path()).args(["test", "test.yaml"])).fine();
+    fs::write(
+        directory.path().join("test.yaml"),
+        format!("application: users.sql\ncases: [{case}]"),
+    )
+    .unwrap();
+    finish(
+        weir()
+            .current_dir(directory.path())
+            .args(["test", "test.yaml"]),
+    )
+    .fine();
 }

@@ -60,9 +60,15 @@ fn mysql_cdc_feeds_a_native_sink_across_a_kill() {
     let port = database.port.to_string();
     let execute = |statements: &str| {
         let login = "--no-defaults -h 127.0.0.1 -u weir -pweirtest -D shop".split(' ');
-        succeed(Command::new("mariadb").args(login).args(["-P", &port, "-e", statements]));
+        succeed(
+            Command::new("mariadb")
+                .args(login)
+                .args(["-P", &port, "-e", statements]),
+        );
     };
-    execute("CREATE TABLE stock (id INT PRIMARY KEY, amount INT); INSERT INTO stock VALUES (1, 10), (2, 20)");
+    execute(
+        "CREATE TABLE stock (id INT PRIMARY KEY, amount INT); INSERT INTO stock VALUES (1, 10), (2, 20)",
+    );
     let mut service = super::sql::service();
     let output = service.path("totals");
     let script = format!(
@@ -75,7 +81,9 @@ fn mysql_cdc_feeds_a_native_sink_across_a_kill() {
          INSERT INTO totals SELECT SUM(amount) FROM stock;",
         output.display()
     );
-    service.deploy("stock", &script, "checkpoints: {interval: 1s}").fine();
+    service
+        .deploy("stock", &script, "checkpoints: {interval: 1s}")
+        .fine();
     let wait_for = |total: i32| {
         let matches = || {
             let rows = fold_debezium(&read_lines(&output).ok()?).ok()?;

@@ -67,16 +67,6 @@ pub fn service() -> Service {
 
 #[test]
 #[ignore = "long: make test-full"]
-fn the_example_prints_what_its_readme_says_on_flinks_planner() {
-    let script = fs::read_to_string(repository().join(EXAMPLE).join("orders.sql")).unwrap();
-    let said = run(&format!("{ON_FLINK}{script}"), "2.3");
-    assert_eq!(sorted(said.fine()), sorted(&documented_output(EXAMPLE)));
-    let warning = "warning: the script runs on Flink's planner in a JVM, not natively";
-    assert!(said.err.contains(warning), "{}", said.err);
-}
-
-#[test]
-#[ignore = "long: make test-full"]
 fn statements_run_in_order_until_a_mistake() {
     let script = "SET 'execution.runtime-mode' = 'batch'; SET table.local-time-zone = Asia/Tokyo;
 CREATE TABLE t (e STRING) WITH ('connector' = 'filesystem', 'path' = 'DIRECTORY/t', 'format' = 'csv');
@@ -124,12 +114,14 @@ fn scripts_that_need_no_jvm_do_not_start_one() {
         said.err
     );
     without_java("SELECT LENGHT('a')").refuses(&["line 1, column 8", "LENGHT"]);
-    without_java(&format!("{FUNCTION}SELECT mask('a')")).refuses(&["cannot load the jar 'functions.jar'"]);
+    without_java(&format!("{FUNCTION}SELECT mask('a')"))
+        .refuses(&["cannot load the jar 'functions.jar'"]);
     without_java(&format!("{ON_FLINK}{FUNCTION}")).refuses(&[
         "line 1: cannot load the jar 'functions.jar'",
         "does not exist",
     ]);
-    let secret = format!("{ON_FLINK}{FUNCTION}CREATE TABLE t (a INT) WITH ('password' = '${{secret:db}}')");
+    let secret =
+        format!("{ON_FLINK}{FUNCTION}CREATE TABLE t (a INT) WITH ('password' = '${{secret:db}}')");
     without_java(&secret).refuses(&["line 2, column 43: a secret reference is not supported"]);
 }
 
@@ -195,10 +187,16 @@ fn run_submits_a_script_to_a_cluster_and_refuses_a_query() {
         )
     };
     for planner in ["", ON_FLINK] {
-        submit(&format!("{planner}{script}SELECT 1")).refuses(&["line 4, column 1: cannot submit a SELECT"]);
+        submit(&format!("{planner}{script}SELECT 1"))
+            .refuses(&["line 4, column 1: cannot submit a SELECT"]);
         let said = submit(&format!("{planner}{script}"));
         said.fine();
-        assert_eq!(said.err.contains("Flink's planner"), planner == ON_FLINK, "{}", said.err);
+        assert_eq!(
+            said.err.contains("Flink's planner"),
+            planner == ON_FLINK,
+            "{}",
+            said.err
+        );
     }
     let lines = read_lines(&output).unwrap();
     let rows = Vec::from_iter(lines.iter().map(|line| line.trim_matches('"')));
@@ -248,7 +246,11 @@ fn the_prompt_calls_a_java_function() {
     add_jar(home.path(), "2.3");
     let variables = environment().into_iter();
     let variables = Vec::from_iter(variables.map(|(name, value)| format!("{name}='{value}'")));
-    let command = format!("env {} {} sql", variables.join(" "), weir_binary().display());
+    let command = format!(
+        "env {} {} sql",
+        variables.join(" "),
+        weir_binary().display()
+    );
     let terminal = Terminal::start(&command, home.path()).unwrap();
     terminal.enter(FUNCTION.trim(), TIMEOUT);
     terminal.enter("SELECT mask('ann@a');", TIMEOUT);
@@ -271,7 +273,8 @@ fn a_python_session_and_a_deployed_notebook_need_no_local_java() {
         output.display()
     );
     let cells = [FUNCTION, insert.as_str()].map(|sql| serde_json::json!({"cell_type": "code", "metadata": {}, "source": format!("%%sql\n{sql}")}));
-    let notebook = serde_json::json!({"cells": cells, "metadata": {}, "nbformat": 4, "nbformat_minor": 4});
+    let notebook =
+        serde_json::json!({"cells": cells, "metadata": {}, "nbformat": 4, "nbformat_minor": 4});
     service.write("masking.ipynb", notebook.to_string());
     let program = "import sys, weir
 with weir.connect(sys.argv[1]) as session:
@@ -289,5 +292,8 @@ with weir.connect(sys.argv[1]) as session:
     assert_eq!(said.fine(), "a***@a\n");
     assert!(!said.err.contains("Flink's planner"), "{}", said.err);
     let written = || read_lines(&output).ok().filter(|lines| !lines.is_empty());
-    assert_eq!(eventually("a row is committed", TIMEOUT, written).unwrap(), [r#"{"e":"b***@b"}"#]);
+    assert_eq!(
+        eventually("a row is committed", TIMEOUT, written).unwrap(),
+        [r#"{"e":"b***@b"}"#]
+    );
 }

@@ -23,7 +23,11 @@ fn compare(command: impl Fn() -> Command, arguments: &[&str]) -> String {
     let hosted = finish(command().arg("--").args(arguments));
     let native = finish(command().args([NATIVE, "--"]).args(arguments));
     assert!(hosted.fine().contains("+I["), "{}", hosted.out);
-    assert!(!hosted.err.contains("== Engine ==") && !hosted.err.contains(FALLBACK), "{}", hosted.err);
+    assert!(
+        !hosted.err.contains("== Engine ==") && !hosted.err.contains(FALLBACK),
+        "{}",
+        hosted.err
+    );
     assert_eq!(sorted(native.fine()), sorted(&hosted.out), "{}", native.err);
     native.err
 }
@@ -41,12 +45,20 @@ fn queries(line: &str, groups: &[&str]) -> String {
 #[track_caller]
 fn assert_native(line: &str, groups: &[&str]) {
     let messages = queries(line, groups);
-    assert!(messages.contains("== Engine ==\nNative") && !messages.contains(FALLBACK), "{messages}");
+    assert!(
+        messages.contains("== Engine ==\nNative") && !messages.contains(FALLBACK),
+        "{messages}"
+    );
 }
 
 #[track_caller]
 fn assert_says(said: &Said, text: &str) {
-    assert!(said.fine().contains(text) || said.err.contains(text), "{}{}", said.out, said.err);
+    assert!(
+        said.fine().contains(text) || said.err.contains(text),
+        "{}{}",
+        said.out,
+        said.err
+    );
 }
 
 #[test]
@@ -67,7 +79,11 @@ fn operations_and_functions_give_the_same_rows_on_both_lines() {
 #[ignore = "long: make test-full"]
 fn other_jobs_stay_hosted_with_the_reason() {
     let messages = queries("1.20", &["collects", "redefined"]);
-    for part in ["natively: it returns rows", "natively: 'chosen' has changed", "Hosted: 'chosen' has changed"] {
+    for part in [
+        "natively: it returns rows",
+        "natively: 'chosen' has changed",
+        "Hosted: 'chosen' has changed",
+    ] {
         assert!(messages.contains(part), "{messages}");
     }
 }
@@ -80,7 +96,10 @@ fn pyflink_jobs_are_native_unless_they_call_python() {
         install(line);
         let messages = compare(|| local(&script, line), &[]);
         assert_eq!(messages.matches(FALLBACK).count(), 1, "{messages}");
-        assert!(messages.contains("'negated' is written in Python"), "{messages}");
+        assert!(
+            messages.contains("'negated' is written in Python"),
+            "{messages}"
+        );
     }
 }
 
@@ -118,17 +137,30 @@ fn a_job_on_a_cluster_keeps_the_engine_of_its_savepoint() {
     let service = serve("2.3", &[]);
     let submit = |flags: &[&str]| {
         let mut command = service.command(&["run"]);
-        finish(command.arg(jar(PROGRAM, "2.3")).args(flags).envs(environment()))
+        finish(
+            command
+                .arg(jar(PROGRAM, "2.3"))
+                .args(flags)
+                .envs(environment()),
+        )
     };
     let stop = |submitted: &Said| {
         let attempt = || {
-            let said = service.weir(&["stop", submitted.fine().trim(), "--savepoint", "savepoints"]);
+            let said =
+                service.weir(&["stop", submitted.fine().trim(), "--savepoint", "savepoints"]);
             (said.code == Some(0)).then(|| format!("--from-savepoint={}", said.out.trim()))
         };
         eventually("the job runs and can stop", TIMEOUT, attempt).unwrap()
     };
     let (hosted, native) = (stop(&submit(&[])), stop(&submit(&[NATIVE])));
     stop(&submit(&[NATIVE, &native]));
-    submit(&[NATIVE, &native, "--allow-non-restored-state", "--", "stream"]).refuses(&["DataStream", "native SQL operators"]);
+    submit(&[
+        NATIVE,
+        &native,
+        "--allow-non-restored-state",
+        "--",
+        "stream",
+    ])
+    .refuses(&["DataStream", "native SQL operators"]);
     assert_says(&submit(&[NATIVE, &hosted]), HOSTED_STATE);
 }

@@ -86,7 +86,8 @@ fn what_is_not_built_is_refused_by_name() {
     ] {
         on_table(statement).refuses(&[name, "not supported yet"]);
     }
-    on_table("CREATE FUNCTION f AS 'com.example.F'; SELECT f(1);").refuses(&["has no jar", "USING JAR"]);
+    on_table("CREATE FUNCTION f AS 'com.example.F'; SELECT f(1);")
+        .refuses(&["has no jar", "USING JAR"]);
 }
 
 #[test]

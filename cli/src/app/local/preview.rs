@@ -13,8 +13,8 @@ use weir_expr::Zone;
 use weir_session::executor::Table;
 use weir_trial::{SinkTable, Sinks, Style};
 
-use super::{LocalPreview, plan_preview};
 use super::sample::{End, sample};
+use super::{LocalPreview, plan_preview};
 use crate::app::args::{Overrides, duration};
 use crate::args::{OutputFormat, RowFormat};
 use crate::program::ProgramArgs;

@@ -15,11 +15,11 @@ use weir_common::config::Config;
 use weir_connectors::CONNECTORS;
 use weir_dataflow::RowKind;
 use weir_session::preview::Preview;
-use weir_taskmanager::{PythonHost, PythonOptions};
+use weir_taskmanager::{FunctionHost, FunctionOptions};
 use weir_trial::{Case, CaseReport, Outcome, TestFile, Trial, json_lines, junit};
 
-use super::{LocalPreview, plan_preview};
 use super::sample::sample;
+use super::{LocalPreview, plan_preview};
 use crate::app::args::{Overrides, duration};
 use crate::args::OutputFormat;
 use crate::errors;
@@ -140,11 +140,11 @@ impl Runner<'_> {
             recorded.with_context(|| format!("cannot record {}", path.display()))?;
         }
         let (options, runtime) = (
-            PythonOptions::new(self.config),
+            FunctionOptions::new(self.config),
             tokio::runtime::Handle::current(),
         );
         let folder = self.directory.path().join("job");
-        let python = PythonHost::new(&plan.graph, &options, &folder, &self.config.s3, &runtime);
+        let python = FunctionHost::new(&plan.graph, &options, &folder, &self.config.s3, &runtime);
         Ok(tokio::task::block_in_place(|| trial.run(&python))?)
     }
 

@@ -44,7 +44,12 @@ impl JobAccess {
     /// # Errors
     /// If a secret is missing or misplaced, or the job may not use a path.
     pub fn resolve_for_jar(&self, table: &JarTable) -> Result<Options> {
-        self.resolve(Some(&AnyJar), &table.options, jar::direction(table), &Established::default())
+        self.resolve(
+            Some(&AnyJar),
+            &table.options,
+            jar::direction(table),
+            &Established::default(),
+        )
     }
 
     /// The options with which a table is opened. Blocks.

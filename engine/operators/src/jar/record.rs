@@ -65,7 +65,11 @@ mod tests {
 
     #[test]
     fn rows_keep_their_kinds_and_take_the_tables_names() {
-        let rows = batch(&schema(&[("f0", DataType::Utf8)]), "+I a\n-U b\n+U null\n-D c").unwrap();
+        let rows = batch(
+            &schema(&[("f0", DataType::Utf8)]),
+            "+I a\n-U b\n+U null\n-D c",
+        )
+        .unwrap();
         let wanted = schema(&[("name", DataType::Utf8)]);
         let read = round_trip(&rows.slice(1, 3), &wanted).unwrap();
         assert_eq!(read.schema(), wanted);

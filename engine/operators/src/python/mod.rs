@@ -6,7 +6,7 @@
 mod aggregate;
 mod calls;
 mod failures;
-mod relabel;
+pub(crate) mod relabel;
 mod source;
 mod window;
 

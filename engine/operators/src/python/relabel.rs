@@ -26,7 +26,7 @@ pub(super) fn wire_type(data_type: &DataType) -> DataType {
 
 /// # Errors
 /// If the two types have different layouts.
-pub(super) fn relabel(column: &ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
+pub(crate) fn relabel(column: &ArrayRef, data_type: &DataType) -> Result<ArrayRef> {
     match column.data_type() == data_type {
         true => Ok(Arc::clone(column)),
         false => Ok(make_array(relabel_data(column.to_data(), data_type)?)),

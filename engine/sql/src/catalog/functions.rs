@@ -25,7 +25,9 @@ pub(crate) struct Functions {
 
 impl Functions {
     pub fn has_java(&self) -> bool {
-        self.defined.values().any(|function| matches!(function, Function::Java(_)))
+        self.defined
+            .values()
+            .any(|function| matches!(function, Function::Java(_)))
     }
 
     /// The paths of the class path, in order.

@@ -138,11 +138,23 @@ fn a_script_is_hosted_only_for_what_needs_flinks_planner() {
         assert_eq!(examine(native), Ok(None), "{native}");
     }
     for (hosted, expected) in [
-        ("SELECT s, middle(id) FROM t GROUP BY s", "is an aggregate function"),
-        ("CREATE FUNCTION m AS 'x.Missing'; SELECT m(1); ADD JAR 'late.jar'", "no such class"),
+        (
+            "SELECT s, middle(id) FROM t GROUP BY s",
+            "is an aggregate function",
+        ),
+        (
+            "CREATE FUNCTION m AS 'x.Missing'; SELECT m(1); ADD JAR 'late.jar'",
+            "no such class",
+        ),
         ("SET 'some.key' = '1'; SELECT * FROM cdc", "'some.key'"),
-        ("SET 'pipeline.cached-files' = 'a'", "'pipeline.cached-files'"),
-        ("COMPILE PLAN 'p' FOR INSERT INTO lake SELECT id, s FROM t", "a plan file"),
+        (
+            "SET 'pipeline.cached-files' = 'a'",
+            "'pipeline.cached-files'",
+        ),
+        (
+            "COMPILE PLAN 'p' FOR INSERT INTO lake SELECT id, s FROM t",
+            "a plan file",
+        ),
     ] {
         let reason = examine(hosted).unwrap().unwrap().reason;
         assert!(reason.contains(expected), "{hosted}: {reason}");

@@ -74,7 +74,10 @@ pub(super) fn obstacle(
         observed.java = Some(Arc::new(Observed {
             resolver,
             findings: Arc::clone(&findings),
-            jar_count: named.iter().filter(|jar| !jars::is_built_in(&jar.path)).count(),
+            jar_count: named
+                .iter()
+                .filter(|jar| !jars::is_built_in(&jar.path))
+                .count(),
         }));
     }
     // Dropping the syntax trees needs the large stack too.
@@ -101,7 +104,8 @@ fn plan(mut session: Session, statements: &[Spanned], findings: &Findings) -> Re
         match (result, &spanned.statement) {
             (Err(error), _) if !has_mistake => return Err(error.at_location(spanned.start)),
             // A job may only lack a table that an earlier job creates.
-            (Ok(()), _) | (_, Statement::Query(_) | Statement::Insert(_) | Statement::StatementSet(_)) => {}
+            (Ok(()), _)
+            | (_, Statement::Query(_) | Statement::Insert(_) | Statement::StatementSet(_)) => {}
             (Err(_), _) => break,
         }
     }
@@ -118,7 +122,9 @@ fn execute(session: &mut Session, spanned: &Spanned) -> Result<()> {
             let mut inserts = spanned.clone();
             inserts.statement = Statement::StatementSet(compile.inserts.clone());
             match session.execute(&inserts)? {
-                StatementResult::Job(job) if job.graph.java.is_some() => Err(plan_file::with_java()),
+                StatementResult::Job(job) if job.graph.java.is_some() => {
+                    Err(plan_file::with_java())
+                }
                 _ => Ok(()),
             }
         }

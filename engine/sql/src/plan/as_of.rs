@@ -162,7 +162,10 @@ impl Planner<'_> {
         });
         let table = table.with_options(&options);
         if self.functions.class_path.reads(&table) {
-            let what = format!("a lookup join with connector '{}'", scan::connector(&table)?);
+            let what = format!(
+                "a lookup join with connector '{}'",
+                scan::connector(&table)?
+            );
             return Err(scan::in_table(&table, super::java::unsupported(&what)).at(name));
         }
         let rel = scan::looked_up(&table).map_err(|mut error| {

@@ -84,7 +84,9 @@ fn sink_of(table: &Table, class_path: &ClassPath) -> Result<v1::Sink> {
     }
     let (connector, schema) = (connector(table)?, read_schema(&columns));
     if class_path.may_provide(connector) {
-        return Err(refuse(format!("dead letters need a built-in connector, which '{connector}' is not")));
+        return Err(refuse(format!(
+            "dead letters need a built-in connector, which '{connector}' is not"
+        )));
     }
     zone::connectors()
         .describe_sink(connector, &table.options, &schema, &[])
@@ -146,7 +148,9 @@ pub(super) fn sink_in(nodes: &[Node]) -> Option<&v1::Sink> {
 /// What a node sends to the table.
 pub(super) fn of(node: &Node, nodes: &[Node]) -> v1::DeadLetters {
     let reads_updates = match node.kind {
-        _ if sink_in(nodes).is_none() || bridge::is_sink(&node.kind) => return v1::DeadLetters::Unspecified,
+        _ if sink_in(nodes).is_none() || bridge::is_sink(&node.kind) => {
+            return v1::DeadLetters::Unspecified;
+        }
         Kind::Sink(_) if node.inputs.is_empty() => return v1::DeadLetters::Unspecified,
         Kind::Source(_) => node.updating,
         _ => node.inputs.iter().any(|input| nodes[input.from].updating),
@@ -164,7 +168,12 @@ pub(super) fn add_edges(nodes: &[Node], vertices: &[v1::Vertex], edges: &mut Vec
         return;
     };
     for source in sources {
-        if source.chain.iter().flat_map(|operator| &operator.kind).any(bridge::is_sink) {
+        if source
+            .chain
+            .iter()
+            .flat_map(|operator| &operator.kind)
+            .any(bridge::is_sink)
+        {
             continue;
         }
         edges.push(v1::Edge {

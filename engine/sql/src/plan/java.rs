@@ -32,12 +32,24 @@ pub(super) fn explain(graph: &JobGraph) -> String {
             Kind::Sink(sink) => table::reason(&sink.connector, true),
             _ => return None,
         };
-        let names = Vec::from_iter(description.vertices.iter().map(|vertex| vertex.name.as_str()));
-        Some(format!("- {}, because {reason}: [{}]\n", operator.name, names.join("], [")))
+        let names = Vec::from_iter(
+            description
+                .vertices
+                .iter()
+                .map(|vertex| vertex.name.as_str()),
+        );
+        Some(format!(
+            "- {}, because {reason}: [{}]\n",
+            operator.name,
+            names.join("], [")
+        ))
     });
     let functions = functions_of(graph).filter_map(|called| {
         let class = &function::call_of(called)?.class_name;
-        Some(format!("- Function: {}, because it is the class {class}\n", called.name))
+        Some(format!(
+            "- Function: {}, because it is the class {class}\n",
+            called.name
+        ))
     });
     let mut lines: Vec<String> = tables.chain(functions).collect();
     lines.sort_unstable();

@@ -394,7 +394,8 @@ impl Lowering {
             bounded: scan.bounded,
         };
         if let Some(mut jar) = scan.jar.as_deref().cloned() {
-            jar.table.get_or_insert_default().columns = read.into_iter().map(|column| column.name).collect();
+            jar.table.get_or_insert_default().columns =
+                read.into_iter().map(|column| column.name).collect();
             bridge::attach(&mut node, jar);
         }
         Ok(node)

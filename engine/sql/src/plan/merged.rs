@@ -63,7 +63,9 @@ fn check_order(earlier: &[SinkPlan], plan: &SinkPlan) -> Result<()> {
                         weir_connectors_api::paths_overlap(read, written)
                     }
                     ("jdbc", ..) => same("url") && same("table-name"),
-                    ("iceberg", ..) => ["uri", "warehouse", "catalog-database", "catalog-table"].into_iter().all(same),
+                    ("iceberg", ..) => ["uri", "warehouse", "catalog-database", "catalog-table"]
+                        .into_iter()
+                        .all(same),
                     ("kafka" | "upsert-kafka", ..) => same("topic"),
                     _ => false,
                 }

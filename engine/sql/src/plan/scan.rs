@@ -34,7 +34,11 @@ impl Planner<'_> {
                 return scan(&readable, self.changes_repeat, None);
             }
             let table = iceberg::with_catalog_options(self.catalog, &path, readable)?;
-            scan(&table, self.changes_repeat, Some(class_path.source(&table, &path)?))
+            scan(
+                &table,
+                self.changes_repeat,
+                Some(class_path.source(&table, &path)?),
+            )
         });
         let rel = rel.map_err(|mut error| {
             // Positions in a table's expressions and in a view's query are of another statement.
@@ -80,7 +84,10 @@ pub(super) fn watermark_inputs(table: &Table) -> Result<BTreeSet<String>> {
     let (columns, projection, watermark) = resolve(table, &read_columns(table))?;
     let mut names = BTreeSet::new();
     for place in watermark.iter().flat_map(inputs_of) {
-        python::refuse(&projection[place], "the watermark of a connector from a jar")?;
+        python::refuse(
+            &projection[place],
+            "the watermark of a connector from a jar",
+        )?;
         names.insert(columns[place].name.clone());
     }
     Ok(names)

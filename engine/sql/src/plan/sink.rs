@@ -54,7 +54,8 @@ impl SinkPlan {
     pub fn needs_update_before(&self) -> bool {
         let wanted = BTreeSet::from_iter(&self.primary_key);
         let keys = super::keys::upsert_keys(&self.rel);
-        self.accepts == Accepts::All || !(self.is_keyed() && keys.iter().any(|key| BTreeSet::from_iter(key) == wanted))
+        self.accepts == Accepts::All
+            || !(self.is_keyed() && keys.iter().any(|key| BTreeSet::from_iter(key) == wanted))
     }
 }
 
@@ -80,7 +81,14 @@ pub(super) fn plan(
     let table = iceberg::with_catalog_options(catalog, &path, table.with_options(&insert.options));
     let table = table.map_err(at_target)?;
     let columns = written_columns(&table);
-    let rel = align(&table, insert, query, &columns, nested_enforcer::of(options)).map_err(at_target)?;
+    let rel = align(
+        &table,
+        insert,
+        query,
+        &columns,
+        nested_enforcer::of(options),
+    )
+    .map_err(at_target)?;
     let key = primary_key(&table, &columns, rel.updating).map_err(at_target)?;
     let rel = super::optimized(options, &rel)?;
     // Materialization turns insertions into updates.
@@ -88,13 +96,20 @@ pub(super) fn plan(
         || options.get("table.exec.sink.upsert-materialize") == Some("FORCE");
     let has_updates = rel.updating || (is_forced && !key.is_empty());
     let class_path = ClassPath::new(catalog, options);
-    let jar = class_path.writes(&table, rel.updating).then(|| class_path.sink(&table, &path, has_updates));
+    let jar = class_path
+        .writes(&table, rel.updating)
+        .then(|| class_path.sink(&table, &path, has_updates));
     jar.transpose()
         .and_then(|jar| target(&table, rel, key, jar))
         .map_err(at_target)
 }
 
-fn target(table: &Table, rel: RelRef, primary_key: Vec<usize>, jar: Option<Jar>) -> Result<SinkPlan> {
+fn target(
+    table: &Table,
+    rel: RelRef,
+    primary_key: Vec<usize>,
+    jar: Option<Jar>,
+) -> Result<SinkPlan> {
     let table = &super::scan::for_operator(table, jar.as_ref())?;
     let columns = written_columns(table);
     let positions: Vec<u32> = super::encode::indexes(&primary_key);
@@ -102,7 +117,12 @@ fn target(table: &Table, rel: RelRef, primary_key: Vec<usize>, jar: Option<Jar>)
     let description = match &jar {
         Some(jar) => java::table::sink_description(jar, &primary_key),
         None => super::zone::connectors()
-            .describe_sink(connector, &table.options, &read_schema(&columns), &positions)
+            .describe_sink(
+                connector,
+                &table.options,
+                &read_schema(&columns),
+                &positions,
+            )
             .map_err(|error| in_table(table, SqlError::new(error.to_string())))?,
     };
     Ok(SinkPlan {

@@ -10,7 +10,10 @@ pub fn functions_of(graph: &JobGraph) -> impl Iterator<Item = &v1::PythonFunctio
     functions_in(graph, Language::Python)
 }
 
-pub(crate) fn functions_in(graph: &JobGraph, language: Language) -> impl Iterator<Item = &v1::PythonFunction> {
+pub(crate) fn functions_in(
+    graph: &JobGraph,
+    language: Language,
+) -> impl Iterator<Item = &v1::PythonFunction> {
     let kinds = operators(graph).flat_map(|operator| &operator.kind);
     let functions = kinds.flat_map(Kind::python_functions);
     functions.filter(move |function| Language::of(function) == language)
@@ -35,9 +38,15 @@ pub fn check_graph(graph: &JobGraph) -> Result<()> {
             _ => functions.len(),
         };
         let invalid = |reason| SqlError::new(format!("operator '{}' {reason}", operator.name));
-        let has = |language| functions.iter().any(|function| Language::of(function) == language);
+        let has = |language| {
+            functions
+                .iter()
+                .any(|function| Language::of(function) == language)
+        };
         if has(Language::Java) && (graph.format_version < 3 || graph.java.is_none()) {
-            return Err(invalid("requires job graph format 3 and a Java environment"));
+            return Err(invalid(
+                "requires job graph format 3 and a Java environment",
+            ));
         }
         if mixes_languages(kind) {
             return Err(invalid("calls both Java and Python functions"));
@@ -64,16 +73,25 @@ pub fn check_graph(graph: &JobGraph) -> Result<()> {
     let environment = graph.python.iter();
     let files = environment.flat_map(|it| it.files.iter().chain(&it.packages));
     let jars = graph.java.iter().flat_map(|java| &java.jars);
-    files.chain(pickles).chain(jars).try_for_each(check_artifact)
+    files
+        .chain(pickles)
+        .chain(jars)
+        .try_for_each(check_artifact)
 }
 
 /// Each step of a source has a worker of its own.
 fn mixes_languages(operator: &Kind) -> bool {
     if let Kind::Source(source) = operator {
-        return source.python_steps.iter().flat_map(|step| &step.kind).any(mixes_languages);
+        return source
+            .python_steps
+            .iter()
+            .flat_map(|step| &step.kind)
+            .any(mixes_languages);
     }
     let functions = operator.python_functions();
-    functions.windows(2).any(|pair| Language::of(pair[0]) != Language::of(pair[1]))
+    functions
+        .windows(2)
+        .any(|pair| Language::of(pair[0]) != Language::of(pair[1]))
 }
 
 fn is_runnable(function: &v1::PythonFunction, operator: &Kind) -> bool {

@@ -20,7 +20,10 @@ impl Session {
     /// serialized object, or empty for a new one.
     pub fn register_java_function(&mut self, name: &str, class_name: &str, instance: Vec<u8>) {
         let defined = &mut self.catalog.functions_mut().defined;
-        defined.insert(FunctionKey::system(name), Function::java(class_name, instance));
+        defined.insert(
+            FunctionKey::system(name),
+            Function::java(class_name, instance),
+        );
     }
 
     pub(super) fn add_jar(&mut self, path: &str) -> Result<String> {
@@ -53,9 +56,15 @@ impl Session {
             return Vec::new();
         }
         let warning = |path: String| {
-            format!("the jar '{path}' is not loaded, because the job uses no Java function or connector")
+            format!(
+                "the jar '{path}' is not loaded, because the job uses no Java function or connector"
+            )
         };
-        functions.jars(&self.options).into_iter().map(warning).collect()
+        functions
+            .jars(&self.options)
+            .into_iter()
+            .map(warning)
+            .collect()
     }
 }
 

@@ -49,16 +49,23 @@ pub async fn skip_record(
     let check = |source: &v1::Source| {
         if source.jar.is_some() {
             let connector = &source.connector;
-            return Err(Refusal::Invalid(format!("the connector '{connector}' runs in a JVM and cannot skip records")));
+            return Err(Refusal::Invalid(format!(
+                "the connector '{connector}' runs in a JVM and cannot skip records"
+            )));
         }
-        let checked = call.leader.connectors.check_skipped_record(source, &position);
+        let checked = call
+            .leader
+            .connectors
+            .check_skipped_record(source, &position);
         checked.map_err(|error| Refusal::Invalid(error.to_string()))
     };
     let checks = sources(&plan).map(|(_, source)| (source.table.as_str(), check(source)));
     let table = choose_table(checks.collect(), &request.table).map_err(refused)?;
     let chosen = sources(&plan).find(|(_, source)| source.table == table && check(source).is_ok());
     let record = v1::SkippedRecord {
-        origin_sha256: chosen.map(|(_, source)| origin_sha256(source)).unwrap_or_default(),
+        origin_sha256: chosen
+            .map(|(_, source)| origin_sha256(source))
+            .unwrap_or_default(),
         table,
         position: Some(position),
     };

@@ -267,7 +267,9 @@ impl Rewind {
         let sinks: BTreeSet<_> = operators
             .filter_map(|operator| match &operator.kind {
                 Some(v1::operator::Kind::Sink(sink)) => Some(sink.table.as_str()),
-                Some(v1::operator::Kind::Hosted(it)) if it.sink && graph.hosted.is_some() => Some(operator.name.as_str()),
+                Some(v1::operator::Kind::Hosted(it)) if it.sink && graph.hosted.is_some() => {
+                    Some(operator.name.as_str())
+                }
                 _ => None,
             })
             .collect();

@@ -2,7 +2,7 @@
 
 use tonic::Status;
 use weir_proto::v1;
-use weir_sql::java::HostedScript;
+use weir_sql::java::{HostedScript, PLANNER, requires_native};
 use weir_sql::options::current_key;
 
 use super::{Recovery, unreadable};
@@ -15,7 +15,16 @@ const CHECKPOINTS: &str = weir_common::storage_layout::JOB_CHECKPOINTS;
 
 /// Programs written for a managed service leave these directories to the cluster.
 pub fn fill_directories(leader: &Leadership, graph: &mut v1::JobGraph) -> Result<(), Status> {
-    if graph.hosted.is_none() || hosted::is_batch(graph) {
+    // A table program that has chosen Weir's planner.
+    let is_native_program = graph
+        .options
+        .get(PLANNER)
+        .is_some_and(|planner| requires_native(planner))
+        && graph
+            .checkpoint
+            .as_ref()
+            .is_some_and(|checkpoint| checkpoint.interval_ms > 0);
+    if !(graph.hosted.is_some() || is_native_program) || hosted::is_batch(graph) {
         return Ok(());
     }
     let checkpoint = graph.checkpoint.get_or_insert_default();

@@ -36,11 +36,13 @@ pub async fn resolve(
         None => source.code.file.clone().unwrap_or_default(),
         Some(script) => {
             if !source.is_hosted {
-                let hosted = hosting(site, spec, &source.python, java, script, stays_hosted).await?;
+                let hosted =
+                    hosting(site, spec, &source.python, java, script, stays_hosted).await?;
                 if let Some(mut hosted) = hosted {
                     check_state(&hosted, state)?;
                     if stays_hosted && state.is_none() {
-                        "the same script did so in the previous deployment".clone_into(&mut hosted.reason);
+                        "the same script did so in the previous deployment"
+                            .clone_into(&mut hosted.reason);
                     }
                     jars = complete_jars(site, &hosted, jars, state).await?;
                     warning = Some(hosted.warning());
@@ -78,7 +80,11 @@ pub fn stays_hosted(
         && latest.is_some_and(|latest| {
             latest.plan.hosted.is_some()
                 && latest.version.code_sha256 == source.sha256()
-                && latest.version.spec.as_ref().is_some_and(|old| old.settings.get(PLANNER) == spec.settings.get(PLANNER))
+                && latest
+                    .version
+                    .spec
+                    .as_ref()
+                    .is_some_and(|old| old.settings.get(PLANNER) == spec.settings.get(PLANNER))
         })
 }
 
@@ -102,9 +108,16 @@ pub async fn hosting(
 }
 
 /// Whether a client has sent jars although the script names none that a native job would load.
-async fn has_own_class_path(site: &Site<'_>, spec: &v1::ApplicationSpec, source: &Source, script: &str) -> Result<bool, Status> {
+async fn has_own_class_path(
+    site: &Site<'_>,
+    spec: &v1::ApplicationSpec,
+    source: &Source,
+    script: &str,
+) -> Result<bool, Status> {
     let was_native = !source.code.java_sha256.is_empty();
-    Ok(!was_native && !source.code.jars.is_empty() && jars::named(site, spec, script).await?.is_empty())
+    Ok(!was_native
+        && !source.code.jars.is_empty()
+        && jars::named(site, spec, script).await?.is_empty())
 }
 
 /// The later check of the state refuses this too, but cannot say why the script is hosted.
@@ -117,8 +130,11 @@ fn check_state(script: &HostedScript, state: Option<&State>) -> Result<(), Statu
         state.origin,
         script.warning()
     );
-    let remedy = Action::SkipState.worded("to start without any state, run `weir app deploy --no-state`");
-    Err(refusal_status(Problem::new(ErrorCode::IncompatibleState, message).with_remedy(remedy)))
+    let remedy =
+        Action::SkipState.worded("to start without any state, run `weir app deploy --no-state`");
+    Err(refusal_status(
+        Problem::new(ErrorCode::IncompatibleState, message).with_remedy(remedy),
+    ))
 }
 
 /// Adds the jars in S3 to those that were sent.
@@ -168,13 +184,33 @@ mod tests {
 
     #[test]
     fn without_state_only_an_unchanged_script_stays_hosted() {
-        let source = |script: &str| Source { script: Some(script.to_owned()), ..Default::default() };
-        let (spec, record) = (v1::ApplicationSpec::default(), v1::ApplicationRecord::default());
-        let version = v1::ApplicationVersion { spec: Some(spec.clone()), code_sha256: source("old").sha256(), ..Default::default() };
-        let plan = v1::JobGraph { hosted: Some(Default::default()), ..Default::default() };
-        let latest = Latest { record: &record, version: &version, plan };
+        let source = |script: &str| Source {
+            script: Some(script.to_owned()),
+            ..Default::default()
+        };
+        let (spec, record) = (
+            v1::ApplicationSpec::default(),
+            v1::ApplicationRecord::default(),
+        );
+        let version = v1::ApplicationVersion {
+            spec: Some(spec.clone()),
+            code_sha256: source("old").sha256(),
+            ..Default::default()
+        };
+        let plan = v1::JobGraph {
+            hosted: Some(Default::default()),
+            ..Default::default()
+        };
+        let latest = Latest {
+            record: &record,
+            version: &version,
+            plan,
+        };
         let stays = |script: &str, kind: Kind| {
-            let restore = v1::Restore { kind: kind.into(), ..Default::default() };
+            let restore = v1::Restore {
+                kind: kind.into(),
+                ..Default::default()
+            };
             stays_hosted(&spec, &source(script), (&restore, None), Some(&latest))
         };
         assert!(stays("old", Kind::Latest));

@@ -12,7 +12,11 @@ use super::transfer::{file_name, s3_path};
 use crate::job::planning::plan_in_background;
 
 /// The jars that a native plan of the script may load.
-pub async fn named(site: &Site<'_>, spec: &v1::ApplicationSpec, script: &str) -> Result<Vec<Jar>, Status> {
+pub async fn named(
+    site: &Site<'_>,
+    spec: &v1::ApplicationSpec,
+    script: &str,
+) -> Result<Vec<Jar>, Status> {
     let (script, defaults, properties) = (script.to_owned(), site.defaults(spec), properties(spec));
     let list = move |_| script_jars(&script, &defaults, Some(&properties));
     plan_in_background(site.leader, &site.profile.grant(), list).await
@@ -24,7 +28,9 @@ pub fn by_path(named: &[Jar], sent: &[v1::Artifact]) -> BTreeMap<String, v1::Art
     let local = named.iter().filter(|jar| s3_path(&jar.path).is_none());
     let matched = local.filter_map(|jar| {
         let name = file_name(jar.path.trim_start_matches("file:"));
-        let index = unmatched.iter().position(|artifact| artifact.name == name)?;
+        let index = unmatched
+            .iter()
+            .position(|artifact| artifact.name == name)?;
         Some((jar.path.clone(), unmatched.remove(index)))
     });
     matched.collect()
@@ -37,9 +43,22 @@ mod tests {
 
     #[test]
     fn local_jars_are_matched_by_file_name_and_order() {
-        let paths = ["s3://code/f.jar", "b/f.jar", "absent.jar", "file:///a/f.jar", "file:g.jar"];
-        let named = paths.map(|path| Jar { path: path.to_owned(), line: None });
-        let sent = [describe("g.jar", b"g"), describe("f.jar", b"b"), describe("f.jar", b"a")];
+        let paths = [
+            "s3://code/f.jar",
+            "b/f.jar",
+            "absent.jar",
+            "file:///a/f.jar",
+            "file:g.jar",
+        ];
+        let named = paths.map(|path| Jar {
+            path: path.to_owned(),
+            line: None,
+        });
+        let sent = [
+            describe("g.jar", b"g"),
+            describe("f.jar", b"b"),
+            describe("f.jar", b"a"),
+        ];
         let matched = by_path(&named, &sent);
         let expected = [None, Some(&sent[1]), None, Some(&sent[2]), Some(&sent[0])];
         assert_eq!(paths.map(|path| matched.get(path)), expected);

@@ -134,12 +134,16 @@ impl ProgramCandidate<'_> {
         let mut graph = programs::plan(planner, program.clone()).await?;
         remove_restore_options(&mut graph, &program).map_err(invalid)?;
         if graph.python.is_some() || graph.replay.is_some() {
-            return Err(Status::internal("main() has produced a job that no program can build"));
+            return Err(Status::internal(
+                "main() has produced a job that no program can build",
+            ));
         }
         if let Some(job) = &mut graph.hosted {
             let given = program.settings.remove(PARALLELISM_SETTING);
             (graph.options).extend(given.map(|value| (PLANNED_PARALLELISM.to_owned(), value)));
-            uploads.take_all(hosted::artifacts_mut(job).collect()).await?;
+            uploads
+                .take_all(hosted::artifacts_mut(job).collect())
+                .await?;
         }
         if let Some(java) = &mut graph.java {
             uploads.take_all(java.jars.iter_mut().collect()).await?;

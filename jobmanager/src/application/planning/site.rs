@@ -62,19 +62,37 @@ impl<'a> Site<'a> {
     pub fn defaults(&self, spec: &v1::ApplicationSpec) -> SessionDefaults {
         let mut options = self.leader.config.job_defaults.clone();
         options.extend(spec.settings.clone());
-        SessionDefaults { connectors: self.leader.connectors, default_parallelism: 0, options }
+        SessionDefaults {
+            connectors: self.leader.connectors,
+            default_parallelism: 0,
+            options,
+        }
     }
 
     /// Knows the source's jars, and the answers that are stored with it.
-    pub async fn java<'s>(&'s self, spec: &'s v1::ApplicationSpec, source: &Source) -> Result<Java<'s>, Status> {
+    pub async fn java<'s>(
+        &'s self,
+        spec: &'s v1::ApplicationSpec,
+        source: &Source,
+    ) -> Result<Java<'s>, Status> {
         let mut bundle = source.java.clone();
         bundle.flink_version.clone_from(&spec.flink_version);
-        if let Some(script) = &source.script && !source.code.jars.is_empty() {
+        if let Some(script) = &source.script
+            && !source.code.jars.is_empty()
+        {
             let named = jars::named(self, spec, script).await.map_err(as_bad_code)?;
             bundle.jars.extend(jars::by_path(&named, &source.code.jars));
         }
-        let requester = Requester::Application { tenant: self.task_managers(spec).tenant, uploads: &self.uploads };
-        Ok(Java::new(self.leader, requester, bundle, source.artifacts.stored.clone()))
+        let requester = Requester::Application {
+            tenant: self.task_managers(spec).tenant,
+            uploads: &self.uploads,
+        };
+        Ok(Java::new(
+            self.leader,
+            requester,
+            bundle,
+            source.artifacts.stored.clone(),
+        ))
     }
 
     pub fn version(
@@ -157,7 +175,7 @@ impl<'a> Site<'a> {
                     spec,
                     script,
                     python: &source.python,
-            java: &java,
+                    java: &java,
                     key_groups: state.and_then(State::key_groups),
                 };
                 candidate.plan(latest).await
@@ -230,7 +248,9 @@ pub async fn plan_stored(
     let spec = version.spec.clone().unwrap_or_default();
     source.inspect_python(&site, &spec).await?;
     let start = (restore, state.as_ref());
-    let planned = site.plan(&spec, &mut source, start, current.as_ref()).await?;
+    let planned = site
+        .plan(&spec, &mut source, start, current.as_ref())
+        .await?;
     site.profile
         .check_graph(&planned.plan.graph)
         .await
@@ -249,7 +269,9 @@ pub async fn plan_stored(
         tracing::warn!(application = name, "version {number}: {warning}");
     }
     let (mut summary, mut artifacts) = planned.into_parts(current.as_ref());
-    if source.code.python_sha256 != version.python_sha256() || source.code.java_sha256 != version.java_sha256() {
+    if source.code.python_sha256 != version.python_sha256()
+        || source.code.java_sha256 != version.java_sha256()
+    {
         summary.python_sha256 = Some(source.code.python_sha256);
         summary.java_sha256 = Some(source.code.java_sha256);
         artifacts.merge(source.artifacts);

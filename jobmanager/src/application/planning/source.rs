@@ -77,14 +77,17 @@ impl Source {
                 ));
             }
             let (record, version) = site.version(request.python_from_version)?;
-            python = Some(load_bundle(site.leader, record, version, version.python_sha256()).await?);
+            python =
+                Some(load_bundle(site.leader, record, version, version.python_sha256()).await?);
         }
         let mut source = match (program, chosen.or(program_kind(&spec.code))) {
             (Some(_), _) if !content.is_empty() => {
                 return Err(invalid("set either 'code' or 'program', not both"));
             }
             (Some(program), _) => Self::of_uploads(site, program).await?,
-            _ if request.defer_checks && content.is_empty() && spec.code.is_empty() => Self::default(),
+            _ if request.defer_checks && content.is_empty() && spec.code.is_empty() => {
+                Self::default()
+            }
             (None, None | Some(Kind::Sql)) => {
                 let content = read_script(site, spec, content).await?;
                 Self::of_script(file_name(&spec.code), content)?
@@ -96,16 +99,25 @@ impl Source {
         }
         source.set_python(python.unwrap_or_default());
         if request.python_from_version != 0 && source.code.jars.is_empty() {
-            source.inherit_jars(site, spec, request.python_from_version).await?;
+            source
+                .inherit_jars(site, spec, request.python_from_version)
+                .await?;
         }
         if is_described {
             return Ok(source);
         }
-        source.with_python_sources(site, spec, Known::OfOtherScript).await
+        source
+            .with_python_sources(site, spec, Known::OfOtherScript)
+            .await
     }
 
     /// Takes those of a version's uploaded jars that the script names.
-    async fn inherit_jars(&mut self, site: &Site<'_>, spec: &v1::ApplicationSpec, number: u64) -> Result<(), Status> {
+    async fn inherit_jars(
+        &mut self,
+        site: &Site<'_>,
+        spec: &v1::ApplicationSpec,
+        number: u64,
+    ) -> Result<(), Status> {
         let (record, version) = site.version(number)?;
         let earlier = version.code.as_ref().filter(|code| !code.jars.is_empty());
         let (Some(script), Some(earlier)) = (&self.script, earlier) else {
@@ -113,8 +125,12 @@ impl Source {
         };
         let named = jars::named(site, spec, script).await?;
         let mut matched = jars::by_path(&named, &earlier.jars);
-        self.code.jars = named.iter().filter_map(|jar| matched.remove(&jar.path)).collect();
-        self.artifacts.stored = StoredFiles::new(&record.directory_of(version), self.code.jars.iter());
+        self.code.jars = named
+            .iter()
+            .filter_map(|jar| matched.remove(&jar.path))
+            .collect();
+        self.artifacts.stored =
+            StoredFiles::new(&record.directory_of(version), self.code.jars.iter());
         Ok(())
     }
 
@@ -129,14 +145,19 @@ impl Source {
         };
         let mut source = Self::of_stored(leader, code, &directory).await?;
         source.set_python(load_bundle(leader, record, version, version.python_sha256()).await?);
-        let java: v1::JavaBundle = load_bundle(leader, record, version, version.java_sha256()).await?;
+        let java: v1::JavaBundle =
+            load_bundle(leader, record, version, version.java_sha256()).await?;
         let jars = StoredFiles::new(&directory, java.jars.values());
         source.set_java(java, jars);
         Ok(source)
     }
 
     /// Reads the code if it is a script.
-    async fn of_stored(leader: &Leadership, code: v1::ApplicationCode, directory: &str) -> Result<Self, Status> {
+    async fn of_stored(
+        leader: &Leadership,
+        code: v1::ApplicationCode,
+        directory: &str,
+    ) -> Result<Self, Status> {
         let Some(file) = code.file.as_ref().filter(|_| code.kind() == Kind::Sql) else {
             return Ok(Self::of_files(code, directory));
         };
@@ -215,7 +236,8 @@ impl Source {
         content: Bytes,
     ) -> Result<Self, Status> {
         let (mut file, md5) = if content.is_empty() {
-            let object = Object::open(site.leader, &site.profile, &spec.code, &spec.code_version).await?;
+            let object =
+                Object::open(site.leader, &site.profile, &spec.code, &spec.code_version).await?;
             object.upload(site.uploads()?).await?
         } else {
             let md5 = transfer::md5_of(&content);
@@ -332,7 +354,9 @@ pub async fn describe(
 /// An empty bundle has no file and an empty hash.
 fn replace_bundle(artifacts: &mut Artifacts, hash: &mut String, bundle: &impl Message) {
     let replaced = std::mem::take(hash);
-    artifacts.files.retain(|file| replaced.is_empty() || storage::sha256(file) != replaced);
+    artifacts
+        .files
+        .retain(|file| replaced.is_empty() || storage::sha256(file) != replaced);
     let content = Bytes::from(bundle.encode_to_vec());
     if !content.is_empty() {
         *hash = storage::sha256(&content);
@@ -352,7 +376,9 @@ async fn load_bundle<Bundle: Message + Default>(
     let content = storage::load_file(&leader.s3, &record.directory_of(version), hash).await?;
     Bundle::decode(content).map_err(|error| {
         let number = version.number;
-        Status::data_loss(format!("the bundle {hash} of version {number} is corrupt: {error}"))
+        Status::data_loss(format!(
+            "the bundle {hash} of version {number} is corrupt: {error}"
+        ))
     })
 }
 

@@ -31,7 +31,12 @@ pub struct Object<'a> {
 
 impl<'a> Object<'a> {
     /// An empty `version_id` means the latest version.
-    pub async fn open(leader: &Leadership, profile: &Profile<'_>, url: &'a str, version_id: &str) -> Result<Self, Status> {
+    pub async fn open(
+        leader: &Leadership,
+        profile: &Profile<'_>,
+        url: &'a str,
+        version_id: &str,
+    ) -> Result<Self, Status> {
         let Some(path) = s3_path(url) else {
             return Err(invalid(
                 "the code is empty; a client must send its content unless it is at an s3:// URL",

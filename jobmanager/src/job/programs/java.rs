@@ -27,9 +27,15 @@ use crate::raft::meta::version::CLUSTER_VERSION_3;
 /// On whose behalf a script is planned.
 pub enum Requester<'a> {
     /// For a plain job. The profile is as the caller has named it.
-    Caller { principal: &'a Principal, profile: &'a str },
+    Caller {
+        principal: &'a Principal,
+        profile: &'a str,
+    },
     /// Its right to the profile is already checked.
-    Application { tenant: Tenant<'a>, uploads: &'a Result<Uploads, Status> },
+    Application {
+        tenant: Tenant<'a>,
+        uploads: &'a Result<Uploads, Status>,
+    },
 }
 
 /// The Java code of one script. Nothing is checked, read or started until the planner asks.
@@ -52,29 +58,52 @@ struct Known {
 
 impl<'a> Java<'a> {
     /// Jars that `files` lacks are looked for among the requester's uploads.
-    pub fn new(leader: &'a Arc<Leadership>, requester: Requester<'a>, mut bundle: v1::JavaBundle, files: StoredFiles) -> Self {
+    pub fn new(
+        leader: &'a Arc<Leadership>,
+        requester: Requester<'a>,
+        mut bundle: v1::JavaBundle,
+        files: StoredFiles,
+    ) -> Self {
         let earlier_answers = std::mem::take(&mut bundle.answers);
         Self {
             leader,
             requester,
             earlier_answers,
-            known: Mutex::new(Known { bundle, files, ..Known::default() }),
+            known: Mutex::new(Known {
+                bundle,
+                files,
+                ..Known::default()
+            }),
         }
     }
 
-    pub fn of_caller(leader: &'a Arc<Leadership>, principal: &'a Principal, profile: &'a str, mut bundle: v1::JavaBundle) -> Self {
+    pub fn of_caller(
+        leader: &'a Arc<Leadership>,
+        principal: &'a Principal,
+        profile: &'a str,
+        mut bundle: v1::JavaBundle,
+    ) -> Self {
         bundle.answers.clear();
         // The same script runs on a cluster and locally.
         let profile = if leader.is_embedded { "" } else { profile };
-        Self::new(leader, Requester::Caller { principal, profile }, bundle, StoredFiles::default())
+        Self::new(
+            leader,
+            Requester::Caller { principal, profile },
+            bundle,
+            StoredFiles::default(),
+        )
     }
 
     /// What it takes to plan the script again without a JVM, and where its jars are.
     pub fn into_bundle(self) -> (v1::JavaBundle, StoredFiles) {
         let is_supported = self.check_cluster_version().is_ok();
-        let Known { mut bundle, files, .. } = self.known.into_inner();
+        let Known {
+            mut bundle, files, ..
+        } = self.known.into_inner();
         // The cause of a mistake, such as a missing secret, can go away.
-        bundle.answers.retain(|_, answer| !matches!(answer.result, Some(v1::java_answer::Result::Mistake(_))));
+        bundle.answers.retain(|_, answer| {
+            !matches!(answer.result, Some(v1::java_answer::Result::Mistake(_)))
+        });
         if !is_supported || (bundle.jars.is_empty() && bundle.answers.is_empty()) {
             bundle = v1::JavaBundle::default();
         }
@@ -90,7 +119,12 @@ impl<'a> Java<'a> {
         let (resolver, mut requests) = relay::channel();
         // Until a rolling upgrade is complete, a script that needs Java is hosted.
         let java = self.check_cluster_version().is_ok().then_some(resolver);
-        let plan = move |environment: Environment| plan(Environment { java, ..environment });
+        let plan = move |environment: Environment| {
+            plan(Environment {
+                java,
+                ..environment
+            })
+        };
         let mut planning = pin!(plan_in_background(self.leader, grant, plan));
         loop {
             let request = tokio::select! {
@@ -116,10 +150,16 @@ impl<'a> Java<'a> {
         }
         let profile = self.profile()?;
         if transfer::s3_path(path).is_none() {
-            let reason = format!("the script needs the jar '{path}', which was not sent with it; name the jar by an s3:// URL");
+            let reason = format!(
+                "the script needs the jar '{path}', which was not sent with it; name the jar by an s3:// URL"
+            );
             return Err(match self.requester {
-                Requester::Caller { .. } => Status::invalid_argument(format!("{reason}, or submit it with `weir run SCRIPT`")),
-                Requester::Application { .. } => transfer::invalid(format!("{reason}, or deploy a local script with `weir app deploy`")),
+                Requester::Caller { .. } => Status::invalid_argument(format!(
+                    "{reason}, or submit it with `weir run SCRIPT`"
+                )),
+                Requester::Application { .. } => transfer::invalid(format!(
+                    "{reason}, or deploy a local script with `weir app deploy`"
+                )),
             });
         }
         let uploads = self.uploads()?;
@@ -134,10 +174,17 @@ impl<'a> Java<'a> {
         let mut known = self.known.lock().await;
         let environment = question.environment.get_or_insert_default();
         if environment.flink_version.is_empty() {
-            environment.flink_version.clone_from(&known.bundle.flink_version);
+            environment
+                .flink_version
+                .clone_from(&known.bundle.flink_version);
         }
         let key = question_key(&question);
-        let cached = known.bundle.answers.get(&key).or(self.earlier_answers.get(&key)).cloned();
+        let cached = known
+            .bundle
+            .answers
+            .get(&key)
+            .or(self.earlier_answers.get(&key))
+            .cloned();
         let answer = match cached {
             Some(answer) => answer,
             None => self.ask_task_manager(&mut known, question).await?,
@@ -146,14 +193,30 @@ impl<'a> Java<'a> {
         Ok(answer)
     }
 
-    async fn ask_task_manager(&self, known: &mut Known, mut question: v1::JavaQuestion) -> Result<v1::JavaAnswer, Status> {
+    async fn ask_task_manager(
+        &self,
+        known: &mut Known,
+        mut question: v1::JavaQuestion,
+    ) -> Result<v1::JavaAnswer, Status> {
         let (profile, owner) = (self.profile()?, JobId::random());
-        self.stage(known, question.environment.get_or_insert_default()).await?;
+        self.stage(known, question.environment.get_or_insert_default())
+            .await?;
         let tenant = match self.requester {
             Requester::Application { tenant, .. } => tenant,
-            Requester::Caller { .. } => Tenant { owner: owner.as_str(), profile: &profile.name, is_dedicated: false },
+            Requester::Caller { .. } => Tenant {
+                owner: owner.as_str(),
+                profile: &profile.name,
+                is_dedicated: false,
+            },
         };
-        inspect_java(Planner { leader: self.leader, tenant }, question).await
+        inspect_java(
+            Planner {
+                leader: self.leader,
+                tenant,
+            },
+            question,
+        )
+        .await
     }
 
     /// Puts the jars where the profile's task managers can read them for a while, and sets the location.
@@ -162,14 +225,22 @@ impl<'a> Java<'a> {
         self.stage(&mut known, environment).await
     }
 
-    async fn stage(&self, known: &mut Known, environment: &mut v1::JavaEnvironment) -> Result<(), Status> {
+    async fn stage(
+        &self,
+        known: &mut Known,
+        environment: &mut v1::JavaEnvironment,
+    ) -> Result<(), Status> {
         environment.location.clear();
         if environment.jars.is_empty() {
             return Ok(());
         }
         let uploads = self.uploads()?;
         let fresh = uploads.for_task_managers(&self.profile()?)?;
-        known.staging.get_or_insert(fresh).url().clone_into(&mut environment.location);
+        known
+            .staging
+            .get_or_insert(fresh)
+            .url()
+            .clone_into(&mut environment.location);
         for jar in &mut environment.jars {
             if known.files.directory_of(jar).is_none() {
                 uploads.take_all(vec![&mut *jar]).await?;
@@ -188,7 +259,9 @@ impl<'a> Java<'a> {
     fn profile(&self) -> Result<Profile<'a>, Status> {
         self.check_cluster_version()?;
         let profile = match self.requester {
-            Requester::Application { tenant, .. } => Profile::recorded(self.leader, tenant.profile)?,
+            Requester::Application { tenant, .. } => {
+                Profile::recorded(self.leader, tenant.profile)?
+            }
             Requester::Caller { principal, profile } => {
                 let profile = Profile::named(self.leader, profile)?;
                 profile.check_caller(principal)?;
@@ -207,14 +280,26 @@ impl<'a> Java<'a> {
     }
 
     fn check_cluster_version(&self) -> Result<(), Status> {
-        let supported = self.leader.raft.view().read().require_version(CLUSTER_VERSION_3);
-        supported.map_err(|error| Status::failed_precondition(format!("cannot use Java code in native SQL: {error}")))
+        let supported = self
+            .leader
+            .raft
+            .view()
+            .read()
+            .require_version(CLUSTER_VERSION_3);
+        supported.map_err(|error| {
+            Status::failed_precondition(format!("cannot use Java code in native SQL: {error}"))
+        })
     }
 }
 
 /// For a planner that runs elsewhere in this process. It is served until it is dropped or the leadership ends.
 /// Each of its requests needs a permit of `waiting`.
-pub fn java_resolver(leader: &Arc<Leadership>, caller: Principal, profile: String, waiting: Arc<Semaphore>) -> Arc<dyn JavaResolver> {
+pub fn java_resolver(
+    leader: &Arc<Leadership>,
+    caller: Principal,
+    profile: String,
+    waiting: Arc<Semaphore>,
+) -> Arc<dyn JavaResolver> {
     let (resolver, mut requests) = relay::channel();
     let owned = Arc::clone(leader);
     leader.spawn(async move {

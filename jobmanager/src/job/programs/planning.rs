@@ -54,13 +54,18 @@ pub async fn inspect(
 }
 
 /// Like a Python bundle, the answer comes from user code.
-pub async fn inspect_java(planner: Planner<'_>, question: v1::JavaQuestion) -> Result<v1::JavaAnswer, Status> {
+pub async fn inspect_java(
+    planner: Planner<'_>,
+    question: v1::JavaQuestion,
+) -> Result<v1::JavaAnswer, Status> {
     let request = v1::PlanProgramRequest {
         java: Some(question),
         ..Default::default()
     };
     let response = send(planner, "inspect the Java code", request).await?;
-    response.java.ok_or_else(|| Status::internal("the task manager has not described the Java code"))
+    response
+        .java
+        .ok_or_else(|| Status::internal("the task manager has not described the Java code"))
 }
 
 /// One result for each table, of which there must be at least one.

@@ -50,7 +50,9 @@ impl Relay {
     fn call<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> weir_sql::Result<T> {
         let (reply, result) = std::sync::mpsc::channel();
         self.0.send(request(Reply(reply))).ok();
-        result.recv().map_err(|_| SqlError::new("planning was cancelled"))?
+        result
+            .recv()
+            .map_err(|_| SqlError::new("planning was cancelled"))?
     }
 }
 
@@ -71,13 +73,20 @@ mod tests {
     #[test]
     fn an_outage_keeps_its_status_and_an_abandoned_planner_stops_waiting() {
         let (resolver, mut requests) = channel();
-        let planner = std::thread::spawn(move || ["a.jar", "b.jar"].map(|path| resolver.jar(path).unwrap_err().message));
+        let planner = std::thread::spawn(move || {
+            ["a.jar", "b.jar"].map(|path| resolver.jar(path).unwrap_err().message)
+        });
         let Some(Request::Jar(_, reply)) = requests.blocking_recv() else {
             panic!("expected a request for a jar");
         };
-        let failure = reply.send(Err(Status::unavailable("S3 is down"))).unwrap_err();
+        let failure = reply
+            .send(Err(Status::unavailable("S3 is down")))
+            .unwrap_err();
         assert_eq!(failure.code(), tonic::Code::Unavailable);
         drop(requests.blocking_recv());
-        assert_eq!(planner.join().unwrap(), ["S3 is down", "planning was cancelled"]);
+        assert_eq!(
+            planner.join().unwrap(),
+            ["S3 is down", "planning was cancelled"]
+        );
     }
 }

@@ -74,8 +74,10 @@ fn edges(graph: &v1::JobGraph) -> Result<(), Refusal> {
                 if is_hosted { "Flink's" } else { "native" }
             ));
         }
-        let mut is_distinct = || outputs.insert((edge.source_vertex, edge.source_output))
-            && inputs.insert((edge.target_vertex, edge.target_input));
+        let mut is_distinct = || {
+            outputs.insert((edge.source_vertex, edge.source_output))
+                && inputs.insert((edge.target_vertex, edge.target_input))
+        };
         if is_hosted && !is_distinct() {
             return Err(format!(
                 "edge {} shares its output or its input with another edge",

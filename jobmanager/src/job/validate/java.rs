@@ -28,16 +28,28 @@ pub(super) fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
 fn has_bridges(graph: &v1::JobGraph) -> bool {
     let hosted = BTreeSet::from_iter(graph.hosted_edges().iter().map(|edge| edge.id));
     let fits = |edges: Vec<&v1::Edge>, is_jar: bool| match edges[..] {
-        [edge] if is_jar => hosted.contains(&edge.id) && edge.partitioning() == Partitioning::Forward,
+        [edge] if is_jar => {
+            hosted.contains(&edge.id) && edge.partitioning() == Partitioning::Forward
+        }
         _ => !is_jar && !edges.iter().any(|edge| hosted.contains(&edge.id)),
     };
     let mut native = graph.vertices.iter().filter(|vertex| !vertex.is_hosted());
     native.all(|vertex| {
-        let jars = || vertex.chain.iter().filter(|operator| operator.jar().is_some());
+        let jars = || {
+            vertex
+                .chain
+                .iter()
+                .filter(|operator| operator.jar().is_some())
+        };
         let reads = jars().any(|operator| matches!(operator.kind, Some(Kind::Source(_))));
         let writes = jars().any(|operator| matches!(operator.kind, Some(Kind::Sink(_))));
-        let inputs = graph.edges.iter().filter(|edge| edge.target_vertex == vertex.id);
-        let outputs = graph.row_edges().filter(|edge| edge.source_vertex == vertex.id);
+        let inputs = graph
+            .edges
+            .iter()
+            .filter(|edge| edge.target_vertex == vertex.id);
+        let outputs = graph
+            .row_edges()
+            .filter(|edge| edge.source_vertex == vertex.id);
         fits(inputs.collect(), reads) && fits(outputs.collect(), writes)
     })
 }

@@ -213,6 +213,10 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
     let mut versions = change.iter().flat_map(|change| &change.versions);
     let is_new_version = |version: &v1::ApplicationVersion| {
         !version.author_prefixes.is_empty()
+            || version
+                .code
+                .as_ref()
+                .is_some_and(|code| !code.java_sha256.is_empty())
             || version.spec.as_ref().is_some_and(|spec| {
                 [
                     &spec.profile,

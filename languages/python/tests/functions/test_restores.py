@@ -145,7 +145,7 @@ def test_a_changed_function_or_shipped_file_is_refused(remote, tmp_path):
         return remote.sql(GROUPS).job
 
     for change in [(2, "RATE = 1"), (1, "RATE = 2")]:
-        with pytest.raises(weir.Error, match="the code of Python function 'total' changed"):
+        with pytest.raises(weir.Error, match="the code of function 'total' changed"):
             restore(*change).wait(30)
     job = restore(1, "RATE = 1  # A comment.")
     feed(tmp_path / "in", range(20, 40))

@@ -294,7 +294,11 @@ fn python_functions_and_jars_count_as_code_for_a_rollback() {
             let version = deployment.version.as_mut().unwrap();
             version.code_sha256 = "script".to_owned();
             let code = version.code.get_or_insert_default();
-            let bundle = if is_java { &mut code.java_sha256 } else { &mut code.python_sha256 };
+            let bundle = if is_java {
+                &mut code.java_sha256
+            } else {
+                &mut code.python_sha256
+            };
             *bundle = hash.to_owned();
             world.complete(Command::Deploy(deployment.into()));
         }

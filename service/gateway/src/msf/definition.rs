@@ -209,8 +209,11 @@ impl Definition {
         self.stored.write(&mut values);
         self.shared.write(&mut values);
         let code_kind = self.code_kind().into();
-        let has_functions =
-            self.base.code.as_ref().is_some_and(|code| !code.python_sha256.is_empty() || !code.jars.is_empty());
+        let has_functions = self
+            .base
+            .code
+            .as_ref()
+            .is_some_and(|code| !code.python_sha256.is_empty() || !code.jars.is_empty());
         let keeps_functions =
             has_functions && self.is_script() && !matches!(self.code, Code::Unchanged);
         let (code, code_from_version) = match self.code {

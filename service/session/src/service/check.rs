@@ -20,7 +20,8 @@ use crate::Completer;
 
 const STATEMENTS_MAX: usize = 10_000;
 const CANDIDATES_MAX: usize = 1000;
-const UNPLANNED: &str = "This statement may depend on Java code. To see its plan, run it with EXPLAIN.";
+const UNPLANNED: &str =
+    "This statement may depend on Java code. To see its plan, run it with EXPLAIN.";
 
 pub fn split(script: &str) -> Result<Vec<Piece>, Status> {
     let pieces = weir_sql::split_script(script);
@@ -54,7 +55,9 @@ pub fn script(
         let needs_java = offline.take_missed();
         match outcome {
             Ok(()) => {}
-            Err(StatementError::Sql(error)) if needs_java || (lacks_definition && error.code != ErrorCode::SqlSyntax) => {
+            Err(StatementError::Sql(error))
+                if needs_java || (lacks_definition && error.code != ErrorCode::SqlSyntax) =>
+            {
                 lacks_definition |= definition(&mut sql, &piece).is_some();
                 if request.explain && checked.kind() != SqlStatementKind::Command {
                     UNPLANNED.clone_into(&mut checked.plan);

@@ -18,7 +18,11 @@ use super::caller::Caller;
 pub trait JavaProvider: Send + Sync {
     /// For one statement. `profile` is empty unless the session has chosen one. The resolver leaves each jar among the
     /// caller's uploads. Both may block.
-    fn resolver(&self, caller: &Principal, profile: &str) -> std::result::Result<Arc<dyn JavaResolver>, Status>;
+    fn resolver(
+        &self,
+        caller: &Principal,
+        profile: &str,
+    ) -> std::result::Result<Arc<dyn JavaResolver>, Status>;
 }
 
 /// Asks the job manager, for one statement.
@@ -42,13 +46,16 @@ impl Online {
     fn resolver(&self) -> Result<Arc<dyn JavaResolver>> {
         let open = || {
             self.caller.check_operator("Java code")?;
-            self.provider.resolver(&self.caller.principal, &self.profile)
+            self.provider
+                .resolver(&self.caller.principal, &self.profile)
         };
         let refused = |status: Status| {
             let problem = Problem::from(status);
             SqlError::new(problem.to_string()).with_code(problem.code)
         };
-        self.resolver.get_or_init(|| open().map_err(refused)).clone()
+        self.resolver
+            .get_or_init(|| open().map_err(refused))
+            .clone()
     }
 }
 
@@ -103,5 +110,6 @@ fn check_url(path: &str) -> Result<()> {
         return Ok(());
     }
     let message = format!("a remote SQL session cannot load the jar '{path}'");
-    Err(SqlError::refusing(message).hint("name an s3:// URL, or use `weir sql --jobmanager` for a local file"))
+    Err(SqlError::refusing(message)
+        .hint("name an s3:// URL, or use `weir sql --jobmanager` for a local file"))
 }

@@ -60,7 +60,11 @@ impl Drop for CancelOnDrop {
 }
 
 impl Planner {
-    pub fn new(config: &Config, connectors: ConnectorRegistry, java: Arc<dyn JavaProvider>) -> Self {
+    pub fn new(
+        config: &Config,
+        connectors: ConnectorRegistry,
+        java: Arc<dyn JavaProvider>,
+    ) -> Self {
         let mut closed = config.clone();
         closed.local_paths.allowed = Some(Vec::new());
         Self {

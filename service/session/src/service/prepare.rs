@@ -102,7 +102,9 @@ impl Preparation<'_> {
                 .into());
         }
         if matches!(kind, SqlStatementKind::Insert | SqlStatementKind::Query) {
-            self.planning.caller.check_operator("a query or an INSERT")?;
+            self.planning
+                .caller
+                .check_operator("a query or an INSERT")?;
         }
         let adds = adds_definitions(&statement.statement) || self.definitions.open_set.is_some();
         if adds && self.definitions.text_bytes() + statement.text.len() > DEFINITION_BYTES_MAX {

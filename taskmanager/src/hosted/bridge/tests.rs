@@ -15,7 +15,9 @@ fn source() -> FromJava {
 }
 
 fn read(source: &mut FromJava, frames: &[&str]) -> Vec<Element> {
-    source.elements(&hex::decode(frames.concat()).unwrap()).unwrap()
+    source
+        .elements(&hex::decode(frames.concat()).unwrap())
+        .unwrap()
 }
 
 fn stop() -> Barrier {
@@ -43,10 +45,21 @@ fn records_are_read_with_and_without_a_timestamp() {
 #[test]
 fn watermarks_and_idleness_keep_their_order() {
     let (attributes, of_subpartition) = ("000000020501", "0000000d06000000030000000000000008");
-    let frames = [WATERMARK_7, NOW_IDLE, attributes, NOW_ACTIVE, of_subpartition];
+    let frames = [
+        WATERMARK_7,
+        NOW_IDLE,
+        attributes,
+        NOW_ACTIVE,
+        of_subpartition,
+    ];
     assert!(matches!(
         read(&mut source(), &frames).as_slice(),
-        [Element::Watermark(7), Element::Idle, Element::Watermark(i64::MIN), Element::Watermark(8)]
+        [
+            Element::Watermark(7),
+            Element::Idle,
+            Element::Watermark(i64::MIN),
+            Element::Watermark(8)
+        ]
     ));
 }
 
@@ -66,13 +79,23 @@ fn the_end_and_a_drain_complete_the_input_once() {
 fn a_stop_ends_the_input_without_the_last_watermark() {
     let mut source = source();
     assert!(read(&mut source, &[LAST_WATERMARK]).is_empty());
-    assert!(matches!(source.after_barrier(&stop()), Some(Element::EndOfData)));
+    assert!(matches!(
+        source.after_barrier(&stop()),
+        Some(Element::EndOfData)
+    ));
     assert!(read(&mut source, &[WATERMARK_7]).is_empty());
 }
 
 #[test]
 fn malformed_frames_are_errors() {
-    for frame in ["00", "0000000902", "0000000102", "0000000101", "0000000163", "fffffffe"] {
+    for frame in [
+        "00",
+        "0000000902",
+        "0000000102",
+        "0000000101",
+        "0000000163",
+        "fffffffe",
+    ] {
         assert!(source().elements(&hex::decode(frame).unwrap()).is_err());
     }
 }
@@ -82,7 +105,10 @@ fn a_sink_is_reactivated_before_a_watermark_and_not_ended_by_a_stop() {
     let mut sink = ToJava::default();
     let mut write = |event: GateEvent| hex::encode(sink.frames(&event).unwrap());
     assert_eq!(write(GateEvent::Idle), NOW_IDLE);
-    assert_eq!(write(GateEvent::Watermark(7)), [NOW_ACTIVE, WATERMARK_7].concat());
+    assert_eq!(
+        write(GateEvent::Watermark(7)),
+        [NOW_ACTIVE, WATERMARK_7].concat()
+    );
     assert_eq!(write(GateEvent::Active), "");
     assert_eq!(write(GateEvent::EndOfData { complete: false }), "");
     assert_eq!(write(GateEvent::EndOfData { complete: true }), "fffffffd");

@@ -41,7 +41,10 @@ pub struct FunctionOptions {
 impl FunctionOptions {
     /// As the process is configured.
     pub fn new(config: &Config) -> Self {
-        Self { python: PythonOptions::new(config), java: JavaOptions::new(config) }
+        Self {
+            python: PythonOptions::new(config),
+            java: JavaOptions::new(config),
+        }
     }
 }
 
@@ -148,8 +151,15 @@ fn start_worker(
     } else {
         python::program(host, calls, context)?
     };
-    let paths: Vec<_> = program.paths.iter().map(|path| path.to_string_lossy()).collect();
-    let described = calls.iter().map(describe_call).collect::<Result<Vec<_>>>()?;
+    let paths: Vec<_> = program
+        .paths
+        .iter()
+        .map(|path| path.to_string_lossy())
+        .collect();
+    let described = calls
+        .iter()
+        .map(describe_call)
+        .collect::<Result<Vec<_>>>()?;
     let setup = json!({
         "protocol": protocol::VERSION,
         "paths": paths,
@@ -158,7 +168,12 @@ fn start_worker(
         "context": describe_context(context),
     });
     let names = calls.iter().map(|call| call.function.name.as_str());
-    let timeout_ms = limit(&context.job_options, program.language.timeout_setting(), parse_duration_ms, DEFAULT_TIMEOUT_MS)?;
+    let timeout_ms = limit(
+        &context.job_options,
+        program.language.timeout_setting(),
+        parse_duration_ms,
+        DEFAULT_TIMEOUT_MS,
+    )?;
     let launch = Launch {
         operator: context.info.clone(),
         program,

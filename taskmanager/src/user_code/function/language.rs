@@ -39,7 +39,10 @@ impl Language {
 
     /// A failure that a restart may fix.
     pub fn restartable(self, message: String) -> Error {
-        Error::External { system: self.key(), message }
+        Error::External {
+            system: self.key(),
+            message,
+        }
     }
 }
 

@@ -75,14 +75,22 @@ struct Debt {
 pub async fn supervise(launch: Launch, link: Link) -> Result<()> {
     let (output, program) = (Output::default(), launch.program);
     let (language, diagnosis) = (program.language, program.diagnosis);
-    let started = Process::start(program.command, |stdout, stderr| output.clone().copy(language, stdout, stderr));
+    let started = Process::start(program.command, |stdout, stderr| {
+        output.clone().copy(language, stdout, stderr)
+    });
     let (mut process, socket) = started.map_err(|error| diagnosis.not_started(error))?;
     let pid = process.id();
     if let Some(grant) = &launch.grant {
         grant.cover(pid);
     }
     tracing::info!(%pid, functions = launch.functions, "started a {language} worker");
-    let _listed = ListedWorker::new(&launch.operator, language, &launch.functions, pid, output.clone());
+    let _listed = ListedWorker::new(
+        &launch.operator,
+        language,
+        &launch.functions,
+        pid,
+        output.clone(),
+    );
     let (reader, writer) = socket.into_split();
     let debt = Debt {
         requests: Cell::new(1),
@@ -222,7 +230,13 @@ async fn watch(pid: Pid, timeout: Option<Duration>, memory_bytes: Option<u64>, d
     }
 }
 
-fn explain(end: End, language: Language, functions: &str, status: Option<ExitStatus>, tail: &str) -> Result<()> {
+fn explain(
+    end: End,
+    language: Language,
+    functions: &str,
+    status: Option<ExitStatus>,
+    tail: &str,
+) -> Result<()> {
     let what = match end {
         End::Stopped => return Ok(()),
         End::Failed(error) => return Err(error),
@@ -249,9 +263,7 @@ fn explain(end: End, language: Language, functions: &str, status: Option<ExitSta
     } else {
         "\nIts last output:\n"
     };
-    Err(language.restartable(format!(
-        "the worker for {functions} {what}{output}{tail}"
-    )))
+    Err(language.restartable(format!("the worker for {functions} {what}{output}{tail}")))
 }
 
 fn invalid(reason: &dyn std::fmt::Display) -> End {

@@ -89,7 +89,11 @@ impl Engine {
                 running
                     .processes
                     .push(roles::job_manager(binary, directory, &address, s3)?);
-                let slots = if self == Self::WeirDistributed { 1 } else { PARALLELISM };
+                let slots = if self == Self::WeirDistributed {
+                    1
+                } else {
+                    PARALLELISM
+                };
                 for index in 0..PARALLELISM / slots {
                     let data = directory.join(format!("taskmanager-{index}"));
                     let mut command = roles::task_manager(binary, &data, &address, slots);

@@ -48,7 +48,10 @@ impl Topics {
 
 impl Pipeline {
     pub fn has_state(self) -> bool {
-        !matches!(self, Self::Filter | Self::Avro | Self::Parquet | Self::Iceberg)
+        !matches!(
+            self,
+            Self::Filter | Self::Avro | Self::Parquet | Self::Iceberg
+        )
     }
 
     /// How long brokers hold Weir's fetches by default.

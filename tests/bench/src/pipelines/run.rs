@@ -85,9 +85,14 @@ fn run_job(
         }
     }
     let mut running = engine.start(options, topics, &statements, directory.path(), s3.as_ref())?;
-    let output = if matches!(pipeline, Pipeline::Parquet | Pipeline::Kinesis | Pipeline::Iceberg) {
+    let output = if matches!(
+        pipeline,
+        Pipeline::Parquet | Pipeline::Kinesis | Pipeline::Iceberg
+    ) {
         Output::Parquet {
-            files: catalog.map(Box::new).map_or(Files::Directory(files), Files::Iceberg),
+            files: catalog
+                .map(Box::new)
+                .map_or(Files::Directory(files), Files::Iceberg),
             read: Default::default(),
         }
     } else {

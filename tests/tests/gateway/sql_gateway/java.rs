@@ -10,7 +10,8 @@ use weir_tests::services::Service;
 
 use super::service::Session;
 
-const FUNCTION: &str = "CREATE TEMPORARY FUNCTION mask AS 'example.MaskEmail' USING JAR 's3://weir/functions.jar'";
+const FUNCTION: &str =
+    "CREATE TEMPORARY FUNCTION mask AS 'example.MaskEmail' USING JAR 's3://weir/functions.jar'";
 const VIEW: &str = "CREATE TEMPORARY VIEW masked AS SELECT mask('ann@a') AS e";
 
 fn start(s3_endpoint: &str) -> Gateway {
@@ -34,14 +35,21 @@ fn a_check_reads_no_jar_and_a_viewer_runs_no_java() {
     let gateway = start("http://127.0.0.1:1");
     let session = Session::open(&gateway, VIEWER, json!({}));
     let script = format!("{FUNCTION}; SELECT absent; {VIEW}; SELECT e FROM masked; SELEC 1");
-    let checked = session.call("CheckScript", json!({"script": script, "explain": true})).expect(200);
+    let checked = session
+        .call("CheckScript", json!({"script": script, "explain": true}))
+        .expect(200);
     let statements = checked["statements"].as_array().unwrap().iter();
     let failed = Vec::from_iter(statements.map(|statement| statement["error"].is_object()));
     assert_eq!(failed, [false, true, false, false, true], "{checked}");
 
     session.succeed(FUNCTION);
     let refused = session.run("EXPLAIN SELECT mask('a')");
-    assert_eq!(refused.operation()["error"]["kind"], "KIND_DENIED", "{}", refused.page);
+    assert_eq!(
+        refused.operation()["error"]["kind"],
+        "KIND_DENIED",
+        "{}",
+        refused.page
+    );
 }
 
 #[test]
@@ -58,7 +66,9 @@ fn the_editor_runs_a_java_function_from_s3() {
     let content = std::fs::read(jar("examples/java-function", "2.3")).unwrap();
     let bucket = Store::open("s3://weir", &config).unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(bucket.put("functions.jar", content.into())).unwrap();
+    runtime
+        .block_on(bucket.put("functions.jar", content.into()))
+        .unwrap();
 
     let gateway = start(&s3.endpoint());
     let mut session = Session::open(&gateway, ADMIN, json!({}));

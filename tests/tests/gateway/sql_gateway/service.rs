@@ -288,7 +288,6 @@ fn a_script_is_checked_without_side_effects() {
         (3, 4, 34, "unknown table 'nowhere'"),
         (5, 7, 1, "Python functions"),
         (6, 7, 45, "COMPILE PLAN"),
-        (7, 8, 1, "only in scripts"),
     ] {
         let error = &checked[at]["error"];
         assert!(error["message"].as_str().unwrap().contains(text), "{error}");

@@ -54,9 +54,17 @@ impl Shop {
             ..Default::default()
         })
         .unwrap();
-        std::fs::copy(jar("examples/java-function", "1.20"), service.path("functions.jar")).unwrap();
+        std::fs::copy(
+            jar("examples/java-function", "1.20"),
+            service.path("functions.jar"),
+        )
+        .unwrap();
         let lake = Lake::start(Catalog::Glue).unwrap();
-        Self { service, postgres, lake }
+        Self {
+            service,
+            postgres,
+            lake,
+        }
     }
 
     fn deploy(&self, more: &str, parallelism: u32) {
@@ -104,7 +112,9 @@ impl Shop {
     #[track_caller]
     fn assert_equals_postgres(&self) {
         let query = query(r"regexp_replace(c.email, '^(.).*@', '\1***@')");
-        let expected = self.postgres.psql(&format!("SELECT json_agg(q ORDER BY id) FROM ({query}) q"));
+        let expected = self
+            .postgres
+            .psql(&format!("SELECT json_agg(q ORDER BY id) FROM ({query}) q"));
         let expected: Vec<Value> = serde_json::from_str(&expected.unwrap()).unwrap();
         let mut rows = Vec::new();
         let is_equal = eventually("the table equals the query", 3 * TIMEOUT, || {
@@ -125,16 +135,27 @@ fn the_table_equals_the_query_after_kills_a_rescale_and_an_edit() {
         move |_| {
             let refuses = refuses.load(Ordering::SeqCst);
             has_refused.fetch_or(refuses, Ordering::SeqCst);
-            Faults { unavailable: refuses.into(), ..Faults::default() }
+            Faults {
+                unavailable: refuses.into(),
+                ..Faults::default()
+            }
         }
     };
     let _proxy = shop.lake.intercept_commits(before_commit).unwrap();
     shop.deploy("", 1);
 
     let has_begun = || (shop.committed_orders() > 0).then_some(());
-    eventually("a part of the snapshot is committed", 3 * TIMEOUT, has_begun).unwrap();
+    eventually(
+        "a part of the snapshot is committed",
+        3 * TIMEOUT,
+        has_begun,
+    )
+    .unwrap();
     shop.service.kill_all();
-    assert!(shop.committed_orders() < ORDERS, "the snapshot was complete");
+    assert!(
+        shop.committed_orders() < ORDERS,
+        "the snapshot was complete"
+    );
     shop.change(1);
     shop.service.restart().unwrap();
     shop.assert_equals_postgres();
@@ -163,6 +184,9 @@ fn the_table_equals_the_query_after_kills_a_rescale_and_an_edit() {
 
     shop.service.app(&["stop", "spending"]).fine();
     let mut search = Command::new("grep");
-    let found = search.args(["-rl", PASSWORD]).arg(shop.service.dir.path()).output();
+    let found = search
+        .args(["-rl", PASSWORD])
+        .arg(shop.service.dir.path())
+        .output();
     assert_eq!(String::from_utf8_lossy(&found.unwrap().stdout), "");
 }

@@ -80,7 +80,11 @@ const EXPECTED: &[(&str, &str, &str)] = &[
         "oa",
     ),
     ("ProgramService", "UploadArtifact", "oal"),
-    ("ProgramService", "CallProgram GetProgramResult", "oa"),
+    (
+        "ProgramService",
+        "CallProgram GetProgramResult InspectJava",
+        "oa",
+    ),
     ("CatalogService", "GetCatalog", "voal"),
     ("CatalogService", "UpdateCatalog", "oa"),
     ("RaftTransport", "Step Describe Join", "m"),

@@ -30,7 +30,10 @@ pub struct Fake {
 impl Fake {
     /// `build` is the digit of its jars' hashes.
     pub fn built(build: char) -> Arc<Self> {
-        Arc::new(Self { build, questions: Mutex::default() })
+        Arc::new(Self {
+            build,
+            questions: Mutex::default(),
+        })
     }
 }
 
@@ -44,7 +47,10 @@ impl JavaResolver for Fake {
     }
 
     fn ask(&self, question: &v1::JavaQuestion) -> Result<v1::JavaAnswer> {
-        self.questions.lock().unwrap().insert(question_key(question));
+        self.questions
+            .lock()
+            .unwrap()
+            .insert(question_key(question));
         let connectors = &question.environment.as_ref().unwrap().connectors;
         let version = if connectors.is_empty() { "2.3" } else { "1.20" };
         Ok(v1::JavaAnswer {
@@ -61,13 +67,21 @@ fn signature(call: &v1::JavaCall) -> Result<Outcome> {
     let result_type = match call.class_name.as_str() {
         "x.Same" => call.arguments[0].r#type.clone(),
         "x.Words" => "ROW<word STRING>".to_owned(),
-        "x.Middle" => return Ok(Outcome::NeedsFlink("it is an aggregate function".to_owned())),
+        "x.Middle" => {
+            return Ok(Outcome::NeedsFlink(
+                "it is an aggregate function".to_owned(),
+            ));
+        }
         "x.Down" => return Err(SqlError::new("no JVM")),
         _ => return Ok(Outcome::Mistake("no such class".to_owned())),
     };
     Ok(Outcome::Signature(v1::JavaSignature {
         is_table_function: call.class_name == "x.Words",
-        argument_types: call.arguments.iter().map(|argument| argument.r#type.clone()).collect(),
+        argument_types: call
+            .arguments
+            .iter()
+            .map(|argument| argument.r#type.clone())
+            .collect(),
         result_type,
         non_deterministic: false,
     }))
@@ -78,21 +92,42 @@ fn description(table: &v1::JarTable) -> v1::JarTableDescription {
         name: name.to_owned(),
         parallelism,
         max_parallelism: parallelism,
-        operators: vec![v1::JarOperator { key: name.to_owned(), ..Default::default() }],
+        operators: vec![v1::JarOperator {
+            key: name.to_owned(),
+            ..Default::default()
+        }],
     };
     let is_paimon = table.options["connector"] == "paimon";
-    let changes = if is_paimon { Changes::Upserts } else { Changes::All };
+    let changes = if is_paimon {
+        Changes::Upserts
+    } else {
+        Changes::All
+    };
     let (vertices, edges) = if table.is_sink {
-        let edge = v1::JarEdge { target: 1, ..Default::default() };
-        (vec![vertex("writer", 0), vertex("committer", 1)], vec![edge])
+        let edge = v1::JarEdge {
+            target: 1,
+            ..Default::default()
+        };
+        (
+            vec![vertex("writer", 0), vertex("committer", 1)],
+            vec![edge],
+        )
     } else {
         (vec![vertex("reader", 1)], Vec::new())
     };
-    v1::JarTableDescription { changes: changes.into(), bounded: false, vertices, edges }
+    v1::JarTableDescription {
+        changes: changes.into(),
+        bounded: false,
+        vertices,
+        edges,
+    }
 }
 
 pub fn environment(fake: &Arc<Fake>) -> Environment {
-    Environment { java: Some(fake.clone()), ..Environment::default() }
+    Environment {
+        java: Some(fake.clone()),
+        ..Environment::default()
+    }
 }
 
 pub fn session_with(fake: Arc<Fake>) -> Session {

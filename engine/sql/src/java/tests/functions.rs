@@ -1,4 +1,7 @@
-use weir_proto::v1::{self, python_function::{Code, Kind}};
+use weir_proto::v1::{
+    self,
+    python_function::{Code, Kind},
+};
 
 use super::fake::{Fake, assert_refused, graph, operators, session, session_with};
 use crate::java::functions_of;
@@ -31,7 +34,11 @@ fn a_call_has_its_instance_and_literals() {
     let Some(Code::Java(call)) = &functions_of(&graph).next().unwrap().code else {
         panic!("not a Java call");
     };
-    let literals = Vec::from_iter(call.arguments.iter().map(|argument| argument.literal.as_deref()));
+    let literals = Vec::from_iter(
+        call.arguments
+            .iter()
+            .map(|argument| argument.literal.as_deref()),
+    );
     assert_eq!(literals, [None, Some("a"), Some("1.5"), Some("0a"), None]);
     assert!(call.arguments[4].is_null);
     assert_eq!(call.instance, [7_u8]);
@@ -61,16 +68,31 @@ fn a_rebuilt_jar_changes_only_the_fingerprint() {
         let query = "SELECT same(s), COUNT(*) FROM t GROUP BY same(s)";
         graph(&mut session_with(Fake::built(build)), query)
     });
-    let uids = |graph: &v1::JobGraph| Vec::from_iter(operators(graph).map(|operator| operator.uid.clone()));
+    let uids = |graph: &v1::JobGraph| {
+        Vec::from_iter(operators(graph).map(|operator| operator.uid.clone()))
+    };
     assert_eq!(uids(&old), uids(&new));
-    let fingerprint = |graph: &v1::JobGraph| functions_of(graph).next().unwrap().fingerprint.clone();
+    let fingerprint =
+        |graph: &v1::JobGraph| functions_of(graph).next().unwrap().fingerprint.clone();
     assert_ne!(fingerprint(&old), fingerprint(&new));
 }
 
 #[test]
 fn wrong_calls_are_refused_by_name() {
-    assert_refused("SELECT words(s) FROM t", "column 8: 'words' is a table function");
-    assert_refused("SELECT * FROM t, LATERAL TABLE(same(s))", "'same' is not a table function");
-    assert_refused("SELECT middle(DISTINCT id) FROM t", "Java function 'middle' as an aggregate");
-    assert_refused("REMOVE JAR 'a.jar'; SELECT same(1)", "(x.Same): the session has no jar");
+    assert_refused(
+        "SELECT words(s) FROM t",
+        "column 8: 'words' is a table function",
+    );
+    assert_refused(
+        "SELECT * FROM t, LATERAL TABLE(same(s))",
+        "'same' is not a table function",
+    );
+    assert_refused(
+        "SELECT middle(DISTINCT id) FROM t",
+        "Java function 'middle' as an aggregate",
+    );
+    assert_refused(
+        "REMOVE JAR 'a.jar'; SELECT same(1)",
+        "(x.Same): the session has no jar",
+    );
 }

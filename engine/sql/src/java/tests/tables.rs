@@ -5,15 +5,34 @@ use crate::session_tests::{error, rows};
 
 #[test]
 fn hosted_vertices_surround_the_native_ones() {
-    let script = "SET 'parallelism.default' = '4'; SET 'execution.checkpointing.unaligned.enabled' = 'true';
+    let script =
+        "SET 'parallelism.default' = '4'; SET 'execution.checkpointing.unaligned.enabled' = 'true';
         INSERT INTO lake SELECT id, s FROM cdc";
     let graph = graph(&mut session(), script);
-    let vertices = Vec::from_iter(graph.vertices.iter().map(|vertex| (vertex.is_hosted(), vertex.parallelism)));
-    assert_eq!(vertices, [(true, 1), (false, 1), (false, 4), (true, 4), (true, 1)]);
+    let vertices = Vec::from_iter(
+        graph
+            .vertices
+            .iter()
+            .map(|vertex| (vertex.is_hosted(), vertex.parallelism)),
+    );
+    assert_eq!(
+        vertices,
+        [(true, 1), (false, 1), (false, 4), (true, 4), (true, 1)]
+    );
     let edges = graph.edges.iter();
-    let mut edges = Vec::from_iter(edges.map(|edge| (edge.source_vertex, edge.target_vertex, edge.partitioning())));
+    let mut edges = Vec::from_iter(
+        edges.map(|edge| (edge.source_vertex, edge.target_vertex, edge.partitioning())),
+    );
     edges.sort_unstable();
-    assert_eq!(edges, [(0, 1, Forward), (1, 2, Hash), (2, 3, Forward), (3, 4, AllToAll)]);
+    assert_eq!(
+        edges,
+        [
+            (0, 1, Forward),
+            (1, 2, Hash),
+            (2, 3, Forward),
+            (3, 4, AllToAll)
+        ]
+    );
     let checkpoint = graph.checkpoint.unwrap();
     assert!(!checkpoint.unaligned && checkpoint.interval_ms > 0);
     assert_eq!(graph.java.unwrap().connectors, ["postgres-cdc", "paimon"]);
@@ -25,7 +44,10 @@ fn a_table_has_one_question_and_one_scan() {
     let script = "CREATE VIEW v AS SELECT id FROM cdc WHERE id > 1;
         SELECT id FROM v UNION ALL SELECT c.r.a FROM cdc c";
     let graph = graph(&mut session_with(fake.clone()), script);
-    assert_eq!((graph.jars().count(), fake.questions.lock().unwrap().len()), (1, 1));
+    assert_eq!(
+        (graph.jars().count(), fake.questions.lock().unwrap().len()),
+        (1, 1)
+    );
     let table = graph.jars().next().unwrap().table.as_ref().unwrap();
     assert_eq!(table.columns, ["id", "r"]);
 }
@@ -36,15 +58,24 @@ fn flink_gets_only_the_computed_columns_of_the_watermark() {
         WITH ('connector' = 'custom'); SELECT m FROM w";
     let graph = graph(&mut session(), script);
     let table = graph.jars().next().unwrap().table.as_ref().unwrap();
-    assert_eq!(table.elements, "`n` BIGINT, `ts` AS TO_TIMESTAMP_LTZ(n, 3), WATERMARK FOR `ts` AS ts");
+    assert_eq!(
+        table.elements,
+        "`n` BIGINT, `ts` AS TO_TIMESTAMP_LTZ(n, 3), WATERMARK FOR `ts` AS ts"
+    );
 }
 
 #[test]
 fn a_uid_follows_the_data() {
     let uid = |query: &str| graph(&mut session(), query).vertices[0].flink_id.clone();
     let first = uid("SELECT * FROM cdc");
-    assert_eq!(first, uid("SELECT s FROM cdc /*+ OPTIONS('password' = 'b', 'connect.timeout' = '1s') */"));
-    assert_ne!(first, uid("SELECT * FROM cdc /*+ OPTIONS('table-name' = 'b') */"));
+    assert_eq!(
+        first,
+        uid("SELECT s FROM cdc /*+ OPTIONS('password' = 'b', 'connect.timeout' = '1s') */")
+    );
+    assert_ne!(
+        first,
+        uid("SELECT * FROM cdc /*+ OPTIONS('table-name' = 'b') */")
+    );
     let twice = "EXECUTE STATEMENT SET BEGIN INSERT INTO lake VALUES (1, 'a'); INSERT INTO lake VALUES (2, 'b'); END";
     let graph = graph(&mut session(), twice);
     let uids = Vec::from_iter(graph.jars().map(|jar| &jar.uid));
@@ -57,29 +88,61 @@ fn iceberg_needs_its_jar_only_for_reads_and_upserts() {
         CREATE TABLE ice.db.i (id INT, s STRING, PRIMARY KEY (id) NOT ENFORCED);";
     for (script, installed) in [
         ("INSERT INTO ice.db.i SELECT id, s FROM t", None),
-        ("INSERT INTO ice.db.i SELECT id, MAX(s) FROM t GROUP BY id", Some(1)),
-        ("INSERT INTO ice.db.i /*+ OPTIONS('upsert-enabled' = 'true') */ SELECT id, s FROM t", Some(1)),
+        (
+            "INSERT INTO ice.db.i SELECT id, MAX(s) FROM t GROUP BY id",
+            Some(1),
+        ),
+        (
+            "INSERT INTO ice.db.i /*+ OPTIONS('upsert-enabled' = 'true') */ SELECT id, s FROM t",
+            Some(1),
+        ),
         ("SELECT * FROM ice.db.i", Some(1)),
-        ("ADD JAR 'iceberg-flink-runtime-1.20-1.9.1.jar'; INSERT INTO ice.db.i SELECT id, s FROM t", Some(0)),
+        (
+            "ADD JAR 'iceberg-flink-runtime-1.20-1.9.1.jar'; INSERT INTO ice.db.i SELECT id, s FROM t",
+            Some(0),
+        ),
     ] {
         let graph = graph(&mut session(), &format!("{tables} {script}"));
-        assert!(graph.jars().flat_map(|jar| &jar.table).all(|table| table.options.contains_key("uri")));
-        assert_eq!(graph.java.map(|java| java.connectors.len()), installed, "{script}");
+        assert!(
+            graph
+                .jars()
+                .flat_map(|jar| &jar.table)
+                .all(|table| table.options.contains_key("uri"))
+        );
+        assert_eq!(
+            graph.java.map(|java| java.connectors.len()),
+            installed,
+            "{script}"
+        );
     }
 }
 
 #[test]
 fn changelogs_are_normalized_and_materialized_natively() {
-    let graph = graph(&mut session(), "INSERT INTO cdc (id, s) SELECT id / 2, s FROM lake");
+    let graph = graph(
+        &mut session(),
+        "INSERT INTO cdc (id, s) SELECT id / 2, s FROM lake",
+    );
     for name in ["ChangelogNormalize", "GroupAggregate"] {
-        assert!(operators(&graph).any(|operator| operator.name == name), "{name}");
+        assert!(
+            operators(&graph).any(|operator| operator.name == name),
+            "{name}"
+        );
     }
 }
 
 #[test]
 fn explain_names_the_parts_in_the_jvm_and_the_connectors_flink_version() {
-    let text = rows(&mut session(), "EXPLAIN INSERT INTO lake SELECT id, same(s) FROM t").concat();
-    for expected in ["Flink 1.20", "Sink: lake, because connector 'paimon' is not built in", "x.Same"] {
+    let text = rows(
+        &mut session(),
+        "EXPLAIN INSERT INTO lake SELECT id, same(s) FROM t",
+    )
+    .concat();
+    for expected in [
+        "Flink 1.20",
+        "Sink: lake, because connector 'paimon' is not built in",
+        "x.Same",
+    ] {
         assert!(text.contains(expected), "{text}");
     }
 }
@@ -87,11 +150,26 @@ fn explain_names_the_parts_in_the_jvm_and_the_connectors_flink_version() {
 #[test]
 fn what_a_bridge_cannot_do_is_refused() {
     for (script, expected) in [
-        ("SELECT * FROM t JOIN lake FOR SYSTEM_TIME AS OF t.p ON t.id = lake.id", "a lookup join with connector 'paimon'"),
-        ("SET 'execution.runtime-mode' = 'batch'; INSERT OVERWRITE lake VALUES (1, 'a')", "INSERT OVERWRITE with a sink"),
-        ("SET 'execution.runtime-mode' = 'batch'; SELECT * FROM cdc", "batch mode with an unbounded"),
-        ("SELECT id FROM cdc UNION ALL SELECT id FROM cdc /*+ OPTIONS('a' = 'b') */", "the same 'slot.name'"),
-        ("INSERT INTO lake /*+ OPTIONS('path' = '${secret:a}') */ VALUES (1, 'a')", "cannot refer to a secret"),
+        (
+            "SELECT * FROM t JOIN lake FOR SYSTEM_TIME AS OF t.p ON t.id = lake.id",
+            "a lookup join with connector 'paimon'",
+        ),
+        (
+            "SET 'execution.runtime-mode' = 'batch'; INSERT OVERWRITE lake VALUES (1, 'a')",
+            "INSERT OVERWRITE with a sink",
+        ),
+        (
+            "SET 'execution.runtime-mode' = 'batch'; SELECT * FROM cdc",
+            "batch mode with an unbounded",
+        ),
+        (
+            "SELECT id FROM cdc UNION ALL SELECT id FROM cdc /*+ OPTIONS('a' = 'b') */",
+            "the same 'slot.name'",
+        ),
+        (
+            "INSERT INTO lake /*+ OPTIONS('path' = '${secret:a}') */ VALUES (1, 'a')",
+            "cannot refer to a secret",
+        ),
     ] {
         assert_refused(script, expected);
     }

@@ -58,13 +58,28 @@ pub(in crate::plan) fn add_hosted_vertices(graph: &mut v1::JobGraph) -> Result<(
         let mut output = None;
         // Both kinds of end are the first operator of their vertex.
         match vertex.chain.first_mut().and_then(|head| head.kind.as_mut()) {
-            Some(Kind::Source(v1::Source { jar: Some(jar), read_schema, .. })) => {
+            Some(Kind::Source(v1::Source {
+                jar: Some(jar),
+                read_schema,
+                ..
+            })) => {
                 jar.uid = numbered(&jar.uid, &mut uids);
                 add_connector(graph, jar);
-                let changes = jar.description.as_ref().map(v1::JarTableDescription::changes);
-                add_bridge(graph, read_schema.clone(), changes == Some(Changes::Inserts));
+                let changes = jar
+                    .description
+                    .as_ref()
+                    .map(v1::JarTableDescription::changes);
+                add_bridge(
+                    graph,
+                    read_schema.clone(),
+                    changes == Some(Changes::Inserts),
+                );
             }
-            Some(Kind::Sink(v1::Sink { jar: Some(jar), schema, .. })) => {
+            Some(Kind::Sink(v1::Sink {
+                jar: Some(jar),
+                schema,
+                ..
+            })) => {
                 jar.uid = numbered(&jar.uid, &mut uids);
                 output = Some((jar.clone(), schema.clone()));
             }
@@ -74,7 +89,11 @@ pub(in crate::plan) fn add_hosted_vertices(graph: &mut v1::JobGraph) -> Result<(
         ids.push(vertex.id);
         graph.vertices.push(vertex);
         if let Some((jar, schema)) = output {
-            add_bridge(graph, schema, jar.table.as_ref().is_some_and(|table| !table.has_updates));
+            add_bridge(
+                graph,
+                schema,
+                jar.table.as_ref().is_some_and(|table| !table.has_updates),
+            );
             add_connector(graph, &jar);
         }
     }
@@ -102,7 +121,12 @@ fn add_bridge(graph: &mut v1::JobGraph, schema: Vec<u8>, append_only: bool) {
 fn add_connector(graph: &mut v1::JobGraph, jar: &v1::Jar) {
     let first = encode::index(graph.vertices.len());
     for (id, vertex) in (first..).zip(vertices_of(jar)) {
-        let chain = Vec::from_iter(vertex.operators.iter().map(|described| operator(jar, described)));
+        let chain = Vec::from_iter(
+            vertex
+                .operators
+                .iter()
+                .map(|described| operator(jar, described)),
+        );
         graph.vertices.push(v1::Vertex {
             id,
             name: vertex.name.clone(),
@@ -110,11 +134,18 @@ fn add_connector(graph: &mut v1::JobGraph, jar: &v1::Jar) {
             fixed_parallelism: is_single(vertex),
             own_parallelism: own_parallelism(vertex).is_some(),
             max_parallelism: vertex.max_parallelism,
-            flink_id: chain.first().map(|head| head.uid.clone()).unwrap_or_default(),
+            flink_id: chain
+                .first()
+                .map(|head| head.uid.clone())
+                .unwrap_or_default(),
             chain,
         });
     }
-    for edge in jar.description.iter().flat_map(|description| &description.edges) {
+    for edge in jar
+        .description
+        .iter()
+        .flat_map(|description| &description.edges)
+    {
         let partitioning = if edge.forward {
             Partitioning::Forward
         } else if edge.pointwise {
@@ -154,7 +185,10 @@ fn check_readers(graph: &v1::JobGraph) -> Result<()> {
     let tables = graph.jars().filter_map(|jar| jar.table.as_ref());
     for table in tables.filter(|table| !table.is_sink) {
         let name = table.path.last().map_or("", String::as_str);
-        for key in EXCLUSIVE.into_iter().filter(|key| table.options.contains_key(*key)) {
+        for key in EXCLUSIVE
+            .into_iter()
+            .filter(|key| table.options.contains_key(*key))
+        {
             let claim = ["connector", "hostname", "port", key].map(|key| table.options.get(key));
             if let Some(other) = readers.insert(claim, name) {
                 return Err(SqlError::new(format!(

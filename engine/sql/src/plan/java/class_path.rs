@@ -65,7 +65,11 @@ impl ClassPath {
         // Flink's default is the zone of the JVM.
         let mut settings = BTreeMap::from([(TIME_ZONE.to_owned(), "UTC".to_owned())]);
         for key in CONNECTOR_SETTINGS {
-            settings.extend(options.get(key).map(|value| (key.to_owned(), value.to_owned())));
+            settings.extend(
+                options
+                    .get(key)
+                    .map(|value| (key.to_owned(), value.to_owned())),
+            );
         }
         if options.is_batch() {
             settings.insert("execution.runtime-mode".to_owned(), "batch".to_owned());
@@ -93,7 +97,8 @@ impl ClassPath {
 
     fn jar(&self, path: &str) -> Result<v1::Artifact> {
         budget::spend(self.paths.len())?;
-        let found = KNOWN.with_borrow(|known| known.jars.iter().find(|(other, _)| other == path).cloned());
+        let found =
+            KNOWN.with_borrow(|known| known.jars.iter().find(|(other, _)| other == path).cloned());
         if let Some((_, jar)) = found {
             return Ok(jar);
         }
@@ -106,7 +111,9 @@ impl ClassPath {
     pub(super) fn ask(&self, subject: Subject, installed: Option<&str>) -> Result<Option<Outcome>> {
         let installed = installed.map(str::to_owned);
         let connector = KNOWN.with_borrow_mut(|known| {
-            let added = installed.clone().filter(|name| !known.connectors.contains(name));
+            let added = installed
+                .clone()
+                .filter(|name| !known.connectors.contains(name));
             known.connectors.extend(added);
             // Any connector of the job selects the job's Flink version.
             installed.or_else(|| known.connectors.first().cloned())
@@ -123,7 +130,10 @@ impl ClassPath {
     }
 }
 
-fn ask_once(resolver: &Arc<dyn JavaResolver>, question: v1::JavaQuestion) -> Result<v1::JavaAnswer> {
+fn ask_once(
+    resolver: &Arc<dyn JavaResolver>,
+    question: v1::JavaQuestion,
+) -> Result<v1::JavaAnswer> {
     let key = question_key(&question);
     let found = KNOWN.with_borrow(|known| Some(known.exchanges.get(&key)?.answer.clone()));
     if let Some(answer) = found {
@@ -167,19 +177,26 @@ pub(in crate::plan) fn add_environment(graph: &mut v1::JobGraph) -> Result<()> {
 /// An installed connector decides. Answers that another version gave before the planner reached
 /// that connector must hold for its version too.
 fn flink_version(connector: Option<&String>) -> Result<String> {
-    let mut exchanges: Vec<Exchange> = KNOWN.with_borrow(|known| known.exchanges.values().cloned().collect());
+    let mut exchanges: Vec<Exchange> =
+        KNOWN.with_borrow(|known| known.exchanges.values().cloned().collect());
     exchanges.sort_by_key(|exchange| {
         let environment = exchange.question.environment.as_ref();
         environment.is_none_or(|environment| environment.connectors.is_empty())
     });
     let mut chosen: Option<String> = None;
-    for Exchange { resolver, mut question, answer } in exchanges {
+    for Exchange {
+        resolver,
+        mut question,
+        answer,
+    } in exchanges
+    {
         let answer = answer?;
         let version = chosen.get_or_insert_with(|| answer.flink_version.clone());
         if answer.flink_version == *version {
             continue;
         }
-        question.environment.get_or_insert_default().connectors = Vec::from_iter(connector.cloned());
+        question.environment.get_or_insert_default().connectors =
+            Vec::from_iter(connector.cloned());
         let repeated = ask_once(&resolver, question)?;
         if repeated.flink_version != *version || outcome(repeated)? != answer.result {
             return Err(SqlError::new(format!(

@@ -58,7 +58,9 @@ fn literal(value: &Expr, logical_type: &LogicalType, schema: &DFSchema) -> Optio
         (Expr::Literal(ScalarValue::Binary(bytes), _), _) => bytes.as_ref().map(hex::encode),
         // Its text would depend on the time zone.
         (_, LogicalType::TimestampLtz(_)) => None,
-        (Expr::Literal(constant, _), _) if !constant.is_null() && !constant.data_type().is_nested() => {
+        (Expr::Literal(constant, _), _)
+            if !constant.is_null() && !constant.data_type().is_nested() =>
+        {
             match implicit_cast(value.clone(), &LogicalField::nullable(STRING), schema) {
                 Ok(Expr::Literal(ScalarValue::Utf8(text), _)) => text,
                 _ => None,
@@ -79,7 +81,12 @@ pub(in crate::plan) fn resolve(
         ..call_of(&written.function).cloned().unwrap_or_default()
     };
     signature(class_path, written.name(), &call).map_err(|error| SqlError {
-        message: format!("cannot use {} ({}): {}", written.label(), call.class_name, error.message),
+        message: format!(
+            "cannot use {} ({}): {}",
+            written.label(),
+            call.class_name,
+            error.message
+        ),
         position: None,
         ..error
     })
@@ -91,10 +98,20 @@ fn signature(class_path: &ClassPath, name: &str, call: &v1::JavaCall) -> Result<
             .hint("add USING JAR 'file.jar'; for a Python function, add LANGUAGE PYTHON"));
     }
     let found = match class_path.ask(Subject::Call(call.clone()), None)? {
-        Some(Outcome::Signature(found)) if found.argument_types.len() == call.arguments.len() => found,
-        _ => return Err(SqlError::new("the JVM's answer has no signature for the call")),
+        Some(Outcome::Signature(found)) if found.argument_types.len() == call.arguments.len() => {
+            found
+        }
+        _ => {
+            return Err(SqlError::new(
+                "the JVM's answer has no signature for the call",
+            ));
+        }
     };
-    let kind = if found.is_table_function { Kind::Table } else { Kind::Scalar };
+    let kind = if found.is_table_function {
+        Kind::Table
+    } else {
+        Kind::Scalar
+    };
     // A function that takes any type leaves an untyped NULL as it is.
     let declared = |text: String| if text == "NULL" { String::new() } else { text };
     Signature::of(v1::PythonFunction {

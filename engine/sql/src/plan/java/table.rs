@@ -57,7 +57,8 @@ impl ClassPath {
     pub fn writes(&self, table: &Table, has_updates: bool) -> bool {
         match connector(table) {
             Ok(ICEBERG) => {
-                self.names_jar_of(ICEBERG) || (self.can_ask() && iceberg::has_upserts(table, has_updates))
+                self.names_jar_of(ICEBERG)
+                    || (self.can_ask() && iceberg::has_upserts(table, has_updates))
             }
             name => name.is_ok_and(|name| self.may_provide(name)),
         }
@@ -71,7 +72,9 @@ impl ClassPath {
     }
 
     fn names_jar_of(&self, connector: &str) -> bool {
-        self.paths.iter().any(|path| jars::is_connector(path, connector))
+        self.paths
+            .iter()
+            .any(|path| jars::is_connector(path, connector))
     }
 
     /// Asks about a scan of all columns, so that all queries of a table share one answer.
@@ -87,7 +90,8 @@ impl ClassPath {
             !matches!(column.kind, ColumnKind::Computed(_)) || needed.contains(&column.name)
         });
         let jar = self.describe(table, self.question(&scanned, path))?;
-        if self.is_batch && !(source_description(&jar).bounded && changes(&jar) == Changes::Inserts) {
+        if self.is_batch && !(source_description(&jar).bounded && changes(&jar) == Changes::Inserts)
+        {
             let what = "batch mode with an unbounded or updating source from a jar";
             return Err(in_table(table, unsupported(what)));
         }
@@ -102,7 +106,14 @@ impl ClassPath {
         let mut written = table.clone();
         written.watermark = None;
         written.columns.retain(|column| {
-            matches!(column.kind, ColumnKind::Physical(_) | ColumnKind::Metadata { is_virtual: false, .. })
+            matches!(
+                column.kind,
+                ColumnKind::Physical(_)
+                    | ColumnKind::Metadata {
+                        is_virtual: false,
+                        ..
+                    }
+            )
         });
         let question = v1::JarTable {
             is_sink: true,
@@ -131,21 +142,28 @@ impl ClassPath {
         check_jar_options(&question, &zone::local_paths())
             .map_err(|error| in_table(table, SqlError::new(error.to_string())))?;
         let is_installed = INSTALLABLE_CONNECTORS.contains(&name) && !self.names_jar_of(name);
-        let outcome = self.ask(Subject::Table(question.clone()), is_installed.then_some(name));
+        let outcome = self.ask(
+            Subject::Table(question.clone()),
+            is_installed.then_some(name),
+        );
         match outcome.map_err(|error| in_table(table, error))? {
             Some(Outcome::Table(description)) if is_complete(&description) => Ok(v1::Jar {
                 uid: uid(table, name, question.is_sink),
                 table: Some(question),
                 description: Some(description),
             }),
-            _ => Err(in_table(table, SqlError::new("the JVM's answer has no valid description of it"))),
+            _ => Err(in_table(
+                table,
+                SqlError::new("the JVM's answer has no valid description of it"),
+            )),
         }
     }
 }
 
 fn is_complete(description: &v1::JarTableDescription) -> bool {
     let vertices = &description.vertices;
-    let leads_on = |edge: &v1::JarEdge| edge.source < edge.target && (edge.target as usize) < vertices.len();
+    let leads_on =
+        |edge: &v1::JarEdge| edge.source < edge.target && (edge.target as usize) < vertices.len();
     description.changes() != Changes::Unspecified
         && !vertices.is_empty()
         && vertices.iter().all(|vertex| !vertex.operators.is_empty())
@@ -156,7 +174,10 @@ fn is_complete(description: &v1::JarTableDescription) -> bool {
 fn uid(table: &Table, connector: &str, is_sink: bool) -> String {
     let mut identity = connector.to_owned();
     // The options of another connector may have no known locator.
-    if !matches!(connector, "iceberg" | "mysql-cdc" | "paimon" | "postgres-cdc") {
+    if !matches!(
+        connector,
+        "iceberg" | "mysql-cdc" | "paimon" | "postgres-cdc"
+    ) {
         identity.extend(["\n", table.name.as_str()]);
     }
     for key in LOCATORS {
@@ -169,12 +190,17 @@ fn uid(table: &Table, connector: &str, is_sink: bool) -> String {
 }
 
 fn changes(jar: &v1::Jar) -> Changes {
-    jar.description.as_ref().map_or(Changes::Unspecified, v1::JarTableDescription::changes)
+    jar.description
+        .as_ref()
+        .map_or(Changes::Unspecified, v1::JarTableDescription::changes)
 }
 
 pub(in crate::plan) fn source_description(jar: &v1::Jar) -> SourceDescription {
     SourceDescription {
-        bounded: jar.description.as_ref().is_some_and(|description| description.bounded),
+        bounded: jar
+            .description
+            .as_ref()
+            .is_some_and(|description| description.bounded),
         emits_updates: changes(jar) == Changes::All,
         emits_upserts: changes(jar) == Changes::Upserts,
         metadata: Vec::new(),

@@ -156,7 +156,12 @@ pub(in crate::plan) fn cast_arguments(
     }
 }
 
-fn cast_call(written: &Callee, arguments: &[Expr], coercer: &Coercer, schema: &DFSchema) -> Result<Expr> {
+fn cast_call(
+    written: &Callee,
+    arguments: &[Expr],
+    coercer: &Coercer,
+    schema: &DFSchema,
+) -> Result<Expr> {
     let callee = resolve(written, arguments, schema)?;
     if written.unresolved.is_some() && callee.function.is_table_function() {
         return Err(callee.locate(outside_from(&callee)));
@@ -172,11 +177,17 @@ pub(super) fn resolve(callee: &Callee, arguments: &[Expr], schema: &DFSchema) ->
     let Some(class_path) = &callee.unresolved else {
         return Ok(callee.clone());
     };
-    let arguments = arguments.iter().map(|value| java::function::argument(value, schema));
+    let arguments = arguments
+        .iter()
+        .map(|value| java::function::argument(value, schema));
     let arguments = arguments.collect::<Result<Vec<_>>>()?;
     let signature = java::function::resolve(class_path, &callee.function, arguments)
         .map_err(|error| callee.locate(error))?;
-    Ok(Callee::new(Arc::new(signature), callee.site, callee.in_statement))
+    Ok(Callee::new(
+        Arc::new(signature),
+        callee.site,
+        callee.in_statement,
+    ))
 }
 
 pub(super) fn cast_argument(

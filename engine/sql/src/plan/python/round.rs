@@ -125,8 +125,12 @@ impl Round {
         }
         // A worker runs one language, so calls in the other one wait for a later round.
         let first = self.values.iter().find_map(Value::as_call);
-        let shares_worker = first.is_none_or(|(function, _)| function.language() == callee.function.language());
-        if shares_worker && !path.blocked && arguments.iter().all(|argument| self.is_ready(argument)) {
+        let shares_worker =
+            first.is_none_or(|(function, _)| function.language() == callee.function.language());
+        if shares_worker
+            && !path.blocked
+            && arguments.iter().all(|argument| self.is_ready(argument))
+        {
             self.add(node, path)
         } else {
             node

@@ -38,7 +38,9 @@ impl NativeSettings<'_> {
     /// It cannot fail, because the program may turn out to be hosted.
     pub fn request(&self) -> v1::NativePlanning {
         let mut defaults = self.of_script(None).defaults().unwrap_or_default();
-        defaults.retain(|key, _| key == MAX_PARALLELISM || MANAGED.iter().any(|(managed, _)| key == managed));
+        defaults.retain(|key, _| {
+            key == MAX_PARALLELISM || MANAGED.iter().any(|(managed, _)| key == managed)
+        });
         if let Some(key_groups) = self.key_groups() {
             defaults.insert(MAX_PARALLELISM.to_owned(), key_groups.to_string());
         }
@@ -53,10 +55,16 @@ impl NativeSettings<'_> {
     pub fn can_reuse(&self, plan: &v1::JobGraph, parallelism: u32) -> bool {
         let has_hosted_state = self.state.is_some_and(State::is_hosted);
         if plan.hosted.is_some() {
-            return has_hosted_state || !plan.options.get(PLANNER).is_some_and(|planner| requires_native(planner));
+            return has_hosted_state
+                || !plan
+                    .options
+                    .get(PLANNER)
+                    .is_some_and(|planner| requires_native(planner));
         }
         !has_hosted_state
-            && self.key_groups().is_none_or(|key_groups| key_groups == plan.max_parallelism)
+            && self
+                .key_groups()
+                .is_none_or(|key_groups| key_groups == plan.max_parallelism)
             && self.rescale(plan, parallelism).is_ok()
     }
 
@@ -66,7 +74,10 @@ impl NativeSettings<'_> {
 
     pub fn complete(&self, mut graph: v1::JobGraph) -> Result<Plan, SpecError> {
         // As in a hosted job, only the application's field turns checkpoints on or off.
-        let is_off = graph.checkpoint.as_ref().is_none_or(|checkpoint| checkpoint.interval_ms == 0);
+        let is_off = graph
+            .checkpoint
+            .as_ref()
+            .is_none_or(|checkpoint| checkpoint.interval_ms == 0);
         if is_off || !self.spec.takes_periodic_checkpoints() {
             graph.options.remove(INTERVAL);
         }

@@ -24,7 +24,7 @@ import org.apache.flink.streaming.runtime.operators.sink.SinkWriterOperatorFacto
 import weir.host.runtime.Plan;
 
 /** Describes the vertices and edges of a job graph, as far as Weir needs to schedule them. */
-final class GraphDescription {
+public final class GraphDescription {
   private final JobGraph graph;
   private final Map<Integer, StreamNode> nodes;
   private final ClassLoader userCode;
@@ -33,14 +33,14 @@ final class GraphDescription {
   private boolean collects;
 
   /** The nodes of the stream graph are optional. They add the operators' UIDs. */
-  GraphDescription(JobGraph graph, Map<Integer, StreamNode> nodes, ClassLoader userCode) {
+  public GraphDescription(JobGraph graph, Map<Integer, StreamNode> nodes, ClassLoader userCode) {
     this.graph = graph;
     this.nodes = nodes;
     this.userCode = userCode;
     this.vertices = graph.getVerticesSortedTopologicallyFromSources();
   }
 
-  void writeTo(ObjectNode job) {
+  public void writeTo(ObjectNode job) {
     ArrayNode described = job.putArray("vertices");
     ArrayNode edges = job.putArray("edges");
     for (JobVertex vertex : vertices) {

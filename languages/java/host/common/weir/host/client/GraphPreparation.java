@@ -15,11 +15,11 @@ import org.apache.flink.streaming.api.graph.StreamNode;
 import weir.host.runtime.Unsupported;
 
 /** Refuses what Weir cannot run, and adapts the rest of a stream graph to how Weir runs it. */
-final class GraphPreparation {
+public final class GraphPreparation {
   private GraphPreparation() {}
 
   /** Returns warnings about the settings that have no effect. */
-  static List<String> prepare(StreamGraph graph) {
+  public static List<String> prepare(StreamGraph graph) {
     refuseUnsupported(graph);
     List<String> warnings = ignoredSettings(graph);
     CheckpointConfig checkpoints = graph.getCheckpointConfig();

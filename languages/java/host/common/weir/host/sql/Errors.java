@@ -10,7 +10,7 @@ import weir.host.client.JobFailure;
 import weir.host.client.WeirException;
 
 /** Turns Flink's exceptions into messages that start with the position in the script. */
-final class Errors {
+public final class Errors {
   private static final int CAUSES_MAX = 64;
   private static final Pattern POSITION =
       Pattern.compile("(?:[Aa]t|From) line (\\d+), column (\\d+)");
@@ -32,7 +32,6 @@ final class Errors {
   }
 
   private static WeirException explain(Statement statement, List<Throwable> causes) {
-    List<String> messages = new ArrayList<>();
     for (Throwable cause : causes) {
       if (cause instanceof JobFailure failure) {
         return statement.error(failure.report());
@@ -40,12 +39,8 @@ final class Errors {
       if (cause instanceof WeirException) {
         return statement.error(cause.getMessage());
       }
-      String message = DETAILS.matcher(describe(cause)).replaceFirst("").strip();
-      if (messages.stream().noneMatch(earlier -> earlier.contains(message))) {
-        messages.add(message);
-      }
     }
-    String text = String.join("\nCaused by: ", messages);
+    String text = summary(causes.get(0));
     String explained = VALIDATOR_POSITION.matcher(text).replaceAll("") + hint(text);
     Matcher position = POSITION.matcher(text);
     // A position before the statement refers to the text of a view or a computed column.
@@ -54,6 +49,18 @@ final class Errors {
           "line %s, column %s: %s".formatted(position.group(1), position.group(2), explained));
     }
     return statement.error(explained);
+  }
+
+  /** The messages of all causes, without repetitions and without a table's options. */
+  public static String summary(Throwable failure) {
+    List<String> messages = new ArrayList<>();
+    for (Throwable cause : causes(failure)) {
+      String message = DETAILS.matcher(describe(cause)).replaceFirst("").strip();
+      if (messages.stream().noneMatch(earlier -> earlier.contains(message))) {
+        messages.add(message);
+      }
+    }
+    return String.join("\nCaused by: ", messages);
   }
 
   private static String describe(Throwable cause) {
