@@ -49,8 +49,20 @@ final class IcebergOptions {
       // The other spelling applies only to a table that the jar creates.
       options.put(UPSERTS, "true");
     }
-    if (loader.getResource(CREATE_OPTIONS) != null && !options.containsKey("src-catalog")) {
+    boolean separates = loader.getResource(CREATE_OPTIONS) != null;
+    if (separates && !options.containsKey("src-catalog")) {
       separateConnection(table, options);
+    }
+    for (String key : options.keySet()) {
+      if (table.isSecret(key) && !(separates && key.equals("src-catalog"))) {
+        String remedy =
+            separates
+                ? "move it to the 'catalog-props' of 'src-catalog'"
+                : "replace this jar with that of `weir flink install --connector iceberg`";
+        throw new ValidationException(
+            "option '%s' has a secret, which Iceberg's jar would store in a table that it creates; %s"
+                .formatted(key, remedy));
+      }
     }
     return options;
   }

@@ -8,17 +8,21 @@ import java.util.stream.StreamSupport;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.table.catalog.ObjectIdentifier;
 
-/** The message of this name, with its secrets resolved. */
+/** The message of this name, with its secrets resolved and the keys of their options. */
 record JarTable(
     ObjectIdentifier path,
     String elements,
     List<String> partitionedBy,
     Map<String, String> options,
+    List<String> secretOptions,
     boolean isSink,
     List<String> columns,
     boolean hasUpdates,
     Map<String, String> settings) {
   private static final Pattern PARALLELISM_KEY = Pattern.compile("parallelism|tasks");
+  private static final Pattern CREDENTIAL_KEY =
+      Pattern.compile(
+          "(?i)(password|secret|token|credential|authorization|(secret|access)[.-]?key)$");
 
   static JarTable of(JsonNode json) {
     List<String> path = texts(json.path("path"));
@@ -27,6 +31,7 @@ record JarTable(
         json.path("elements").asText(),
         texts(json.path("partitioned_by")),
         entries(json.path("options")),
+        texts(json.path("secret_options")),
         json.path("is_sink").asBoolean(),
         texts(json.path("columns")),
         json.path("has_updates").asBoolean(),
@@ -35,6 +40,11 @@ record JarTable(
 
   String name() {
     return path.getObjectName();
+  }
+
+  /** Whether the option's value must not be stored. */
+  boolean isSecret(String key) {
+    return secretOptions.contains(key) || CREDENTIAL_KEY.matcher(key).find();
   }
 
   /**

@@ -47,7 +47,7 @@ final class TablePlanner {
           "table.exec.source.cdc-events-duplicate", "false",
           // The parallelism would change with the number of files.
           "table.exec.iceberg.infer-source-parallelism", "false",
-          // On Flink 1.20.3, that sink does not commit the last rows of a bounded job.
+          // That sink gives its last rows a checkpoint ID that Flink 1.20.3 never commits.
           "table.exec.iceberg.use-v2-sink", "false");
 
   private final JarTable table;
@@ -76,6 +76,7 @@ final class TablePlanner {
             .withBuiltInDatabaseName(table.path().getDatabaseName())
             .build();
     tables = (TableEnvironmentImpl) StreamTableEnvironment.create(streams, environment);
+    PaimonOptions.check(table);
     definition = define(IcebergOptions.adapt(table, loader));
     tables.getCatalogManager().createTemporaryTable(definition, table.path(), false);
   }

@@ -1,0 +1,93 @@
+package weir.host.table;
+
+import java.util.List;
+import java.util.Optional;
+import org.apache.commons.lang3.reflect.FieldUtils;
+import org.apache.commons.lang3.reflect.MethodUtils;
+import org.apache.flink.streaming.runtime.tasks.OperatorChain;
+import org.apache.flink.streaming.runtime.tasks.StreamOperatorWrapper;
+import org.apache.flink.util.FlinkException;
+
+/**
+ * Keeps the Iceberg or Paimon sink of a subtask restorable. Both record the ID of each committed
+ * checkpoint in the table, and after a restore they take all lower IDs as committed.
+ */
+public final class LakeSinks {
+  private static final String ICEBERG = "org.apache.iceberg.flink.sink.";
+  private static final String PAIMON = "org.apache.paimon.flink.sink.";
+
+  private final boolean enabled;
+  private boolean rewound;
+
+  /** {@code enabled}: the job is mixed and takes a final checkpoint. */
+  public LakeSinks(boolean enabled) {
+    this.enabled = enabled;
+  }
+
+  /**
+   * Whether the chain must not see the end of its input, which it would commit with the highest
+   * possible ID. The final checkpoint flushes and commits the same rows.
+   */
+  public boolean hidesEnd(OperatorChain<?, ?> chain) {
+    for (StreamOperatorWrapper<?, ?> operator : chain.getAllOperators()) {
+      String name = operator.getStreamOperator().getClass().getName();
+      if (name.startsWith(ICEBERG) || name.startsWith(PAIMON)) {
+        return enabled;
+      }
+    }
+    return false;
+  }
+
+  /** After the restore of an older snapshot, the job uses IDs that the table has already seen. */
+  public void beforeSnapshot(OperatorChain<?, ?> chain, long checkpoint) throws FlinkException {
+    if (!enabled || rewound) {
+      return;
+    }
+    rewound = true;
+    for (StreamOperatorWrapper<?, ?> operator : chain.getAllOperators()) {
+      try {
+        rewind(operator.getStreamOperator(), checkpoint - 1);
+      } catch (ReflectiveOperationException | IllegalArgumentException cause) {
+        throw new FlinkException(
+            "Cannot reset the sink's last committed checkpoint. If the script adds its own Iceberg"
+                + " or Paimon jar, use that of `weir flink install --connector`.",
+            cause);
+      }
+    }
+  }
+
+  private static void rewind(Object operator, long committed) throws ReflectiveOperationException {
+    switch (operator.getClass().getName()) {
+      case ICEBERG + "IcebergFilesCommitter" ->
+          FieldUtils.writeField(operator, "maxCommittedCheckpointId", committed, true);
+      case PAIMON + "CommitterOperator" ->
+          rewindPaimon(field(field(operator, "committer"), "commit"), committed);
+      case PAIMON + "AutoTagForSavepointCommitterOperator" ->
+          rewind(field(operator, "commitOperator"), committed);
+      default -> {}
+    }
+  }
+
+  /** Paimon keeps its writer's name across jobs and compares with that writer's latest commit. */
+  private static void rewindPaimon(Object tableCommit, long committed)
+      throws ReflectiveOperationException {
+    Object store = field(tableCommit, "commit");
+    Optional<?> latest =
+        (Optional<?>)
+            MethodUtils.invokeMethod(
+                field(store, "snapshotManager"),
+                "latestSnapshotOfUser",
+                field(store, "commitUser"));
+    if (latest.isPresent()
+        && (long) MethodUtils.invokeMethod(latest.get(), "commitIdentifier") > committed) {
+      Object ignoresEmpty = field(store, "ignoreEmptyCommit");
+      MethodUtils.invokeMethod(tableCommit, "ignoreEmptyCommit", false);
+      MethodUtils.invokeMethod(tableCommit, "commit", committed, List.of());
+      MethodUtils.invokeMethod(tableCommit, "ignoreEmptyCommit", ignoresEmpty);
+    }
+  }
+
+  private static Object field(Object owner, String name) throws IllegalAccessException {
+    return FieldUtils.readField(owner, name, true);
+  }
+}

@@ -1,0 +1,91 @@
+//! What Iceberg's and Paimon's jars record in their tables.
+
+use serde_json::Value;
+use weir_tests::eventually::eventually;
+use weir_tests::hosted::{finish, install_connectors, weir};
+use weir_tests::service::TIMEOUT;
+
+use super::super::sql::service;
+use super::{NATIVE, query};
+
+const TABLE: &str = "CREATE TABLE stored (id INT, amount INT, PRIMARY KEY (id) NOT ENFORCED)";
+const ICEBERG: &str = "'connector' = 'iceberg', 'catalog-type' = 'hadoop', 'catalog-name' = 'lake',
+  'warehouse' = 'file://DIRECTORY/lake', 'write.upsert.enabled' = 'true'";
+const PAIMON: &str = "'connector' = 'paimon', 'path' = 'file://DIRECTORY/lake.db/stored',
+  'auto-create' = 'true', 'bucket' = '1'";
+
+fn commits_after_a_drain(connector: &str, options: &str) {
+    install_connectors(&[connector]);
+    let service = service();
+    let directory = service.dir.path().display().to_string();
+    let table = format!("{TABLE} WITH ({options});").replace("DIRECTORY", &directory);
+    let script = format!(
+        "{NATIVE} {table}
+         CREATE TABLE events (id INT, amount INT) WITH (
+           'connector' = 'filesystem', 'path' = '{directory}/in', 'format' = 'csv', 'source.monitor-interval' = '100 ms');
+         INSERT INTO stored SELECT * FROM events;"
+    );
+    let sum = format!(
+        "SET 'execution.runtime-mode' = 'batch'; {table} SELECT SUM(amount) AS total FROM stored"
+    );
+    let wait_for = |total: i64| {
+        let matches = || {
+            let row: Value = serde_json::from_str(&query(&sum)).ok()?;
+            (row["total"] == total).then_some(())
+        };
+        eventually("the rows are committed", 3 * TIMEOUT, matches).unwrap();
+    };
+    service.write("in/first.csv", "1,10\n");
+    service
+        .deploy("lake", &script, "checkpoints: {interval: 1s}")
+        .fine();
+    wait_for(10);
+    service.app(&["stop", "lake", "--drain"]).fine();
+
+    service.write("in/second.csv", "2,20\n");
+    service.app(&["start", "lake"]).fine();
+    wait_for(30);
+    service.app(&["stop", "lake", "--drain"]).fine();
+
+    let mut search = std::process::Command::new("grep");
+    let end_commit = format!("(checkpoint-id|commitIdentifier)\"[ :\"]+{}", i64::MAX);
+    let found = search.args(["-rlE", &end_commit, &directory]).output();
+    assert_eq!(String::from_utf8_lossy(&found.unwrap().stdout), "");
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn iceberg_commits_after_a_drain() {
+    // The end of the input is then recorded even if it has no rows.
+    let options = format!("{ICEBERG}, 'flink.max-continuous-empty-commits' = '1'");
+    commits_after_a_drain("iceberg", &options);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn paimon_commits_after_a_drain() {
+    let options = format!("{PAIMON}, 'commit.force-create-snapshot' = 'true'");
+    commits_after_a_drain("paimon", &options);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_secret_that_the_table_would_store_is_refused() {
+    install_connectors(&["iceberg", "paimon"]);
+    for options in [ICEBERG, PAIMON] {
+        let directory = tempfile::tempdir().unwrap();
+        let options = options.replace("DIRECTORY", directory.path().to_str().unwrap());
+        let script = format!(
+            "{NATIVE} {TABLE} WITH ({options}, 'store.login' = '${{secret:login}}');
+             INSERT INTO stored VALUES (1, 10)"
+        );
+        finish(
+            weir()
+                .env("WEIR_SECRETS__ENV_PREFIX", "LAKE_SECRET_")
+                .env("LAKE_SECRET_LOGIN", "only-in-the-environment")
+                .args(["sql", "-e", &script]),
+        )
+        .refuses(&["option 'store.login' has a secret", "would store"]);
+        assert_eq!(directory.path().read_dir().unwrap().count(), 0);
+    }
+}
