@@ -79,9 +79,7 @@ def merged_rows(table: Table) -> list[Row]:
                     values = tuple(row[column] for column in key)
                     deleted_before[values] = max(sequence, deleted_before.get(values, 0))
     return [
-        row
-        for sequence, position, row in data
-        if position not in deleted_positions and sequence >= deleted_before.get(tuple(row[column] for column in key), 0)
+        row for sequence, position, row in data if position not in deleted_positions and sequence >= deleted_before.get(tuple(row[column] for column in key), 0)
     ]
 
 

@@ -1,5 +1,6 @@
 //! Turns the address of a source into a table without columns.
 
+use weir_connectors_api::INSTALLABLE_CONNECTORS;
 use weir_dataflow::{Error, Result};
 
 use crate::Request;
@@ -11,6 +12,14 @@ pub fn table_of(request: Request) -> Result<Table> {
         name,
         options,
     } = request;
+    let scheme = source.split_once("://").map(|(scheme, _)| scheme);
+    let connector = options.get("connector").map(String::as_str).or(scheme);
+    if let Some(connector) = connector.filter(|name| INSTALLABLE_CONNECTORS.contains(name)) {
+        return Err(Error::Config(format!(
+            "inference does not support the connector '{connector}', because its source is in a \
+             jar; write the CREATE TABLE statement with the columns of the existing table"
+        )));
+    }
     let is_unsupported =
         |key: &&String| matches!(key.split('.').next(), Some("connector" | "key" | "value"));
     if let Some(key) = options.keys().find(is_unsupported) {

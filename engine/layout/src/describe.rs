@@ -14,6 +14,9 @@ use crate::origin::origins;
 use crate::tables::Describe;
 use crate::{aggregate, identity, join, match_recognize, over, row_store};
 
+/// Ends the `detail` of a source or sink whose connector is in a jar.
+pub const JAR_SUFFIX: &str = " from a jar";
+
 /// An operator of a graph with the schemas of its inputs.
 pub(crate) struct Placed<'a> {
     pub operator: &'a v1::Operator,
@@ -73,7 +76,7 @@ pub(crate) fn describe_operator(placed: &Placed<'_>) -> Result<v1::OperatorDescr
     let phase = Phase::Single.into();
     // A jar's connector cannot read the state of the built-in one with the same name.
     let connector = |name: &str| match placed.operator.jar() {
-        Some(_) => format!("{name} from a jar"),
+        Some(_) => format!("{name}{JAR_SUFFIX}"),
         None => name.to_owned(),
     };
     let (kind, detail, tables) = match placed.kind {

@@ -12,8 +12,8 @@ use weir_proto::v1::{AdaptiveScheduler, CheckpointConfig, CheckpointRetention, R
 
 use crate::error::{Result, SqlError};
 
-pub(crate) use keys::is_ignorable;
 pub use keys::{current_key, misspelled_key, setting_keys, unknown_key};
+pub(crate) use keys::{is_ignorable, is_of_iceberg};
 pub use weir_common::units::parse_duration_ms;
 
 /// Flink's key for the parallelism of a job's operators.

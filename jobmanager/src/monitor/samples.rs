@@ -64,7 +64,18 @@ fn summarize(
     activity: &[v1::SubtaskActivity],
     time_ms: i64,
 ) -> v1::MetricSample {
-    let producers: HashSet<u32> = graph.row_edges().map(|it| it.source_vertex).collect();
+    let mut producers: HashSet<u32> = graph.row_edges().map(|it| it.source_vertex).collect();
+    // A jar's last vertex may get commits instead of rows, so its native sink counts.
+    if graph.is_mixed() {
+        for vertex in &graph.vertices {
+            let last = vertex.chain.last().and_then(|last| last.kind.as_ref());
+            if matches!(last, Some(v1::operator::Kind::Sink(_))) {
+                producers.remove(&vertex.id);
+            } else {
+                producers.insert(vertex.id);
+            }
+        }
+    }
     let consumers: HashSet<u32> = graph.edges.iter().map(|it| it.target_vertex).collect();
     let vertex = |it: &v1::SubtaskActivity| it.subtask.unwrap_or_default().vertex;
     let sources = activity

@@ -35,7 +35,15 @@ pub fn table_json(table: &v1::JarTable, access: &JobAccess) -> Result<Value> {
         options: access.resolve_for_jar(table)?,
         ..table.clone()
     };
-    to_json(&resolved, "JarTable")
+    let mut json = to_json(&resolved, "JarTable")?;
+    // Java refuses those that the connector would store.
+    json["secret_options"] = table
+        .options
+        .iter()
+        .filter(|(_, value)| weir_common::secrets::has_reference(value))
+        .map(|(key, _)| key.as_str())
+        .collect();
+    Ok(json)
 }
 
 /// Its messages have no secrets.
@@ -85,6 +93,7 @@ mod tests {
         };
         let json = table_json(&table, &JobAccess::new(&config)).unwrap();
         assert_eq!(json["options"]["password"], "jar-table-password");
+        assert_eq!(json["secret_options"][0], "password");
         assert_eq!(json["is_sink"].as_bool(), Some(false));
         let answer =
             parse_answer(br#"{"flink_version": "1.20", "mistake": "wrong: jar-table-password"}"#)

@@ -46,6 +46,12 @@ public final class Functions {
     }
   }
 
+  public static class Successor extends ScalarFunction {
+    public int eval(int number) {
+      return number + 1;
+    }
+  }
+
   @FunctionHint(output = @DataTypeHint("ROW<word STRING, letters INT>"))
   public static class Words extends TableFunction<Row> {
     public void eval(String text) {

@@ -111,6 +111,13 @@ fn every_type_survives_a_function() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
+fn a_primitive_parameter_takes_the_result_of_a_function() {
+    let script = "CREATE FUNCTION f AS 'Functions$Successor'; SELECT f(f(1)) AS n";
+    assert_eq!(run("weir", script, "2.3").fine(), "{\"n\":3}\n");
+}
+
+#[test]
 fn overloads_table_functions_and_nulls_work() {
     assert_eq!(sorted(run("weir", CALLS, "2.3").fine()), CALL_RESULTS);
 }

@@ -1,5 +1,6 @@
 //! Connector jars inside native jobs.
 
+mod lake;
 mod postgres;
 
 use std::process::Command;
@@ -32,7 +33,8 @@ fn paimon_stores_the_updates_of_a_native_aggregation() {
         "CREATE TABLE sums (digit BIGINT, total BIGINT, PRIMARY KEY (digit) NOT ENFORCED) WITH (
            'connector' = 'paimon', 'path' = 'file://{}/shop.db/sums', 'auto-create' = 'true', 'bucket' = '2');
          INSERT INTO sums SELECT MOD(n, 10), SUM(n) FROM numbers GROUP BY MOD(n, 10);
-         SELECT total FROM sums WHERE digit = 0 LIMIT 1",
+         SET 'execution.runtime-mode' = 'batch';
+         SELECT total FROM sums WHERE digit = 0",
         directory.path().display()
     ));
     assert!(output.contains("\"total\":50500"), "{output}");

@@ -456,6 +456,11 @@ pub fn current_key(key: &str) -> Option<&str> {
     find(key).ok()
 }
 
+/// Whether Iceberg's jar reads the setting.
+pub(crate) fn is_of_iceberg(key: &str) -> bool {
+    key.starts_with("table.exec.iceberg.")
+}
+
 /// The key as it is kept.
 pub(super) fn find(key: &str) -> Result<&str> {
     entry(key).map(|(key, _)| key)
@@ -471,6 +476,7 @@ fn entry(key: &str) -> Result<(&str, Kind)> {
     all.find(|(known, _)| *known == newer)
         .copied()
         .or_else(|| tuning::is_in_group(newer).then_some((newer, Kind::Text)))
+        .or_else(|| is_of_iceberg(newer).then_some((newer, Kind::Text)))
         .ok_or_else(|| {
             let error = SqlError::unknown_name(format!("unknown option '{key}'"));
             match nearest_key(key) {

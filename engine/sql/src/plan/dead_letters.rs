@@ -7,7 +7,7 @@ use weir_dataflow::schema::encode_schema;
 use weir_dataflow::types::LogicalType;
 use weir_proto::v1::{self, operator::Kind};
 
-use super::java::{ClassPath, bridge};
+use super::java::ClassPath;
 use super::lower::{Lowering, Node};
 use super::rel::Column;
 use super::scan::{connector, in_table, read_schema, with_embedded_schemas};
@@ -148,9 +148,7 @@ pub(super) fn sink_in(nodes: &[Node]) -> Option<&v1::Sink> {
 /// What a node sends to the table.
 pub(super) fn of(node: &Node, nodes: &[Node]) -> v1::DeadLetters {
     let reads_updates = match node.kind {
-        _ if sink_in(nodes).is_none() || bridge::is_sink(&node.kind) => {
-            return v1::DeadLetters::Unspecified;
-        }
+        _ if sink_in(nodes).is_none() => return v1::DeadLetters::Unspecified,
         Kind::Sink(_) if node.inputs.is_empty() => return v1::DeadLetters::Unspecified,
         Kind::Source(_) => node.updating,
         _ => node.inputs.iter().any(|input| nodes[input.from].updating),
@@ -168,14 +166,6 @@ pub(super) fn add_edges(nodes: &[Node], vertices: &[v1::Vertex], edges: &mut Vec
         return;
     };
     for source in sources {
-        if source
-            .chain
-            .iter()
-            .flat_map(|operator| &operator.kind)
-            .any(bridge::is_sink)
-        {
-            continue;
-        }
         edges.push(v1::Edge {
             id: encode::index(edges.len()),
             source_vertex: source.id,

@@ -6,6 +6,7 @@ use tonic::Status;
 use weir_application::reconcile::{Command, RecordExt as _, Refusal};
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::state::SPLITS_LIST;
+use weir_layout::describe::JAR_SUFFIX;
 use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 use weir_snapshot::{SnapshotError, Store, rescale};
@@ -91,6 +92,14 @@ fn positions(
             response
                 .unused_state
                 .extend(has_state.then(|| name.clone()));
+            continue;
+        }
+        if description.detail.ends_with(JAR_SUFFIX) {
+            response.starts.push(v1::SourceStart {
+                source: name.clone(),
+                note: "The position of a connector from a jar cannot be exported.".to_owned(),
+                ..Default::default()
+            });
             continue;
         }
         let lists = parts.iter().flat_map(|part| &part.states);

@@ -16,15 +16,13 @@ const CHECKPOINTS: &str = weir_common::storage_layout::JOB_CHECKPOINTS;
 /// Programs written for a managed service leave these directories to the cluster.
 pub fn fill_directories(leader: &Leadership, graph: &mut v1::JobGraph) -> Result<(), Status> {
     // A table program that has chosen Weir's planner.
-    let is_native_program = graph
-        .options
-        .get(PLANNER)
-        .is_some_and(|planner| requires_native(planner))
-        && graph
-            .checkpoint
-            .as_ref()
-            .is_some_and(|checkpoint| checkpoint.interval_ms > 0);
-    if !(graph.hosted.is_some() || is_native_program) || hosted::is_batch(graph) {
+    let planner = graph.options.get(PLANNER);
+    let is_native_program = planner.is_some_and(|planner| requires_native(planner));
+    // A mixed job has an interval by default.
+    let checkpoint = graph.checkpoint.as_ref();
+    let is_periodic = checkpoint.is_some_and(|checkpoint| checkpoint.interval_ms > 0);
+    let needs_directory = is_periodic && (is_native_program || graph.is_mixed());
+    if !(graph.hosted.is_some() || needs_directory) || hosted::is_batch(graph) {
         return Ok(());
     }
     let checkpoint = graph.checkpoint.get_or_insert_default();

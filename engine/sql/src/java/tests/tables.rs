@@ -1,3 +1,4 @@
+use weir_proto::v1::DeadLetters;
 use weir_proto::v1::Partitioning::{AllToAll, Forward, Hash};
 
 use super::fake::{Fake, assert_refused, graph, operators, session, session_with};
@@ -36,6 +37,26 @@ fn hosted_vertices_surround_the_native_ones() {
     let checkpoint = graph.checkpoint.unwrap();
     assert!(!checkpoint.unaligned && checkpoint.interval_ms > 0);
     assert_eq!(graph.java.unwrap().connectors, ["postgres-cdc", "paimon"]);
+}
+
+#[test]
+fn a_sink_sends_dead_letters() {
+    let script = "CREATE TABLE letters (reason STRING) WITH ('connector' = 'blackhole');
+        SET 'table.exec.dead-letter-table' = 'letters'; INSERT INTO lake SELECT id, s FROM t";
+    let graph = graph(&mut session(), script);
+    let senders = graph.edges.iter().filter(|edge| edge.dead_letters);
+    let mut heads = senders.map(|edge| &graph.vertices[edge.source_vertex as usize].chain[0]);
+    let sink = heads.find(|head| head.jar().is_some()).unwrap();
+    assert_eq!(sink.dead_letters(), DeadLetters::DroppedAndFailed);
+}
+
+#[test]
+fn icebergs_settings_reach_the_jar() {
+    let key = "table.exec.iceberg.fetch-batch-record-count";
+    let script = format!("SET '{key}' = '7'; SELECT id FROM cdc");
+    let graph = graph(&mut session(), &script);
+    let table = graph.jars().next().unwrap().table.as_ref().unwrap();
+    assert_eq!(table.settings[key], "7");
 }
 
 #[test]

@@ -29,7 +29,7 @@ pub(in crate::plan) fn attach(node: &mut Node, jar: v1::Jar) {
     *field = Some(Box::new(jar));
 }
 
-/// Whether an operator's output is a bridge, which must be the only output of its vertex.
+/// Whether an operator's output is a bridge, which must be the only edge for the rows of its vertex.
 pub(in crate::plan) fn is_sink(kind: &Kind) -> bool {
     matches!(kind, Kind::Sink(sink) if sink.jar.is_some())
 }

@@ -15,7 +15,7 @@ use crate::budget;
 use crate::catalog::Catalog;
 use crate::error::{Result, SqlError};
 use crate::java::{JavaResolver, functions_of, question_key};
-use crate::options::SessionOptions;
+use crate::options::{SessionOptions, is_of_iceberg};
 
 const GRAPH_VERSION: u32 = 3;
 /// The cost of a new question, in steps of the planning budget.
@@ -64,12 +64,10 @@ impl ClassPath {
     pub fn new(catalog: &Catalog, options: &SessionOptions) -> Self {
         // Flink's default is the zone of the JVM.
         let mut settings = BTreeMap::from([(TIME_ZONE.to_owned(), "UTC".to_owned())]);
-        for key in CONNECTOR_SETTINGS {
-            settings.extend(
-                options
-                    .get(key)
-                    .map(|value| (key.to_owned(), value.to_owned())),
-            );
+        for (key, value) in options.iter() {
+            if CONNECTOR_SETTINGS.contains(&key) || is_of_iceberg(key) {
+                settings.insert(key.to_owned(), value.to_owned());
+            }
         }
         if options.is_batch() {
             settings.insert("execution.runtime-mode".to_owned(), "batch".to_owned());

@@ -35,6 +35,10 @@ record Argument(LogicalType type, String literal, boolean isNull) {
         json.path("is_null").asBoolean() || type.is(LogicalTypeRoot.NULL));
   }
 
+  Argument assumingNotNull() {
+    return isNull ? this : new Argument(type.copy(false), literal, false);
+  }
+
   /** The type that Flink's planner would show to the function. */
   DataType dataType() {
     return DataTypes.of(

@@ -13,6 +13,7 @@ import org.apache.flink.configuration.ReadableConfig;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
+import org.apache.flink.table.api.ValidationException;
 import org.apache.flink.table.catalog.DataTypeFactory;
 import org.apache.flink.table.functions.ScalarFunction;
 import org.apache.flink.table.functions.SpecializedFunction.ExpressionEvaluatorFactory;
@@ -60,7 +61,21 @@ public final class Resolver {
     UserDefinedFunctionHelper.prepareInstance(settings, function);
     List<Argument> given = new ArrayList<>();
     call.path("arguments").forEach(argument -> given.add(Argument.of(argument)));
+    try {
+      return resolve(function, given);
+    } catch (ValidationException refusal) {
+      // A primitive parameter takes only NOT NULL, which Flink's planner infers for more values
+      // than Weir's, such as the result of another function. Call refuses an actual NULL.
+      try {
+        return resolve(function, given.stream().map(Argument::assumingNotNull).toList());
+      } catch (ValidationException again) {
+        throw refusal;
+      }
+    }
+  }
 
+  private Signature resolve(UserDefinedFunction function, List<Argument> given)
+      throws ReflectiveOperationException {
     DataTypeFactory factory = typeFactory();
     TypeInference inference = function.getTypeInference(factory);
     var site = new CallSite(factory, function, withOmitted(given, inference), null);

@@ -14,6 +14,7 @@ import org.apache.flink.util.FlinkException;
 import org.apache.flink.util.concurrent.FutureUtils;
 import weir.host.runtime.coordination.Message;
 import weir.host.runtime.protocol.Checkpoint;
+import weir.host.table.LakeSinks;
 
 /**
  * Orders a subtask's snapshots and the events from its coordinators, so that each event takes
@@ -39,6 +40,7 @@ final class Checkpoints {
   private final int coordinators;
   private final Runnable wakeUp;
   private final Closing closing;
+  private final LakeSinks lakes;
   private final Queue<Checkpoint> waiting = new ArrayDeque<>();
   private final Map<OperatorID, Queue<Message.ToOperator>> held = new HashMap<>();
   private final Map<Long, Begun> begun = new ConcurrentHashMap<>();
@@ -52,10 +54,11 @@ final class Checkpoints {
   /** Records after a stop barrier are discarded, so a later snapshot could lack some. */
   private boolean stopped;
 
-  Checkpoints(int coordinators, Runnable wakeUp, Closing closing) {
+  Checkpoints(int coordinators, Runnable wakeUp, Closing closing, LakeSinks lakes) {
     this.coordinators = coordinators;
     this.wakeUp = wakeUp;
     this.closing = closing;
+    this.lakes = lakes;
   }
 
   void attach(HostedTask created) {
@@ -118,6 +121,7 @@ final class Checkpoints {
 
   private void begin(Checkpoint checkpoint) throws Exception {
     closing.beforeSnapshot(task, checkpoint);
+    lakes.beforeSnapshot(task.chain(), checkpoint.id());
     Map<OperatorID, byte[]> states = new HashMap<>();
     heldMarkers().forEach(marker -> states.put(marker.operator(), marker.state()));
     CompletableFuture<Boolean> ended = new CompletableFuture<>();

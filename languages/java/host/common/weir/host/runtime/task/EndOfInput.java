@@ -11,6 +11,7 @@ import org.apache.flink.streaming.api.operators.StreamOperator;
 import org.apache.flink.streaming.runtime.tasks.OperatorChain;
 import org.apache.flink.streaming.runtime.tasks.StreamOperatorWrapper;
 import org.apache.flink.util.function.RunnableWithException;
+import weir.host.table.LakeSinks;
 
 /**
  * Ends the operators of a chain once, also across a restore.
@@ -28,6 +29,7 @@ final class EndOfInput {
   }
 
   private final boolean endedBeforeRestore;
+  private final LakeSinks lakes;
   private final BooleanSupplier isCutShort;
   private final RunnableWithException beforeEnd;
   private final RunnableWithException onDrained;
@@ -37,9 +39,11 @@ final class EndOfInput {
 
   EndOfInput(
       boolean endedBeforeRestore,
+      LakeSinks lakes,
       BooleanSupplier isCutShort,
       RunnableWithException beforeEnd,
       RunnableWithException onDrained) {
+    this.lakes = lakes;
     this.isCutShort = isCutShort;
     this.beforeEnd = beforeEnd;
     this.endedBeforeRestore = endedBeforeRestore;
@@ -70,7 +74,7 @@ final class EndOfInput {
     beforeEnd.run();
     if (endedBeforeRestore) {
       postponedInputs.add(input);
-    } else {
+    } else if (!lakes.hidesEnd(chain)) {
       chain.endInput(input);
     }
   }
@@ -85,7 +89,7 @@ final class EndOfInput {
     OperatorChain<?, ?> chain = task.chain();
     if (mode == StopMode.NO_DRAIN) {
       flink.endData(mode);
-    } else if (isRepeated(chain)) {
+    } else if (isRepeated(chain) || lakes.hidesEnd(chain)) {
       finalWatermark.run();
       endCommitters(chain);
       flink.endData(StopMode.NO_DRAIN);

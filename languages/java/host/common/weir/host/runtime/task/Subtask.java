@@ -38,6 +38,7 @@ import weir.host.runtime.protocol.Messages.FromSubtask;
 import weir.host.runtime.protocol.Messages.ToSubtask;
 import weir.host.runtime.protocol.Reports;
 import weir.host.runtime.protocol.UnsupportedFeatureException;
+import weir.host.table.LakeSinks;
 
 /**
  * One parallel instance of a chain. It has two threads: the task's own, which runs the operators,
@@ -245,9 +246,11 @@ public final class Subtask {
     // As in Flink, a SourceFunction runs again in all subtasks unless it had returned in all.
     boolean runsFunction = vertex.hasSourceFunction() && !job.restore().hasHeadEnded(vertex);
     boolean ended = !runsFunction && job.restore().hasEnded(vertex, spec.index());
-    EndOfInput end = new EndOfInput(ended, outputs::isCutShort, this::beforeEnd, this::drained);
+    LakeSinks lakes = new LakeSinks(job.spec().isMixed() && job.spec().checkpointing());
+    EndOfInput end =
+        new EndOfInput(ended, lakes, outputs::isCutShort, this::beforeEnd, this::drained);
     Closing closing = new Closing(end, finished);
-    Checkpoints checkpoints = new Checkpoints(coordinators, wakeup::signal, closing);
+    Checkpoints checkpoints = new Checkpoints(coordinators, wakeup::signal, closing, lakes);
     Backends backends = new Backends(job, vertex, spec);
     context = new TaskContext(spec, backends, outputs, wakeup, checkpoints, end, closing);
     TaskState state = new TaskState(job.restore(), vertex, spec, checkpoints, finished);
