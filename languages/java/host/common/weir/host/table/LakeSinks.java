@@ -4,9 +4,13 @@ import java.util.List;
 import java.util.Optional;
 import org.apache.commons.lang3.reflect.FieldUtils;
 import org.apache.commons.lang3.reflect.MethodUtils;
+import org.apache.flink.runtime.jobgraph.JobVertex;
+import org.apache.flink.streaming.api.graph.StreamConfig;
+import org.apache.flink.streaming.api.operators.StreamOperatorFactory;
 import org.apache.flink.streaming.runtime.tasks.OperatorChain;
 import org.apache.flink.streaming.runtime.tasks.StreamOperatorWrapper;
 import org.apache.flink.util.FlinkException;
+import weir.host.runtime.protocol.AttemptSpec;
 
 /**
  * Keeps the Iceberg or Paimon sink of a subtask restorable. Both record the ID of each committed
@@ -19,23 +23,29 @@ public final class LakeSinks {
   private final boolean enabled;
   private boolean rewound;
 
-  /** {@code enabled}: the job is mixed and takes a final checkpoint. */
-  public LakeSinks(boolean enabled) {
-    this.enabled = enabled;
+  public LakeSinks(AttemptSpec spec, JobVertex vertex, ClassLoader loader) {
+    enabled = spec.isMixed() && spec.checkpointing() && hasOrFollowsSink(vertex, loader);
+  }
+
+  private static boolean hasOrFollowsSink(JobVertex vertex, ClassLoader loader) {
+    StreamConfig head = new StreamConfig(vertex.getConfiguration());
+    for (StreamConfig config : head.getTransitiveChainedTaskConfigsWithSelf(loader).values()) {
+      StreamOperatorFactory<?> factory = config.getStreamOperatorFactory(loader);
+      String name = factory.getStreamOperatorClass(loader).getName();
+      if (name.startsWith(ICEBERG) || name.startsWith(PAIMON)) {
+        return true;
+      }
+    }
+    return vertex.getInputs().stream()
+        .anyMatch(edge -> hasOrFollowsSink(edge.getSource().getProducer(), loader));
   }
 
   /**
    * Whether the chain must not see the end of its input, which it would commit with the highest
    * possible ID. The final checkpoint flushes and commits the same rows.
    */
-  public boolean hidesEnd(OperatorChain<?, ?> chain) {
-    for (StreamOperatorWrapper<?, ?> operator : chain.getAllOperators()) {
-      String name = operator.getStreamOperator().getClass().getName();
-      if (name.startsWith(ICEBERG) || name.startsWith(PAIMON)) {
-        return enabled;
-      }
-    }
-    return false;
+  public boolean hidesEnd() {
+    return enabled;
   }
 
   /** After the restore of an older snapshot, the job uses IDs that the table has already seen. */

@@ -45,6 +45,7 @@ public final class EdgeInput implements StreamTaskInput<Object> {
   private final Queue<StreamElement> readAhead = new ArrayDeque<>();
   private int openChannels;
   private boolean closed;
+  private DataOutput<Object> lastingOutput;
 
   // The chunk that is being read.
   private byte[] bytes = EMPTY;
@@ -81,6 +82,11 @@ public final class EdgeInput implements StreamTaskInput<Object> {
     openChannels = channels;
   }
 
+  /** Also delivers what follows the end of the data, when Flink passes an output that discards. */
+  public void continueAfterEnd(DataOutput<Object> output) {
+    lastingOutput = output;
+  }
+
   void offer(int fromChannel, byte[] chunk) throws IOException {
     if (!closed) {
       queue.add(new ChunkQueue.Chunk(fromChannel, chunk));
@@ -93,7 +99,8 @@ public final class EdgeInput implements StreamTaskInput<Object> {
   }
 
   @Override
-  public DataInputStatus emitNext(DataOutput<Object> output) throws Exception {
+  public DataInputStatus emitNext(DataOutput<Object> given) throws Exception {
+    DataOutput<Object> output = lastingOutput == null ? given : lastingOutput;
     if (closed) {
       return DataInputStatus.END_OF_INPUT;
     }
@@ -104,8 +111,9 @@ public final class EdgeInput implements StreamTaskInput<Object> {
         availability.resetUnavailable();
         return DataInputStatus.NOTHING_AVAILABLE;
       } else if (peekHeader() < 0) {
+        boolean wasOpen = openChannels > 0;
         readEvent(output);
-        if (closed) {
+        if (wasOpen && openChannels == 0) {
           return DataInputStatus.END_OF_DATA;
         }
       } else if (prefetching) {
@@ -176,7 +184,7 @@ public final class EdgeInput implements StreamTaskInput<Object> {
       } else {
         Preconditions.checkState(tag == Framing.END_OF_DATA, "Unknown frame %s", tag);
       }
-      if (--openChannels == 0) {
+      if (--openChannels == 0 && lastingOutput == null) {
         // As in Flink, what is sent after the end of the data is discarded.
         close();
       }

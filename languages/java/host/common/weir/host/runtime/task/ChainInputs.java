@@ -173,9 +173,14 @@ final class ChainInputs {
                 : context.backends().prefetch(index, loader);
         int channels = Collections.frequency(inputOfChannel, index);
         WatermarkGauge watermark = new WatermarkGauge();
-        inputs.add(
-            new EdgeInput(task, index, channels, batches, prefetch, context.outputs()::cutShort));
-        outputs.add(operatorInput(index, watermark));
+        EdgeInput input =
+            new EdgeInput(task, index, channels, batches, prefetch, context.outputs()::cutShort);
+        OperatorInput output = operatorInput(index, watermark);
+        if (context.end().isHidden()) {
+          input.continueAfterEnd(output);
+        }
+        inputs.add(input);
+        outputs.add(output);
         watermarks.add(watermark);
       }
     }

@@ -60,6 +60,11 @@ final class EndOfInput {
     return drained;
   }
 
+  /** Whether the operators are not told of the end, and emit their last output at a checkpoint. */
+  boolean isHidden() {
+    return lakes.hidesEnd();
+  }
+
   /** Whether there may be more input after a restore. */
   boolean isCutShort() {
     return isCutShort.getAsBoolean();
@@ -74,7 +79,7 @@ final class EndOfInput {
     beforeEnd.run();
     if (endedBeforeRestore) {
       postponedInputs.add(input);
-    } else if (!lakes.hidesEnd(chain)) {
+    } else if (!isHidden()) {
       chain.endInput(input);
     }
   }
@@ -89,7 +94,7 @@ final class EndOfInput {
     OperatorChain<?, ?> chain = task.chain();
     if (mode == StopMode.NO_DRAIN) {
       flink.endData(mode);
-    } else if (isRepeated(chain) || lakes.hidesEnd(chain)) {
+    } else if (isRepeated(chain) || isHidden()) {
       finalWatermark.run();
       endCommitters(chain);
       flink.endData(StopMode.NO_DRAIN);
