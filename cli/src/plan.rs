@@ -10,7 +10,7 @@ use weir_connectors::CONNECTORS;
 use weir_layout::{Fate, Verdict, fates, judge};
 use weir_proto::v1;
 use weir_session::CatalogCopy;
-use weir_session::jobs::PROFILE;
+use weir_session::jobs::PROFILE_SETTING;
 use weir_sql::java::script_setting;
 use weir_sql::{Environment, SessionDefaults, plan_script_in};
 
@@ -43,7 +43,7 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
         let client = connect(&config, &command.jobmanager)?;
         environment.catalog = CatalogCopy::default().read(&client).await?;
         java = java.on_cluster(&client);
-        java.set_profile(&script_setting(&script, &defaults, PROFILE).unwrap_or_default());
+        java.set_profile(&script_setting(&script, &defaults, PROFILE_SETTING).unwrap_or_default());
     }
     environment.java = Some(Arc::new(java));
     let graphs =

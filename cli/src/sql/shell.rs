@@ -6,7 +6,7 @@ use std::sync::Arc;
 use weir_common::problem::Problem;
 use weir_expr::Zone;
 use weir_session::executor::{self, Outcome, Planned};
-use weir_session::jobs::PROFILE;
+use weir_session::jobs::PROFILE_SETTING;
 use weir_session::{CatalogCopy, SubmittedJob};
 use weir_sql::{PlannedQuery, Session, SessionNames, Spanned};
 
@@ -63,8 +63,12 @@ impl SqlShell {
     }
 
     pub async fn plan(&mut self, statement: &Spanned) -> anyhow::Result<Planned> {
-        self.java
-            .set_profile(self.session.options().get(PROFILE).unwrap_or_default());
+        self.java.set_profile(
+            self.session
+                .options()
+                .get(PROFILE_SETTING)
+                .unwrap_or_default(),
+        );
         if self.interactive {
             self.java.refresh();
         }

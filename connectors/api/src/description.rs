@@ -1,6 +1,7 @@
 //! What the planner must know of a table.
 
 use weir_dataflow::types::LogicalType;
+use weir_proto::v1::{self, jar_table_description::Changes};
 
 /// What the planner must know of a source.
 #[derive(Debug, Clone, PartialEq)]
@@ -13,6 +14,20 @@ pub struct SourceDescription {
     pub emits_upserts: bool,
     /// The metadata columns that it can deliver: key and type.
     pub metadata: Vec<(String, LogicalType)>,
+}
+
+impl SourceDescription {
+    /// Of a table whose connector runs in the JVM.
+    pub fn of_jar(jar: &v1::Jar) -> Self {
+        let description = jar.description.as_ref();
+        let changes = description.map(v1::JarTableDescription::changes);
+        Self {
+            bounded: description.is_some_and(|description| description.bounded),
+            emits_updates: changes == Some(Changes::All),
+            emits_upserts: changes == Some(Changes::Upserts),
+            metadata: Vec::new(),
+        }
+    }
 }
 
 /// Which changelogs a sink can be given.

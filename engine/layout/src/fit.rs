@@ -160,6 +160,7 @@ fn assign_state(
             None => uid.push_str("-dropped"),
         }
     }
+    hosted::fit_connectors(graph, &mut manifest)?;
     Ok((manifest, edit))
 }
 

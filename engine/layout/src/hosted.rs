@@ -130,9 +130,46 @@ pub(crate) fn describe(graph: &v1::JobGraph) -> Vec<v1::OperatorDescription> {
         detail: hosted.user_uid.clone(),
         lineage: owners.remove(&operator.uid).unwrap_or_default(),
         max_parallelism: key_groups(graph, vertex),
+        flink_version: connectors_version(graph).to_owned(),
         ..Default::default()
     });
     described.collect()
+}
+
+fn connectors_version(graph: &v1::JobGraph) -> &str {
+    graph.java.as_ref().map_or("", |java| &java.flink_version)
+}
+
+/// For a native job. The manifest has the UIDs of the operators that take its state.
+pub(crate) fn fit_connectors(
+    graph: &v1::JobGraph,
+    manifest: &mut v1::Manifest,
+) -> Result<(), Refusal> {
+    for (vertex, operator, _) in operators(graph) {
+        let Some(old) = find(&manifest.descriptions, &operator.uid) else {
+            continue;
+        };
+        let has_state = stateful(manifest).contains(operator.uid.as_str());
+        if has_state {
+            check_version(connectors_version(graph), &old.flink_version)?;
+        }
+        let (stored, wanted) = (old.max_parallelism, key_groups(graph, vertex));
+        if stored == wanted {
+            continue;
+        }
+        let parts = manifest.operators.iter_mut();
+        for part in parts.filter(|part| part.operator_uid == operator.uid) {
+            // The database of an operator without state is empty.
+            if part.keyed.take().is_some() && has_state {
+                return Err(format!(
+                    "the keyed state of operator '{}' has a max parallelism of {stored}, which cannot \
+                     change, but its connector now sets {wanted}; use the former jar and table options",
+                    operator.name
+                ));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// For a hosted job or a hosted snapshot.
@@ -185,11 +222,14 @@ fn check_runtime(graph: &v1::JobGraph, manifest: &v1::Manifest) -> Result<(), Re
     if job.batch {
         return Err("a job in BATCH mode cannot restore state".to_owned());
     }
-    if release(&job.flink_version) < release(written_by) {
+    check_version(&job.flink_version, written_by)
+}
+
+fn check_version(version: &str, written_by: &str) -> Result<(), Refusal> {
+    if release(version) < release(written_by) {
         return Err(format!(
-            "the state was written by Flink {written_by}, but the job runs on Flink {}, and \
-             Flink cannot restore the state of a newer version",
-            job.flink_version
+            "the state was written by Flink {written_by}, but the job runs on Flink {version}, and \
+             Flink cannot restore the state of a newer version"
         ));
     }
     Ok(())

@@ -15,6 +15,11 @@ pub fn exactly_once_sinks(graph: &v1::JobGraph, connectors: ConnectorRegistry) -
     tables(graph, |sink| connectors.is_transactional(sink))
 }
 
+/// Flink CDC's incremental sources end their initial snapshot only after a checkpoint.
+pub(crate) fn is_cdc_source(kind: &Kind) -> bool {
+    matches!(kind, Kind::Source(source) if source.jar.is_some() && source.connector.ends_with("-cdc"))
+}
+
 /// At most one warning, which names the sinks and the missing settings.
 pub fn warning(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Option<String> {
     let has_checkpoints = graph
@@ -29,12 +34,22 @@ pub fn warning(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Option<St
     let others = tables(graph, |sink| {
         !WITHOUT_GUARANTEE.contains(&sink.connector.as_str())
     });
+    let of_jars = tables(graph, |sink| sink.jar.is_some());
+    let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+    let mut kinds = operators.filter_map(|operator| operator.kind.as_ref());
     let is_deliberate = graph.options.contains_key(INTERVAL);
     let consequence = if !exactly_once.is_empty() {
         format!(
             "no rows written to '{}' are committed until the job is stopped with a savepoint",
             exactly_once.join("', '")
         )
+    } else if !of_jars.is_empty() {
+        format!(
+            "rows written to '{}' may never be committed",
+            of_jars.join("', '")
+        )
+    } else if kinds.any(is_cdc_source) {
+        "a CDC source may read no changes after its initial snapshot".to_owned()
     } else if !others.is_empty() && !is_deliberate {
         format!(
             "the job cannot resume after a failure, and rows for '{}' can be lost or repeated",

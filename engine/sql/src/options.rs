@@ -139,12 +139,20 @@ impl SessionOptions {
         options
     }
 
+    /// For a SELECT that needs checkpoints. A restart would repeat rows that the client has seen.
+    pub(crate) fn without_default_restarts(&self) -> Self {
+        let mut options = self.clone();
+        let strategy = options.values.entry(RESTART_TYPE.to_owned());
+        strategy.or_insert_with(|| "none".to_owned());
+        options
+    }
+
     /// For a job with connector jars. Flink's operators need aligned checkpoints, and many make no
     /// progress in an unbounded job without periodic ones.
-    pub(crate) fn for_mixed_job(&self, is_bounded: bool) -> Self {
+    pub(crate) fn for_mixed_job(&self, needs_checkpoints: bool) -> Self {
         let mut options = self.clone();
         options.values.remove(UNALIGNED);
-        if !is_bounded {
+        if needs_checkpoints && !self.is_batch() {
             let interval = options.values.entry(CHECKPOINT_INTERVAL.to_owned());
             interval.or_insert_with(|| format!("{DEFAULT_CHECKPOINT_INTERVAL_MS} ms"));
         }

@@ -143,6 +143,40 @@ pub mod tests {
         }
     }
 
+    /// A jar's reader, the native source and sink, and a jar's writer.
+    pub fn mixed() -> v1::JobGraph {
+        let mut graph = program(&[Forward, v1::Partitioning::Rebalance, Forward]);
+        graph.format_version = 3;
+        graph.hosted = None;
+        graph.java.get_or_insert_default();
+        graph.vertices[1].chain[0].kind = Some(v1::operator::Kind::Source(v1::Source {
+            jar: Some(Box::default()),
+            ..Default::default()
+        }));
+        graph.vertices[2].chain[0].kind = Some(v1::operator::Kind::Sink(v1::Sink {
+            jar: Some(Box::default()),
+            ..Default::default()
+        }));
+        graph
+    }
+
+    #[test]
+    fn both_ends_of_a_bridge_keep_the_same_parallelism() {
+        let mut graph = mixed();
+        graph.vertices[0].own_parallelism = true;
+        normalize(&mut graph);
+        let rescaled = |operators: &[String]| {
+            let mut rescaled = graph.clone();
+            Rescale::of_operators(&graph, operators, 5)
+                .unwrap()
+                .apply(&mut rescaled);
+            assert_eq!(rescaled.edges, graph.edges);
+            Vec::from_iter(rescaled.vertices.iter().map(|vertex| vertex.parallelism))
+        };
+        assert_eq!(rescaled(&[]), [2, 2, 5, 5]);
+        assert_eq!(rescaled(&["operator 2".to_owned()]), [5, 5, 2, 2]);
+    }
+
     #[test]
     fn both_ends_of_a_forward_edge_keep_the_same_parallelism() {
         let mut graph = program(&[Forward, Forward, AllToAll, Forward]);

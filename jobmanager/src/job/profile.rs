@@ -7,12 +7,10 @@ use weir_common::local_paths::{LocalPaths, is_within};
 use weir_common::storage_layout;
 use weir_connectors_api::LocalPath;
 use weir_proto::v1;
+use weir_session::jobs::PROFILE_SETTING;
 
 use crate::application::storage::{self, StorageError};
 use crate::cluster::leadership::Leadership;
-
-/// Selects the profile of a plain job.
-pub const PROFILE_SETTING: &str = "execution.profile";
 
 /// The rules for one job.
 pub struct Profile<'a> {

@@ -12,7 +12,8 @@ pub const POLL_MAX: Duration = Duration::from_millis(250);
 
 /// Makes an INSERT wait for its job.
 pub const DML_SYNC: &str = "table.dml-sync";
-pub const PROFILE: &str = "execution.profile";
+/// Selects the profile of a plain job.
+pub const PROFILE_SETTING: &str = "execution.profile";
 /// Where STOP JOB WITH SAVEPOINT writes.
 pub const SAVEPOINT_DIRECTORY: &str = "execution.checkpointing.savepoint-dir";
 

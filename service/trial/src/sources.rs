@@ -6,7 +6,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use weir_connectors_api::{ConnectorRegistry, SourceDescription};
 use weir_dataflow::schema::{decode_schema, encode_schema};
 use weir_dataflow::types::METADATA_KEY;
-use weir_proto::v1::{self, jar_table_description::Changes, operator::Kind};
+use weir_proto::v1::{self, operator::Kind};
 use weir_sql::plan::values_row_count;
 
 use crate::error::{Mistake, Result, TrialError, advice};
@@ -70,13 +70,8 @@ impl<'a> SourceTable<'a> {
     /// Fails for a table that can only be looked up.
     pub fn describe(&self, connectors: ConnectorRegistry) -> Result<SourceDescription> {
         let spec = self.spec;
-        if let Some(description) = spec.jar.as_ref().and_then(|jar| jar.description.as_ref()) {
-            return Ok(SourceDescription {
-                bounded: description.bounded,
-                emits_updates: description.changes() != Changes::Inserts,
-                emits_upserts: description.changes() == Changes::Upserts,
-                metadata: Vec::new(),
-            });
+        if let Some(jar) = &spec.jar {
+            return Ok(SourceDescription::of_jar(jar));
         }
         Ok(connectors.describe_source(
             &spec.connector,

@@ -1,5 +1,6 @@
 mod fake;
 mod functions;
+mod state;
 mod tables;
 
 use std::collections::BTreeMap;

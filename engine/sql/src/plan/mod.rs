@@ -186,8 +186,12 @@ fn query_job(
     let rel = Planner::new(catalog, options).query(query)?;
     let (rel, order) = result_order::expose(rel, query, options.exposes_result_order);
     let mut sinks = [collected(options, &rel)?];
-    let options = &options.without_default_checkpoints();
-    let lowering = lower(options, &mut sinks, None)?;
+    let lowering = lower(&options.without_default_checkpoints(), &mut sinks, None)?;
+    let options = &if java::bridge::reads_cdc(&lowering.nodes) {
+        options.without_default_restarts()
+    } else {
+        options.without_default_checkpoints()
+    };
     let rel = &sinks[0].rel;
     let name = options.pipeline_name().unwrap_or("collect");
     Ok(PlannedQuery {
@@ -428,10 +432,12 @@ fn job(
         return with_settings(graph, options, name);
     }
     java::bridge::add_hosted_vertices(&mut graph)?;
-    let mut graph = with_settings(graph, &options.for_mixed_job(lowering.bounded()), name)?;
-    let warning = java::bridge::warning(&graph, options);
-    graph.warnings.extend(warning);
-    Ok(graph)
+    if options.checkpoint().unaligned {
+        let warning = "checkpoints are aligned, because the job has a connector from a jar";
+        graph.warnings.push(warning.to_owned());
+    }
+    let needs_checkpoints = !graph.bounded || java::bridge::reads_cdc(&lowering.nodes);
+    with_settings(graph, &options.for_mixed_job(needs_checkpoints), name)
 }
 
 /// A job of a plan: what a session's settings say of how it runs.

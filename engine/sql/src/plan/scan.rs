@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sqlparser::ast::ObjectName;
-use weir_connectors_api::{ConnectorRegistry, Options};
+use weir_connectors_api::{ConnectorRegistry, Options, SourceDescription};
 use weir_dataflow::types::{LogicalField, LogicalType, METADATA_KEY};
 use weir_proto::v1::Jar;
 
@@ -14,7 +14,7 @@ use super::python::computed::{Deferred, inputs_of};
 use super::query::Planner;
 use super::rel::{Column, Rel, RelOp, RelRef, Scan, ScanWatermark, input_ref};
 use super::scope::Scope;
-use super::{TimeAttribute, call, changelog_normalize, java, nested_enforcer, python};
+use super::{TimeAttribute, call, changelog_normalize, nested_enforcer, python};
 use crate::catalog::{ColumnKind, Table};
 use crate::error::{Result, SqlError};
 use crate::iceberg;
@@ -102,7 +102,7 @@ pub(super) fn scan(table: &Table, changes_repeat: bool, jar: Option<Jar>) -> Res
     let schema = read_schema(&read);
     let key = key_places(table, &schema);
     let description = match &jar {
-        Some(jar) => java::table::source_description(jar),
+        Some(jar) => SourceDescription::of_jar(jar),
         None => super::zone::connectors()
             .describe_source(connector(table)?, &table.options, &schema, &key)
             .map_err(|error| in_table(table, SqlError::new(error.to_string())))?,

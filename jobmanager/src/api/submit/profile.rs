@@ -5,10 +5,11 @@ use weir_access::Principal;
 use weir_application::reconcile::layout;
 use weir_common::storage_layout::{JOB_CHECKPOINTS, JOB_SAVEPOINTS};
 use weir_proto::v1;
+use weir_session::jobs::PROFILE_SETTING;
 
 use super::program::{default_checkpoint_directory, default_savepoint_directory};
 use crate::cluster::leadership::Leadership;
-use crate::job::profile::{PROFILE_SETTING, Profile};
+use crate::job::profile::Profile;
 
 /// Replaces the cluster's default directories, which the profile's task managers cannot access.
 pub fn assign<'a>(

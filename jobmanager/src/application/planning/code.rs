@@ -137,7 +137,7 @@ fn check_state(script: &HostedScript, state: Option<&State>) -> Result<(), Statu
     ))
 }
 
-/// Adds the jars in S3 to those that were sent.
+/// Adds the jars in S3 to those that were sent, each after the jar that the script names before it.
 async fn complete_jars(
     site: &Site<'_>,
     script: &HostedScript,
@@ -146,15 +146,21 @@ async fn complete_jars(
 ) -> Result<Vec<v1::Artifact>, Status> {
     let sent = jars::by_path(&script.jars, &jars);
     let has_uploads = !jars.is_empty();
+    let mut next = 0;
     for jar in &script.jars {
         if transfer::s3_path(&jar.path).is_some() {
             let object = transfer::Object::open(site.leader, &site.profile, &jar.path, "").await?;
-            jars.push(object.upload(site.uploads()?).await?.0);
+            jars.insert(next, object.upload(site.uploads()?).await?.0);
+            next += 1;
             continue;
+        }
+        let upload = sent.get(&jar.path);
+        if let Some(index) = jars.iter().position(|artifact| Some(artifact) == upload) {
+            next = next.max(index + 1);
         }
         // A client does not know the jars of the cluster's `job_defaults`.
         let is_required = jar.line.is_some() || !has_uploads;
-        if is_required && !sent.contains_key(&jar.path) {
+        if is_required && upload.is_none() {
             return Err(missing_jar(&jar.path, state));
         }
     }

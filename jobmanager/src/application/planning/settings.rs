@@ -49,7 +49,7 @@ pub const MANAGED: [(&str, &str); 3] = [
 ];
 /// Defaults for plain jobs that would keep an application from running or from keeping its state.
 const NOT_INHERITED: [&str; 9] = [
-    crate::job::profile::PROFILE_SETTING,
+    weir_session::jobs::PROFILE_SETTING,
     NAME,
     RESTORE_PATH,
     CLAIM_MODE,

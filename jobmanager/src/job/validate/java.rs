@@ -53,3 +53,32 @@ fn has_bridges(graph: &v1::JobGraph) -> bool {
         fits(inputs.collect(), reads) && fits(outputs.collect(), writes)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::hosted::tests::mixed;
+
+    #[track_caller]
+    fn assert_refused(expected: &str, change: impl FnOnce(&mut v1::JobGraph)) {
+        let mut job = mixed();
+        change(&mut job);
+        let refusal = graph(&job).unwrap_err();
+        assert!(refusal.contains(expected), "{refusal}");
+    }
+
+    #[test]
+    fn a_mixed_graph_needs_its_class_path_format_and_bridges() {
+        graph(&mixed()).unwrap();
+        assert_refused("class path", |job| job.java = None);
+        assert_refused("Flink program", |job| {
+            job.hosted = Some(v1::HostedJob::default())
+        });
+        assert_refused("format 3", |job| job.format_version = 2);
+        assert_refused("FORWARD", |job| {
+            job.edges[0].set_partitioning(Partitioning::Rebalance)
+        });
+        assert_refused("FORWARD", |job| job.edges.truncate(2));
+        assert_refused("FORWARD", |job| job.edges[1].target_vertex = 4);
+    }
+}

@@ -21,7 +21,7 @@ use super::error::StatementError;
 use super::java::{JavaProvider, Online};
 use crate::catalog::CatalogCopy;
 use crate::executor::{self, Planned};
-use crate::jobs::PROFILE;
+use crate::jobs::PROFILE_SETTING;
 
 const THREADS: usize = 4;
 
@@ -130,7 +130,7 @@ impl Planning {
 
     /// Lets the session's next statement read jars and ask a JVM, with the user's rights.
     pub fn connect_java(&self, session: &mut Session) {
-        let profile = session.options().get(PROFILE).unwrap_or_default();
+        let profile = session.options().get(PROFILE_SETTING).unwrap_or_default();
         let provider = Arc::clone(&self.planner.java);
         let online = Online::new(provider, self.caller.clone(), profile);
         session.use_java(Arc::new(online));

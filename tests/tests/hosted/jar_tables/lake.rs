@@ -3,7 +3,7 @@
 use serde_json::Value;
 use weir_tests::eventually::eventually;
 use weir_tests::hosted::{finish, install_connectors, weir};
-use weir_tests::service::TIMEOUT;
+use weir_tests::service::{Service, TIMEOUT};
 
 use super::super::sql::service;
 use super::{NATIVE, query};
@@ -14,7 +14,8 @@ const ICEBERG: &str = "'connector' = 'iceberg', 'catalog-type' = 'hadoop', 'cata
 const PAIMON: &str = "'connector' = 'paimon', 'path' = 'file://DIRECTORY/lake.db/stored',
   'auto-create' = 'true', 'bucket' = '1'";
 
-fn commits_after_a_drain(connector: &str, options: &str) {
+/// Returns a running application that has committed 10, and a function that waits for a total.
+fn start(connector: &str, options: &str) -> (Service, impl Fn(i64) + use<>) {
     install_connectors(&[connector]);
     let service = service();
     let directory = service.dir.path().display().to_string();
@@ -28,7 +29,7 @@ fn commits_after_a_drain(connector: &str, options: &str) {
     let sum = format!(
         "SET 'execution.runtime-mode' = 'batch'; {table} SELECT SUM(amount) AS total FROM stored"
     );
-    let wait_for = |total: i64| {
+    let wait_for = move |total: i64| {
         let matches = || {
             let row: Value = serde_json::from_str(&query(&sum)).ok()?;
             (row["total"] == total).then_some(())
@@ -40,6 +41,58 @@ fn commits_after_a_drain(connector: &str, options: &str) {
         .deploy("lake", &script, "checkpoints: {interval: 1s}")
         .fine();
     wait_for(10);
+    (service, wait_for)
+}
+
+#[test]
+fn a_bounded_job_with_checkpoints_commits_its_last_rows() {
+    install_connectors(&["iceberg"]);
+    let directory = tempfile::tempdir().unwrap();
+    let script = format!(
+        "{NATIVE} SET 'execution.checkpointing.interval' = '1 h';
+         SET 'execution.checkpointing.dir' = 'file://DIRECTORY/checkpoints';
+         {TABLE} WITH ({ICEBERG}); INSERT INTO stored VALUES (1, 10), (2, 20)"
+    );
+    let script = script.replace("DIRECTORY", directory.path().to_str().unwrap());
+    finish(weir().args(["sql", "-e", &script])).fine();
+    let path = "lake/default_database/stored/metadata/v2.metadata.json";
+    let metadata = std::fs::read(directory.path().join(path)).unwrap();
+    let metadata: Value = serde_json::from_slice(&metadata).unwrap();
+    let summary = &metadata["snapshots"][0]["summary"];
+    assert_eq!(summary["total-records"], "2");
+    assert_ne!(
+        summary["flink.max-committed-checkpoint-id"],
+        i64::MAX.to_string()
+    );
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn commits_continue_after_a_rollback() {
+    for (connector, options) in [("iceberg", ICEBERG), ("paimon", PAIMON)] {
+        let (service, wait_for) = start(connector, options);
+        // Another directory drops the source's state, so the rollback needs the older snapshot.
+        let script = std::fs::read_to_string(service.path("lake.sql")).unwrap();
+        service.write("other/second.csv", "2,200\n");
+        service.write("lake.sql", script.replace("/in'", "/other'"));
+        service
+            .app(&["deploy", "lake.yaml", "--allow-non-restored-state"])
+            .fine();
+        wait_for(210);
+
+        service.write("in/second.csv", "2,20\n");
+        let rewound = service.app(&["rollback", "lake", "--allow-repeated-output"]);
+        assert!(
+            rewound.code == Some(0) && rewound.err.contains("starts from snapshot"),
+            "{rewound:?}"
+        );
+        wait_for(30);
+    }
+}
+
+fn commits_after_a_drain(connector: &str, options: &str) {
+    let (service, wait_for) = start(connector, options);
+    let directory = service.dir.path().display().to_string();
     service.app(&["stop", "lake", "--drain"]).fine();
 
     service.write("in/second.csv", "2,20\n");

@@ -189,4 +189,18 @@ fn the_table_equals_the_query_after_kills_a_rescale_and_an_edit() {
         .arg(shop.service.dir.path())
         .output();
     assert_eq!(String::from_utf8_lossy(&found.unwrap().stdout), "");
+
+    shop.change(7);
+    let advance = "SELECT pg_replication_slot_advance('orders', pg_current_wal_lsn())";
+    eventually("the slot is free", TIMEOUT, || {
+        shop.postgres.psql(advance).ok()
+    })
+    .unwrap();
+    // The job may be running before its source connects.
+    let _started = shop.service.app(&["start", "spending"]);
+    let is_refused = || {
+        let status = shop.service.status("spending").to_string();
+        status.contains("no longer has the changes").then_some(())
+    };
+    eventually("the slot is refused", TIMEOUT, is_refused).unwrap();
 }

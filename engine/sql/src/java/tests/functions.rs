@@ -27,6 +27,13 @@ fn each_call_has_its_own_signature() {
 }
 
 #[test]
+fn a_nested_call_keeps_its_declared_nullability() {
+    let graph = graph(&mut session(), "SELECT same(same(COUNT(*))) FROM t");
+    let types = Vec::from_iter(functions_of(&graph).map(|function| function.result_type.as_str()));
+    assert_eq!(types, ["BIGINT NOT NULL"; 2]);
+}
+
+#[test]
 fn a_call_has_its_instance_and_literals() {
     let mut session = session();
     session.register_java_function("Own", "x.Same", vec![7]);

@@ -40,6 +40,29 @@ fn hosted_vertices_surround_the_native_ones() {
 }
 
 #[test]
+fn a_query_of_a_cdc_table_has_checkpoints_but_no_restarts() {
+    for (script, is_periodic, warns) in [
+        ("SELECT id FROM cdc", true, false),
+        ("SELECT id FROM lake", false, false),
+        (
+            "SET 'execution.checkpointing.interval' = '0'; SELECT id FROM cdc",
+            false,
+            true,
+        ),
+    ] {
+        let graph = graph(&mut session(), script);
+        let warning = crate::guarantee::warning(&graph, crate::testing::CONNECTORS);
+        assert_eq!(warning.is_some(), warns, "{script}");
+        assert_eq!(
+            graph.checkpoint.unwrap().interval_ms > 0,
+            is_periodic,
+            "{script}"
+        );
+        assert_eq!(graph.restart.unwrap().max_attempts, 0, "{script}");
+    }
+}
+
+#[test]
 fn a_sink_sends_dead_letters() {
     let script = "CREATE TABLE letters (reason STRING) WITH ('connector' = 'blackhole');
         SET 'table.exec.dead-letter-table' = 'letters'; INSERT INTO lake SELECT id, s FROM t";

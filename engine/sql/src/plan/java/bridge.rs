@@ -6,7 +6,7 @@ use weir_proto::v1::jar_table_description::Changes;
 use weir_proto::v1::{self, Partitioning, operator::Kind};
 
 use crate::error::{Result, SqlError};
-use crate::options::SessionOptions;
+use crate::guarantee::is_cdc_source;
 use crate::plan::encode;
 use crate::plan::identity::numbered;
 use crate::plan::lower::Node;
@@ -201,15 +201,6 @@ fn check_readers(graph: &v1::JobGraph) -> Result<()> {
     Ok(())
 }
 
-/// About the checkpoints of a mixed job. `options` are the session's.
-pub(in crate::plan) fn warning(graph: &v1::JobGraph, options: &SessionOptions) -> Option<String> {
-    let warning = if graph.checkpoint.as_ref()?.interval_ms == 0 && !graph.bounded {
-        "a connector from a jar may need checkpoints to commit rows or to continue after its initial \
-         snapshot; set 'execution.checkpointing.interval'"
-    } else if options.checkpoint().unaligned {
-        "checkpoints are aligned, because the job has a connector from a jar"
-    } else {
-        return None;
-    };
-    Some(warning.to_owned())
+pub(in crate::plan) fn reads_cdc(nodes: &[Node]) -> bool {
+    nodes.iter().any(|node| is_cdc_source(&node.kind))
 }

@@ -10,8 +10,10 @@ use weir_proto::v1::{self, java_question::Subject};
 
 use super::ClassPath;
 use crate::error::{Result, SqlError};
+use crate::parse::types::parse_type_text;
 use crate::plan::call::implicit_cast;
 use crate::plan::expr::coerce;
+use crate::plan::python::as_call;
 use crate::python::Signature;
 
 const STRING: LogicalType = LogicalType::VarChar(u32::MAX);
@@ -40,6 +42,12 @@ pub(super) fn call_of(function: &v1::PythonFunction) -> Option<&v1::JavaCall> {
 pub(in crate::plan) fn argument(value: &Expr, schema: &DFSchema) -> Result<v1::JavaArgument> {
     let (value, mut field) = coerce(value.clone(), schema)?;
     let is_null = matches!(&value, Expr::Literal(constant, _) if constant.is_null());
+    // The plan makes every result nullable, which would rule out a primitive overload.
+    if let Some((callee, _)) = as_call(&value)
+        && call_of(&callee.function.function).is_some()
+    {
+        field.nullable = parse_type_text(&callee.function.function.result_type)?.nullable;
+    }
     // The types of empty literals have no name that Flink can parse.
     match field.logical_type {
         LogicalType::Char(0) => field.logical_type = STRING,

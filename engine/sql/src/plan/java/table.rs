@@ -90,7 +90,8 @@ impl ClassPath {
             !matches!(column.kind, ColumnKind::Computed(_)) || needed.contains(&column.name)
         });
         let jar = self.describe(table, self.question(&scanned, path))?;
-        if self.is_batch && !(source_description(&jar).bounded && changes(&jar) == Changes::Inserts)
+        if self.is_batch
+            && !(SourceDescription::of_jar(&jar).bounded && changes(&jar) == Changes::Inserts)
         {
             let what = "batch mode with an unbounded or updating source from a jar";
             return Err(in_table(table, unsupported(what)));
@@ -193,18 +194,6 @@ fn changes(jar: &v1::Jar) -> Changes {
     jar.description
         .as_ref()
         .map_or(Changes::Unspecified, v1::JarTableDescription::changes)
-}
-
-pub(in crate::plan) fn source_description(jar: &v1::Jar) -> SourceDescription {
-    SourceDescription {
-        bounded: jar
-            .description
-            .as_ref()
-            .is_some_and(|description| description.bounded),
-        emits_updates: changes(jar) == Changes::All,
-        emits_upserts: changes(jar) == Changes::Upserts,
-        metadata: Vec::new(),
-    }
 }
 
 /// The rows of a key go through one subtask, so that they reach the connector in order.

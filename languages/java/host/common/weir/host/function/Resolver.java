@@ -1,8 +1,10 @@
 package weir.host.function;
 
 import java.io.IOException;
+import java.io.InputStream;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Proxy;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
@@ -30,6 +32,7 @@ import org.apache.flink.table.types.logical.StructuredType;
 import org.apache.flink.table.types.utils.DataTypeUtils;
 import org.apache.flink.util.ExceptionUtils;
 import weir.host.arrow.SqlTypes;
+import weir.host.library.NeedsFlink;
 
 /**
  * Resolves calls with Flink's type inference, but without its planner, which takes seconds to load.
@@ -58,6 +61,9 @@ public final class Resolver {
   Signature resolve(JsonNode call) throws IOException, ReflectiveOperationException {
     UserDefinedFunction function = Instances.create(call, loader);
     checkKind(function);
+    if (readsProperties(function.getClass())) {
+      throw new NeedsFlink(function, "reads runtime properties");
+    }
     UserDefinedFunctionHelper.prepareInstance(settings, function);
     List<Argument> given = new ArrayList<>();
     call.path("arguments").forEach(argument -> given.add(Argument.of(argument)));
@@ -146,6 +152,15 @@ public final class Resolver {
       String kind = function.getKind().name().toLowerCase(Locale.ROOT).replace('_', ' ');
       throw new NeedsFlink(
           function, (kind.startsWith("a") ? "is an " : "is a ") + kind + " function");
+    }
+  }
+
+  private static boolean readsProperties(Class<?> function) throws IOException {
+    try (InputStream code =
+        function.getResourceAsStream("/" + function.getName().replace('.', '/') + ".class")) {
+      return code != null
+          && new String(code.readAllBytes(), StandardCharsets.ISO_8859_1)
+              .contains("/KinesisAnalyticsRuntime");
     }
   }
 

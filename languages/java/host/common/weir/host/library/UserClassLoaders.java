@@ -18,14 +18,21 @@ public final class UserClassLoaders {
   /** A class that Scala 2.13 introduced. Scala 3 uses the same standard library. */
   private static final String NEWER_SCALA = "scala/collection/IterableOnce.class";
 
+  private static final String PROPERTIES_CLASS =
+      "com.amazonaws.services.kinesisanalytics.runtime.KinesisAnalyticsRuntime";
+
   private UserClassLoaders() {}
 
   /** Returns Flink's user code class loader, which is child-first unless configured otherwise. */
   public static URLClassLoader create(List<URL> jars, Configuration configuration) {
+    return create(jars, configuration, UserClassLoaders.class.getClassLoader());
+  }
+
+  private static URLClassLoader create(
+      List<URL> jars, Configuration configuration, ClassLoader parent) {
     Configuration adjusted = new Configuration(configuration);
     configure(jars, adjusted);
-    return FlinkUserCodeClassLoaders.create(
-        jars.toArray(URL[]::new), UserClassLoaders.class.getClassLoader(), adjusted);
+    return FlinkUserCodeClassLoaders.create(jars.toArray(URL[]::new), parent, adjusted);
   }
 
   /** As {@link #create}, for the local jar files of a native job. */
@@ -36,7 +43,11 @@ public final class UserClassLoaders {
         jars.add(Path.of(path).toUri().toURL());
       }
       jars.add(RuntimeLibrary.hadoopAdapterJar().toUri().toURL());
-      return create(jars, configuration);
+      // A jar may have its own copy of the class.
+      var option = CoreOptions.ALWAYS_PARENT_FIRST_LOADER_PATTERNS_ADDITIONAL;
+      List<String> patterns = new ArrayList<>(configuration.get(option));
+      patterns.add(PROPERTIES_CLASS);
+      return create(jars, new Configuration(configuration).set(option, patterns), new Guard());
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
@@ -53,6 +64,25 @@ public final class UserClassLoaders {
       configuration.set(
           CoreOptions.ALWAYS_PARENT_FIRST_LOADER_PATTERNS,
           patterns.stream().filter(pattern -> !pattern.equals(SCALA_PREFIX)).toList());
+    }
+  }
+
+  /** A native job has no runtime properties, so code that reads them would use its defaults. */
+  private static final class Guard extends ClassLoader {
+    Guard() {
+      super(UserClassLoaders.class.getClassLoader());
+    }
+
+    @Override
+    protected Class<?> loadClass(String name, boolean resolve) throws ClassNotFoundException {
+      if (name.equals(PROPERTIES_CLASS)) {
+        // An Error, because callers often catch Exception and go on.
+        throw new LinkageError(
+            "a native job cannot use KinesisAnalyticsRuntime; pass the values as arguments or job"
+                + " parameters, or set 'table.exec.planner' to 'flink'",
+            new NeedsFlink("its Java code reads runtime properties"));
+      }
+      return super.loadClass(name, resolve);
     }
   }
 

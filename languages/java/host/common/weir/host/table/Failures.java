@@ -2,6 +2,7 @@ package weir.host.table;
 
 import java.util.Map;
 import org.apache.flink.configuration.GlobalConfiguration;
+import weir.host.library.NeedsFlink;
 import weir.host.sql.Errors;
 
 /** Turns a connector's exceptions into messages. */

@@ -20,6 +20,7 @@ import org.apache.flink.table.runtime.typeutils.RowDataSerializer;
 import org.apache.flink.util.InstantiationUtil;
 import weir.host.client.GraphDescription;
 import weir.host.client.GraphPreparation;
+import weir.host.library.NeedsFlink;
 import weir.host.runtime.Unsupported;
 
 /** The vertices of one table, for Flink's runtime and as Weir's job graph has them. */

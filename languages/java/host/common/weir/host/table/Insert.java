@@ -21,6 +21,7 @@ import org.apache.flink.table.data.RowData;
 import org.apache.flink.table.runtime.typeutils.InternalTypeInfo;
 import org.apache.flink.table.types.logical.RowType;
 import org.apache.flink.table.utils.EncodingUtils;
+import weir.host.library.NeedsFlink;
 
 /** Plans a connector's sink, from the bridge on. */
 final class Insert {

@@ -2,6 +2,7 @@ package weir.host.table;
 
 import java.util.List;
 import java.util.Optional;
+import java.util.stream.Stream;
 import org.apache.commons.lang3.reflect.FieldUtils;
 import org.apache.commons.lang3.reflect.MethodUtils;
 import org.apache.flink.runtime.jobgraph.JobVertex;
@@ -20,24 +21,34 @@ public final class LakeSinks {
   private static final String ICEBERG = "org.apache.iceberg.flink.sink.";
   private static final String PAIMON = "org.apache.paimon.flink.sink.";
 
+  /** It heads a vertex of Iceberg's v2 sink. Flink never commits what it emits at its end. */
+  private static final String AGGREGATOR = ICEBERG + "IcebergWriteAggregator";
+
   private final boolean enabled;
   private boolean rewound;
 
   public LakeSinks(AttemptSpec spec, JobVertex vertex, ClassLoader loader) {
-    enabled = spec.isMixed() && spec.checkpointing() && hasOrFollowsSink(vertex, loader);
+    if (spec.isMixed()) {
+      enabled = spec.checkpointing() && hasOrFollows(vertex, loader, ICEBERG, PAIMON);
+    } else {
+      enabled =
+          spec.periodicCheckpoints()
+              && loader.getResource(AGGREGATOR.replace('.', '/') + ".class") != null
+              && hasOrFollows(vertex, loader, AGGREGATOR);
+    }
   }
 
-  private static boolean hasOrFollowsSink(JobVertex vertex, ClassLoader loader) {
+  private static boolean hasOrFollows(JobVertex vertex, ClassLoader loader, String... prefixes) {
     StreamConfig head = new StreamConfig(vertex.getConfiguration());
     for (StreamConfig config : head.getTransitiveChainedTaskConfigsWithSelf(loader).values()) {
       StreamOperatorFactory<?> factory = config.getStreamOperatorFactory(loader);
       String name = factory.getStreamOperatorClass(loader).getName();
-      if (name.startsWith(ICEBERG) || name.startsWith(PAIMON)) {
+      if (Stream.of(prefixes).anyMatch(name::startsWith)) {
         return true;
       }
     }
     return vertex.getInputs().stream()
-        .anyMatch(edge -> hasOrFollowsSink(edge.getSource().getProducer(), loader));
+        .anyMatch(edge -> hasOrFollows(edge.getSource().getProducer(), loader, prefixes));
   }
 
   /**

@@ -1,6 +1,7 @@
 package weir.host.table;
 
 import org.apache.flink.table.api.ValidationException;
+import weir.host.library.NeedsFlink;
 
 /** Refuses the options of a Paimon table that would leak or be ignored. */
 final class PaimonOptions {

@@ -28,6 +28,7 @@ import org.apache.flink.table.connector.source.DynamicTableSource;
 import org.apache.flink.table.connector.source.ScanTableSource;
 import org.apache.flink.table.data.RowData;
 import org.apache.flink.table.types.logical.RowType;
+import weir.host.library.NeedsFlink;
 
 /** Plans a connector's source and its watermarks, up to the bridge. */
 final class Scan {

@@ -32,6 +32,7 @@ import org.apache.flink.table.types.logical.RowType;
 import org.apache.flink.table.types.utils.DataTypeUtils;
 import org.apache.flink.table.utils.EncodingUtils;
 import weir.host.arrow.SqlTypes;
+import weir.host.library.NeedsFlink;
 import weir.host.sql.Errors;
 
 /** Flink's planner, for one INSERT between a connector's table and a table for the bridge. */

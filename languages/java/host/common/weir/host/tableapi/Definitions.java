@@ -18,6 +18,7 @@ import org.apache.flink.table.catalog.FunctionCatalog;
 import org.apache.flink.table.catalog.GenericInMemoryCatalog;
 import org.apache.flink.table.catalog.ObjectIdentifier;
 import org.apache.flink.table.catalog.ObjectPath;
+import weir.host.library.NeedsFlink;
 
 /**
  * What a piece of SQL may depend on at one moment: the definitions whose names occur in it, and the
@@ -70,8 +71,12 @@ record Definitions(
 
   private static void require(boolean isSame, String name) {
     if (!isSame) {
-      throw NeedsFlink.changed(name);
+      throw changed(name);
     }
+  }
+
+  static NeedsFlink changed(String name) {
+    return new NeedsFlink("'" + name + "' has changed since a query that depends on it was built");
   }
 
   static FunctionCatalog functionCatalog(TableEnvironmentImpl tables) {

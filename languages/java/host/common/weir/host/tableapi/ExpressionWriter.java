@@ -20,6 +20,7 @@ import org.apache.flink.table.types.logical.LogicalTypeFamily;
 import org.apache.flink.table.types.logical.LogicalTypeRoot;
 import org.apache.flink.table.types.logical.VarCharType;
 import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
+import weir.host.library.NeedsFlink;
 
 /**
  * Writes expressions in Flink's syntax for each function, except where that is wrong or missing.

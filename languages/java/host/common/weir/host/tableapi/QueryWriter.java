@@ -19,6 +19,7 @@ import org.apache.flink.table.operations.SourceQueryOperation;
 import org.apache.flink.table.operations.ValuesQueryOperation;
 import org.apache.flink.table.operations.WindowAggregateQueryOperation;
 import org.apache.flink.table.types.logical.LogicalTypeRoot;
+import weir.host.library.NeedsFlink;
 
 /**
  * Writes one operation as a query on the views of its inputs. {@code asSerializableString()} would

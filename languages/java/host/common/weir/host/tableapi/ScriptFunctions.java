@@ -1,8 +1,6 @@
 package weir.host.tableapi;
 
 import java.io.IOException;
-import java.io.InputStream;
-import java.nio.charset.StandardCharsets;
 import java.util.HashSet;
 import java.util.Locale;
 import java.util.Set;
@@ -23,6 +21,7 @@ import org.apache.flink.table.functions.UserDefinedFunctionHelper;
 import org.apache.flink.table.functions.python.PythonFunction;
 import org.apache.flink.table.utils.EncodingUtils;
 import org.apache.flink.util.InstantiationUtil;
+import weir.host.library.NeedsFlink;
 
 /** The user-defined functions of a script. Each becomes a temporary system function. */
 final class ScriptFunctions {
@@ -97,10 +96,6 @@ final class ScriptFunctions {
     }
     UserDefinedFunction function = (UserDefinedFunction) definition;
     try {
-      if (readsProperties(function.getClass())) {
-        throw new NeedsFlink(
-            "function '" + name + "' reads runtime properties; pass the values to its constructor");
-      }
       byte[] instance =
           UserDefinedFunctionHelper.isClassNameSerializable(function)
               ? new byte[0]
@@ -115,15 +110,6 @@ final class ScriptFunctions {
           .put("instance", EncodingUtils.hex(instance));
     } catch (IOException failure) {
       throw new NeedsFlink("function '" + name + "' cannot be serialized: " + failure);
-    }
-  }
-
-  private static boolean readsProperties(Class<?> function) throws IOException {
-    try (InputStream code =
-        function.getResourceAsStream("/" + function.getName().replace('.', '/') + ".class")) {
-      return code != null
-          && new String(code.readAllBytes(), StandardCharsets.ISO_8859_1)
-              .contains("/KinesisAnalyticsRuntime");
     }
   }
 

@@ -27,6 +27,7 @@ import org.apache.flink.table.operations.QueryOperation;
 import org.apache.flink.table.operations.SinkModifyOperation;
 import org.apache.flink.table.operations.SortQueryOperation;
 import org.apache.flink.table.operations.SourceQueryOperation;
+import weir.host.library.NeedsFlink;
 
 /** Writes the operations of one job as statements, after the definitions that they need. */
 final class ScriptWriter {
@@ -143,7 +144,7 @@ final class ScriptWriter {
         tables
             .getCatalogManager()
             .getTable(name)
-            .orElseThrow(() -> NeedsFlink.changed(name.getObjectName())));
+            .orElseThrow(() -> Definitions.changed(name.getObjectName())));
   }
 
   private String define(ContextResolvedTable table) {
@@ -179,7 +180,7 @@ final class ScriptWriter {
   private boolean isNew(ContextResolvedTable table, Object meaning) {
     Object earlier = meanings.putIfAbsent(name(table), meaning);
     if (earlier != null && !earlier.equals(meaning)) {
-      throw NeedsFlink.changed(table.getIdentifier().getObjectName());
+      throw Definitions.changed(table.getIdentifier().getObjectName());
     }
     return earlier == null;
   }

@@ -15,6 +15,7 @@ import org.apache.flink.table.types.logical.LogicalTypeRoot;
 import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
 import org.apache.flink.table.utils.EncodingUtils;
 import weir.host.arrow.SqlTypes;
+import weir.host.library.NeedsFlink;
 
 /** Small pieces of SQL. */
 final class Sql {

@@ -26,6 +26,7 @@ import org.apache.flink.table.operations.ModifyOperation;
 import org.apache.flink.table.operations.Operation;
 import org.apache.flink.table.resource.ResourceManager;
 import org.slf4j.LoggerFactory;
+import weir.host.library.NeedsFlink;
 
 /**
  * Follows a program's table operations, so that its jobs can also be given to Weir's planner. The
