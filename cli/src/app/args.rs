@@ -90,10 +90,10 @@ pub struct WaitArgs {
 }
 
 /// A number without a unit means seconds.
-pub fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> anyhow::Result<Duration> {
     let seconds = text.parse::<u32>().map(|it| u64::from(it) * 1000);
     let millis = seconds.or_else(|_| parse_duration_ms(text));
-    let millis = millis.map_err(|expected| format!("expected {expected}"))?;
+    let millis = millis.map_err(|expected| anyhow::anyhow!("expected {expected}"))?;
     Ok(Duration::from_millis(millis))
 }
 

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
+use arrow::array::{AsArray, MapArray, new_null_array};
 use datafusion_common::ScalarValue;
+use datafusion_common::metadata::FieldMetadata;
+use datafusion_expr::Expr;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::JoinKind;
 
@@ -101,7 +104,7 @@ fn filtered_over(rel: &Rel, rank: &Rank) -> RelRef {
     Rel::calc(ranked, Some(in_range), projection, rel.columns.clone())
 }
 
-/// Of no rows the count is 0, and all else NULL.
+/// Of no rows the count is 0, a multiset is empty, and all else is NULL.
 pub(super) fn one_row(result: &RelRef, aggregates: &[Aggregate]) -> Result<RelRef> {
     let always = values::one_row()?;
     let width = always.columns.len();
@@ -116,8 +119,22 @@ pub(super) fn one_row(result: &RelRef, aggregates: &[Aggregate]) -> Result<RelRe
                 let zero = literal_expr(ScalarValue::Int64(Some(0)));
                 coerce(scalar("COALESCE", vec![value, zero])?, &schema)?.0
             }
+            "COLLECT" => {
+                let empty = empty_multiset(&result.columns[place].field);
+                coerce(scalar("COALESCE", vec![value, empty])?, &schema)?.0
+            }
             _ => value,
         });
     }
     Ok(Rel::calc(joined, None, projection, result.columns.clone()))
+}
+
+fn empty_multiset(multiset: &LogicalField) -> Expr {
+    let field = multiset.to_field("");
+    let null = new_null_array(field.data_type(), 1);
+    let (entry, offsets, entries, _, is_sorted) = null.as_map().clone().into_parts();
+    let empty = MapArray::new(entry, offsets, entries, None, is_sorted);
+    // Without its metadata, it would be a MAP.
+    let metadata = FieldMetadata::new_from_field(&field);
+    Expr::Literal(ScalarValue::Map(Arc::new(empty)), Some(metadata))
 }
