@@ -258,7 +258,7 @@ fn the_prompt_calls_a_java_function() {
     terminal.wait_for_prompt(TIMEOUT);
     fs::write(home.path().join("functions.jar"), "a broken build").unwrap();
     terminal.enter("SELECT mask('ann@a');", TIMEOUT);
-    terminal.shows("cannot load the jar", TIMEOUT);
+    terminal.shows("it is not a jar file", TIMEOUT);
 }
 
 #[test]
