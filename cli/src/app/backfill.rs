@@ -4,6 +4,7 @@ use std::io::{Write, stdout};
 
 use serde_json::json;
 use weir_common::config::Config;
+use weir_layout::NO_BACKFILL;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::edit_verdict::Kind;
@@ -19,12 +20,14 @@ pub fn is_in_progress(operation: &v1::ApplicationOperation) -> bool {
 
 /// The lines after a deployment's verdict: the plan of its backfill, or the offer of one.
 pub fn plan_or_hint(response: &v1::DeployApplicationResponse) -> Vec<String> {
-    let verdict = response.verdict.as_ref().map(v1::EditVerdict::kind);
+    let would_help = response.verdict.as_ref().is_some_and(|verdict| {
+        verdict.kind() == Kind::FromNowOn && !verdict.summary.ends_with(NO_BACKFILL)
+    });
     let mut lines = Vec::new();
     if let Some(plan) = &response.backfill {
         lines.push("Backfill: the new version replays the input, then takes over.".to_owned());
         lines.extend(plan.sinks.iter().map(|sentence| format!("  {sentence}")));
-    } else if verdict == Some(Kind::FromNowOn) {
+    } else if would_help {
         lines.push("To cover the earlier rows too, deploy with --backfill.".to_owned());
     }
     lines
@@ -54,4 +57,21 @@ pub async fn cancel(config: &Config, args: NameArgs) -> anyhow::Result<()> {
         }
     };
     Ok(writeln!(stdout(), "{outcome}")?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backfill_is_offered_unless_the_verdict_rules_it_out() {
+        for (summary, hints) in [("a".to_owned(), 1), (format!("a; {NO_BACKFILL}"), 0)] {
+            let kind = Kind::FromNowOn.into();
+            let response = v1::DeployApplicationResponse {
+                verdict: Some(v1::EditVerdict { kind, summary }),
+                ..Default::default()
+            };
+            assert_eq!(plan_or_hint(&response).len(), hints);
+        }
+    }
 }

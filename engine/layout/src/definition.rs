@@ -14,6 +14,8 @@ use weir_proto::v1;
 use weir_proto::v1::expression_node::literal::Value;
 use weir_proto::v1::expression_node::{Binary, Case, Kind, Literal, Unary};
 
+use crate::functions::Fingerprints;
+
 /// Longer texts end in a hash, because resolving aliases can double the length at each operator.
 const CHARACTERS_MAX: usize = 200;
 
@@ -38,6 +40,8 @@ pub(crate) struct Definition {
     pub doubt: Option<Doubt>,
     /// A digest of the types of its arithmetic since the last stage; 0 if there is none. Integers affect only its upper half.
     pub arithmetic: u64,
+    /// The user-defined functions that it depends on.
+    pub functions: Fingerprints,
     /// Its type, if it is a number. The nodes of operators do not name theirs.
     number: Option<DataType>,
 }
@@ -236,6 +240,10 @@ fn derived(operands: &[Definition], format: impl Fn(&[&str]) -> String) -> Defin
             .iter()
             .map(|operand| operand.arithmetic)
             .fold(0, u64::wrapping_add),
+        functions: operands
+            .iter()
+            .flat_map(|operand| operand.functions.clone())
+            .collect(),
         number: None,
     }
 }

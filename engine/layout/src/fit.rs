@@ -21,6 +21,9 @@ const LEGACY_BATCH_OVER: &str = "table.exec.legacy-batch-over";
 pub(crate) const WAY_TO_DROP: &str = "to drop this state, pass '--allow-non-restored-state' or set \
                            'execution.state-recovery.ignore-unclaimed-state'";
 
+/// Ends the summary of a deployment's verdict, so that clients offer no backfill. The dashboard has a copy.
+pub const NO_BACKFILL: &str = "a job with connector jars cannot be backfilled";
+
 /// The most results that a verdict names.
 const LIMITATIONS_MAX: usize = 6;
 /// Task managers that run this job graph version know all migrations.
@@ -138,7 +141,7 @@ fn assign_state(
     refuse_legacy_batch_over(graph, &manifest, &matching, &wanted)?;
     matching.refuse_changed_functions(&manifest)?;
     if !allow_non_restored_state {
-        refuse_lost_state(&manifest, &matching, &wanted).map_err(with_migration)?;
+        refuse_lost_state(graph, &manifest, &matching, &wanted).map_err(with_migration)?;
     }
     refuse_edited_in_flight(&manifest, &matching)?;
     let edit = Edit::of(&matching, lost(&manifest, &matching).next().is_some());
@@ -263,21 +266,29 @@ fn lost<'a>(
     })
 }
 
-fn objection_text(objection: &Objection) -> Refusal {
+/// Whether the job, or the one that took the snapshot, has operators in a JVM. That rules out a backfill.
+pub fn involves_hosted_operators(graph: &v1::JobGraph, manifest: &v1::Manifest) -> bool {
+    let mut descriptions = manifest.descriptions.iter();
+    graph.has_hosted_vertices() || descriptions.any(|old| old.kind == hosted::KIND)
+}
+
+fn objection_text(objection: &Objection, can_backfill: bool) -> Refusal {
     let Objection {
         operator,
         reason,
         change,
     } = objection;
-    let remedy = change.as_ref().map_or_else(
-        || "exact results need a backfill or a start without state".to_owned(),
-        Change::way_to_keep,
-    );
+    let remedy = match change {
+        Some(change) => change.way_to_keep(),
+        None if can_backfill => "exact results need a backfill or a start without state".to_owned(),
+        None => "exact results need a start without state".to_owned(),
+    };
     format!("operator '{operator}': {reason}; {remedy}")
 }
 
 /// Lists every operator that would lose its state or give wrong results, one per line.
 fn refuse_lost_state(
+    graph: &v1::JobGraph,
     manifest: &v1::Manifest,
     matching: &Matching,
     wanted: &[v1::OperatorDescription],
@@ -289,6 +300,8 @@ fn refuse_lost_state(
     });
     let incompatible = incompatible.map(|it| (&it.operator_name, &it.operator_uid));
     let mut seen = BTreeSet::new();
+    let can_backfill = !involves_hosted_operators(graph, manifest);
+    let objections = matching.objections.iter();
     let refusals: Vec<Refusal> = stateful
         .chain(incompatible)
         .filter(|(_, uid)| matching.taker(uid).is_none() && seen.insert(*uid))
@@ -300,7 +313,7 @@ fn refuse_lost_state(
                 matching.closest_match(find(&manifest.descriptions, uid), wanted)
             ),
         })
-        .chain(matching.objections.iter().map(objection_text))
+        .chain(objections.map(|objection| objection_text(objection, can_backfill)))
         .collect();
     match refusals.is_empty() {
         true => Ok(()),
@@ -396,6 +409,22 @@ mod tests {
             kind: kind.to_owned(),
             lineage: lineage.to_owned(),
             ..Default::default()
+        }
+    }
+
+    #[test]
+    fn a_refusal_offers_no_backfill_with_connector_jars() {
+        let objection = Objection {
+            operator: "sum".to_owned(),
+            reason: "it is new".to_owned(),
+            change: None,
+        };
+        for (kind, is_offered) in [("source", true), (hosted::KIND, false)] {
+            let mut snapshot = manifest(&[]);
+            snapshot.descriptions = vec![description("old", kind, "")];
+            let can_backfill = !involves_hosted_operators(&two_vertices(), &snapshot);
+            let text = objection_text(&objection, can_backfill);
+            assert_eq!(text.contains("backfill"), is_offered, "{text}");
         }
     }
 

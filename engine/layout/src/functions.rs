@@ -1,4 +1,4 @@
-//! Records which Python functions compute the retractions that reach an operator.
+//! Records which user-defined functions compute the values that an operator holds, and the retractions that reach it.
 //!
 //! A retraction must equal the row that it removes. After such a function has changed, it no longer
 //! does. Likewise, a changed aggregate function may not understand its stored accumulators.
@@ -8,8 +8,64 @@ use std::collections::{BTreeMap, HashMap};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
+use crate::identity::used_columns;
+use crate::meaning::keeps_no_rows;
+use crate::stage::Stage;
+
 /// Fingerprints by function name.
-type Fingerprints = BTreeMap<String, String>;
+pub(crate) type Fingerprints = BTreeMap<String, String>;
+
+/// The entries of `OperatorDescription.definitions` that [`limitations`] compares.
+pub(crate) fn entries(stage: &Stage<'_>) -> BTreeMap<String, String> {
+    let functions = held(stage).into_iter();
+    functions.map(|(name, code)| (key(&name), code)).collect()
+}
+
+/// One clause for each function that has changed since it computed what `old` holds.
+pub(crate) fn limitations(stage: &Stage<'_>, old: &v1::OperatorDescription) -> Vec<String> {
+    let changed = held(stage).into_iter().filter(|(name, is)| {
+        // Earlier releases recorded only the functions that compute retractions.
+        let was = old.definitions.get(&key(name));
+        was.or_else(|| old.python_functions.get(name))
+            .is_some_and(|was| differs(was, is))
+    });
+    changed
+        .map(|(name, _)| format!("the new code of function '{name}' applies only to new changes"))
+        .collect()
+}
+
+fn key(function: &str) -> String {
+    format!("code of {function}")
+}
+
+/// The functions that have computed or selected what is in a stage's state, or in a sink that revises its rows.
+fn held(stage: &Stage<'_>) -> Fingerprints {
+    let holds_results = match &stage.kind {
+        Kind::Source(_) => false,
+        Kind::Sink(sink) => {
+            let is_updating = stage.feeds().any(|(_, feed)| feed.is_updating);
+            !keeps_no_rows(sink) && (is_updating || !sink.primary_key.is_empty())
+        }
+        _ => true,
+    };
+    if !holds_results {
+        return Fingerprints::new();
+    }
+    let used = used_columns(&stage.kind);
+    let mut functions: Fingerprints = fingerprints(stage.operator).collect();
+    for input in &stage.inputs {
+        for (at, column) in (0_u32..).zip(input.whole_columns()) {
+            let is_used = used.as_ref().is_none_or(|used| used.contains(&at));
+            if is_used || matches!(stage.kind, Kind::Sink(_)) {
+                functions.extend(column.functions);
+            }
+        }
+    }
+    for selector in stage.feeds().flat_map(|(_, feed)| feed.selectors()) {
+        functions.extend(selector.functions.clone());
+    }
+    functions
+}
 
 /// Fills in `python_functions`.
 pub(crate) fn record(graph: &v1::JobGraph, descriptions: &mut [v1::OperatorDescription]) {
@@ -83,13 +139,97 @@ pub(crate) fn differs(was: &str, is: &str) -> bool {
 
 fn fingerprints(operator: &v1::Operator) -> impl Iterator<Item = (String, String)> {
     let functions = operator.kind.iter().flat_map(Kind::python_functions);
-    let known = functions.filter(|it| !it.fingerprint.is_empty());
-    known.map(|it| (it.name.clone(), it.fingerprint.clone()))
+    functions.filter_map(fingerprint)
+}
+
+/// An entry of [`Fingerprints`], unless the code is unknown.
+pub(crate) fn fingerprint(function: &v1::PythonFunction) -> Option<(String, String)> {
+    let is_known = !function.fingerprint.is_empty();
+    is_known.then(|| (function.name.clone(), function.fingerprint.clone()))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::differs;
+    use arrow::datatypes::{DataType, Field, Schema};
+    use weir_dataflow::schema::encode_schema;
+
+    use super::*;
+
+    fn schema(names: &[&str]) -> Vec<u8> {
+        let field = |name: &&str| Field::new(*name, DataType::Int64, true);
+        encode_schema(&Schema::new(Vec::from_iter(names.iter().map(field))))
+    }
+
+    /// `last` reads the columns `n` and `f(n)`.
+    fn job(code: &str, last: &Kind) -> v1::JobGraph {
+        let source = Kind::Source(v1::Source {
+            table: "t".to_owned(),
+            read_schema: schema(&["n"]),
+            ..Default::default()
+        });
+        let calls = vec![v1::PythonCall {
+            function: Some(v1::PythonFunction {
+                name: "f".to_owned(),
+                fingerprint: code.to_owned(),
+                ..Default::default()
+            }),
+            arguments: vec![0],
+            condition: None,
+        }];
+        let chain = [
+            ("source", source, schema(&["n"])),
+            ("call", Kind::PythonCalc(v1::PythonCalc { calls }), schema(&["n", "m"])),
+            ("last", last.clone(), schema(&["n"])),
+        ];
+        let chain = chain.map(|(uid, kind, output_schema)| v1::Operator {
+            uid: uid.to_owned(),
+            kind: Some(kind),
+            output_schema,
+            ..Default::default()
+        });
+        v1::JobGraph {
+            format_version: weir_proto::BASE_JOB_GRAPH_VERSION,
+            vertices: vec![v1::Vertex {
+                chain: chain.to_vec(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn a_changed_function_is_named_if_its_results_are_held() {
+        let grouping = |column: u32| {
+            Kind::GroupAggregate(v1::GroupAggregate {
+                key_columns: vec![column],
+                ..Default::default()
+            })
+        };
+        let sink = |primary_key: Vec<u32>| {
+            Kind::Sink(v1::Sink {
+                primary_key,
+                ..Default::default()
+            })
+        };
+        let clause = "the new code of function 'f' applies only to new changes";
+        for (last, expected) in [
+            (grouping(1), clause),
+            (grouping(0), ""),
+            (sink(vec![0]), clause),
+            (sink(Vec::new()), ""),
+        ] {
+            let summary = |code: &str| {
+                let snapshot = v1::Manifest {
+                    descriptions: crate::describe(&job("old", &last)).unwrap(),
+                    ..Default::default()
+                };
+                let edit = crate::judge(&job(code, &last), snapshot, false).unwrap();
+                edit.verdict.unwrap().summary
+            };
+            assert_eq!(summary("old"), "", "{last:?}");
+            assert_eq!(summary("new"), expected, "{last:?}");
+        }
+    }
 
     #[test]
     fn indirect_dependencies_count_if_both_fingerprints_have_them() {

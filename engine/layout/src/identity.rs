@@ -338,6 +338,7 @@ pub(crate) fn by_label(stage: &Stage<'_>) -> BTreeMap<String, String> {
         Kind::Source(source) => decoding::entries(source),
         _ => arithmetic::entries(stage),
     };
+    found.extend(crate::functions::entries(stage));
     for (number, input) in stage.inputs.iter().enumerate() {
         let used = used_columns(&stage.kind);
         let mut occurrences: BTreeMap<&str, usize> = BTreeMap::new();

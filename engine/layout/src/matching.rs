@@ -281,6 +281,9 @@ impl<'a> Context<'a> {
                 findings
                     .changes
                     .extend(Change::of_origins_and_functions(old, new));
+                findings
+                    .limitations
+                    .extend(crate::functions::limitations(stage, old));
             }
             let changes = std::mem::take(&mut findings.changes).into_iter();
             let (allowed, refused) = changes.partition(|change| change.is_allowed(self.graph));

@@ -8,6 +8,7 @@ use weir_proto::v1::window_aggregate::Phase;
 use weir_proto::v1::{self, JoinKind};
 
 use crate::definition::{Definition, Past, call, named, of_expression};
+use crate::functions::fingerprint;
 use crate::join::kind_text;
 
 /// The start of the step of a lookup join that keeps every row.
@@ -27,6 +28,11 @@ pub(crate) fn is_described(kind: &Kind) -> bool {
             | Kind::WindowAssign(_)
     );
     !is_stateless && local_keys(kind).is_none()
+}
+
+/// Whether a sink only shows or discards its rows.
+pub(crate) fn keeps_no_rows(sink: &v1::Sink) -> bool {
+    ["print", "blackhole", "collect"].contains(&sink.connector.as_str())
 }
 
 /// The key columns, if the operator is the LOCAL phase of an aggregation.
@@ -328,10 +334,12 @@ pub(crate) fn aggregate(input: &[Definition], spec: &v1::AggregateCall) -> Defin
 
 /// A function is identified by its name, so that a change to its code keeps the state.
 fn python(input: &[Definition], spec: &v1::PythonCall) -> Definition {
-    let function = spec.function.as_ref();
-    function
-        .map(|function| call(&function.name, all_at(input, &spec.arguments)))
-        .unwrap_or_default()
+    let Some(function) = &spec.function else {
+        return Definition::default();
+    };
+    let mut result = call(&function.name, all_at(input, &spec.arguments));
+    result.functions.extend(fingerprint(function));
+    result
 }
 
 /// Later inputs are marked, to tell apart the sides of a self-join. So are the marked columns of the first input, to tell apart

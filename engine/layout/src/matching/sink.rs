@@ -17,7 +17,7 @@ use crate::change::Change;
 use crate::compare::check_operator;
 use crate::definition::{Cause, Doubt, Past};
 use crate::identity::table_names;
-use crate::meaning::LEFT_LOOKUP;
+use crate::meaning::{LEFT_LOOKUP, keeps_no_rows};
 use crate::stage::{Input, PACKED_ROW, Stage};
 
 const STALE_ROWS: &str = "so rows that it has written would stay, even after their deletion";
@@ -54,7 +54,7 @@ pub(super) fn compare<'a>(
         findings,
     };
     match (&old.definition, &new.definition) {
-        _ if ["print", "blackhole", "collect"].contains(&sink.connector.as_str()) => {}
+        _ if keeps_no_rows(sink) => {}
         (Some(was), Some(is)) if context.has_definitions() && was.targets != is.targets => {
             let mut feeds = input.feeds.iter();
             if feeds.any(|feed| context.continuing.contains(&feed.from)) {

@@ -1,5 +1,6 @@
 //! Checks the connections of a deployment's tables, on a task manager of its profile.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tonic::Status;
@@ -54,6 +55,16 @@ pub fn failures(connections: &[v1::TableConnection]) -> Vec<String> {
         .collect()
 }
 
+/// One sentence for each table of a connector jar. These have no check, so they neither pass nor fail.
+pub fn skipped(graph: &v1::JobGraph) -> BTreeSet<String> {
+    let tables = graph.jars().filter_map(|jar| jar.table.as_ref()?.path.last());
+    tables
+        .map(|table| {
+            format!("table '{table}': the connection was not checked, because its connector is in a jar")
+        })
+        .collect()
+}
+
 fn tables(graph: &v1::JobGraph) -> Vec<v1::TableUse> {
     let read = |source: &v1::Source| v1::TableUse {
         table: source.table.clone(),
@@ -98,6 +109,34 @@ fn per_table(mut connections: Vec<v1::TableConnection>) -> Vec<v1::TableConnecti
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_table_of_a_jar_is_reported_once_as_not_checked() {
+        let jar = Box::new(v1::Jar {
+            table: Some(v1::JarTable {
+                path: vec!["orders".to_owned()],
+                ..Default::default()
+            }),
+            ..Default::default()
+        });
+        let sources = [Some(jar.clone()), Some(jar), None].map(|jar| v1::Operator {
+            kind: Some(Kind::Source(v1::Source {
+                jar,
+                ..Default::default()
+            })),
+            ..Default::default()
+        });
+        let graph = v1::JobGraph {
+            vertices: vec![v1::Vertex {
+                chain: sources.to_vec(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let warnings = Vec::from_iter(skipped(&graph));
+        assert_eq!(warnings.len(), 1);
+        assert!(warnings[0].starts_with("table 'orders': the connection was not checked"));
+    }
 
     #[test]
     fn one_failed_use_fails_the_table() {

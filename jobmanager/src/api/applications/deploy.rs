@@ -246,6 +246,7 @@ async fn check(
         let planner = site.task_managers(&spec);
         let results = connections::check(planner, &plan.graph, request.require_connections).await?;
         checked.warnings.extend(connections::failures(&results));
+        checked.warnings.extend(connections::skipped(&plan.graph));
         checked.connections = results;
     }
     // A controller sees all profiles, but shows the warnings to one team.
@@ -442,6 +443,7 @@ async fn check_edit(
         checked.backfill = Some((approved.options, approved.plan));
         return Ok(());
     }
+    let can_backfill = state.allows_backfill(&plan.graph);
     checked.verdict = verdict.map_err(|reasons| {
         let (origin, remedy) = (&state.origin, Action::Backfill.worded(RUN_BACKFILL));
         let mut problem = reasons.explain("deploy").wrapped(|reasons| {
@@ -449,11 +451,17 @@ async fn check_edit(
                 "the new version cannot start from {origin}, so nothing was changed:\n{reasons}"
             )
         });
-        if replayable.is_some() && !plan.graph.has_hosted_vertices() {
+        if replayable.is_some() && can_backfill {
             problem = problem.wrapped(|text| format!("{text}\nfor exact results, {remedy}"));
         }
         refusal_status(problem.marking(remedy))
     })?;
+    if let Some(verdict) = &mut checked.verdict
+        && !can_backfill
+        && !is_exact(verdict)
+    {
+        verdict.summary = format!("{}; {}", verdict.summary, weir_layout::NO_BACKFILL);
+    }
     Ok(())
 }
 

@@ -41,6 +41,11 @@ pub struct State {
 pub struct Incompatible(pub Problem);
 
 impl State {
+    /// Whether it makes sense to advise a backfill for the change to this plan.
+    pub fn allows_backfill(&self, graph: &v1::JobGraph) -> bool {
+        !weir_layout::involves_hosted_operators(graph, &self.manifest)
+    }
+
     /// `None` if the job would start without state. `record` is absent for a new application.
     pub async fn find(
         leader: &Leadership,
