@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use weir_common::local_paths::LocalPaths;
+use weir_common::units::parse_duration_ms;
 use weir_connectors_api::{ConnectorRegistry, Options, check_jar_paths};
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{JarTable, JobGraph};
 
 use crate::error::{Result, SqlError};
+use crate::guarantee::is_cdc_source;
 
 struct UsedTable<'a> {
     name: &'a str,
@@ -65,4 +67,39 @@ pub(crate) fn warnings(graph: &JobGraph, connectors: ConnectorRegistry) -> BTree
             warnings.map(move |warning| format!("table '{}': {warning}", table.name))
         });
     warnings.collect()
+}
+
+/// One warning for each CDC table whose readers without a split would hold its watermark back.
+pub(crate) fn stalled_watermarks(graph: &JobGraph) -> BTreeSet<String> {
+    let warning = |kind: &Kind| {
+        let Kind::Source(source) = kind else {
+            return None;
+        };
+        let jar = source.jar.as_ref()?;
+        let stalls = is_cdc_source(kind)
+            && source.watermark.is_some()
+            && !jar.description.as_ref()?.bounded
+            && !has_idle_timeout(jar.table.as_ref()?);
+        stalls.then(|| {
+            format!(
+                "table '{}': only one of its parallel readers gets changes, so the others hold its \
+                 watermark back and event-time windows never fire; \
+                 SET 'table.exec.source.idle-timeout' = '30 s', or use a parallelism of 1",
+                source.table
+            )
+        })
+    };
+    graph
+        .vertices
+        .iter()
+        .filter(|vertex| vertex.parallelism > 1)
+        .flat_map(|vertex| &vertex.chain)
+        .filter_map(|operator| warning(operator.kind.as_ref()?))
+        .collect()
+}
+
+fn has_idle_timeout(table: &JarTable) -> bool {
+    let own = table.options.get("scan.watermark.idle-timeout");
+    own.or_else(|| table.settings.get("table.exec.source.idle-timeout"))
+        .is_some_and(|timeout| parse_duration_ms(timeout).is_ok_and(|millis| millis > 0))
 }

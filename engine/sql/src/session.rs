@@ -320,6 +320,8 @@ impl Session {
         graph.warnings.extend(self.options.ignored_jvm_zone());
         let ignored = graph_tables::warnings(graph, self.catalog.connectors());
         graph.warnings.extend(ignored);
+        let stalled = graph_tables::stalled_watermarks(graph);
+        graph.warnings.extend(stalled);
         let unused = self.unused_jars(graph);
         graph.warnings.extend(unused);
     }

@@ -187,3 +187,9 @@ fn hosted_state_keeps_a_script_with_a_jar_hosted() {
         assert_eq!(path.as_deref(), Some("/state"));
     }
 }
+
+#[test]
+fn a_reason_says_what_is_not_supported_natively() {
+    let error = SqlError::new("a call here is not supported yet").hint("move it");
+    assert_eq!(as_reason(error), "a call here is not supported natively");
+}

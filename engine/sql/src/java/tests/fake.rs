@@ -113,7 +113,8 @@ fn description(table: &v1::JarTable) -> v1::JarTableDescription {
             vec![edge],
         )
     } else {
-        (vec![vertex("reader", 1)], Vec::new())
+        let is_parallel = table.options["connector"] == "mysql-cdc";
+        (vec![vertex("reader", u32::from(!is_parallel))], Vec::new())
     };
     v1::JarTableDescription {
         changes: changes.into(),

@@ -219,3 +219,24 @@ fn what_a_bridge_cannot_do_is_refused() {
     }
     assert!(error(super::PAIMON).contains("`weir flink install --connector paimon`"));
 }
+
+#[test]
+fn parallel_cdc_readers_with_a_watermark_need_an_idle_timeout() {
+    const WATERMARK: &str = ", WATERMARK FOR ts AS ts";
+    for (connector, watermark, parallelism, timeout, warns) in [
+        ("mysql-cdc", WATERMARK, 2, "0 s", true),
+        ("mysql-cdc", WATERMARK, 2, "5 s", false),
+        ("mysql-cdc", WATERMARK, 1, "0 s", false),
+        ("mysql-cdc", "", 2, "0 s", false),
+        ("postgres-cdc", WATERMARK, 2, "0 s", false),
+    ] {
+        let script = format!(
+            "SET 'parallelism.default' = '{parallelism}';
+            SET 'table.exec.source.idle-timeout' = '{timeout}';
+            CREATE TABLE e (ts TIMESTAMP(3){watermark}) WITH ('connector' = '{connector}');
+            SELECT ts FROM e"
+        );
+        let warnings = graph(&mut session(), &script).warnings.concat();
+        assert_eq!(warnings.contains("never fire"), warns, "{script}");
+    }
+}

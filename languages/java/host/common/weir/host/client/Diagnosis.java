@@ -108,7 +108,9 @@ final class Diagnosis {
     }
     if (message.contains("Could not find any factory for identifier")) {
       return "a connector or format is missing; bundle it in the jar, and merge META-INF/services"
-          + " with the ServicesResourceTransformer of the Maven Shade plugin";
+          + " with the ServicesResourceTransformer of the Maven Shade plugin. Installed"
+          + " connectors serve only native SQL scripts; their jars are in connectors/lib"
+          + " under java.library_dir";
     }
     if (message.contains("LocalStreamEnvironment cannot be used")
         || message.contains("LocalEnvironment cannot be instantiated")) {

@@ -73,8 +73,11 @@ public final class Errors {
 
   private static String hint(String text) {
     if (text.contains("Could not find any factory for identifier")) {
-      return "\nAdd its jar with ADD JAR. Weir's built-in connectors and formats are not available"
-          + " to a script that runs on Flink's planner.";
+      return "\n"
+          + "Add its jar with ADD JAR. Weir's built-in connectors and formats are not"
+          + " available to a script that runs on Flink's planner. Installed connectors also"
+          + " serve only native SQL; their jars are in connectors/lib under"
+          + " java.library_dir.";
     }
     if (text.contains("missing class")) {
       return "\nCheck the class name, and add the jar that contains it with ADD JAR.";
