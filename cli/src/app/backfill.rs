@@ -4,7 +4,6 @@ use std::io::{Write, stdout};
 
 use serde_json::json;
 use weir_common::config::Config;
-use weir_layout::NO_BACKFILL;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::edit_verdict::Kind;
@@ -20,9 +19,10 @@ pub fn is_in_progress(operation: &v1::ApplicationOperation) -> bool {
 
 /// The lines after a deployment's verdict: the plan of its backfill, or the offer of one.
 pub fn plan_or_hint(response: &v1::DeployApplicationResponse) -> Vec<String> {
-    let would_help = response.verdict.as_ref().is_some_and(|verdict| {
-        verdict.kind() == Kind::FromNowOn && !verdict.summary.ends_with(NO_BACKFILL)
-    });
+    let would_help = response
+        .verdict
+        .as_ref()
+        .is_some_and(|verdict| verdict.kind() == Kind::FromNowOn && !verdict.excludes_backfill);
     let mut lines = Vec::new();
     if let Some(plan) = &response.backfill {
         lines.push("Backfill: the new version replays the input, then takes over.".to_owned());
@@ -65,10 +65,14 @@ mod tests {
 
     #[test]
     fn a_backfill_is_offered_unless_the_verdict_rules_it_out() {
-        for (summary, hints) in [("a".to_owned(), 1), (format!("a; {NO_BACKFILL}"), 0)] {
+        for (excludes_backfill, hints) in [(false, 1), (true, 0)] {
             let kind = Kind::FromNowOn.into();
             let response = v1::DeployApplicationResponse {
-                verdict: Some(v1::EditVerdict { kind, summary }),
+                verdict: Some(v1::EditVerdict {
+                    kind,
+                    excludes_backfill,
+                    ..Default::default()
+                }),
                 ..Default::default()
             };
             assert_eq!(plan_or_hint(&response).len(), hints);

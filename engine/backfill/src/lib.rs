@@ -129,6 +129,7 @@ impl<'a> Backfill<'a> {
             VerdictKind::FromNowOn
         };
         v1::EditVerdict {
+            excludes_backfill: false,
             kind: kind.into(),
             summary: clauses.join("; "),
         }

@@ -21,9 +21,6 @@ const LEGACY_BATCH_OVER: &str = "table.exec.legacy-batch-over";
 pub(crate) const WAY_TO_DROP: &str = "to drop this state, pass '--allow-non-restored-state' or set \
                            'execution.state-recovery.ignore-unclaimed-state'";
 
-/// Ends the summary of a deployment's verdict, so that clients offer no backfill. The dashboard has a copy.
-pub const NO_BACKFILL: &str = "a job with connector jars cannot be backfilled";
-
 /// The most results that a verdict names.
 const LIMITATIONS_MAX: usize = 6;
 /// Task managers that run this job graph version know all migrations.
@@ -58,7 +55,7 @@ impl Edit {
         }
     }
 
-    fn of(matching: &Matching, has_dropped_state: bool) -> Self {
+    fn of(matching: &Matching, has_dropped_state: bool, excludes_backfill: bool) -> Self {
         let mut seen = BTreeSet::new();
         let mut clauses: Vec<String> = matching
             .limitations
@@ -82,6 +79,7 @@ impl Edit {
             verdict: Some(v1::EditVerdict {
                 kind: kind.into(),
                 summary: clauses.join("; "),
+                excludes_backfill,
             }),
             migrates: matching.migrates,
             added_accumulators: matching.added_accumulators.clone(),
@@ -144,7 +142,11 @@ fn assign_state(
         refuse_lost_state(graph, &manifest, &matching, &wanted).map_err(with_migration)?;
     }
     refuse_edited_in_flight(&manifest, &matching)?;
-    let edit = Edit::of(&matching, lost(&manifest, &matching).next().is_some());
+    let edit = Edit::of(
+        &matching,
+        lost(&manifest, &matching).next().is_some(),
+        involves_hosted_operators(graph, &manifest),
+    );
     for old in &mut manifest.descriptions {
         let successor = matching.successor(&old.operator_uid);
         let taker = successor.filter(|it| it.takes_state());

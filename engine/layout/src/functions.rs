@@ -178,7 +178,11 @@ mod tests {
         }];
         let chain = [
             ("source", source, schema(&["n"])),
-            ("call", Kind::PythonCalc(v1::PythonCalc { calls }), schema(&["n", "m"])),
+            (
+                "call",
+                Kind::PythonCalc(v1::PythonCalc { calls }),
+                schema(&["n", "m"]),
+            ),
             ("last", last.clone(), schema(&["n"])),
         ];
         let chain = chain.map(|(uid, kind, output_schema)| v1::Operator {

@@ -42,7 +42,7 @@ mod vertex_inputs;
 pub use compare::check_operator;
 pub use describe::describe;
 pub use fates::{Fate, Verdict, fates};
-pub use fit::{NO_BACKFILL, involves_hosted_operators, Edit, REPLAY_UID_PREFIX, fit, judge};
+pub use fit::{Edit, REPLAY_UID_PREFIX, fit, involves_hosted_operators, judge};
 pub use meaning::emits_updates;
 pub use migrate::Migration;
 pub use origin::origins;

@@ -290,7 +290,9 @@ fn jvm_function(outlines: &[Outline]) -> Option<String> {
 fn as_reason(mut error: SqlError) -> String {
     const UNSUPPORTED: &str = "is not supported yet";
     if let Some(at) = error.message.find(UNSUPPORTED) {
-        error.message.replace_range(at.., "is not supported natively");
+        error
+            .message
+            .replace_range(at.., "is not supported natively");
     }
     error.hint = None;
     error.to_string()

@@ -57,10 +57,14 @@ pub fn failures(connections: &[v1::TableConnection]) -> Vec<String> {
 
 /// One sentence for each table of a connector jar. These have no check, so they neither pass nor fail.
 pub fn skipped(graph: &v1::JobGraph) -> BTreeSet<String> {
-    let tables = graph.jars().filter_map(|jar| jar.table.as_ref()?.path.last());
+    let tables = graph
+        .jars()
+        .filter_map(|jar| jar.table.as_ref()?.path.last());
     tables
         .map(|table| {
-            format!("table '{table}': the connection was not checked, because its connector is in a jar")
+            format!(
+                "table '{table}': the connection was not checked, because its connector is in a jar"
+            )
         })
         .collect()
 }

@@ -456,12 +456,6 @@ async fn check_edit(
         }
         refusal_status(problem.marking(remedy))
     })?;
-    if let Some(verdict) = &mut checked.verdict
-        && !can_backfill
-        && !is_exact(verdict)
-    {
-        verdict.summary = format!("{}; {}", verdict.summary, weir_layout::NO_BACKFILL);
-    }
     Ok(())
 }
 

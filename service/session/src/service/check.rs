@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use tonic::Status;
-use weir_common::problem::ErrorCode;
 use weir_expr::Zone;
 use weir_proto::v1::{self, SqlStatementKind};
 use weir_sql::statement::{Explain, ExplainTarget};
@@ -53,11 +52,10 @@ pub fn script(
             &mut checked,
         );
         let needs_java = offline.take_missed();
+        let is_parsed = checked.kind() != SqlStatementKind::Unspecified;
         match outcome {
             Ok(()) => {}
-            Err(StatementError::Sql(error))
-                if needs_java || (lacks_definition && error.code != ErrorCode::SqlSyntax) =>
-            {
+            Err(StatementError::Sql(_)) if needs_java || (lacks_definition && is_parsed) => {
                 lacks_definition |= definition(&mut sql, &piece).is_some();
                 if request.explain && checked.kind() != SqlStatementKind::Command {
                     UNPLANNED.clone_into(&mut checked.plan);

@@ -4,9 +4,6 @@ import { capitalize } from "../../format";
 import { EditVerdict_Kind } from "../../gen/weir/v1/api_pb";
 import type { DeployApplicationResponse } from "../../gen/weir/v1/application_pb";
 
-/** As `weir_layout::NO_BACKFILL`. */
-const NO_BACKFILL = "a job with connector jars cannot be backfilled";
-
 export interface PreviewProps {
   response: DeployApplicationResponse;
   /** Repeats the dry run with a backfill. Absent if the deployment cannot have one. */
@@ -29,7 +26,7 @@ export function BackfillPreview({ response: { backfill, verdict }, onBackfill }:
     );
   }
   if (!onBackfill || verdict?.kind !== EditVerdict_Kind.FROM_NOW_ON) return null;
-  if (verdict.summary.endsWith(NO_BACKFILL)) return null;
+  if (verdict.excludesBackfill) return null;
   return (
     <Group justify="space-between" gap="xs">
       <Text size="sm">A backfill covers the earlier rows too.</Text>
