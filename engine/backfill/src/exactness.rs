@@ -254,13 +254,14 @@ pub fn contents_after_edit(
         .descriptions
         .iter()
         .flat_map(|description| &description.origins);
-    // An edit that needs a permission can leave keys that the new query would never produce.
+    // An edit that needs a permission or changes a function can leave keys that the new query would never produce.
     let mut strict = graph.clone();
     strict
         .options
         .retain(|key, _| !key.starts_with("execution.state-recovery."));
     match weir_layout::judge(&strict, manifest.clone(), false)
         .ok()
+        .filter(|edit| !edit.changes_functions)
         .and_then(|edit| edit.verdict)
     {
         Some(verdict) if verdict.kind() == VerdictKind::Exact => SinkContents::Complete,

@@ -31,6 +31,8 @@ const MIGRATING_GRAPH_VERSION: u32 = 3;
 pub struct Edit {
     /// `None` for a Flink program, whose state is opaque.
     pub verdict: Option<v1::EditVerdict>,
+    /// Whether state or a sink holds the results of a function's earlier code.
+    pub changes_functions: bool,
     migrates: bool,
     added_accumulators: BTreeMap<String, BTreeMap<String, u32>>,
 }
@@ -81,6 +83,7 @@ impl Edit {
                 summary: clauses.join("; "),
                 excludes_backfill,
             }),
+            changes_functions: matching.changes_functions,
             migrates: matching.migrates,
             added_accumulators: matching.added_accumulators.clone(),
         }

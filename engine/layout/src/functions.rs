@@ -228,7 +228,9 @@ mod tests {
                     ..Default::default()
                 };
                 let edit = crate::judge(&job(code, &last), snapshot, false).unwrap();
-                edit.verdict.unwrap().summary
+                let summary = edit.verdict.unwrap().summary;
+                assert_eq!(edit.changes_functions, summary == clause);
+                summary
             };
             assert_eq!(summary("old"), "", "{last:?}");
             assert_eq!(summary("new"), expected, "{last:?}");

@@ -92,6 +92,8 @@ pub(crate) struct Matching {
     pub limitations: Vec<String>,
     /// Whether any entries are rewritten.
     pub migrates: bool,
+    /// See [`crate::Edit::changes_functions`].
+    pub changes_functions: bool,
     /// `Operator.added_accumulators` by the UID in the job.
     pub added_accumulators: BTreeMap<String, BTreeMap<String, u32>>,
 }
@@ -281,9 +283,9 @@ impl<'a> Context<'a> {
                 findings
                     .changes
                     .extend(Change::of_origins_and_functions(old, new));
-                findings
-                    .limitations
-                    .extend(crate::functions::limitations(stage, old));
+                let functions = crate::functions::limitations(stage, old);
+                self.matching.changes_functions |= !functions.is_empty();
+                findings.limitations.extend(functions);
             }
             let changes = std::mem::take(&mut findings.changes).into_iter();
             let (allowed, refused) = changes.partition(|change| change.is_allowed(self.graph));

@@ -29,6 +29,11 @@ pub(super) fn describe(repair: &Repair) -> String {
     })
 }
 
+/// The origin does not count, because the table may have moved since the skip.
+pub(super) fn undoes(undo: &v1::SkippedRecord, skip: &v1::SkippedRecord) -> bool {
+    undo.table == skip.table && undo.position == skip.position
+}
+
 fn describe_record(record: &v1::SkippedRecord) -> String {
     let v1::RecordPosition { split, offset } = record.position.clone().unwrap_or_default();
     format!(
@@ -64,7 +69,9 @@ impl Pass<'_> {
                 }
             }
             Repair::Skip(record) => self.add_skipped(record, progress.operation_id),
-            Repair::UndoSkip(record) => state.skipped_records.retain(|known| *known != record),
+            Repair::UndoSkip(record) => state
+                .skipped_records
+                .retain(|known| !undoes(&record, known)),
         }
     }
 

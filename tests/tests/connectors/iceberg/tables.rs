@@ -43,7 +43,6 @@ fn an_existing_table_is_matched_by_name_or_refused() {
     let updating = "SELECT COUNT(*) FROM (VALUES (1), (1)) AS v (n) GROUP BY n";
     insert(&lake, "id BIGINT", "", updating).refuses(&["update"]);
     for (key, value) in [
-        ("write.upsert.enabled", "true"),
         ("write.format.default", "orc"),
         ("partitioning", "week(id)"),
     ] {

@@ -6,6 +6,7 @@ use weir_proto::v1::repair::Kind as Repair;
 
 use super::{Answer, Intake, check_no_backfill, progress};
 use crate::reconcile::record::continues;
+use crate::reconcile::repair::undoes;
 use crate::reconcile::{RecordExt as _, Refusal};
 
 const POSITION_BYTES_MAX: usize = 2048;
@@ -19,7 +20,11 @@ impl Intake<'_> {
         match repair {
             Repair::ResetEventTime(reset) => self.check_reset(reset.to_ms)?,
             Repair::Skip(record) => check_position(record)?,
-            Repair::UndoSkip(record) if state.skipped_records.contains(record) => {}
+            Repair::UndoSkip(record)
+                if state
+                    .skipped_records
+                    .iter()
+                    .any(|known| undoes(record, known)) => {}
             Repair::UndoSkip(_) => {
                 return Err(invalid(
                     "this record is not being skipped; the application's history shows the skipped records",

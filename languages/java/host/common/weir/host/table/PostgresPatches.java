@@ -3,6 +3,7 @@ package weir.host.table;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -25,12 +26,15 @@ import org.apache.flink.shaded.asm9.org.objectweb.asm.Type;
 public final class PostgresPatches {
   private record Patch(String method, UnaryOperator<MethodVisitor> change) {}
 
+  private static final Patch NO_CHANGE = new Patch("", UnaryOperator.identity());
+  private static final String DRIVER =
+      "org/postgresql/core/v3/replication/V3PGReplicationStream.class";
   private static final String DEBEZIUM = "io/debezium/connector/postgresql/";
   private static final String FETCH_TASK =
       "org/apache/flink/cdc/connectors/postgres/source/fetch/PostgresStreamFetchTask.class";
   private static final Map<String, Patch> PATCHES =
       Map.of(
-          "org/postgresql/core/v3/replication/V3PGReplicationStream.class",
+          DRIVER,
           new Patch("processKeepAliveMessage", PostgresPatches::withoutFlush),
           FETCH_TASK,
           new Patch("commitCurrentOffset", PostgresPatches::onlyWithOffset),
@@ -54,8 +58,15 @@ public final class PostgresPatches {
         String missing =
             "The postgres-cdc jar lacks %s. Use that of `weir flink install --connector`.";
         byte[] code = find(jars, name).orElseThrow(() -> new IOException(missing.formatted(name)));
+        Patch patch = PATCHES.get(name);
+        byte[] patched = apply(patch, code);
+        // Older drivers confirm nothing by themselves.
+        if (!name.equals(DRIVER) && Arrays.equals(patched, apply(NO_CHANGE, code))) {
+          throw new IOException(
+              missing.formatted("the expected " + patch.method() + " in " + name));
+        }
         jar.putNextEntry(new ZipEntry(name));
-        jar.write(apply(PATCHES.get(name), code));
+        jar.write(patched);
       }
     }
     return Optional.of(path);
