@@ -34,9 +34,9 @@ def test_only_a_changed_function_with_updating_input_is_refused(service, tmp_pat
         for flags in ([], ["--allow-non-restored-state"]):
             refused = deploy(*flags, width=5)
             assert refused.returncode == 1
-            for part in ("Python function 'bucket'", "operator 'GroupAggregate", f"`{ALLOW}: true`"):
+            for part in ("code of function 'bucket'", "operator 'GroupAggregate", f"`{ALLOW}: true`"):
                 assert part in refused.stderr
-        assert "Python function 'bucket'" in deploy("--dry-run", keys=4).stderr
+        assert "code of function 'bucket'" in deploy("--dry-run", keys=4).stderr
         accepted = deploy("--dry-run", other="# A comment.")
         assert accepted.returncode == 0, accepted.stderr
         allowed = deploy(f"--set={ALLOW}=true", width=5)
