@@ -53,7 +53,8 @@ full() { # full I/N [TEXT]
   prepare_rust full
   for commit in 3ef1433 90df8c1; do $phase "build: release $commit" tools/build-release.sh $commit; done
   export WEIR_RANDOM_CASES=${WEIR_RANDOM_CASES:-10000} WEIR_TEST_FULL=1
-  local shard=(--profile full --partition "count:$1")
+  # By hash, a test stays in its shard when others are added.
+  local shard=(--profile full --partition "hash:$1")
   rust Rust "${shard[@]}" --run-ignored all "${@:2}"
   [ $# = 1 ] || return 0
   # The restore and rescale tests again, with a memory budget at which every batch evicts.
