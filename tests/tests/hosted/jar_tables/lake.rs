@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use weir_tests::eventually::eventually;
-use weir_tests::hosted::{finish, install_connectors, weir};
+use weir_tests::hosted::{finish, install_connectors, library, weir};
 use weir_tests::service::{Service, TIMEOUT};
 
 use super::super::sql::service;
@@ -15,13 +15,13 @@ const PAIMON: &str = "'connector' = 'paimon', 'path' = 'file://DIRECTORY/lake.db
   'auto-create' = 'true', 'bucket' = '1'";
 
 /// Returns a running application that has committed 10, and a function that waits for a total.
-fn start(connector: &str, options: &str) -> (Service, impl Fn(i64) + use<>) {
+fn start(settings: &str, connector: &str, options: &str) -> (Service, impl Fn(i64) + use<>) {
     install_connectors(&[connector]);
     let service = service();
     let directory = service.dir.path().display().to_string();
     let table = format!("{TABLE} WITH ({options});").replace("DIRECTORY", &directory);
     let script = format!(
-        "{NATIVE} {table}
+        "{settings} {table}
          CREATE TABLE events (id INT, amount INT) WITH (
            'connector' = 'filesystem', 'path' = '{directory}/in', 'format' = 'csv', 'source.monitor-interval' = '100 ms');
          INSERT INTO stored SELECT * FROM events;"
@@ -70,7 +70,7 @@ fn a_bounded_job_with_checkpoints_commits_its_last_rows() {
 #[ignore = "long: make test-full"]
 fn commits_continue_after_a_rollback() {
     for (connector, options) in [("iceberg", ICEBERG), ("paimon", PAIMON)] {
-        let (service, wait_for) = start(connector, options);
+        let (service, wait_for) = start(NATIVE, connector, options);
         // Another directory drops the source's state, so the rollback needs the older snapshot.
         let script = std::fs::read_to_string(service.path("lake.sql")).unwrap();
         service.write("other/second.csv", "2,200\n");
@@ -90,8 +90,41 @@ fn commits_continue_after_a_rollback() {
     }
 }
 
+#[test]
+#[ignore = "long: make test-full"]
+fn a_hosted_iceberg_sink_commits_after_an_older_snapshot() {
+    install_connectors(&["iceberg"]);
+    let mut settings = "SET 'table.exec.planner' = 'flink';".to_owned();
+    for entry in library("1.20")
+        .join("../connectors/lib")
+        .read_dir()
+        .unwrap()
+    {
+        let jar = entry.unwrap().path().display().to_string();
+        if jar.contains("/iceberg-flink-") || jar.contains("/hadoop-") {
+            settings += &format!("ADD JAR '{jar}';");
+        }
+    }
+    let (service, wait_for) = start(&settings, "iceberg", ICEBERG);
+    service.app(&["snapshot", "lake", "older"]).fine();
+    service.write("in/second.csv", "2,200\n");
+    wait_for(210);
+    service.write("in/third.csv", "3,3000\n");
+    wait_for(3210);
+    service.app(&["stop", "lake"]).fine();
+
+    // With rare checkpoints, the job stays below the IDs that the table has seen.
+    let file = std::fs::read_to_string(service.path("lake.yaml")).unwrap();
+    service.write("lake.yaml", file.replace("interval: 1s", "interval: 20s"));
+    service.write("in/second.csv", "2,20\n");
+    service
+        .app(&["deploy", "lake.yaml", "--from-snapshot", "older"])
+        .fine();
+    wait_for(3030);
+}
+
 fn commits_after_a_drain(connector: &str, options: &str) {
-    let (service, wait_for) = start(connector, options);
+    let (service, wait_for) = start(NATIVE, connector, options);
     let directory = service.dir.path().display().to_string();
     service.app(&["stop", "lake", "--drain"]).fine();
 

@@ -20,6 +20,8 @@ import weir.host.runtime.protocol.AttemptSpec;
 public final class LakeSinks {
   private static final String ICEBERG = "org.apache.iceberg.flink.sink.";
   private static final String PAIMON = "org.apache.paimon.flink.sink.";
+  private static final String ICEBERG_COMMITTER = ICEBERG + "IcebergFilesCommitter";
+  private static final String LAST_COMMITTED = "maxCommittedCheckpointId";
 
   /** It heads a vertex of Iceberg's v2 sink. Flink never commits what it emits at its end. */
   private static final String AGGREGATOR = ICEBERG + "IcebergWriteAggregator";
@@ -61,13 +63,16 @@ public final class LakeSinks {
 
   /** After the restore of an older snapshot, the job uses IDs that the table has already seen. */
   public void beforeSnapshot(OperatorChain<?, ?> chain, long checkpoint) throws FlinkException {
-    if (!enabled || rewound) {
+    if (rewound) {
       return;
     }
     rewound = true;
-    for (StreamOperatorWrapper<?, ?> operator : chain.getAllOperators()) {
+    for (StreamOperatorWrapper<?, ?> wrapper : chain.getAllOperators()) {
+      Object operator = wrapper.getStreamOperator();
       try {
-        rewind(operator.getStreamOperator(), checkpoint - 1);
+        if (enabled || isKnownIcebergCommitter(operator.getClass())) {
+          rewind(operator, checkpoint - 1);
+        }
       } catch (ReflectiveOperationException | IllegalArgumentException cause) {
         throw new FlinkException(
             "Cannot reset the sink's last committed checkpoint. If the script adds its own Iceberg"
@@ -77,10 +82,15 @@ public final class LakeSinks {
     }
   }
 
+  /** A hosted program can bundle any release. */
+  private static boolean isKnownIcebergCommitter(Class<?> type) {
+    return type.getName().equals(ICEBERG_COMMITTER)
+        && FieldUtils.getField(type, LAST_COMMITTED, true) != null;
+  }
+
   private static void rewind(Object operator, long committed) throws ReflectiveOperationException {
     switch (operator.getClass().getName()) {
-      case ICEBERG + "IcebergFilesCommitter" ->
-          FieldUtils.writeField(operator, "maxCommittedCheckpointId", committed, true);
+      case ICEBERG_COMMITTER -> FieldUtils.writeField(operator, LAST_COMMITTED, committed, true);
       case PAIMON + "CommitterOperator" ->
           rewindPaimon(field(field(operator, "committer"), "commit"), committed);
       case PAIMON + "AutoTagForSavepointCommitterOperator" ->
