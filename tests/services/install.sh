@@ -5,10 +5,10 @@ cd "$(dirname "$0")"
 for service in kafka s3 kinesis dynamodb glue ministack postgres pgbouncer; do "./$service.sh" install; done
 for tool in helm promtool aws-clients kubernetes-validate pyiceberg; do "./$tool.sh"; done
 "$2" flink install
-"$2" flink install --connector postgres-cdc,iceberg
+"$2" flink install --connector iceberg
 ../../tools/python-env.sh
 [ "$1" = full ] || exit 0
 for service in kerberos kube flink-sql-clients iceberg-rest; do "./$service.sh" install; done
 for tool in powertools opentofu; do "./$tool.sh"; done
 "$2" flink install 2.3 --python
-"$2" flink install --connector mysql-cdc,paimon
+"$2" flink install --connector postgres-cdc,mysql-cdc,paimon
