@@ -174,10 +174,9 @@ fn idle_partitions_are_not_polled() {
     topics.create_on("idle", &[&[1][..]; 20], &[]);
     topics.write("idle", 0..1);
     let pipeline = Pipeline::start();
-    let job = pipeline.copy(
-        &pipeline.checkpoints("200 ms"),
-        &topics.source("idle", EARLIEST),
-    );
+    // A source with a latency budget fetches once per wait instead.
+    let settings = pipeline.checkpoints("200 ms") + "SET 'execution.buffer-timeout' = '0';";
+    let job = pipeline.copy(&settings, &topics.source("idle", EARLIEST));
     pipeline.expect(&job, 0..1);
     let (since, mut fetches) = (Instant::now(), 0);
     kafka.take_requests();
