@@ -8,7 +8,7 @@ use weir_tests::nexmark::{prelude_with, queries, statement_set, unpack_events, w
 use weir_tests::services::SharedKafka;
 
 /// Long enough for the run in which every batch evicts.
-const TIMEOUT: Duration = Duration::from_secs(900);
+const TIMEOUT: Duration = Duration::from_secs(1500);
 const PARALLELISMS: [&str; 3] = ["3", "1", "2"];
 /// Events come by tens, and with so long between them as long as a rescale is under way.
 const PAUSE: Duration = Duration::from_millis(5);
