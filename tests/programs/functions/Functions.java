@@ -46,6 +46,16 @@ public final class Functions {
     }
   }
 
+  public static class Pick extends ScalarFunction {
+    public String eval(int number) {
+      return "int";
+    }
+
+    public String eval(@DataTypeHint(inputGroup = InputGroup.ANY) Object value) {
+      return "any";
+    }
+  }
+
   public static class Successor extends ScalarFunction {
     public int eval(int number) {
       return number + 1;

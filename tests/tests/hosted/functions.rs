@@ -118,6 +118,30 @@ fn a_primitive_parameter_takes_the_result_of_a_function() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
+fn an_overload_that_depends_on_nullability_is_left_to_flink() {
+    let script = |argument: &str| {
+        format!(
+            "CREATE FUNCTION f AS 'Functions$Successor'; CREATE FUNCTION pick AS 'Functions$Pick';
+             SELECT pick({argument}) AS chosen"
+        )
+    };
+    let uncertain = script("f(1) + 1");
+    let hosted = run_with_jar(&jar(PROGRAM, "2.3"), &uncertain, "2.3");
+    assert_eq!(hosted.fine(), "{\"chosen\":\"int\"}\n");
+    assert!(
+        hosted.err.contains(HOSTED) && hosted.err.contains("or eval(int)"),
+        "{hosted:?}"
+    );
+    for (argument, chosen) in [("f(1)", "int"), ("CAST(f(1) AS DOUBLE)", "any")] {
+        assert_eq!(
+            run("weir", &script(argument), "2.3").fine(),
+            format!("{{\"chosen\":\"{chosen}\"}}\n")
+        );
+    }
+}
+
+#[test]
 fn overloads_table_functions_and_nulls_work() {
     assert_eq!(sorted(run("weir", CALLS, "2.3").fine()), CALL_RESULTS);
 }

@@ -66,20 +66,6 @@ impl JavaResolver for Fake {
 fn signature(call: &v1::JavaCall) -> Result<Outcome> {
     let result_type = match call.class_name.as_str() {
         "x.Same" => call.arguments[0].r#type.clone(),
-        // eval(long) and eval(Double)
-        "x.Overloaded" => {
-            let is_primitive = call.arguments[0].r#type.ends_with("NOT NULL");
-            let parameter = if is_primitive {
-                "BIGINT NOT NULL"
-            } else {
-                "DOUBLE"
-            };
-            return Ok(Outcome::Signature(v1::JavaSignature {
-                argument_types: vec![parameter.to_owned()],
-                result_type: "STRING".to_owned(),
-                ..Default::default()
-            }));
-        }
         "x.Words" => "ROW<word STRING>".to_owned(),
         "x.Middle" => {
             return Ok(Outcome::NeedsFlink(

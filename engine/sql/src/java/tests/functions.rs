@@ -34,29 +34,6 @@ fn a_nested_call_keeps_its_declared_nullability() {
 }
 
 #[test]
-fn an_overload_that_depends_on_lost_nullability_is_refused() {
-    let definitions = "CREATE FUNCTION pick AS 'x.Overloaded';
-        CREATE VIEW counted AS SELECT same(COUNT(*)) AS n FROM t;";
-    for query in [
-        "SELECT pick(n) FROM counted",
-        "SELECT pick(same(COUNT(*)) + 1) FROM t",
-    ] {
-        assert_refused(
-            &format!("{definitions} {query}"),
-            "overloads (DOUBLE) and (BIGINT)",
-        );
-    }
-    for (query, calls) in [
-        ("SELECT same(n) FROM counted", 2),
-        ("SELECT pick(same(COUNT(*))) FROM t", 2),
-        ("SELECT pick(MAX(id)) FROM t", 1),
-    ] {
-        let graph = graph(&mut session(), &format!("{definitions} {query}"));
-        assert_eq!(functions_of(&graph).count(), calls, "{query}");
-    }
-}
-
-#[test]
 fn a_call_has_its_instance_and_literals() {
     let mut session = session();
     session.register_java_function("Own", "x.Same", vec![7]);

@@ -105,20 +105,6 @@ impl ClassPath {
         Ok(jar)
     }
 
-    /// The result types of the statement's other calls so far.
-    pub(super) fn other_result_types(&self, call: &v1::JavaCall) -> Vec<String> {
-        let result_type = |exchange: &Exchange| match (
-            &exchange.question.subject,
-            &exchange.answer.as_ref().ok()?.result,
-        ) {
-            (Some(Subject::Call(other)), Some(Outcome::Signature(found))) if other != call => {
-                Some(found.result_type.clone())
-            }
-            _ => None,
-        };
-        KNOWN.with_borrow(|known| known.exchanges.values().filter_map(result_type).collect())
-    }
-
     /// A signature or a description. `installed` is the connector that the subject needs.
     pub(super) fn ask(&self, subject: Subject, installed: Option<&str>) -> Result<Option<Outcome>> {
         let installed = installed.map(str::to_owned);

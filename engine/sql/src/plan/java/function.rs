@@ -16,7 +16,6 @@ use crate::plan::expr::coerce;
 use crate::plan::python::as_call;
 use crate::python::Signature;
 
-const NOT_NULL: &str = " NOT NULL";
 const STRING: LogicalType = LogicalType::VarChar(u32::MAX);
 
 /// Stands in an expression until its arguments are typed.
@@ -106,11 +105,16 @@ fn signature(class_path: &ClassPath, name: &str, call: &v1::JavaCall) -> Result<
         return Err(SqlError::new("the session has no jar")
             .hint("add USING JAR 'file.jar'; for a Python function, add LANGUAGE PYTHON"));
     }
-    let found = infer(class_path, call)?;
-    let results = class_path.other_result_types(call);
-    if results.iter().any(|result| result.contains(NOT_NULL)) {
-        refuse_uncertain_overload(class_path, call, &found)?;
-    }
+    let found = match class_path.ask(Subject::Call(call.clone()), None)? {
+        Some(Outcome::Signature(found)) if found.argument_types.len() == call.arguments.len() => {
+            found
+        }
+        _ => {
+            return Err(SqlError::new(
+                "the JVM's answer has no signature for the call",
+            ));
+        }
+    };
     let kind = if found.is_table_function {
         Kind::Table
     } else {
@@ -128,51 +132,6 @@ fn signature(class_path: &ClassPath, name: &str, call: &v1::JavaCall) -> Result<
         fingerprint: fingerprint(call, &class_path.jars()?),
         ..Default::default()
     })
-}
-
-fn infer(class_path: &ClassPath, call: &v1::JavaCall) -> Result<v1::JavaSignature> {
-    match class_path.ask(Subject::Call(call.clone()), None)? {
-        Some(Outcome::Signature(found)) if found.argument_types.len() == call.arguments.len() => {
-            Ok(found)
-        }
-        _ => Err(SqlError::new(
-            "the JVM's answer has no signature for the call",
-        )),
-    }
-}
-
-/// An argument that derives from another function's result is nullable here, but may be NOT NULL
-/// in Flink, which could then call an overload with a primitive parameter.
-fn refuse_uncertain_overload(
-    class_path: &ClassPath,
-    call: &v1::JavaCall,
-    found: &v1::JavaSignature,
-) -> Result<()> {
-    const PRIMITIVES: [&str; 7] = [
-        "BOOLEAN", "TINYINT", "SMALLINT", "INT", "BIGINT", "FLOAT", "DOUBLE",
-    ];
-    let parameters =
-        |signature: &v1::JavaSignature| signature.argument_types.join(", ").replace(NOT_NULL, "");
-    let mut variants = Vec::new();
-    let mut all = call.clone();
-    for (index, argument) in call.arguments.iter().enumerate() {
-        if !argument.is_null && PRIMITIVES.contains(&argument.r#type.as_str()) {
-            let mut single = call.clone();
-            single.arguments[index].r#type.push_str(NOT_NULL);
-            all.arguments[index].r#type.push_str(NOT_NULL);
-            variants.push(single);
-        }
-    }
-    for variant in variants.iter().chain([&all]) {
-        let (chosen, other) = (parameters(found), parameters(&infer(class_path, variant)?));
-        if chosen != other {
-            return Err(SqlError::refusing(format!(
-                "a native job cannot choose between its overloads ({chosen}) and ({other}), because an argument may derive from the NOT NULL result of another function"
-            ))
-            .hint("give the overloads boxed parameters, such as Integer for int"));
-        }
-    }
-    Ok(())
 }
 
 /// The function can use code from any of the jars. Their names do not matter.

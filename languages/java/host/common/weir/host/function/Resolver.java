@@ -15,6 +15,7 @@ import org.apache.flink.configuration.ReadableConfig;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.JsonNode;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.ObjectNode;
+import org.apache.flink.table.api.TableException;
 import org.apache.flink.table.api.ValidationException;
 import org.apache.flink.table.catalog.DataTypeFactory;
 import org.apache.flink.table.functions.ScalarFunction;
@@ -50,7 +51,11 @@ public final class Resolver {
   public ObjectNode describe(JsonNode call) {
     ObjectNode answer = JsonNodeFactory.instance.objectNode();
     try {
-      return answer.set("signature", resolve(call).toJson());
+      UserDefinedFunction function = load(call);
+      List<Argument> given = arguments(call);
+      Signature signature = resolve(function, given);
+      checkOverloads(function, given, signature);
+      return answer.set("signature", signature.toJson());
     } catch (Exception | LinkageError thrown) {
       return ExceptionUtils.findThrowable(thrown, NeedsFlink.class)
           .map(reason -> answer.put("needs_flink", reason.getMessage()))
@@ -59,28 +64,61 @@ public final class Resolver {
   }
 
   Signature resolve(JsonNode call) throws IOException, ReflectiveOperationException {
+    return resolve(load(call), arguments(call));
+  }
+
+  private UserDefinedFunction load(JsonNode call) throws IOException, ReflectiveOperationException {
     UserDefinedFunction function = Instances.create(call, loader);
     checkKind(function);
     if (readsProperties(function.getClass())) {
       throw new NeedsFlink(function, "reads runtime properties");
     }
     UserDefinedFunctionHelper.prepareInstance(settings, function);
+    return function;
+  }
+
+  private static List<Argument> arguments(JsonNode call) {
     List<Argument> given = new ArrayList<>();
     call.path("arguments").forEach(argument -> given.add(Argument.of(argument)));
+    return given;
+  }
+
+  private Signature resolve(UserDefinedFunction function, List<Argument> given)
+      throws ReflectiveOperationException {
     try {
-      return resolve(function, given);
+      return infer(function, given);
     } catch (ValidationException refusal) {
       // A primitive parameter takes only NOT NULL, which Flink's planner infers for more values
       // than Weir's, such as the result of another function. Call refuses an actual NULL.
       try {
-        return resolve(function, given.stream().map(Argument::assumingNotNull).toList());
+        return infer(function, given.stream().map(Argument::assumingNotNull).toList());
       } catch (ValidationException again) {
         throw refusal;
       }
     }
   }
 
-  private Signature resolve(UserDefinedFunction function, List<Argument> given)
+  /** An argument that is nullable here can be NOT NULL in Flink, and select another overload. */
+  private void checkOverloads(UserDefinedFunction function, List<Argument> given, Signature found)
+      throws ReflectiveOperationException {
+    String chosen = Overloads.describe(found);
+    for (List<Argument> variant : Overloads.notNullVariants(function.getClass(), given)) {
+      String other;
+      try {
+        other = Overloads.describe(infer(function, variant));
+      } catch (ValidationException | TableException noOverload) {
+        continue;
+      }
+      if (!other.equals(chosen)) {
+        throw new NeedsFlink(
+            function,
+            "is called as %s or %s depending on the nullability of an argument (use only boxed parameters to run natively)"
+                .formatted(chosen, other));
+      }
+    }
+  }
+
+  private Signature infer(UserDefinedFunction function, List<Argument> given)
       throws ReflectiveOperationException {
     DataTypeFactory factory = typeFactory();
     TypeInference inference = function.getTypeInference(factory);
