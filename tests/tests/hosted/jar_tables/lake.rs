@@ -121,6 +121,21 @@ fn a_hosted_iceberg_sink_commits_after_an_older_snapshot() {
         .app(&["deploy", "lake.yaml", "--from-snapshot", "older"])
         .fine();
     wait_for(3030);
+
+    let read = |name: &str| {
+        let path = format!("lake/default_database/stored/metadata/{name}");
+        std::fs::read_to_string(service.path(&path)).unwrap()
+    };
+    service.app(&["stop", "lake"]).fine();
+    let metadata = read(&format!("v{}.metadata.json", read("version-hint.text")));
+    let metadata: Value = serde_json::from_str(&metadata).unwrap();
+    let checkpoint = |snapshot: &Value| {
+        let id = snapshot["summary"]["flink.max-committed-checkpoint-id"].as_str();
+        id.unwrap().parse::<u64>().unwrap()
+    };
+    let snapshots = metadata["snapshots"].as_array().unwrap();
+    let ids: Vec<_> = snapshots.iter().map(checkpoint).collect();
+    assert!(ids.windows(2).any(|pair| pair[1] <= pair[0]), "{ids:?}");
 }
 
 fn commits_after_a_drain(connector: &str, options: &str) {
