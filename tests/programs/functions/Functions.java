@@ -51,8 +51,8 @@ public final class Functions {
       return "int";
     }
 
-    public String eval(@DataTypeHint(inputGroup = InputGroup.ANY) Object value) {
-      return "any";
+    public String eval(Long number) {
+      return "Long";
     }
   }
 

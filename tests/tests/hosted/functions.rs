@@ -133,7 +133,7 @@ fn an_overload_that_depends_on_nullability_is_left_to_flink() {
         hosted.err.contains(HOSTED) && hosted.err.contains("or eval(int)"),
         "{hosted:?}"
     );
-    for (argument, chosen) in [("f(1)", "int"), ("CAST(f(1) AS DOUBLE)", "any")] {
+    for (argument, chosen) in [("f(1)", "int"), ("CAST(f(1) AS BIGINT)", "Long")] {
         assert_eq!(
             run("weir", &script(argument), "2.3").fine(),
             format!("{{\"chosen\":\"{chosen}\"}}\n")

@@ -2,7 +2,6 @@ package weir.host.function;
 
 import java.util.StringJoiner;
 import org.apache.flink.table.runtime.generated.CompileUtils;
-import org.apache.flink.table.types.extraction.ExtractionUtils;
 
 /**
  * Calls {@code eval}. Flink's compiler generates the call, so it chooses the same overload as in
@@ -24,8 +23,7 @@ public abstract class Invoker {
     String function = signature.function().getClass().getName();
     var call = new StringJoiner(", ", "((" + function + ") function).eval(", ");");
     for (int i = 0; i < signature.parameters().size(); i++) {
-      Class<?> type =
-          ExtractionUtils.primitiveToWrapper(signature.parameters().get(i).getConversionClass());
+      Class<?> type = signature.argumentClasses().get(i);
       call.add("(" + type.getTypeName() + ") arguments[" + i + "]");
     }
     String body = signature.isTable() ? call + " return null;" : "return " + call;

@@ -42,7 +42,6 @@ final class Overloads {
         : index <= last && parameters[index].isPrimitive();
   }
 
-  /** The classes of the arguments, which select the method. */
   static String describe(Signature signature) {
     return signature.parameters().stream()
         .map(DataType::getConversionClass)

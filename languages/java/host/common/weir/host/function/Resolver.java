@@ -101,19 +101,18 @@ public final class Resolver {
   /** An argument that is nullable here can be NOT NULL in Flink, and select another overload. */
   private void checkOverloads(UserDefinedFunction function, List<Argument> given, Signature found)
       throws ReflectiveOperationException {
-    String chosen = Overloads.describe(found);
     for (List<Argument> variant : Overloads.notNullVariants(function.getClass(), given)) {
-      String other;
+      Signature other;
       try {
-        other = Overloads.describe(infer(function, variant));
+        other = infer(function, variant);
       } catch (ValidationException | TableException noOverload) {
         continue;
       }
-      if (!other.equals(chosen)) {
+      if (!other.argumentClasses().equals(found.argumentClasses())) {
         throw new NeedsFlink(
             function,
             "is called as %s or %s depending on the nullability of an argument (use only boxed parameters to run natively)"
-                .formatted(chosen, other));
+                .formatted(Overloads.describe(found), Overloads.describe(other)));
       }
     }
   }

@@ -6,6 +6,7 @@ import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.node.Obje
 import org.apache.flink.table.functions.TableFunction;
 import org.apache.flink.table.functions.UserDefinedFunction;
 import org.apache.flink.table.types.DataType;
+import org.apache.flink.table.types.extraction.ExtractionUtils;
 import org.apache.flink.table.types.logical.LogicalType;
 import org.apache.flink.table.types.logical.RowType;
 import org.apache.flink.table.types.logical.RowType.RowField;
@@ -26,6 +27,13 @@ record Signature(
     boolean isDeterministic) {
   boolean isTable() {
     return function instanceof TableFunction;
+  }
+
+  /** These select the overload. Flink boxes every argument. */
+  List<Class<?>> argumentClasses() {
+    return parameters.stream()
+        .<Class<?>>map(type -> ExtractionUtils.primitiveToWrapper(type.getConversionClass()))
+        .toList();
   }
 
   boolean returnsRows() {
