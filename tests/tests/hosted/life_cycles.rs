@@ -116,6 +116,7 @@ fn compare_random(language: Language, steps: usize) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_jar_goes_through_a_short_life_cycle() {
     compare_random(Language::Java, 2);
 }

@@ -68,6 +68,7 @@ fn ledger_continues_on_flink(line: &str, key_groups: u32, backend: &str) {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn every_kind_of_state_continues_on_flink_1_20() {
     ledger_continues_on_flink("1.20", 128, "rocksdb");
 }
