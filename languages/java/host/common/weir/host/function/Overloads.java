@@ -6,6 +6,7 @@ import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.apache.flink.table.types.DataType;
+import org.apache.flink.table.types.logical.LogicalType;
 
 /** Finds the calls in which the nullability of an argument could select another {@code eval}. */
 final class Overloads {
@@ -40,6 +41,16 @@ final class Overloads {
     return method.isVarArgs() && index >= last
         ? parameters[last].getComponentType().isPrimitive()
         : index <= last && parameters[index].isPrimitive();
+  }
+
+  /** Type hints can cast an argument differently for the same class. */
+  static boolean differ(Signature first, Signature second) {
+    return !first.argumentClasses().equals(second.argumentClasses())
+        || !casts(first).equals(casts(second));
+  }
+
+  private static List<LogicalType> casts(Signature signature) {
+    return signature.argumentTypes().stream().map(type -> type.copy(true)).toList();
   }
 
   static String describe(Signature signature) {

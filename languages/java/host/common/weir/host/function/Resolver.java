@@ -108,10 +108,10 @@ public final class Resolver {
       } catch (ValidationException | TableException noOverload) {
         continue;
       }
-      if (!other.argumentClasses().equals(found.argumentClasses())) {
+      if (Overloads.differ(found, other)) {
         throw new NeedsFlink(
             function,
-            "is called as %s or %s depending on the nullability of an argument (use only boxed parameters to run natively)"
+            "is called as %s or %s depending on the nullability of an argument (use boxed, nullable parameters to run natively)"
                 .formatted(Overloads.describe(found), Overloads.describe(other)));
       }
     }
