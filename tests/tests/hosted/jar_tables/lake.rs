@@ -90,10 +90,9 @@ fn commits_continue_after_a_rollback() {
     }
 }
 
-#[test]
-#[ignore = "long: make test-full"]
-fn a_hosted_iceberg_sink_commits_after_an_older_snapshot() {
-    install_connectors(&["iceberg"]);
+/// Returns a stopped hosted application that has committed rows after it went back to a snapshot.
+fn hosted_after_an_older_snapshot(connector: &str, options: &str) -> Service {
+    install_connectors(&[connector]);
     let mut settings = "SET 'table.exec.planner' = 'flink';".to_owned();
     for entry in library("1.20")
         .join("../connectors/lib")
@@ -101,11 +100,11 @@ fn a_hosted_iceberg_sink_commits_after_an_older_snapshot() {
         .unwrap()
     {
         let jar = entry.unwrap().path().display().to_string();
-        if jar.contains("/iceberg-flink-") || jar.contains("/hadoop-") {
+        if jar.contains(&format!("/{connector}-flink-")) || jar.contains("/hadoop-") {
             settings += &format!("ADD JAR '{jar}';");
         }
     }
-    let (service, wait_for) = start(&settings, "iceberg", ICEBERG);
+    let (service, wait_for) = start(&settings, connector, options);
     service.app(&["snapshot", "lake", "older"]).fine();
     service.write("in/second.csv", "2,200\n");
     wait_for(210);
@@ -121,12 +120,34 @@ fn a_hosted_iceberg_sink_commits_after_an_older_snapshot() {
         .app(&["deploy", "lake.yaml", "--from-snapshot", "older"])
         .fine();
     wait_for(3030);
+    service.app(&["stop", "lake"]).fine();
+    service
+}
 
+#[test]
+#[ignore = "long: make test-full"]
+fn a_hosted_paimon_sink_resets_its_last_commit_after_an_older_snapshot() {
+    let service = hosted_after_an_older_snapshot("paimon", PAIMON);
+    let read = |id: u32| {
+        let path = service.path(&format!("lake.db/stored/snapshot/snapshot-{id}"));
+        Some(serde_json::from_slice(&std::fs::read(path).ok()?).unwrap())
+    };
+    let snapshots: Vec<Value> = (1..).map_while(read).collect();
+    let checkpoint = |snapshot: &Value| snapshot["commitIdentifier"].as_u64().unwrap();
+    let mut pairs = snapshots.windows(2);
+    let reset = pairs.find(|pair| checkpoint(&pair[1]) < checkpoint(&pair[0]));
+    // A failover just before this commit would take its rows as committed.
+    assert_eq!(reset.unwrap()[1]["deltaRecordCount"], 0, "{snapshots:#?}");
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_hosted_iceberg_sink_commits_after_an_older_snapshot() {
+    let service = hosted_after_an_older_snapshot("iceberg", ICEBERG);
     let read = |name: &str| {
         let path = format!("lake/default_database/stored/metadata/{name}");
         std::fs::read_to_string(service.path(&path)).unwrap()
     };
-    service.app(&["stop", "lake"]).fine();
     let metadata = read(&format!("v{}.metadata.json", read("version-hint.text")));
     let metadata: Value = serde_json::from_str(&metadata).unwrap();
     let checkpoint = |snapshot: &Value| {

@@ -1,5 +1,6 @@
 package weir.host.table;
 
+import java.lang.reflect.InvocationTargetException;
 import java.util.List;
 import java.util.Optional;
 import java.util.stream.Stream;
@@ -11,6 +12,8 @@ import org.apache.flink.streaming.api.operators.StreamOperatorFactory;
 import org.apache.flink.streaming.runtime.tasks.OperatorChain;
 import org.apache.flink.streaming.runtime.tasks.StreamOperatorWrapper;
 import org.apache.flink.util.FlinkException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import weir.host.runtime.protocol.AttemptSpec;
 
 /**
@@ -18,6 +21,8 @@ import weir.host.runtime.protocol.AttemptSpec;
  * checkpoint in the table, and after a restore they take all lower IDs as committed.
  */
 public final class LakeSinks {
+  private static final Logger LOG = LoggerFactory.getLogger(LakeSinks.class);
+  private static final String CANNOT_RESET = "Cannot reset the sink's last committed checkpoint.";
   private static final String ICEBERG = "org.apache.iceberg.flink.sink.";
   private static final String PAIMON = "org.apache.paimon.flink.sink.";
   private static final String ICEBERG_COMMITTER = ICEBERG + "IcebergFilesCommitter";
@@ -27,10 +32,15 @@ public final class LakeSinks {
   private static final String AGGREGATOR = ICEBERG + "IcebergWriteAggregator";
 
   private final boolean enabled;
+  private final boolean mixed;
+  private final Optional<Long> restored;
   private boolean rewound;
 
-  public LakeSinks(AttemptSpec spec, JobVertex vertex, ClassLoader loader) {
-    if (spec.isMixed()) {
+  public LakeSinks(
+      AttemptSpec spec, JobVertex vertex, ClassLoader loader, Optional<Long> restored) {
+    this.restored = restored;
+    mixed = spec.isMixed();
+    if (mixed) {
       enabled = spec.checkpointing() && hasOrFollows(vertex, loader, ICEBERG, PAIMON);
     } else {
       enabled =
@@ -62,7 +72,7 @@ public final class LakeSinks {
   }
 
   /** After the restore of an older snapshot, the job uses IDs that the table has already seen. */
-  public void beforeSnapshot(OperatorChain<?, ?> chain, long checkpoint) throws FlinkException {
+  public void beforeSnapshot(OperatorChain<?, ?> chain) throws FlinkException {
     if (rewound) {
       return;
     }
@@ -70,29 +80,45 @@ public final class LakeSinks {
     for (StreamOperatorWrapper<?, ?> wrapper : chain.getAllOperators()) {
       Object operator = wrapper.getStreamOperator();
       try {
-        if (enabled || isKnownIcebergCommitter(operator.getClass())) {
-          rewind(operator, checkpoint - 1);
-        }
+        // Rows of any later checkpoint, even an aborted one, are still to be committed.
+        rewind(operator, restored.orElse(0L));
+      } catch (InvocationTargetException failure) {
+        throw new FlinkException(CANNOT_RESET, failure.getCause());
       } catch (ReflectiveOperationException | IllegalArgumentException cause) {
-        throw new FlinkException(
-            "Cannot reset the sink's last committed checkpoint. If the script adds its own Iceberg"
-                + " or Paimon jar, use that of `weir flink install --connector`.",
-            cause);
+        if (mixed) {
+          throw new FlinkException(
+              CANNOT_RESET
+                  + " If the script adds its own Iceberg or Paimon jar, use that of"
+                  + " `weir flink install --connector`.",
+              cause);
+        }
+        // A hosted program can have any release or a multi-table sink, which behaves as on Flink.
+        warn(cause.getMessage());
       }
     }
   }
 
-  /** A hosted program can bundle any release. */
-  private static boolean isKnownIcebergCommitter(Class<?> type) {
-    return type.getName().equals(ICEBERG_COMMITTER)
-        && FieldUtils.getField(type, LAST_COMMITTED, true) != null;
+  private void warn(String cause) {
+    if (restored.isPresent()) {
+      LOG.warn(
+          "{} If the table has commits from after checkpoint {}, the sink can skip new rows. Cause:"
+              + " {}",
+          CANNOT_RESET,
+          restored.get(),
+          cause);
+    }
   }
 
-  private static void rewind(Object operator, long committed) throws ReflectiveOperationException {
+  private void rewind(Object operator, long committed) throws ReflectiveOperationException {
     switch (operator.getClass().getName()) {
       case ICEBERG_COMMITTER -> FieldUtils.writeField(operator, LAST_COMMITTED, committed, true);
-      case PAIMON + "CommitterOperator" ->
-          rewindPaimon(field(field(operator, "committer"), "commit"), committed);
+      case PAIMON + "CommitterOperator" -> {
+        // An operator that was restored as finished has none.
+        Object committer = field(operator, "committer");
+        if (committer != null) {
+          rewindPaimon(field(committer, "commit"), committed);
+        }
+      }
       case PAIMON + "AutoTagForSavepointCommitterOperator" ->
           rewind(field(operator, "commitOperator"), committed);
       default -> {}
@@ -100,7 +126,7 @@ public final class LakeSinks {
   }
 
   /** Paimon keeps its writer's name across jobs and compares with that writer's latest commit. */
-  private static void rewindPaimon(Object tableCommit, long committed)
+  private void rewindPaimon(Object tableCommit, long committed)
       throws ReflectiveOperationException {
     Object store = field(tableCommit, "commit");
     Optional<?> latest =
@@ -109,11 +135,23 @@ public final class LakeSinks {
                 field(store, "snapshotManager"),
                 "latestSnapshotOfUser",
                 field(store, "commitUser"));
-    if (latest.isPresent()
-        && (long) MethodUtils.invokeMethod(latest.get(), "commitIdentifier") > committed) {
-      Object ignoresEmpty = field(store, "ignoreEmptyCommit");
-      MethodUtils.invokeMethod(tableCommit, "ignoreEmptyCommit", false);
+    if (latest.isEmpty()) {
+      return;
+    }
+    long recorded = (long) MethodUtils.invokeMethod(latest.get(), "commitIdentifier");
+    if (recorded <= committed) {
+      return;
+    }
+    // The state can hold that commit, which the next restore must not repeat.
+    if (recorded == Long.MAX_VALUE && !hidesEnd()) {
+      warn("the sink has committed the end of its input");
+      return;
+    }
+    Object ignoresEmpty = field(store, "ignoreEmptyCommit");
+    MethodUtils.invokeMethod(tableCommit, "ignoreEmptyCommit", false);
+    try {
       MethodUtils.invokeMethod(tableCommit, "commit", committed, List.of());
+    } finally {
       MethodUtils.invokeMethod(tableCommit, "ignoreEmptyCommit", ignoresEmpty);
     }
   }

@@ -121,7 +121,7 @@ final class Checkpoints {
 
   private void begin(Checkpoint checkpoint) throws Exception {
     closing.beforeSnapshot(task, checkpoint);
-    lakes.beforeSnapshot(task.chain(), checkpoint.id());
+    lakes.beforeSnapshot(task.chain());
     Map<OperatorID, byte[]> states = new HashMap<>();
     heldMarkers().forEach(marker -> states.put(marker.operator(), marker.state()));
     CompletableFuture<Boolean> ended = new CompletableFuture<>();

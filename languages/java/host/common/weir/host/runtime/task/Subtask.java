@@ -246,7 +246,8 @@ public final class Subtask {
     // As in Flink, a SourceFunction runs again in all subtasks unless it had returned in all.
     boolean runsFunction = vertex.hasSourceFunction() && !job.restore().hasHeadEnded(vertex);
     boolean ended = !runsFunction && job.restore().hasEnded(vertex, spec.index());
-    LakeSinks lakes = new LakeSinks(job.spec(), vertex.plan(), job.loader());
+    LakeSinks lakes =
+        new LakeSinks(job.spec(), vertex.plan(), job.loader(), job.restore().checkpointOf(vertex));
     EndOfInput end =
         new EndOfInput(ended, lakes, outputs::isCutShort, this::beforeEnd, this::drained);
     Closing closing = new Closing(end, finished);
