@@ -560,11 +560,12 @@ fn with_compaction_only_its_size_closes_a_part_before_the_barrier() {
         let mut writer = CONNECTORS
             .open_sink(&sink("filesystem", &options), context)
             .unwrap();
-        for now_ms in [5, 10, 15] {
-            write(&mut *writer, "1 a");
-            // The writer's thread wakes the slot's when the row is in the file.
-            parker.park_timeout(Duration::from_secs(10));
+        write(&mut *writer, "1 a");
+        // The writer's thread wakes the slot's when the first row is in the file.
+        parker.park_timeout(Duration::from_secs(10));
+        for now_ms in [5, 10] {
             clock.set(now_ms);
+            write(&mut *writer, "1 a");
         }
         let committables = prepare(&mut *writer, 1);
         assert_eq!(committables.len(), files, "{size}");
