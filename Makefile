@@ -1,4 +1,4 @@
-# `make run` shows Weir at work, `make test` runs all tests; both install what is missing.
+# `make run` shows Weir at work, `make test` runs the tests; both install what is missing.
 # Build results and downloads are kept outside of the checkout, in WEIR_CACHE.
 
 WEIR_CACHE ?= $(HOME)/.cache/weir

@@ -44,6 +44,7 @@ fn new_address() -> String {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn job_managers_with_replaced_disks_move_to_new_addresses() {
     let mut cluster = three_job_managers();
     replace_disk(&mut cluster, 1);

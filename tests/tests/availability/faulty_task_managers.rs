@@ -80,6 +80,7 @@ fn a_job_with_a_healthy_region_leaves_a_full_disk() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_job_leaves_task_managers_that_cannot_reach_each_other() {
     // A second failure would take as long as the timeout for connecting to a peer.
     let cluster = Cluster::start(ClusterOptions {

@@ -59,6 +59,7 @@ fn a_task_manager_that_missed_the_end_of_a_job_deletes_its_copies() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn copies_of_a_job_that_runs_elsewhere_are_deleted_when_space_is_short() {
     if ran_in_mount_namespace("copies_of_a_job_that_runs_elsewhere_are_deleted") {
         return;

@@ -48,6 +48,7 @@ fn a_leader_without_task_managers_hands_over_and_the_job_continues() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_leader_that_loses_one_task_manager_of_a_job_hands_over() {
     survives_a_cut(3, |cluster, leader, hosts| {
         cluster.partition(leader, hosts[0]);

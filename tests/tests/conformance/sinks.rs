@@ -201,6 +201,7 @@ fn lambda() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn dynamodb() {
     let service = Service::dynamodb("conformance").unwrap();
     let caller = Caller::dynamodb(&service.endpoint()).unwrap();
@@ -246,6 +247,7 @@ fn jdbc_postgres_upsert() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn jdbc_mariadb_append() {
     check_jdbc(&Database::mariadb(), Guarantee::AtLeastOnce);
 }

@@ -88,6 +88,7 @@ fn kinesis_polling() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn kinesis_legacy_with_enhanced_fan_out() {
     check_kinesis(
         "'connector' = 'kinesis-legacy', 'scan.stream.initpos' = 'TRIM_HORIZON',

@@ -253,6 +253,7 @@ fn program_with(coordinates: &str, scratch: &Path) -> PathBuf {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn a_program_may_rely_on_java_11() {
     let program = jar("tests/programs/library", LINE);
     let said = finish(local(&program, LINE).args(["--class", "Java11"]));

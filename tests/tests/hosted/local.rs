@@ -112,6 +112,7 @@ fn the_job_client_takes_a_savepoint_that_the_flag_restores() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn ctrl_c_cancels_the_job_and_removes_temporary_files() {
     let (dir, temporary) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut command = program("Control", NEWEST);

@@ -72,6 +72,7 @@ fn state_v2_has_a_time_to_live() {
 }
 
 #[test]
+#[ignore = "long: make test-full"]
 fn expired_state_is_deleted_in_the_background() {
     let said = hosted::finish(&mut job("Expiry", "1.20"));
     assert_eq!(said.fine().trim(), "deleted an expired value");
