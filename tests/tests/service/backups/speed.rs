@@ -61,7 +61,9 @@ fn deployments_and_updates_are_timed() {
     }
 
     let state_mib: u64 = std::env::var("STATE_MIB").map_or(32, |it| it.parse().unwrap());
-    let fields = "checkpoints: {interval: 1s}";
+    // The keys are random, so no version retracts a row of an earlier one.
+    let fields = "checkpoints: {interval: 1s}\n\
+        settings: {execution.state-recovery.allow-changed-expressions: true}";
     service.deploy("large", &script(&service, 1), fields).fine();
     eventually("the state has grown", Duration::from_secs(1800), || {
         let status = service.status("large");
