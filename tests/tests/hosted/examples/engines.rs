@@ -49,6 +49,24 @@ pub struct Example {
     pub heavy: bool,
 }
 
+/// Sorts `id, time, type` lines by time, and drops clicks before their publication. Otherwise the
+/// result depends on when the periodic watermarks occur.
+fn order_news(path: &Path) {
+    let text = fs::read_to_string(path).unwrap();
+    let mut events: Vec<_> = text.lines().collect();
+    events.sort_by_key(|event| event.split(',').nth(1));
+    let mut published = Vec::new();
+    events.retain(|event| {
+        let id = event.split(',').next();
+        if event.ends_with("PUBLISH") {
+            published.push(id);
+        }
+        published.contains(&id)
+    });
+    assert!(!published.is_empty());
+    fs::write(path, events.join("\n")).unwrap();
+}
+
 impl Example {
     fn jvm_options(&self) -> &'static str {
         match self.heavy {
@@ -86,10 +104,11 @@ impl Example {
                     .arg(self.jar(line))
                     .arg("datas"),
             );
+            order_news(&directory.join("datas/dsv2/eventtime/CountNewsClicksEvents.csv"));
         };
         let directory = self
             .unpacked
-            .then(|| cached(&format!("flink-example-data-{line}"), unpack))?;
+            .then(|| cached(&format!("flink-example-resources-{line}"), unpack))?;
         Some(format!("-Xbootclasspath/a:{}", directory.display()))
     }
 
@@ -112,7 +131,9 @@ impl Example {
     /// The output of `flink run` with a local Flink cluster. It is computed once.
     pub fn on_flink(&self, line: &str) -> Vec<String> {
         let version = flink_version(line);
-        let hash = hex::encode(Sha256::digest(format!("{self:?}")));
+        let resources = self.resources(line);
+        let key = format!("{self:?}{}", resources.as_deref().unwrap_or_default());
+        let hash = hex::encode(Sha256::digest(key));
         let directory = cached(
             &format!("flink-output-{version}-{}", &hash[..16]),
             |directory| {
@@ -131,7 +152,7 @@ impl Example {
                         command.arg(format!("--add-opens=java.base/java.{package}=ALL-UNNAMED"));
                     }
                     command.arg(format!("-Djava.io.tmpdir={}", temporary.path().display()));
-                    command.args(self.resources(line));
+                    command.args(&resources);
                     command.arg("-cp").arg(std::env::join_paths(&jars).unwrap());
                     command.args([
                         "org.apache.flink.client.cli.CliFrontend",

@@ -66,12 +66,6 @@ fn word_totals(lines: Vec<String>) -> Vec<String> {
         .collect()
 }
 
-/// For `key,count` of unordered input with a periodic watermark, where the wall clock decides which rows are late.
-fn keys(lines: Vec<String>) -> Vec<String> {
-    let keys = lines.iter().map(|line| line.split_once(',').unwrap().0);
-    in_any_order(keys.map(str::to_owned).collect())
-}
-
 /// Four subtasks each count through a quarter of the positive longs: the first five of each.
 fn first_of_each_range(mut lines: Vec<String>) -> Vec<String> {
     lines.retain(|line| line["Number: ".len()..].parse::<u64>().unwrap() % (1 << 61) < 5);
@@ -139,7 +133,7 @@ examples! {
     v2_join: "streaming.examples.dsv2.join.Join", NEWEST, in_any_order, parallelism: 2, unpacked: true;
     v2_windowing: "streaming.examples.dsv2.windowing.CountProductSalesWindowing", NEWEST, in_any_order,
         unpacked: true;
-    v2_event_time: "streaming.examples.dsv2.eventtime.CountNewsClicks", NEWEST, keys, unpacked: true;
+    v2_event_time: "streaming.examples.dsv2.eventtime.CountNewsClicks", NEWEST, in_any_order, unpacked: true;
     v2_watermarks: "streaming.examples.dsv2.watermark.CountSales", NEWEST, shapes, lines: Some(20);
 
     table_getting_started: "table.examples.java.basics.GettingStartedExample", NEWEST, in_order;
