@@ -129,7 +129,7 @@ fn hosted_after_an_older_snapshot(connector: &str, options: &str) -> Service {
 fn a_hosted_paimon_sink_resets_its_last_commit_after_an_older_snapshot() {
     let service = hosted_after_an_older_snapshot("paimon", PAIMON);
     let read = |id: u32| {
-        let path = service.path(&format!("lake.db/stored/snapshot/snapshot-{id}"));
+        let path = service.path(format!("lake.db/stored/snapshot/snapshot-{id}"));
         Some(serde_json::from_slice(&std::fs::read(path).ok()?).unwrap())
     };
     let snapshots: Vec<Value> = (1..).map_while(read).collect();
