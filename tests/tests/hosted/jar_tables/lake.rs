@@ -90,10 +90,10 @@ fn commits_continue_after_a_rollback() {
     }
 }
 
-/// Returns a stopped hosted application that has committed rows after it went back to a snapshot.
-fn hosted_after_an_older_snapshot(connector: &str, options: &str) -> Service {
+/// Returns a running hosted application that has committed rows after it went back to a snapshot.
+fn hosted_after_an_older_snapshot(settings: &str, connector: &str, options: &str) -> Service {
     install_connectors(&[connector]);
-    let mut settings = "SET 'table.exec.planner' = 'flink';".to_owned();
+    let mut settings = format!("SET 'table.exec.planner' = 'flink'; {settings}");
     for entry in library("1.20")
         .join("../connectors/lib")
         .read_dir()
@@ -120,14 +120,14 @@ fn hosted_after_an_older_snapshot(connector: &str, options: &str) -> Service {
         .app(&["deploy", "lake.yaml", "--from-snapshot", "older"])
         .fine();
     wait_for(3030);
-    service.app(&["stop", "lake"]).fine();
     service
 }
 
 #[test]
 #[ignore = "long: make test-full"]
 fn a_hosted_paimon_sink_resets_its_last_commit_after_an_older_snapshot() {
-    let service = hosted_after_an_older_snapshot("paimon", PAIMON);
+    let service = hosted_after_an_older_snapshot("", "paimon", PAIMON);
+    service.app(&["stop", "lake"]).fine();
     let read = |id: u32| {
         let path = service.path(format!("lake.db/stored/snapshot/snapshot-{id}"));
         Some(serde_json::from_slice(&std::fs::read(path).ok()?).unwrap())
@@ -143,7 +143,22 @@ fn a_hosted_paimon_sink_resets_its_last_commit_after_an_older_snapshot() {
 #[test]
 #[ignore = "long: make test-full"]
 fn a_hosted_iceberg_sink_commits_after_an_older_snapshot() {
-    let service = hosted_after_an_older_snapshot("iceberg", ICEBERG);
+    iceberg_repeats_a_checkpoint_id("", "IcebergFilesCommitter");
+}
+
+/// This sink needs no reset, because it compares only with the commits of its own job.
+#[test]
+#[ignore = "long: make test-full"]
+fn a_hosted_iceberg_v2_sink_commits_after_an_older_snapshot() {
+    let settings = "SET 'table.exec.iceberg.use-v2-sink' = 'true';";
+    iceberg_repeats_a_checkpoint_id(settings, ": Committer");
+}
+
+fn iceberg_repeats_a_checkpoint_id(settings: &str, committer: &str) {
+    let service = hosted_after_an_older_snapshot(settings, "iceberg", ICEBERG);
+    let vertices = service.status("lake")["job"]["vertices"].to_string();
+    assert!(vertices.contains(committer), "{vertices}");
+    service.app(&["stop", "lake"]).fine();
     let read = |name: &str| {
         let path = format!("lake/default_database/stored/metadata/{name}");
         std::fs::read_to_string(service.path(&path)).unwrap()
