@@ -7,6 +7,8 @@ export CARGO_TARGET_DIR ?= $(WEIR_CACHE)/target
 export PATH := $(WEIR_CACHE)/tools/bin:$(PATH)
 # The tests' Python packages are installed without bytecode, and compiled on first use.
 unexport PYTHONDONTWRITEBYTECODE
+# rustc allocates with jemalloc, and is faster with huge pages.
+export MALLOC_CONF ?= thp:always,metadata_thp:always
 CARGO := tools/cargo.sh
 PHASE := tools/phase.sh
 # The dashboard is built once, and every Cargo profile embeds that bundle. Set the variable to embed your own.
