@@ -101,8 +101,8 @@ public final class LakeSinks {
   private void warn(String cause) {
     if (restored.isPresent()) {
       LOG.warn(
-          "{} If the table has commits from after checkpoint {}, the sink can skip new rows. Restore"
-              + " only the latest snapshot, and stop without --drain. Cause: {}",
+          "{} If the table has commits from after checkpoint {}, the sink can skip new rows."
+              + " Restore only the latest snapshot, and stop without --drain. Cause: {}",
           CANNOT_RESET,
           restored.get(),
           cause);
