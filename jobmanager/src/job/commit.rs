@@ -10,8 +10,8 @@ use crate::backup::guard::{self, Check};
 use crate::checkpoint::storage;
 use crate::cluster::leadership::Leadership;
 
-/// A subtask that did not commit has failed. Its own report names the cause and allows a region
-/// failover, so it gets this much time to end the attempt first.
+/// A commit usually fails because a subtask or its task manager has failed. The report of that names
+/// the cause and allows a region failover, so it gets this much time to end the attempt first.
 const REPORT_DELAY: Duration = Duration::from_secs(2);
 /// Cancelling must work while sinks or the checkpoint storage do not respond.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -46,11 +46,13 @@ impl Commit {
         guard::before_commit(leader, &self.attempt.fence.job_id, Check::IfChanged)
             .await
             .map_err(|error| error.to_string())?;
-        let Some(missing) = self.commit(leader, id).await? else {
-            return Ok(());
+        let reason = match self.commit(leader, id).await {
+            Ok(None) => return Ok(()),
+            Ok(Some(missing)) => format!("{missing} subtasks are not running"),
+            Err(reason) => reason,
         };
         tokio::time::sleep(REPORT_DELAY).await;
-        Err(format!("{missing} subtasks are not running"))
+        Err(reason)
     }
 
     /// Completes a commit that cancelling has interrupted, so that a retained checkpoint can be

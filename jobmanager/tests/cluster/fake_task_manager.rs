@@ -30,6 +30,10 @@ pub struct Seen {
     pub given_up: Vec<u64>,
     /// So many calls about checkpoints are still to be lost.
     pub lost_calls: u32,
+    /// The process exits during the next commit.
+    pub dies_in_commit: bool,
+    /// The vertices that each cancellation left running.
+    pub kept_vertices: Vec<Vec<u32>>,
     /// Restored checkpoint of each deployment, 0 if it started empty.
     pub restored: Vec<u64>,
     /// Fence of the last deployment.
@@ -326,6 +330,10 @@ impl TaskManagerControl for Node {
         self.lose_call()?;
         let request = request.into_inner();
         let mut seen = self.seen.lock();
+        if request.completed && seen.dies_in_commit {
+            self.stop.cancel();
+            return Err(Status::unknown("transport error"));
+        }
         match request.completed {
             true => seen.committed.push(request.checkpoint_id),
             false => seen.given_up.push(request.checkpoint_id),
@@ -337,9 +345,11 @@ impl TaskManagerControl for Node {
         &self,
         request: Request<v1::CancelRequest>,
     ) -> Result<Response<v1::CancelResponse>, Status> {
-        let fence = request.into_inner().fence.unwrap();
-        let key = (fence.job_id, fence.attempt);
-        self.seen.lock().running.remove(&key);
+        let request = request.into_inner();
+        let fence = request.fence.unwrap();
+        let mut seen = self.seen.lock();
+        seen.running.remove(&(fence.job_id, fence.attempt));
+        seen.kept_vertices.push(request.kept_vertices);
         Ok(Response::new(v1::CancelResponse {}))
     }
 

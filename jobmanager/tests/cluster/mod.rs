@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod fake_task_manager;
+mod regions;
 mod results;
 mod submissions;
 mod tls;
