@@ -331,7 +331,12 @@ impl TaskManagerControl for Node {
         let request = request.into_inner();
         let mut seen = self.seen.lock();
         if request.completed && seen.dies_in_commit {
-            self.stop.cancel();
+            // The error must reach the job before the loss does.
+            let stop = self.stop.clone();
+            tokio::spawn(async move {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                stop.cancel();
+            });
             return Err(Status::unknown("transport error"));
         }
         match request.completed {
