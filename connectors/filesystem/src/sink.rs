@@ -4,9 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crossbeam_channel::bounded;
 use weir_connectors_api::SinkContext;
-use weir_connectors_support::io_thread::{Worker, answer};
+use weir_connectors_support::io_thread::Worker;
 use weir_dataflow::row_problems::{ProblemKind, Reporter};
 use weir_dataflow::{Batch, Committer, Deferred, Error, Result, SinkWriter};
 
@@ -141,9 +140,7 @@ impl SinkWriter for FileWriter {
     }
 
     fn prepare(&mut self, checkpoint: u64) -> Result<Deferred<Vec<Bytes>>> {
-        let (sender, closed) = bounded(1);
-        self.worker.submit(Command::Barrier(sender))?;
-        let files = move || answer("filesystem", &closed);
+        let files = self.worker.request("filesystem", Command::Barrier)?;
         Ok(match &self.mode {
             Mode::Append { reached, .. } => {
                 let reached = reached.clone().map(|reached| Reached {

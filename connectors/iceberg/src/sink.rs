@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crossbeam_channel::bounded;
 use iceberg::Catalog;
 use metrics::Label;
 use weir_connectors_api::SinkContext;
-use weir_connectors_support::io_thread::{Worker, answer};
+use weir_connectors_support::io_thread::Worker;
 use weir_connectors_support::split_state;
 use weir_dataflow::row_problems::{ProblemKind, Reporter};
 use weir_dataflow::{Batch, Committer, Deferred, Result, SinkWriter};
@@ -88,11 +87,9 @@ impl SinkWriter for IcebergWriter {
     }
 
     fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {
-        let (sender, receiver) = bounded(1);
-        self.worker.submit(Command::Barrier(sender))?;
+        let share = self.worker.request(CONNECTOR, Command::Barrier)?;
         Ok(Box::new(move || {
-            let share = answer(CONNECTOR, &receiver)?;
-            share.iter().map(split_state::encode).collect()
+            share()?.iter().map(split_state::encode).collect()
         }))
     }
 

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
-use crossbeam_channel::{Sender, bounded};
+use crossbeam_channel::Sender;
 use tokio::runtime::Handle;
 use weir_common::clock::Clock;
 use weir_connectors_api::retry::Retry;
 use weir_connectors_api::{Established, SinkContext};
-use weir_connectors_support::io_thread::{Work, Worker, answer};
+use weir_connectors_support::io_thread::{Work, Worker};
 use weir_dataflow::debloat::{BatchLimit, MIN_ROWS, QueueLimit};
 use weir_dataflow::row_problems::{ProblemKind, Reporter};
 use weir_dataflow::{Batch, Deferred, Error, Result, SinkWriter};
@@ -101,10 +101,8 @@ impl SinkWriter for JdbcSink {
     }
 
     fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {
-        let (sender, written) = bounded(1);
         self.limit.push(0);
-        self.worker.submit(Command::Barrier(sender))?;
-        Ok(Box::new(move || answer("jdbc", &written)))
+        self.worker.request("jdbc", Command::Barrier)
     }
 
     fn close(&mut self) {

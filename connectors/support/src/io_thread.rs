@@ -1,14 +1,14 @@
 //! Threads that do a reader's or writer's I/O, so that the slot's thread never blocks. Their owner joins them; the queue between is bounded.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, unbounded};
 use parking_lot::Mutex;
 use weir_dataflow::guard::guarded;
-use weir_dataflow::{Error, Result, SlotWaker};
+use weir_dataflow::{Deferred, Error, Result, SlotWaker};
 
 fn start(name: &str, run: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>> {
     let span = tracing::Span::current();
@@ -149,6 +149,10 @@ pub struct Worker<C> {
     commands: Option<Sender<C>>,
     capacity: usize,
     failure: Arc<Mutex<Option<Error>>>,
+    /// The text of `failure`, which remains after the slot has taken the error.
+    cause: Arc<OnceLock<String>>,
+    /// Disconnects when the thread ends, after it has set `cause`.
+    ended: Receiver<()>,
     /// Whether the slot is to be woken after the next command.
     is_awaited: Arc<AtomicBool>,
     /// Commands that have not succeeded yet.
@@ -188,6 +192,9 @@ impl<C: Send + 'static> Worker<C> {
         let (sender, commands) = unbounded::<C>();
         let failure = Arc::new(Mutex::new(None));
         let failed = Arc::clone(&failure);
+        let cause = Arc::new(OnceLock::new());
+        let thread_cause = Arc::clone(&cause);
+        let (running, ended) = bounded(0);
         let is_awaited = Arc::new(AtomicBool::new(true));
         let must_wake = Arc::clone(&is_awaited);
         let unfinished = Arc::new(AtomicUsize::new(0));
@@ -205,6 +212,7 @@ impl<C: Send + 'static> Worker<C> {
                     Err(RecvTimeoutError::Disconnected) => break,
                 };
                 if let Err(error) = done {
+                    thread_cause.get_or_init(|| error.to_string());
                     *failed.lock() = Some(error);
                     break;
                 }
@@ -213,13 +221,15 @@ impl<C: Send + 'static> Worker<C> {
                 }
             }
             // Whoever waits for an answer to a command finds its channel closed.
-            drop(commands);
+            drop((commands, running));
             waker.wake();
         })?;
         Ok(Self {
             commands: Some(sender),
             capacity,
             failure,
+            cause,
+            ended,
             is_awaited,
             unfinished,
             handle: Some(handle),
@@ -267,6 +277,25 @@ impl<C: Send + 'static> Worker<C> {
         }))
     }
 
+    /// Submits a command that has an answer. If the thread fails first, the answer has its error,
+    /// because the checkpoint can report the failure before the slot does.
+    pub fn request<T: Send + 'static>(
+        &self,
+        system: &'static str,
+        command: impl FnOnce(Sender<Result<T>>) -> C,
+    ) -> Result<Deferred<T>> {
+        let (sender, reply) = bounded(1);
+        self.submit(command(sender))?;
+        let (ended, cause) = (self.ended.clone(), Arc::clone(&self.cause));
+        Ok(Box::new(move || {
+            answer_or_cause(system, &reply, || {
+                // A failing command drops its sender before the thread has the error.
+                let _ = ended.recv_timeout(ANSWER_TIMEOUT);
+                cause.get().cloned()
+            })
+        }))
+    }
+
     /// Makes the thread begin the submitted commands now, even if its turn is near.
     pub fn wake(&self) {
         if let Some(handle) = &self.handle {
@@ -290,20 +319,26 @@ impl<C> Drop for Worker<C> {
 /// How long a barrier waits for what was written before it.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Waits for a worker's answer.
-pub fn answer<T>(system: &'static str, answer: &Receiver<Result<T>>) -> Result<T> {
-    answer.recv_timeout(ANSWER_TIMEOUT).unwrap_or_else(|error| {
-        Err(Error::External {
-            system,
-            message: match error {
-                RecvTimeoutError::Timeout => "flush timed out after 10 minutes",
-                RecvTimeoutError::Disconnected => {
-                    "the sink writer failed before the checkpoint barrier"
-                }
-            }
-            .to_owned(),
-        })
-    })
+/// Waits for the answer of a writer that also sends its failure as an answer.
+pub fn answer<T>(system: &'static str, reply: &Receiver<Result<T>>) -> Result<T> {
+    answer_or_cause(system, reply, || None)
+}
+
+fn answer_or_cause<T>(
+    system: &'static str,
+    reply: &Receiver<Result<T>>,
+    cause: impl FnOnce() -> Option<String>,
+) -> Result<T> {
+    const FAILED: &str = "the sink writer failed before the checkpoint barrier";
+    let message = match reply.recv_timeout(ANSWER_TIMEOUT) {
+        Ok(answer) => return answer,
+        Err(RecvTimeoutError::Timeout) => "flush timed out after 10 minutes".to_owned(),
+        Err(RecvTimeoutError::Disconnected) => match cause() {
+            Some(cause) => format!("{FAILED}: {cause}"),
+            None => FAILED.to_owned(),
+        },
+    };
+    Err(Error::External { system, message })
 }
 
 #[cfg(test)]
@@ -344,6 +379,26 @@ mod tests {
                 assert_eq!(done.recv_timeout(ANSWER_TIMEOUT), Ok(command));
             }
         }
+    }
+
+    #[test]
+    fn every_open_request_names_the_cause_of_a_failure() {
+        struct Rejecting(Receiver<()>);
+        impl Work<Sender<Result<()>>> for Rejecting {
+            fn run(&mut self, reply: Sender<Result<()>>) -> Result<()> {
+                drop(reply);
+                self.0.recv().unwrap();
+                Err(Error::Data("no key".to_owned()))
+            }
+        }
+        let (release, gate) = bounded(0);
+        let worker = Worker::spawn("test", 8, SlotWaker::none(), Rejecting(gate)).unwrap();
+        let running = worker.request("test", |reply| reply).unwrap();
+        let queued = worker.request("test", |reply| reply).unwrap();
+        release.send(()).unwrap();
+        assert!(running().unwrap_err().to_string().ends_with(": no key"));
+        assert!(worker.ready().unwrap_err().is_fatal());
+        assert!(queued().unwrap_err().to_string().ends_with(": no key"));
     }
 
     #[test]

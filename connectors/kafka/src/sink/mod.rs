@@ -21,7 +21,7 @@ use bytes::Bytes;
 use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
 use weir_connectors_api::{Established, OptionReader, SinkContext};
-use weir_connectors_support::io_thread::{Worker, answer};
+use weir_connectors_support::io_thread::Worker;
 use weir_dataflow::row_problems::{ProblemKind, Reporter};
 use weir_dataflow::{Batch, Committer, Deferred, Error, Result, SinkWriter};
 use weir_proto::v1;
@@ -186,10 +186,9 @@ impl SinkWriter for KafkaSink {
     }
 
     fn prepare(&mut self, _: u64) -> Result<Deferred<Vec<Bytes>>> {
-        let (reply, written) = bounded(1);
-        self.worker.submit(Command::Barrier(reply))?;
+        let written = self.worker.request("kafka", Command::Barrier)?;
         self.worker.wake();
-        Ok(Box::new(move || answer("kafka", &written)))
+        Ok(written)
     }
 
     fn committer(&self) -> Option<Arc<dyn Committer>> {
