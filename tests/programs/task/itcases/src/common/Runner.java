@@ -26,6 +26,17 @@ public final class Runner {
 
   private static final long GRACE_MS = 5_000;
 
+  /**
+   * These process millions of records, which takes minutes in a development build. The limit of the
+   * other classes stays low because some known failures wait until it expires.
+   */
+  private static final List<String> SLOW_CLASSES =
+      List.of(
+          "test.checkpointing.StateCheckpointedITCase",
+          "test.checkpointing.StreamCheckpointingITCase");
+
+  private static final int SLOW_FACTOR = 4;
+
   private Runner() {}
 
   public static void main(String[] arguments) throws Exception {
@@ -34,7 +45,8 @@ public final class Runner {
     try (PrintStream out = new PrintStream(arguments[1], StandardCharsets.UTF_8)) {
       for (String name : apiClasses(arguments[0])) {
         if (name.matches(arguments[3])) {
-          run(junit, "org.apache.flink." + name, new Results(name, out), timeout);
+          Duration limit = timeout.multipliedBy(SLOW_CLASSES.contains(name) ? SLOW_FACTOR : 1);
+          run(junit, "org.apache.flink." + name, new Results(name, out), limit);
         }
       }
     }
