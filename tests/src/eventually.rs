@@ -13,6 +13,7 @@ pub fn eventually<T>(
     timeout: Duration,
     mut ask: impl FnMut() -> Option<T>,
 ) -> anyhow::Result<T> {
+    let timeout = crate::tier::scale_timeout(timeout);
     let started = Instant::now();
     loop {
         if let Some(answer) = ask() {

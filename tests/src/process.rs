@@ -93,6 +93,7 @@ pub fn run_with_input(
         .stderr(File::create(&err)?)
         .spawn()
         .context("cannot start")?;
+    let timeout = crate::tier::scale_timeout(timeout);
     let deadline = Instant::now() + timeout;
     let status = loop {
         if let Some(status) = child.try_wait()? {

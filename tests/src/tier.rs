@@ -1,8 +1,19 @@
 //! What differs between `make test` and `make test-full`, and between commits.
 
+use std::time::Duration;
+
 /// Whether the run is part of `make test-full`, which adds the slow variations of a test.
 pub fn is_full() -> bool {
     std::env::var_os("WEIR_TEST_FULL").is_some()
+}
+
+/// Extends a time limit in a run with `WEIR_TEST_MEMORY_BYTES`, where operators may emit row by row.
+pub(crate) fn scale_timeout(timeout: Duration) -> Duration {
+    if std::env::var_os("WEIR_TEST_MEMORY_BYTES").is_some() {
+        timeout * 4
+    } else {
+        timeout
+    }
 }
 
 /// The seeds of random faults, from `WEIR_SEEDS`, which `make` derives from the commit. Each is

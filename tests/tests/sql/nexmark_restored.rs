@@ -9,11 +9,7 @@ use weir_tests::eventually::eventually;
 use weir_tests::nexmark::{prelude, queries, statement_set, unpack_events, wrong_answers};
 use weir_tests::process::{Process, run, weir};
 
-/// With the memory budget of 1 byte in `make test-full`, the queries emit row by row.
-fn timeout() -> Duration {
-    let evicts = std::env::var_os("WEIR_TEST_MEMORY_BYTES").is_some();
-    Duration::from_secs(if evicts { 900 } else { 300 })
-}
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Each run finds one part more of the events. The first two runs wait for others, and are killed.
 const PARTS: usize = 3;
@@ -99,7 +95,7 @@ fn a_killed_job_goes_on_at_another_parallelism() {
         let mut process = Process::start(&mut command, &log).unwrap();
         let before = from.map_or(0, |(number, _)| number);
         let newest = || newest_checkpoint(&place.path("checkpoints"));
-        eventually("two more checkpoints", timeout(), || {
+        eventually("two more checkpoints", TIMEOUT, || {
             assert!(process.is_running(), "{}", process.log_text());
             newest().filter(|(number, _)| *number >= before + 2)
         })
@@ -114,7 +110,7 @@ fn a_killed_job_goes_on_at_another_parallelism() {
     command
         .args(["sql", "--quiet", "--parallelism", "3"])
         .arg(&script);
-    let output = run(&mut command, timeout()).unwrap();
+    let output = run(&mut command, TIMEOUT).unwrap();
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{error}");
     let failures = wrong_answers(&queries(), place.folder.path());
