@@ -57,7 +57,7 @@ pub fn ran_in_mount_namespace(test: &str) -> bool {
     let output = Command::new("unshare")
         .args(["--map-root-user", "--mount"])
         .arg(std::env::current_exe().unwrap())
-        .arg(test)
+        .args([test, "--include-ignored"])
         .env(INSIDE, "1")
         .output()
         .expect("this test needs `unshare` from util-linux");
