@@ -210,7 +210,7 @@ impl Runner {
             }
             id = id.clone().or_else(|| self.running(job));
             seen = self.subtasks(id.clone()?)?;
-            has_read(&seen, rows).then(|| Some(id.clone()))?
+            has_read(&seen, &[], rows).then(|| Some(id.clone()))?
         })
         .with_context(|| format!("the job is {seen:?}"))
     }
@@ -254,31 +254,47 @@ impl Runner {
     }
 }
 
-/// Whether each scan of each table has read the rows of the table.
-fn has_read(subtasks: &[v1::SubtaskInfo], rows: &[(String, u64)]) -> bool {
+/// The number of source operators that read a table, and the rows that they have read in total.
+struct Scans {
+    count: u64,
+    rows: u64,
+}
+
+fn scans_of(subtasks: &[v1::SubtaskInfo], table: &str) -> Scans {
+    let source = format!("Source: {table}");
+    let statuses = subtasks
+        .iter()
+        .filter(|subtask| {
+            let rest = subtask.vertex_name.strip_prefix(&source);
+            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
+        })
+        .filter_map(|subtask| subtask.status);
+    Scans {
+        count: statuses
+            .clone()
+            .filter(|status| status.subtask.is_some_and(|id| id.index == 0))
+            .count() as u64,
+        rows: statuses
+            .filter_map(|status| Some(status.metrics?.records_in))
+            .sum(),
+    }
+}
+
+/// Whether each scan of each table has read the rows of the table. `previous` has the subtasks of
+/// the job that was restored, if any: its scans continue, and added scans start at the first row.
+fn has_read(
+    subtasks: &[v1::SubtaskInfo],
+    previous: &[v1::SubtaskInfo],
+    rows: &[(String, u64)],
+) -> bool {
     let mut sources = 0;
     for (table, rows) in rows {
-        let source = format!("Source: {table}");
-        let of_it: Vec<v1::SubtaskStatus> = subtasks
-            .iter()
-            .filter(|subtask| {
-                let rest = subtask.vertex_name.strip_prefix(&source);
-                rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
-            })
-            .filter_map(|subtask| subtask.status)
-            .collect();
-        let scans = of_it
-            .iter()
-            .filter(|subtask| subtask.subtask.is_some_and(|id| id.index == 0))
-            .count() as u64;
-        let read: u64 = of_it
-            .iter()
-            .filter_map(|subtask| Some(subtask.metrics?.records_in))
-            .sum();
-        if read != scans * rows {
+        let (now, before) = (scans_of(subtasks, table), scans_of(previous, table));
+        let position = before.rows.checked_div(before.count).unwrap_or(0);
+        if now.rows + now.count.min(before.count) * position != now.count * rows {
             return false;
         }
-        sources += scans;
+        sources += now.count;
     }
     // VALUES may be at their end by now.
     let is_up = |subtask: &v1::SubtaskInfo| {
@@ -446,8 +462,21 @@ mod tests {
             ]
         };
         let rows = [("a".to_owned(), 5), ("ab".to_owned(), 1)];
-        assert!(!has_read(&status(2), &rows));
-        assert!(has_read(&status(3), &rows));
-        assert!(!has_read(&[], &rows));
+        assert!(!has_read(&status(2), &[], &rows));
+        assert!(has_read(&status(3), &[], &rows));
+        assert!(!has_read(&[], &[], &rows));
+
+        // An edit after two of three rows adds a second scan.
+        let previous = [subtask("Source: a", 0, 2)];
+        let edited = |restored, added| {
+            [
+                subtask("Source: a", 0, restored),
+                subtask("Source: a -> Calc", 0, added),
+            ]
+        };
+        let rows = [("a".to_owned(), 3)];
+        assert!(!has_read(&edited(0, 2), &previous, &rows));
+        assert!(has_read(&edited(1, 3), &previous, &rows));
+        assert!(!has_read(&edited(3, 3), &previous, &rows));
     }
 }

@@ -1,6 +1,7 @@
 //! Runs a case whose job writes to a sink while its rows arrive in two deliveries, with an optional edit in between.
 
 use anyhow::Context;
+use weir_proto::v1::SubtaskInfo;
 
 use super::{Place, Runner, TIMEOUT, has_read};
 use crate::eventually::eventually;
@@ -32,8 +33,9 @@ impl Runner {
         let mut job = self
             .cluster
             .submit(&outside.script(case)?, &["--parallelism", &parallelism])?;
-        self.wait_for_rows(&job, &rows)?;
+        let subtasks = self.wait_for_rows(&job, &[], &rows)?;
         self.cluster.wait_for_checkpoint_after_now(&job, TIMEOUT)?;
+        let mut previous = Vec::new();
         if stages.edited.is_some() {
             let savepoint = self.stop(place, &job)?;
             let arguments = [
@@ -49,14 +51,14 @@ impl Runner {
                 job => job?,
             };
             self.cluster.wait_for_state(&job, "RUNNING", TIMEOUT)?;
-            rows.iter_mut().for_each(|(_, count)| *count = 0);
+            previous = subtasks;
         }
         std::thread::sleep(stages.wait);
         outside.execute(&stages.then_database)?;
         for ((_, count), (_, more)) in rows.iter_mut().zip(outside.deliver(true)?) {
             *count += more;
         }
-        self.wait_for_rows(&job, &rows)?;
+        self.wait_for_rows(&job, &previous, &rows)?;
         let expected = normalized(expected.iter().map(String::as_str))?;
         let difference = || anyhow::Ok(outside.sink_rows(last)?.difference(&expected));
         // The comparison after the stop reports what is wrong, also if the right rows were there only for a moment.
@@ -68,11 +70,16 @@ impl Runner {
         difference()
     }
 
-    fn wait_for_rows(&self, job: &str, rows: &[(String, u64)]) -> anyhow::Result<()> {
+    fn wait_for_rows(
+        &self,
+        job: &str,
+        previous: &[SubtaskInfo],
+        rows: &[(String, u64)],
+    ) -> anyhow::Result<Vec<SubtaskInfo>> {
         let mut seen = Vec::new();
         let has_all = eventually("all rows are read", TIMEOUT, || {
             seen = self.subtasks(job.to_owned())?;
-            has_read(&seen, rows).then_some(())
+            has_read(&seen, previous, rows).then(|| seen.clone())
         });
         has_all.with_context(|| format!("the job is {seen:?}"))
     }
