@@ -134,15 +134,16 @@ fn the_job_manager_stops_planning_when_the_client_disconnects() {
         program: Some(v1::submit_job_request::Program::SqlScript(script)),
         ..Default::default()
     };
+    // A client that disconnects before planning begins leaves nothing to stop, so each waits longer.
+    let mut delay = Duration::from_millis(100);
     eventually("planning is stopped", Duration::from_secs(60), || {
         // Dropping the runtime closes the connection.
         tokio::runtime::Runtime::new().unwrap().block_on(async {
             let mut client = JobServiceClient::new(connect(&cluster.addresses[0], None).unwrap());
             let call = client.submit_job(request.clone());
-            tokio::time::timeout(Duration::from_millis(300), call)
-                .await
-                .ok();
+            tokio::time::timeout(delay, call).await.ok();
         });
+        delay = (delay * 2).min(Duration::from_secs(20));
         cluster
             .logs_contain("its client disconnected")
             .then_some(())
