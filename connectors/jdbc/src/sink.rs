@@ -137,18 +137,11 @@ impl Work<Command> for Rows {
             Command::Write(batch) => self.write(&batch),
             Command::Flush => self.flush(),
             Command::Barrier(reply) => {
-                let flushed = self.flush();
-                let answer = match &flushed {
-                    Ok(()) => Ok(Vec::new()),
-                    Err(error) => Err(Error::External {
-                        system: "flush",
-                        message: error.to_string(),
-                    }),
-                };
-                // A closed reply means that the barrier was given up.
-                let _ = reply.send(answer);
                 // A failed checkpoint would only restart the job, even if the database has rejected a row.
-                flushed
+                self.flush()?;
+                // A closed reply means that the barrier was given up.
+                let _ = reply.send(Ok(Vec::new()));
+                Ok(())
             }
         }
     }
