@@ -134,7 +134,7 @@ fn the_job_manager_stops_planning_when_the_client_disconnects() {
         program: Some(v1::submit_job_request::Program::SqlScript(script)),
         ..Default::default()
     };
-    // A client that disconnects before planning begins leaves nothing to stop, so each waits longer.
+    // After an early disconnect the planner never starts, so each attempt waits longer.
     let mut delay = Duration::from_millis(100);
     eventually("planning is stopped", Duration::from_secs(60), || {
         // Dropping the runtime closes the connection.
