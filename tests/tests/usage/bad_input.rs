@@ -1,5 +1,7 @@
 //! Bad SQL and bad records: each gets a message that says what, where and how to mend it, and no panic.
 
+use std::time::{Duration, Instant};
+
 use weir_tests::kafka::{create_topic, produce};
 use weir_tests::said::{Said, sql, weir_says};
 use weir_tests::services::SharedKafka;
@@ -202,14 +204,20 @@ fn kafka_table(brokers: &str, topic: &str, more: &str) -> String {
 }
 
 #[test]
-fn an_unreachable_broker_fails_the_job() {
+fn an_unreachable_broker_fails_the_job_in_time() {
     let port = weir_tests::cluster::free_port();
     let brokers = format!("127.0.0.1:{port}");
+    let started = Instant::now();
     sql(&kafka_table(&brokers, "events", "")).refuses(&[
         "kafka",
         &brokers,
         "properties.bootstrap.servers",
     ]);
+    assert!(
+        started.elapsed() < Duration::from_secs(60),
+        "{:?}",
+        started.elapsed()
+    );
 }
 
 #[test]

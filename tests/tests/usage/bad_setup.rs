@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use weir_tests::cluster::{Cluster, ClusterOptions, free_port};
 use weir_tests::eventually::eventually;
@@ -119,8 +119,9 @@ fn a_data_folder_that_cannot_be_written_is_named() {
 }
 
 #[test]
-fn a_job_manager_that_is_not_there_is_given_up() {
+fn a_job_manager_that_is_not_there_is_given_up_in_time() {
     let address = format!("127.0.0.1:{}", free_port());
+    let started = Instant::now();
     let output = weir_says(&["list", "--jobmanager", &address]);
     output.refuses(&["cannot reach a leading job manager", &address]);
     let first = output.err.lines().next().unwrap();
@@ -129,6 +130,7 @@ fn a_job_manager_that_is_not_there_is_given_up() {
         "{first}"
     );
     assert!(!output.err.contains("TLS"), "{output:?}");
+    assert!(started.elapsed() < Duration::from_secs(40));
     weir_says(&["list", "--jobmanager", "localhost"]).refuses(&["localhost", "HOST:PORT"]);
 }
 

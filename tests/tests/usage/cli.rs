@@ -1,7 +1,7 @@
 //! What a person at the command line gets: exit codes, outputs, the prompt, the client commands.
 
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -228,7 +228,7 @@ fn completions_cover_commands_and_flags() {
 }
 
 #[test]
-fn ctrl_c_ends_everything_and_leaves_nothing() {
+fn ctrl_c_ends_everything_quickly_and_leaves_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let mut child = weir()
         .args(["sql", "--result", "changelog", "-e"])
@@ -244,8 +244,14 @@ fn ctrl_c_ends_everything_and_leaves_nothing() {
         (read("out").lines().count() > 3).then_some(())
     })
     .unwrap();
+    let started = Instant::now();
     kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
     let status = eventually("it ends", WAIT, || child.try_wait().unwrap()).unwrap();
+    assert!(
+        started.elapsed() < Duration::from_secs(5),
+        "{:?}",
+        started.elapsed()
+    );
     assert_eq!(status.code(), Some(1), "{}", read("err"));
     assert!(read("err").contains("interrupted"), "{}", read("err"));
     assert!(!read("err").contains("panicked"), "{}", read("err"));
