@@ -11,20 +11,50 @@ env:
   REGISTRY: ghcr.io
 
 jobs:
-  # Ubuntu 22.04 has the oldest glibc among the runners, which decides where the packages run.
   packages:
     strategy:
       matrix:
-        runner: [ubuntu-22.04, ubuntu-22.04-arm]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
+    container:
+      # The image's glibc, 2.35, decides where the packages run. A newer image excludes older systems.
+      image: ubuntu:22.04
+      # The container's own first process does not reap orphans.
+      options: --init
     timeout-minutes: 180
+    defaults:
+      run:
+        # In a container, the default is sh.
+        shell: bash
+    env:
+      LANG: C.UTF-8
     steps:
+      # Without git, the checkout has no repository, from which the packages take their commit and their list of files.
+      # The image's perl lacks modules that OpenSSL's build needs. zstd is for the cache. `make package` installs the rest.
+      - name: Install system packages
+        run: |
+          apt-get update -qq
+          apt-get install -y -qq --no-install-recommends ca-certificates curl git make perl zstd
+        env:
+          DEBIAN_FRONTEND: noninteractive
+      - name: Install rustup
+        run: |
+          curl --proto '=https' --tlsv1.2 -fsSL --retry 3 https://sh.rustup.rs |
+            sh -s -- -y --no-modify-path --profile minimal --default-toolchain none
+          echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
+        env:
+          # The runner sets HOME to /github/home instead of root's home directory, which rustup takes for a sign of sudo.
+          RUSTUP_INIT_SKIP_SUDO_CHECK: "yes"
       - uses: actions/checkout@v4
+      # The steps run as root, and the checkout action trusts the directory only for its own commands.
+      - name: Trust the workspace, which belongs to the runner's user
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - name: Check that the tag is the version
         run: grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - uses: ./.github/actions/prepare
         with:
-          cache: package
+          # Names the image, because compiled objects depend on its glibc.
+          cache: package-ubuntu-22.04
       - run: make package
         env:
           WEIR_IMAGE: ${{ env.REGISTRY }}/${{ github.repository }}

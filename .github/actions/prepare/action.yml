@@ -21,6 +21,7 @@ runs:
           ~/.cargo/registry
         key: weir-${{ inputs.cache }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml') }}
         restore-keys: weir-${{ inputs.cache }}-${{ runner.arch }}-
+    # A job in a container cannot change the kernel's settings.
     - name: Allow user namespaces, in which one test mounts a small disk
-      run: sudo sysctl --ignore -w kernel.apparmor_restrict_unprivileged_userns=0
+      run: test -e /.dockerenv || sudo sysctl --ignore -w kernel.apparmor_restrict_unprivileged_userns=0
       shell: bash
