@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
+use nix::sys::wait::{WaitPidFlag, waitpid};
+use nix::unistd::Pid;
 use weir_tests::eventually::eventually;
 use weir_tests::service::{Service, TIMEOUT};
 
@@ -34,19 +36,36 @@ fn load(service: &Service) -> Pipeline {
     pipeline
 }
 
-/// Stops the input and the cluster, at a moment when the sink has committed everything.
+/// Stops the input and the cluster, at a moment when the newest checkpoint is marked as committed.
 fn erase_after_commit(service: &mut Service, pipeline: &mut Pipeline, directory: &Path) {
     pipeline.assert_exact();
     let job = &entries(&directory.join("checkpoints"), "")[0];
-    let newest_committed = || {
+    let newest = || {
         let mut checkpoints = entries(job, "chk-").into_iter();
-        checkpoints.rfind(|path| path.join("_committed").exists())
+        checkpoints.rfind(|path| path.join("_metadata").exists())
     };
-    let before = newest_committed();
-    eventually("another checkpoint is committed", TIMEOUT, || {
-        (newest_committed() != before).then_some(())
+    let before = newest();
+    let is_committed = || {
+        let later = newest().filter(|path| Some(path) != before.as_ref());
+        later.is_some_and(|path| path.join("_committed").exists())
+    };
+    let server = service.process();
+    eventually("a later checkpoint is committed", TIMEOUT, || {
+        // The next checkpoint replaces this one before it has a marker of its own, so the job
+        // manager must stand still from the check until the kill.
+        is_committed().then_some(())?;
+        server.signal(Signal::SIGSTOP);
+        let pid = Pid::from_raw(server.id() as i32);
+        waitpid(pid, Some(WaitPidFlag::WUNTRACED)).unwrap();
+        if is_committed() {
+            return Some(());
+        }
+        server.signal(Signal::SIGCONT);
+        None
     })
     .unwrap();
+    // Dropping the process would first let it continue.
+    server.kill_9();
     erase(service);
 }
 
