@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use weir_common::limits::CHANNEL_ELEMENTS;
 use weir_proto::v1;
 use weir_proto::v1::{SnapshotKind, SubtaskState};
 
@@ -12,6 +13,19 @@ use crate::support::master::{fence, until};
 use crate::support::world::SPLITS;
 
 const ROWS: i64 = 1000;
+
+/// The metrics of the sources in the latest heartbeats, in a fixed order.
+fn source_metrics(cluster: &Cluster) -> Vec<v1::SubtaskMetrics> {
+    cluster.master.heard(|heard| {
+        let heartbeats = heard.heartbeats.values();
+        heartbeats
+            .flat_map(|heartbeat| &heartbeat.running)
+            .flat_map(|attempt| &attempt.subtasks)
+            .filter(|status| status.subtask.is_some_and(|id| id.vertex == 1))
+            .filter_map(|status| status.metrics)
+            .collect()
+    })
+}
 
 /// A job at parallelism 2 that can go no further: its sinks are closed and all channels are full.
 async fn full_of_rows() -> Cluster {
@@ -22,15 +36,21 @@ async fn full_of_rows() -> Cluster {
     cluster.allow(ROWS, ROWS);
     cluster.deploy(1, (2, 2), None).await;
     cluster.master.all_report(1, SubtaskState::Running, 4).await;
-    cluster.read(1).await;
-    // A source that has filled its channels reads no more.
-    let mut before = (0, Instant::now());
+    // A source also waits for its first credits, so only later backpressure means a full channel.
+    let before = until("each source reads more than a channel holds", || {
+        let sources = source_metrics(&cluster);
+        let have_read = sources
+            .iter()
+            .all(|source| source.records_in > CHANNEL_ELEMENTS as u64);
+        (sources.len() == 2 && have_read).then_some(sources)
+    })
+    .await;
     until("backpressure", || {
-        let read = cluster.world.read.load(Ordering::SeqCst);
-        if read != before.0 {
-            before = (read, Instant::now());
-        }
-        (before.1.elapsed() > Duration::from_millis(300)).then_some(())
+        let sources = source_metrics(&cluster);
+        let mut pairs = sources.iter().zip(&before);
+        let are_blocked =
+            pairs.all(|(now, earlier)| now.backpressured_ms > earlier.backpressured_ms);
+        are_blocked.then_some(())
     })
     .await;
     assert!(cluster.world.read.load(Ordering::SeqCst) < ROWS * SPLITS);
