@@ -331,6 +331,13 @@ pub mod tests {
     }
 
     #[test]
+    fn an_unreachable_broker_is_given_up_within_half_a_minute_by_default() {
+        // The first discovery starts its last request before the topic timeout ends.
+        let longest = crate::discovery::TOPIC_TIMEOUT + read(&[]).unwrap().client.answer_timeout;
+        assert!(longest <= Duration::from_secs(30), "{longest:?}");
+    }
+
+    #[test]
     fn java_names_and_defaults_are_translated() {
         let properties = read(&[
             ("acks", "0"),

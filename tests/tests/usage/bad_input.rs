@@ -1,7 +1,5 @@
 //! Bad SQL and bad records: each gets a message that says what, where and how to mend it, and no panic.
 
-use std::time::{Duration, Instant};
-
 use weir_tests::kafka::{create_topic, produce};
 use weir_tests::said::{Said, sql, weir_says};
 use weir_tests::services::SharedKafka;
@@ -203,21 +201,16 @@ fn kafka_table(brokers: &str, topic: &str, more: &str) -> String {
     )
 }
 
+/// A unit test of the connector bounds the default timeouts that this waits for.
 #[test]
-fn an_unreachable_broker_fails_the_job_in_time() {
+fn an_unreachable_broker_fails_the_job() {
     let port = weir_tests::cluster::free_port();
     let brokers = format!("127.0.0.1:{port}");
-    let started = Instant::now();
     sql(&kafka_table(&brokers, "events", "")).refuses(&[
         "kafka",
         &brokers,
         "properties.bootstrap.servers",
     ]);
-    assert!(
-        started.elapsed() < Duration::from_secs(60),
-        "{:?}",
-        started.elapsed()
-    );
 }
 
 #[test]

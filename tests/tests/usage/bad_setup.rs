@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use weir_tests::cluster::{Cluster, ClusterOptions, free_port};
 use weir_tests::eventually::eventually;
@@ -121,7 +121,6 @@ fn a_data_folder_that_cannot_be_written_is_named() {
 #[test]
 fn a_job_manager_that_is_not_there_is_given_up_in_time() {
     let address = format!("127.0.0.1:{}", free_port());
-    let started = Instant::now();
     let output = weir_says(&["list", "--jobmanager", &address]);
     output.refuses(&["cannot reach a leading job manager", &address]);
     let first = output.err.lines().next().unwrap();
@@ -130,7 +129,14 @@ fn a_job_manager_that_is_not_there_is_given_up_in_time() {
         "{first}"
     );
     assert!(!output.err.contains("TLS"), "{output:?}");
-    assert!(started.elapsed() < Duration::from_secs(40));
+    // The client announces its limit, and warns at most every 5 s until then.
+    let (_, announced) = first.split_once("retrying for ").unwrap();
+    let (seconds, _) = announced.split_once(" s").unwrap();
+    assert!(seconds.parse::<u32>().unwrap() <= 30, "{first}");
+    assert!(
+        output.err.matches("retrying for").count() <= 6,
+        "{output:?}"
+    );
     weir_says(&["list", "--jobmanager", "localhost"]).refuses(&["localhost", "HOST:PORT"]);
 }
 

@@ -1,7 +1,7 @@
 //! What a person at the command line gets: exit codes, outputs, the prompt, the client commands.
 
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -231,6 +231,9 @@ fn completions_cover_commands_and_flags() {
 fn ctrl_c_ends_everything_quickly_and_leaves_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let mut child = weir()
+        // An exit that waited for the task manager to drain would never come.
+        .args(["--conf", "taskmanager.drain_timeout_ms=3600000"])
+        .args(["--log", "warn"])
         .args(["sql", "--result", "changelog", "-e"])
         .arg(format!("{ENDLESS} SELECT n FROM endless;"))
         .env("TMPDIR", folder.path())
@@ -244,16 +247,17 @@ fn ctrl_c_ends_everything_quickly_and_leaves_nothing() {
         (read("out").lines().count() > 3).then_some(())
     })
     .unwrap();
-    let started = Instant::now();
     kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).unwrap();
     let status = eventually("it ends", WAIT, || child.try_wait().unwrap()).unwrap();
-    assert!(
-        started.elapsed() < Duration::from_secs(5),
-        "{:?}",
-        started.elapsed()
-    );
     assert_eq!(status.code(), Some(1), "{}", read("err"));
-    assert!(read("err").contains("interrupted"), "{}", read("err"));
+    let cancelled = "interrupted; the job was cancelled";
+    assert!(read("err").contains(cancelled), "{}", read("err"));
+    // A shutdown warns of background work that does not stop when it is told to.
+    assert!(
+        !read("err").contains("timed out waiting"),
+        "{}",
+        read("err")
+    );
     assert!(!read("err").contains("panicked"), "{}", read("err"));
     let left: Vec<_> = std::fs::read_dir(folder.path())
         .unwrap()
