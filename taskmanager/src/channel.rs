@@ -319,6 +319,15 @@ mod tests {
         local(producer, SlotWaker::none(), ExchangeMemory::new(u64::MAX))
     }
 
+    /// A channel, and a flag that is set when its producer is woken.
+    fn watched_local() -> (LocalSender, ChannelReceiver, Arc<AtomicBool>) {
+        let is_woken = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&is_woken);
+        let waker = SlotWaker::calling(move || flag.store(true, Ordering::Relaxed));
+        let (sender, receiver) = unbounded_local(waker);
+        (sender, receiver, is_woken)
+    }
+
     fn a_batch() -> Element {
         let schema = weir_dataflow::testing::schema(&[("a", arrow::datatypes::DataType::Int64)]);
         Element::Batch(weir_dataflow::testing::batch(&schema, "1").unwrap())
@@ -388,13 +397,11 @@ mod tests {
 
     #[test]
     fn a_waiting_producer_is_woken_by_the_first_element_taken() {
-        let parker = crossbeam_utils::sync::Parker::new();
-        let (sender, mut receiver) = unbounded_local(SlotWaker::new(parker.unparker().clone()));
+        let (sender, mut receiver, is_woken) = watched_local();
         while sender.try_send(Element::Idle).is_none() {}
+        assert!(!is_woken.load(Ordering::Relaxed));
         assert!(receiver.take().is_some());
-        let started = std::time::Instant::now();
-        parker.park_timeout(std::time::Duration::from_secs(30));
-        assert!(started.elapsed().as_secs() < 30);
+        assert!(is_woken.load(Ordering::Relaxed));
     }
 
     #[test]
@@ -427,8 +434,7 @@ mod tests {
 
     #[test]
     fn what_was_sent_ahead_is_paid_back_before_there_is_room_again() {
-        let parker = crossbeam_utils::sync::Parker::new();
-        let (sender, mut receiver) = unbounded_local(SlotWaker::new(parker.unparker().clone()));
+        let (sender, mut receiver, is_woken) = watched_local();
         for _ in 0..CHANNEL_ELEMENTS {
             assert!(sender.try_send(a_batch()).is_none());
         }
@@ -441,8 +447,9 @@ mod tests {
             sender.is_overdrawn(),
             "the barrier's room is free, the batch's is not"
         );
+        is_woken.store(false, Ordering::Relaxed);
         receiver.release_batch();
-        parker.park_timeout(std::time::Duration::from_secs(30));
+        assert!(is_woken.load(Ordering::Relaxed));
         assert!(!sender.is_overdrawn());
         assert!(sender.try_send(a_batch()).is_some(), "and still no room");
     }

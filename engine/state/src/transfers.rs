@@ -187,15 +187,16 @@ mod tests {
             let items = vec![bytes; 2];
             transfers.upload(items, |bytes| *bytes, is_wanted, |_| async { Ok(()) })
         };
-        upload(250, &|| true).unwrap();
+        // The next turn is in an hour.
+        let first = transfers.upload(vec![()], |()| 3_600_000, &|| true, |()| async { Ok(()) });
+        first.unwrap();
+        let free_at = || *transfers.pace.as_ref().unwrap().free_at.blocking_lock();
+        let before = free_at();
         let looks = Cell::new(0);
         let wanted_once = || looks.replace(looks.get() + 1) == 0;
-        // Each would take an hour.
         let given_up = upload(3_600_000, &wanted_once);
         assert!(matches!(given_up, Err(StateError::GivenUp)));
-        let started = Instant::now();
-        upload(1, &|| true).unwrap();
-        assert!(started.elapsed() < Duration::from_secs(60));
+        assert_eq!(free_at(), before);
     }
 
     #[test]
@@ -219,10 +220,16 @@ mod tests {
         let runtime = runtime();
         let all = Transfers::new(runtime.handle().clone(), 1);
         let one = all.of_one();
-        let endless = || one.run(vec![()], |()| std::future::pending::<Result<()>>());
+        let (begins, begun) = std::sync::mpsc::channel();
+        let endless = || {
+            one.run(vec![()], |()| async {
+                begins.send(()).unwrap();
+                std::future::pending::<Result<()>>().await
+            })
+        };
         let ended = std::thread::scope(|scope| {
             let waiting = scope.spawn(endless);
-            std::thread::sleep(Duration::from_millis(20));
+            begun.recv_timeout(Duration::from_secs(60)).unwrap();
             one.give_up();
             waiting.join().unwrap()
         });
@@ -243,7 +250,12 @@ mod tests {
         upload(3600).unwrap();
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| upload(1));
-            std::thread::sleep(Duration::from_millis(20));
+            // An upload holds this lock while it waits for its turn.
+            let free_at = &transfers.pace.as_ref().unwrap().free_at;
+            while free_at.try_lock().is_ok() {
+                assert!(!waiting.is_finished());
+                std::thread::yield_now();
+            }
             transfers.run(vec![()], |()| async { Ok(()) }).unwrap();
             assert!(!waiting.is_finished());
             transfers.give_up();

@@ -489,21 +489,25 @@ mod tests {
 
     #[test]
     fn many_values_of_one_key_are_taken_back_without_a_search_through_all() {
-        const ROWS: i64 = 100_000;
+        use crate::accumulator::value_group::VISITS;
+
+        const ROWS: i64 = 1000;
         let mut last = Collection::new(PrimitiveKind::Last, &Int64).unwrap();
         last.grow(1);
         let slots = vec![0; ROWS as usize];
         let values: ArrayRef = Arc::new(Int64Array::from_iter_values(0..ROWS));
         last.update(&slots, None, &values).unwrap();
-        let started = std::time::Instant::now();
+        VISITS.set(0);
         let newest_first: ArrayRef = Arc::new(Int64Array::from_iter_values((0..ROWS).rev()));
         let kinds = vec![RowKind::Delete; slots.len()];
         let signs = last.signs(&slots, &kinds, &newest_first).unwrap();
         assert!(signs.iter().all(|sign| *sign == -1));
+        assert_eq!(VISITS.take(), slots.len(), "one entry per retraction");
         last.update(&slots, Some(&signs), &newest_first).unwrap();
         assert_eq!(last.gather(&[0]).unwrap().null_count(), 1);
-        // A tenth of a second; minutes, if each looked at all that are there.
-        assert!(started.elapsed().as_secs() < 10);
+        // A search through all would visit 500 entries per retraction.
+        let visits = VISITS.take();
+        assert!(visits <= 20 * slots.len(), "{visits}");
     }
 
     #[test]

@@ -9,6 +9,12 @@ const TREE_ENTRY_BYTES: usize = 80;
 /// The header of a value's allocation, and the allocator's rounding.
 const VALUE_BYTES: usize = 32;
 
+#[cfg(test)]
+thread_local! {
+    /// How many entries this thread has looked at, for tests of the cost of a search.
+    pub(super) static VISITS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 /// A value; its bytes are a key of one column.
 #[derive(Debug, Clone)]
 pub(super) struct Entry {
@@ -67,6 +73,8 @@ impl Group {
             .trees()
             .map(|trees| trees.values.iter())
             .unwrap_or_default();
+        #[cfg(test)]
+        let many = many.inspect(|_| VISITS.set(VISITS.get() + 1));
         many.map(|(place, entry)| (*place, entry)).chain(self.one())
     }
 
@@ -92,6 +100,8 @@ impl Group {
     }
 
     pub fn get(&self, wanted: i64) -> Option<&Entry> {
+        #[cfg(test)]
+        VISITS.set(VISITS.get() + 1);
         match self {
             Self::One { place, entry } if *place == wanted => Some(entry),
             _ => self.trees()?.values.get(&wanted),

@@ -221,15 +221,16 @@ mod tests {
         }
     }
 
+    /// A look at every task manager for each slot would take billions of steps, which the test
+    /// runner ends as a hang.
     #[test]
     fn thousands_of_slots_are_placed_in_no_time() {
-        let members: Vec<FreeSlots> = (0..5000)
+        let members: Vec<FreeSlots> = (0..50_000)
             .map(|id| FreeSlots {
                 task_manager_id: format!("{id:05}"),
-                slots: (0..10).collect(),
+                slots: vec![0],
             })
             .collect();
-        let started = std::time::Instant::now();
         let places: Vec<v1::SlotPlace> = place(&members, 50_000)
             .unwrap()
             .into_iter()
@@ -245,8 +246,6 @@ mod tests {
             places.iter().map(|place| place.address.clone()).collect()
         };
         assert_eq!(addresses(&kept), addresses(&former));
-        // A look at every task manager for each slot takes minutes.
-        assert!(started.elapsed() < std::time::Duration::from_secs(10));
     }
 
     #[test]
