@@ -1,7 +1,6 @@
 //! Delivery streams of Firehose through SQL: no record is lost, whatever fails on the way; what is wrong is refused with the service's words.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use weir_tests::aws::front::{Faults, Firehose, Front};
@@ -9,6 +8,8 @@ use weir_tests::aws::{Bucket, Caller, access};
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::said::sql;
 use weir_tests::services::Service;
+
+use super::kill::finish_across_a_kill;
 
 const ROWS: u64 = 3_000;
 
@@ -52,23 +53,14 @@ fn nothing_is_lost_over_partial_failures_throttling_lost_answers_and_kill_9() {
          SET 'execution.checkpointing.dir' = 'file://{}/checkpoints';
          CREATE TABLE numbers (id BIGINT)
          WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '{ROWS}',
-               'rows-per-second' = '500');
+               'rows-per-second' = '$RATE');
          CREATE TABLE events (id BIGINT, name STRING)
          WITH ('connector' = 'firehose', 'delivery-stream' = 'events', 'format' = 'json', 'sink.record-delimiter' = '\\n', {});
          INSERT INTO events SELECT id, 'n' || CAST(id AS STRING) FROM numbers;",
         cluster.dir.path().display(),
         access(&front.endpoint)
     );
-    let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
-    cluster
-        .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
-        .unwrap();
-    cluster.kill_task_manager(0);
-    cluster.start_task_manager(0).unwrap();
-    let status = cluster
-        .wait_for_state(&job, "FINISHED", Duration::from_secs(120))
-        .unwrap();
-    assert_eq!(status["restarts"], 1, "{status}");
+    finish_across_a_kill(&mut cluster, &script, ROWS, 500);
     let mut seen: BTreeMap<u64, u64> = BTreeMap::new();
     for object in bucket.read_all("events").unwrap() {
         for line in object.split_terminator('\n') {

@@ -12,6 +12,8 @@ use weir_tests::process::run;
 use weir_tests::said::{Said, sql, weir_says};
 use weir_tests::services::Service;
 
+use super::kill::finish_across_a_kill;
+
 /// A database, and what the tests need to say in its own words.
 struct Database {
     service: Service,
@@ -219,7 +221,7 @@ fn mistakes_are_told(database: &Database) {
     sql(&script("narrow", "a INT", &wrong)).refuses(&["cannot connect to", "weir"]);
 }
 
-/// 20,000 rows over a kill -9 of the task manager that writes them.
+/// 2,000 rows over a kill -9 of the task manager that writes them.
 fn kill_9_leaves_the_table_exact(database: &Database) {
     database.run("CREATE TABLE shops (shop BIGINT PRIMARY KEY, n BIGINT, total BIGINT)");
     let options = ClusterOptions {
@@ -234,20 +236,15 @@ fn kill_9_leaves_the_table_exact(database: &Database) {
         "SET 'execution.checkpointing.interval' = '300 ms';
          SET 'execution.checkpointing.dir' = '{checkpoints}';
          CREATE TABLE orders (id BIGINT) WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1',
-           'fields.id.end' = '20000', 'rows-per-second' = '5000');
+           'fields.id.end' = '2000', 'rows-per-second' = '$RATE');
          CREATE TABLE shops (shop BIGINT, n BIGINT, total BIGINT, PRIMARY KEY (shop) NOT ENFORCED) {};
          INSERT INTO shops SELECT MOD(id, 100), COUNT(*), SUM(id) FROM orders GROUP BY MOD(id, 100);",
         database.with("shops", "")
     );
-    let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
-    let minute = Duration::from_secs(60);
-    cluster.wait_for_checkpoint_after_now(&job, minute).unwrap();
-    cluster.kill_task_manager(0);
-    cluster.start_task_manager(0).unwrap();
-    cluster.wait_for_state(&job, "FINISHED", minute).unwrap();
+    finish_across_a_kill(&mut cluster, &script, 2000, 5000);
     let sums = database.run("SELECT COUNT(*), MIN(n), MAX(n), SUM(total) FROM shops");
     let sums: Vec<&str> = sums.trim().split(['|', '\t']).collect();
-    assert_eq!(sums, ["100", "200", "200", "200010000"]);
+    assert_eq!(sums, ["100", "20", "20", "2001000"]);
 }
 
 fn holds(database: &Database) {

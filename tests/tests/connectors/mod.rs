@@ -30,6 +30,7 @@ mod kafka_start;
 mod kafka_tls;
 mod kafka_topics;
 mod kafka_transactions;
+mod kill;
 mod kinesis;
 mod kinesis_positions;
 mod kinesis_resharding;
