@@ -11,6 +11,8 @@ use weir_tests::said::sql;
 use weir_tests::services::Service;
 use weir_tests::stream::Stream;
 
+use crate::recovery::kafka::wait_for_expiry;
+
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Brokers look for transactions that are too old every 10 s, and for ids to be forgotten every hour, unless they are told otherwise.
 const IMPATIENT: &str = "transaction.abort.timed.out.transaction.cleanup.interval.ms=500\n\
@@ -54,15 +56,12 @@ fn committed(brokers: &str) -> Vec<String> {
 
 /// Waits until so many records are committed; then there are no others.
 fn arrives(brokers: &str, count: u64) {
-    let deadline = std::time::Instant::now() + TIMEOUT;
-    while committed(brokers).len() < count as usize {
-        assert!(
-            std::time::Instant::now() < deadline,
-            "{} of {count}",
-            committed(brokers).len()
-        );
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    let mut found = 0;
+    eventually("the records are committed", TIMEOUT, || {
+        found = committed(brokers).len();
+        (found >= count as usize).then_some(())
+    })
+    .unwrap_or_else(|error| panic!("{error}: {found} of {count}"));
     assert_eq!(committed(brokers), numbers(0..count).collect::<Vec<_>>());
 }
 
@@ -157,6 +156,7 @@ fn forgotten_producers_lose_nothing() {
     );
     let kafka = Service::kafka_with("expiry", &expiring).unwrap();
     let brokers = kafka.address();
+    create_topic(&brokers, "probe", 1).unwrap();
     create_topic(&brokers, "in", 1).unwrap();
     create_topic(&brokers, "out", 1).unwrap();
     let cluster = cluster(1, 1);
@@ -171,8 +171,7 @@ fn forgotten_producers_lose_nothing() {
         produce(&brokers, "in", 1, numbers(written..written + 100)).unwrap();
         written += 100;
         arrives(&brokers, written);
-        // The time of the broker, which nothing shows from outside.
-        std::thread::sleep(Duration::from_millis(3500));
+        wait_for_expiry(&brokers);
     }
     let status = cluster.status(&job).unwrap();
     assert!(status["restarts"].as_u64().unwrap() <= 2, "{status}");

@@ -2,7 +2,7 @@
 //! The service of the resharding tests answers as the emulator does.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -147,20 +147,17 @@ fn the_documented_pipeline_loses_nothing_over_kill_9() {
         })
         .collect();
     let totals = cluster.dir.path().join("totals");
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        let rows = fold_debezium(&read_lines(&totals).unwrap_or_default()).unwrap();
-        let rows: BTreeSet<String> = rows.iter().map(Value::to_string).collect();
-        if rows == expected {
-            break;
-        }
-        assert!(
-            Instant::now() < deadline,
-            "{rows:?}; logs in {}",
-            cluster.keep_logs().display()
-        );
-        std::thread::sleep(Duration::from_millis(300));
-    }
+    let mut rows = BTreeSet::new();
+    let exact = eventually("the totals are exact", Duration::from_secs(60), || {
+        let folded = fold_debezium(&read_lines(&totals).unwrap_or_default()).unwrap();
+        rows = folded.iter().map(Value::to_string).collect();
+        (rows == expected).then_some(())
+    });
+    assert!(
+        exact.is_ok(),
+        "{rows:?}; logs in {}",
+        cluster.keep_logs().display()
+    );
     cluster
         .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
         .unwrap();

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use weir_tests::aws::front::{self, Faults, Front};
 use weir_tests::aws::kinesis::{Kinesis, Limits, Settings};
 use weir_tests::cluster::{Cluster, ClusterOptions};
+use weir_tests::eventually::eventually;
 use weir_tests::rows::{fold_debezium, read_lines};
 use weir_tests::tls::write_certificates;
 
@@ -203,22 +204,19 @@ fn run(seed: u64, reader: Reader) -> anyhow::Result<()> {
     }
 
     let counts = folder.path().join("counts");
-    let deadline = Instant::now() + Duration::from_secs(90);
-    loop {
-        let rows = fold_debezium(&read_lines(&counts).unwrap_or_default())?;
-        if total(&rows, "records") >= KEYS * numbers {
-            break;
-        }
-        if Instant::now() > deadline {
-            let (read, status) = (total(&rows, "records"), cluster.status(&job)?);
-            let logs = cluster.keep_logs();
-            anyhow::bail!(
-                "{read} of {} records were read; {status}; logs in {}",
-                KEYS * numbers,
-                logs.display()
-            );
-        }
-        std::thread::sleep(Duration::from_millis(500));
+    let mut read = 0;
+    let complete = eventually("all records are read", Duration::from_secs(90), || {
+        let rows = fold_debezium(&read_lines(&counts).unwrap_or_default()).unwrap();
+        read = total(&rows, "records");
+        (read >= KEYS * numbers).then_some(())
+    });
+    if complete.is_err() {
+        let (status, logs) = (cluster.status(&job)?, cluster.keep_logs());
+        anyhow::bail!(
+            "{read} of {} records were read; {status}; logs in {}",
+            KEYS * numbers,
+            logs.display()
+        );
     }
     // What comes twice would come by now.
     cluster.wait_for_checkpoint_after_now(&job, Duration::from_secs(60))?;

@@ -71,28 +71,28 @@ impl Topics {
             .map(|id| id.trim().parse().unwrap())
             .collect()
     }
+}
 
-    /// Waits until the brokers have forgotten all transactions that have ended so far, by watching
-    /// a newer transactional ID expire.
-    fn wait_for_expiry(&self) {
-        let mut idle = Duration::from_secs(2);
-        eventually("a transactional ID expires", WAIT, || {
-            let probe: BaseProducer = ClientConfig::new()
-                .set("bootstrap.servers", &self.brokers)
-                .set("transactional.id", format!("probe-{}", idle.as_secs()))
-                .create()
-                .unwrap();
-            probe.init_transactions(WAIT).unwrap();
-            // Using the ID would renew it, so it cannot be polled.
-            std::thread::sleep(idle);
-            idle += Duration::from_secs(1);
-            probe.begin_transaction().unwrap();
-            let record = BaseRecord::<(), str>::to("probe").payload("x");
-            probe.send(record).map_err(|(error, _)| error).unwrap();
-            probe.commit_transaction(WAIT).err().map(drop)
-        })
-        .unwrap();
-    }
+/// Waits until the brokers have forgotten all transactions that have ended so far, by watching
+/// a newer transactional ID expire. Needs the topic "probe".
+pub fn wait_for_expiry(brokers: &str) {
+    let mut idle = Duration::from_secs(2);
+    eventually("a transactional ID expires", WAIT, || {
+        let probe: BaseProducer = ClientConfig::new()
+            .set("bootstrap.servers", brokers)
+            .set("transactional.id", format!("probe-{}", idle.as_secs()))
+            .create()
+            .unwrap();
+        probe.init_transactions(WAIT).unwrap();
+        // Using the ID would renew it, so it cannot be polled.
+        std::thread::sleep(idle);
+        idle += Duration::from_secs(1);
+        probe.begin_transaction().unwrap();
+        let record = BaseRecord::<(), str>::to("probe").payload("x");
+        probe.send(record).map_err(|(error, _)| error).unwrap();
+        probe.commit_transaction(WAIT).err().map(drop)
+    })
+    .unwrap();
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn savepoints_restore_after_the_brokers_have_forgotten_their_transactions() {
         copy.cluster.call("stop", &[&job]).ok()
     });
     let archived = copy.archive(&savepoint.unwrap());
-    topics.wait_for_expiry();
+    wait_for_expiry(&topics.brokers);
 
     topics.feed(100..200);
     let script = topics.script(&copy, "200 ms", "earliest-offset");

@@ -4,5 +4,5 @@ mod commit_record;
 mod copy_job;
 mod dead_letters;
 mod failing_checkpoints;
-mod kafka;
+pub mod kafka;
 mod restore_point;

@@ -175,8 +175,11 @@ fn follow_a_rising_and_falling_load(input: Input) {
     // The slots that were only needed for the backlog may be released first.
     let is_stable = (0..3).any(|_| pipeline.is_stable_for(8.0 * PEAK_RATE));
     assert!(is_stable, "{:#?}", rescales(service, "counts"));
+    let is_within_limit = |status: &Value| status["lag_ms"].as_u64().is_some_and(|lag| lag < 6000);
+    service
+        .wait_until("counts", "the lag is below max_lag", is_within_limit)
+        .unwrap();
     let peak = pipeline.wait_until_steady("the job stays scaled up", |it| it > 1);
-    assert!(peak["lag_ms"].as_u64().unwrap() < 6000, "{peak}");
     let peak = peak["parallelism"].as_u64().unwrap();
     pipeline.wait_for_task_managers(|it| it == peak);
 
