@@ -2,12 +2,13 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{Expr, Ident, Visit, Visitor};
+use sqlparser::ast::{Expr, Ident, Visitor};
 
 use crate::catalog::{ColumnKind, Table};
 use crate::ddl;
 use crate::error::{Result, SqlError};
 use crate::statement::{ColumnPlace, CreateTable, TableChange};
+use crate::visit;
 
 /// The table after the change; renaming the table itself is the catalog's.
 ///
@@ -122,7 +123,7 @@ fn reads(expr: &Expr, column: &str) -> bool {
             }
         }
     }
-    expr.visit(&mut Find(column)).is_break()
+    visit::nodes(expr, &mut Find(column)).is_break()
 }
 
 fn add(table: &mut Table, elements: &CreateTable, places: &[ColumnPlace]) -> Result<()> {

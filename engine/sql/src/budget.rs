@@ -17,6 +17,7 @@ use datafusion_expr::Expr;
 use sqlparser::ast;
 
 use crate::error::{Result, SqlError};
+use crate::visit;
 
 /// The most steps for one statement.
 pub const STATEMENT_STEPS: usize = 4_000_000;
@@ -102,7 +103,7 @@ pub(crate) fn spend(steps: usize) -> Result<()> {
 
 /// Like [`spend`], for a copy of an expression as it was parsed.
 pub(crate) fn spend_on_syntax(expr: &ast::Expr) -> Result<()> {
-    let _ = ast::visit_expressions(expr, |_| {
+    let _ = visit::expressions(expr, |_| {
         charge(STEPS_PER_COPIED_NODE);
         ControlFlow::<()>::Continue(())
     });

@@ -41,6 +41,7 @@ mod table_tests;
 mod testing;
 pub mod tvf;
 pub mod types;
+mod visit;
 
 pub use application::{
     PlannedScript, parse_with_properties, plan_application, plan_application_or_query,

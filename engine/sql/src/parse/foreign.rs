@@ -4,12 +4,13 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     Distinct, Expr, ObjectName, Query, Select, SelectFlavor, SelectItem, SetExpr, TableFactor,
-    TableVersion, Visit, Visitor, WildcardAdditionalOptions,
+    TableVersion, Visitor, WildcardAdditionalOptions,
 };
 
 use super::reserved;
 use crate::error::{Result, SqlError};
 use crate::statement::{CreateTable, ExplainTarget, Insert, Statement};
+use crate::visit;
 
 /// All queries in a statement.
 pub(crate) fn check_statement(statement: &Statement) -> Result<()> {
@@ -45,7 +46,7 @@ fn check_inserts(inserts: &[Insert]) -> Result<()> {
 }
 
 fn check_query(query: &Query) -> Result<()> {
-    match query.visit(&mut Check) {
+    match visit::nodes(query, &mut Check) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(error) => Err(error),
     }

@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{
     Expr, ObjectName, OptimizerHint, OptimizerHintStyle, Query, Select, Spanned, TableFactor,
-    Value, VisitMut, VisitorMut,
+    Value, VisitorMut,
 };
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, Whitespace};
@@ -21,6 +21,7 @@ use crate::options::parse_duration_ms;
 use crate::properties::{self, Properties};
 use crate::show::string;
 use crate::statement::{CreateTable, ExplainTarget, Insert, Statement};
+use crate::visit;
 
 /// Flink's hints of a SELECT that choose how a join of a batch job is done, or one of several plans that give the same rows.
 const STRATEGIES: &[&str] = &[
@@ -148,7 +149,7 @@ impl Pending {
     }
 
     fn query(&mut self, query: &mut Query) -> Result<()> {
-        match query.visit(&mut Attach(self)) {
+        match visit::nodes_mut(query, &mut Attach(self)) {
             ControlFlow::Continue(()) => Ok(()),
             ControlFlow::Break(error) => Err(error),
         }

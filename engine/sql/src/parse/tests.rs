@@ -1,8 +1,9 @@
-use sqlparser::ast::{Expr, SelectItem, SetExpr, TableFactor, visit_expressions};
+use sqlparser::ast::{Expr, SelectItem, SetExpr, TableFactor};
 
 use super::types::{cast_type, parse_type_text};
 use super::{is_complete, parse_script};
 use crate::statement::{Spanned, Statement};
+use crate::visit;
 
 pub(super) fn parse(text: &str) -> Result<Vec<Spanned>, String> {
     parse_script(text).map_err(|error| error.to_string())
@@ -216,7 +217,7 @@ fn expressions(text: &str) -> Vec<Expr> {
         panic!();
     };
     let mut found = Vec::new();
-    let _ = visit_expressions(&*query, |expr| {
+    let _ = visit::expressions(&*query, |expr| {
         found.push(expr.clone());
         std::ops::ControlFlow::<()>::Continue(())
     });

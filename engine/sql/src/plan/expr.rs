@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use datafusion_common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion_common::{DFSchema, ScalarValue};
 use datafusion_expr::{BinaryExpr, Case, Expr, Like, Operator, expr::InList};
-use sqlparser::ast::{self, AccessExpr, BinaryOperator, Subscript, UnaryOperator, Visit, Visitor};
+use sqlparser::ast::{self, AccessExpr, BinaryOperator, Subscript, UnaryOperator, Visitor};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_expr::coerce::{Coercer, field_of};
 
@@ -20,6 +20,7 @@ use super::scope::Scope;
 use super::{aggregate, call, literal, python, zone};
 use crate::budget;
 use crate::error::{Result, SqlError};
+use crate::visit;
 
 /// The cost of creating or typing one node, in steps of the planning budget.
 const STEPS_PER_NODE: usize = 4;
@@ -142,7 +143,7 @@ impl<'a> Analyzer<'a> {
             scope: self.scope,
             schema: &self.schema,
         };
-        match expr.visit(&mut search) {
+        match visit::nodes(expr, &mut search) {
             ControlFlow::Break(found) if found.message == error.message => found,
             _ => error.at(expr),
         }

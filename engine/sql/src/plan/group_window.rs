@@ -18,6 +18,7 @@ use super::rel::{Column, Rel, RelRef, Window, as_input_ref, input_ref};
 use super::scope::{Naming, Scope, ScopeColumn};
 use super::select_list::{SelectExpr, SelectValue};
 use crate::error::{Result, SqlError};
+use crate::visit;
 
 /// Names that no table's columns have.
 const COLUMNS: [&str; 3] = ["$window_start", "$window_end", "$window_time"];
@@ -174,7 +175,7 @@ impl Computed {
     /// An expression that names the columns where it computed them.
     fn replace(&self, expr: &Expr) -> Expr {
         let mut expr = expr.clone();
-        let _ = ast::visit_expressions_mut(&mut expr, |part| {
+        let _ = visit::expressions_mut(&mut expr, |part| {
             if let Some((_, name)) = self.columns.iter().find(|(written, _)| *written == *part) {
                 *part = column(name);
             }
@@ -309,7 +310,7 @@ impl GroupedBy<'_> {
     /// `TUMBLE_START(ts, ...)` is the start of the window if its arguments are those of the grouping.
     fn properties(&self, expr: &Expr, uses_time: &mut bool) -> Result<Expr> {
         let mut expr = expr.clone();
-        let walk = ast::visit_expressions_mut(&mut expr, |part| {
+        let walk = visit::expressions_mut(&mut expr, |part| {
             let Expr::Function(function) = part else {
                 return ControlFlow::Continue(());
             };

@@ -4,8 +4,7 @@ use std::ops::ControlFlow;
 
 use datafusion_expr::Expr;
 use sqlparser::ast::{
-    self, AccessExpr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Subscript, VisitMut,
-    VisitorMut,
+    self, AccessExpr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Subscript, VisitorMut,
 };
 use weir_dataflow::agg::{ARRAY_AGG_IGNORE_NULLS, MATCH_ROWTIME};
 use weir_dataflow::types::LogicalField;
@@ -17,6 +16,7 @@ use super::expr::{Analyzer, column, name_in_front};
 use super::rel::{Column, MatchValue, Rel, RelRef, input_ref};
 use super::scope::Scope;
 use crate::error::{Result, SqlError};
+use crate::visit;
 
 /// A value as it is asked for: of a variable's rows, or of all.
 #[derive(PartialEq)]
@@ -50,8 +50,8 @@ impl Values {
 
     pub fn take_out(&mut self, expr: &ast::Expr) -> Result<ast::Expr> {
         let mut expr = expr.clone();
-        let _ = expr.visit(&mut OnlyColumns);
-        let _ = expr.visit(self);
+        let _ = visit::nodes_mut(&mut expr, &mut OnlyColumns);
+        let _ = visit::nodes_mut(&mut expr, self);
         match self.error.take() {
             Some(error) => Err(error.at(&expr)),
             None => Ok(expr),
@@ -204,7 +204,7 @@ impl Values {
             found: Vec::new(),
         };
         let mut stripped = expr.clone();
-        let _ = stripped.visit(&mut strip);
+        let _ = visit::nodes_mut(&mut stripped, &mut strip);
         let mut found = strip.found.into_iter();
         let variable = found.next().flatten();
         if found.any(|other| other != variable) {

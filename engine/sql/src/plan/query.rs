@@ -24,6 +24,7 @@ use crate::budget;
 use crate::catalog::{Catalog, Space, View};
 use crate::error::{Result, SqlError};
 use crate::options::SessionOptions;
+use crate::visit;
 
 /// Views may name views; deeper than this is a circle.
 const MAX_DEPTH: usize = 64;
@@ -384,7 +385,7 @@ pub(super) fn project(
 /// The condition of QUALIFY, with what the SELECT list's names stand for.
 pub(super) fn qualify(select: &Select, items: &[SelectExpr]) -> Option<ast::Expr> {
     let mut condition = select.qualify.clone()?;
-    let _ = ast::visit_expressions_mut(&mut condition, |expr| {
+    let _ = visit::expressions_mut(&mut condition, |expr| {
         if let ast::Expr::Identifier(name) = expr {
             budget::charge_search(items.len());
             let meant = items.iter().find(|item| item.name == name.value);

@@ -2,9 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{
-    self, GroupByExpr, Ident, Query, Select, SelectItem, VisitMut, VisitorMut, visit_expressions,
-};
+use sqlparser::ast::{self, GroupByExpr, Ident, Query, Select, SelectItem, VisitorMut};
 
 use super::aggregate;
 use super::query::{Planner, project, qualify, rename, with_distinct};
@@ -13,6 +11,7 @@ use super::scope::{Scope, ScopeColumn};
 use super::select_list::{SelectValue, expand};
 use super::subquery::{conjunction, conjuncts, has_subquery};
 use crate::error::Result;
+use crate::visit;
 
 impl Planner<'_> {
     /// The SELECT, if it groups rows and has subqueries that are no arguments of its aggregates.
@@ -32,18 +31,18 @@ impl Planner<'_> {
         // Calls with OVER see the groups that HAVING has left.
         let mut last = select.clone();
         last.qualify = qualify(select, &items);
-        let _ = last.qualify.visit(&mut groups);
-        let _ = last.named_window.visit(&mut groups);
+        let _ = visit::nodes_mut(&mut last.qualify, &mut groups);
+        let _ = visit::nodes_mut(&mut last.named_window, &mut groups);
         for item in &mut items {
             if let SelectValue::Written(written) = &mut item.expr {
-                let _ = written.visit(&mut groups);
+                let _ = visit::nodes_mut(written, &mut groups);
             }
         }
         let having = select.having.iter().flat_map(conjuncts);
         let (conditions, plain): (Vec<_>, Vec<_>) = having.partition(|part| has_subquery(part));
         let mut conditions: Vec<ast::Expr> = conditions.into_iter().cloned().collect();
         for condition in &mut conditions {
-            let _ = condition.visit(&mut groups);
+            let _ = visit::nodes_mut(condition, &mut groups);
         }
         let left = items.iter().any(
             |item| matches!(&item.expr, SelectValue::Written(written) if has_subquery(written)),
@@ -178,7 +177,7 @@ fn is_over(expr: &ast::Expr) -> bool {
 
 /// Whether an expression is or holds such a one.
 fn has(expr: &ast::Expr, is_such: fn(&ast::Expr) -> bool) -> bool {
-    let found = visit_expressions(expr, |part| match is_such(part) {
+    let found = visit::expressions(expr, |part| match is_such(part) {
         true => ControlFlow::Break(()),
         false => ControlFlow::Continue(()),
     });

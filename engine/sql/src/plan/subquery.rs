@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
 use datafusion_expr::{Case, Expr};
-use sqlparser::ast::{self, Query, SetExpr, Visit, Visitor};
+use sqlparser::ast::{self, Query, SetExpr, Visitor};
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::JoinKind;
 
@@ -31,6 +31,7 @@ use super::rel::{Aggregate, Column, Rel, RelOp, RelRef, input_ref};
 use super::scope::{Scope, ScopeColumn};
 use super::{aggregate, join};
 use crate::error::Result;
+use crate::visit;
 
 /// The planning budget for planning a subquery again. Retries of nested subqueries multiply.
 pub(super) const STEPS_PER_RETRY: usize = 5_000;
@@ -131,7 +132,7 @@ fn subqueries(expr: &ast::Expr) -> Vec<ast::Expr> {
         }
     }
     let mut found = Found::default();
-    let _ = expr.visit(&mut found);
+    let _ = visit::nodes(expr, &mut found);
     found.subqueries
 }
 
@@ -144,7 +145,7 @@ pub(super) fn has_subquery(expr: &ast::Expr) -> bool {
             ControlFlow::Break(())
         }
     }
-    expr.visit(&mut Search).is_break()
+    visit::nodes(expr, &mut Search).is_break()
 }
 
 /// SELECT DISTINCT

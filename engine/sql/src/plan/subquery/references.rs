@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use sqlparser::ast::{self, Ident, Query, Visit, Visitor, visit_expressions};
+use sqlparser::ast::{self, Ident, Query, Visit, Visitor};
 
 use crate::error::{Result, SqlError};
 use crate::plan::expr::name_in_front;
 use crate::plan::scope::Scope;
 use crate::plan::subqueries_of_groups::is_aggregate;
+use crate::visit;
 use weir_common::problem::ErrorCode;
 
 /// The dotted name that an expression consists of or starts with.
@@ -24,7 +25,7 @@ fn name(expr: &ast::Expr) -> Option<Vec<Ident>> {
 /// The outer columns that `clause` can mean, because the subquery has none of that name. A nested subquery may have one, however.
 pub(super) fn outer_columns(clause: &impl Visit, inner: &Scope, outer: &Scope) -> BTreeSet<usize> {
     let mut found = BTreeSet::new();
-    let _ = visit_expressions(clause, |expr| {
+    let _ = visit::expressions(clause, |expr| {
         if let Some(names) = name(expr)
             && inner.resolve(&names).is_err()
             && !is_ambiguous(&names, inner)
@@ -54,7 +55,7 @@ pub(super) fn unknown_outer_column(
     }
     let is_there =
         |name: &Ident| error.position == Some((name.span.start.line, name.span.start.column));
-    let found = visit_expressions(clause, |expr| match name(expr) {
+    let found = visit::expressions(clause, |expr| match name(expr) {
         Some(names) if names.iter().any(is_there) && outer.resolve(&names).is_ok() => {
             ControlFlow::Break(expr.to_string())
         }
@@ -85,13 +86,13 @@ pub(super) struct Calls {
 
 impl Calls {
     pub fn add(&mut self, clause: &impl Visit) {
-        let _ = clause.visit(self);
+        let _ = visit::nodes(clause, self);
     }
 
     /// SQL assigns an aggregate over outer columns to the outer query.
     pub fn refuse_outer_aggregates(&self, inner: &Scope, outer: &Scope) -> Result<()> {
         for call in &self.aggregates {
-            let reads_inner = visit_expressions(call, |expr| {
+            let reads_inner = visit::expressions(call, |expr| {
                 match name(expr).is_some_and(|names| inner.resolve(&names).is_ok()) {
                     true => ControlFlow::Break(()),
                     false => ControlFlow::Continue(()),

@@ -27,6 +27,7 @@ use crate::plan::rel::{Rel, RelRef, collect_inputs, input_ref, replace_inputs};
 use crate::plan::scope::Scope;
 use crate::plan::select_list::{SelectExpr, SelectValue, expand};
 use crate::plan::{empty_input, select_aggregate};
+use crate::visit;
 
 /// A SELECT whose FROM and WHERE are planned. Conditions and `mixed` are over the outer columns ++ those of `from`.
 struct Selection {
@@ -330,7 +331,7 @@ impl Selection {
                 SelectValue::Column(_) => None,
             });
         for clause in items.chain(&mut self.select.qualify) {
-            let _ = ast::visit_expressions_mut(clause, |expr| {
+            let _ = visit::expressions_mut(clause, |expr| {
                 if let ast::Expr::Function(call) = expr
                     && let Some(ast::WindowType::WindowSpec(window)) = &mut call.over
                 {
