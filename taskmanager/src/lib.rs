@@ -29,6 +29,7 @@ mod in_flight;
 mod inference;
 mod input;
 pub mod java;
+mod job_lookup;
 mod kept_meters;
 mod leader;
 mod memory;

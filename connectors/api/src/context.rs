@@ -9,7 +9,8 @@ use bytes::Bytes;
 use tokio::runtime::Handle;
 use weir_common::clock::Clock;
 use weir_common::config::S3Config;
-use weir_dataflow::{OpenContext, OperatorInfo, SlotWaker};
+use weir_common::ids::JobId;
+use weir_dataflow::{OpenContext, OperatorInfo, Result, SlotWaker};
 use weir_proto::transport::Credentials;
 use weir_proto::v1;
 
@@ -47,12 +48,20 @@ pub struct SourceContext {
 }
 
 /// How this process reaches the job managers.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct JobManagers {
     /// HOST:PORT, as configured.
     pub addresses: Vec<String>,
     /// The certificates and token of this task manager.
     pub credentials: Credentials,
+    /// Their record of the cluster's jobs.
+    pub jobs: Arc<dyn JobLookup>,
+}
+
+/// Tells a sink whether the job that left a transaction open can still commit it.
+pub trait JobLookup: Send + Sync {
+    /// The status of a job, or `None` if this cluster does not know it. Blocks.
+    fn get(&self, job: &JobId) -> Result<Option<v1::GetJobResponse>>;
 }
 
 /// For [`crate::ConnectorRegistry::open_sink`].

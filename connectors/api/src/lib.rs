@@ -27,7 +27,7 @@ mod unbuilt;
 mod watermark_options;
 
 pub use connection::{CheckContext, ConnectionCheck};
-pub use context::{JobManagers, SinkContext, SourceContext};
+pub use context::{JobLookup, JobManagers, SinkContext, SourceContext};
 pub use description::{Accepts, SinkDescription, SourceDescription};
 pub use established::Established;
 pub use factory::{

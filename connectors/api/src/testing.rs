@@ -9,9 +9,19 @@ use bytes::Bytes;
 use weir_common::clock::Clock;
 use weir_common::config::S3Config;
 use weir_common::ids::{AttemptId, JobId};
-use weir_dataflow::{OperatorInfo, SlotWaker};
+use weir_dataflow::{OperatorInfo, Result, SlotWaker};
+use weir_proto::transport::Credentials;
+use weir_proto::v1;
 
-use crate::{JobManagers, SinkContext, SourceContext};
+use crate::{JobLookup, JobManagers, SinkContext, SourceContext};
+
+struct NoJobs;
+
+impl JobLookup for NoJobs {
+    fn get(&self, _: &JobId) -> Result<Option<v1::GetJobResponse>> {
+        Ok(None)
+    }
+}
 
 pub fn runtime() -> tokio::runtime::Handle {
     static RUNTIME: OnceLock<tokio::runtime::Runtime> = OnceLock::new();
@@ -68,7 +78,11 @@ pub fn sink_context(schema: SchemaRef, subtask: u32, parallelism: u32) -> SinkCo
         s3: S3Config::default(),
         access: crate::JobAccess::default(),
         job_options: Arc::default(),
-        job_managers: JobManagers::default(),
+        job_managers: JobManagers {
+            addresses: Vec::new(),
+            credentials: Credentials::default(),
+            jobs: Arc::new(NoJobs),
+        },
         runtime: runtime(),
     }
 }
@@ -80,8 +94,8 @@ pub fn options(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         .collect()
 }
 
-pub fn source(connector: &str, pairs: &[(&str, &str)]) -> weir_proto::v1::Source {
-    weir_proto::v1::Source {
+pub fn source(connector: &str, pairs: &[(&str, &str)]) -> v1::Source {
+    v1::Source {
         table: "t".to_owned(),
         connector: connector.to_owned(),
         options: options(pairs),
@@ -89,8 +103,8 @@ pub fn source(connector: &str, pairs: &[(&str, &str)]) -> weir_proto::v1::Source
     }
 }
 
-pub fn sink(connector: &str, pairs: &[(&str, &str)]) -> weir_proto::v1::Sink {
-    weir_proto::v1::Sink {
+pub fn sink(connector: &str, pairs: &[(&str, &str)]) -> v1::Sink {
+    v1::Sink {
         table: "t".to_owned(),
         connector: connector.to_owned(),
         options: options(pairs),

@@ -16,6 +16,7 @@ use super::plan::Plan;
 use super::wiring::{Wiring, WiringInput};
 use crate::attempt::Member;
 use crate::backend::{SnapshotTargets, inline_bytes, open_snapshots};
+use crate::job_lookup::RemoteJobs;
 use crate::node::Node;
 use crate::subtask::RegionKey;
 
@@ -147,6 +148,11 @@ impl Node {
             job_managers: JobManagers {
                 addresses: self.options.config.jobmanagers.clone(),
                 credentials: self.credentials.clone(),
+                jobs: Arc::new(RemoteJobs {
+                    addresses: self.options.config.jobmanagers.clone(),
+                    credentials: self.credentials.clone(),
+                    runtime: self.runtime.clone(),
+                }),
             },
             runtime: self.runtime.clone(),
             graph: weir_operators::defer::for_execution(plan.graph.clone()),

@@ -10,9 +10,9 @@ use tonic::codegen::{Service, http};
 use tonic::server::{Grpc, NamedService, UnaryService};
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
-use weir_client::Client;
 use weir_proto::v1;
 
+use crate::job_lookup;
 use crate::node::Node;
 
 #[derive(Clone)]
@@ -60,14 +60,10 @@ async fn get_job(
     node: Arc<Node>,
     request: v1::GetJobRequest,
 ) -> Result<Response<v1::GetJobResponse>, Status> {
-    let client = Client::new(&node.options.config.jobmanagers, node.credentials.clone());
-    let mut jobs = client
-        .map_err(|error| Status::internal(error.to_string()))?
-        .jobs();
-    let answer = jobs.get_job(request).await;
+    let addresses = &node.options.config.jobmanagers;
+    let answer = job_lookup::get_job(addresses, &node.credentials, request).await;
     // The metadata could redirect the worker to the leader.
     let answer = answer.map_err(|status| Status::new(status.code(), status.message()))?;
-    let answer = answer.into_inner();
     Ok(Response::new(v1::GetJobResponse {
         job: answer.job.map(|job| v1::JobSummary {
             state: job.state,

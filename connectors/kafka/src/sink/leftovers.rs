@@ -5,12 +5,13 @@
 //! records, so the job managers are asked about every transaction of another job.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use weir_connectors_api::JobLookup;
 use weir_dataflow::{Leftovers, Result};
 use weir_proto::v1::JobState;
 
 use super::ids::{self, Ids, Parsed};
-use super::jobs::Jobs;
 use crate::coordinator::Coordinators;
 use crate::topics::Topics;
 
@@ -51,7 +52,7 @@ pub struct Cleaner {
     pub coordinators: Coordinators,
     pub ids: Ids,
     pub topics: Topics,
-    pub jobs: Jobs,
+    pub jobs: Arc<dyn JobLookup>,
 }
 
 impl Cleaner {

@@ -6,7 +6,6 @@ mod batch_limit;
 mod committable;
 mod committer;
 mod ids;
-mod jobs;
 mod leftovers;
 mod oversized;
 mod pool;
@@ -28,7 +27,6 @@ use weir_proto::v1;
 
 use self::committer::KafkaCommitter;
 use self::ids::Ids;
-use self::jobs::Jobs;
 use self::leftovers::Cleaner;
 use self::oversized::Oversized;
 use self::producer::Shared;
@@ -133,10 +131,7 @@ fn committer(
             coordinators: coordinators.clone(),
             ids,
             topics: options.topics.clone(),
-            jobs: Jobs {
-                managers: context.job_managers.clone(),
-                runtime: context.runtime.clone(),
-            },
+            jobs: Arc::clone(&context.job_managers.jobs),
         },
         coordinators,
         ignores_losses: options.ignores_losses,
