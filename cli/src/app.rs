@@ -8,7 +8,6 @@ mod control;
 mod definition;
 mod deploy;
 mod inspect;
-mod json;
 mod local;
 mod notebook;
 mod program;

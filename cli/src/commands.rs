@@ -16,26 +16,12 @@ use crate::jobs::{absolute, state_name};
 use crate::listing::{table, time};
 use crate::terminal::notice;
 
-pub fn summary_json(job: &v1::JobSummary) -> serde_json::Value {
-    serde_json::json!({
-        "job_id": job.job_id,
-        "name": job.name,
-        "state": state_name(job.state()),
-        "attempt": job.attempt,
-        "restarts": job.restarts,
-        "submitted_ms": job.submitted_ms,
-        "ended_ms": job.ended_ms,
-        "error": job.error,
-        "application": job.application,
-    })
-}
-
 pub async fn list(config: &Config, command: ClusterCommand) -> anyhow::Result<()> {
     let client = connect(config, &command.jobmanager)?;
     let jobs = client.list_jobs().await?;
     if command.format == OutputFormat::Json {
         for job in &jobs {
-            writeln!(stdout(), "{}", summary_json(job))?;
+            writeln!(stdout(), "{}", weir_status::job::summary(job))?;
         }
         return Ok(());
     }

@@ -187,7 +187,7 @@ async fn dispatch(
         "hello" => return Ok(json!({ "address": state.embedded_address() })),
         "wait" => {
             let ended = execute::wait_for_end(&state.cluster, request.text("job_id")?);
-            return Ok(crate::commands::summary_json(
+            return Ok(weir_status::job::summary(
                 &peer.departure.guard(ended).await?,
             ));
         }

@@ -1,7 +1,6 @@
 //! `weir status`: one job in detail.
 
 mod findings;
-pub mod json;
 pub mod row_problems;
 mod tables;
 pub mod units;
@@ -21,7 +20,7 @@ pub async fn run(config: &Config, command: JobCommand) -> anyhow::Result<()> {
     let id = client.resolve(&command.job).await?;
     let answer = client.get_job(&id).await?;
     let text = match command.cluster.format == OutputFormat::Json {
-        true => json::status(&answer).to_string(),
+        true => weir_status::job::status(&answer).to_string(),
         false => text(&answer, Stream::Stdout.size().map(|size| size.columns)),
     };
     writeln!(stdout(), "{text}")?;
@@ -58,10 +57,6 @@ pub fn wrap(line: &str, columns: Option<usize>) -> String {
         width += word.width();
     }
     text
-}
-
-fn subtask_state(state: v1::SubtaskState) -> &'static str {
-    state.as_str_name().trim_start_matches("SUBTASK_STATE_")
 }
 
 #[cfg(test)]

@@ -7,10 +7,11 @@ use weir_common::config::Config;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
 use weir_proto::v1::edit_verdict::Kind;
+use weir_status::application as json;
 
 use super::api::Api;
 use super::args::NameArgs;
-use super::{json, text};
+use super::text;
 use crate::args::OutputFormat;
 
 pub fn is_in_progress(operation: &v1::ApplicationOperation) -> bool {

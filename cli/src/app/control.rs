@@ -5,13 +5,14 @@ use std::io::{Write, stdout};
 use serde_json::json;
 use weir_common::config::Config;
 use weir_proto::v1;
+use weir_status::application as json;
 
 use super::api::{Api, request_id};
 use super::args::{
     DeleteArgs, NameArgs, RescaleArgs, RollbackArgs, SnapshotArgs, StartArgs, StopArgs, TagArgs,
 };
+use super::text;
 use super::wait::{Command, has_succeeded};
-use super::{json, text};
 use crate::args::OutputFormat;
 use crate::terminal::notice;
 

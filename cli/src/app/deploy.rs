@@ -7,6 +7,7 @@ use weir_common::config::Config;
 use weir_common::problem::ErrorCode;
 use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
+use weir_status::application as json;
 
 use super::api::{Api, is_not_found, request_id};
 use super::args::DeployArgs;
@@ -14,7 +15,7 @@ use super::definition::Definition;
 use super::notebook::Conversion;
 use super::progress::Progress;
 use super::wait::Command;
-use super::{backfill, json, program, text};
+use super::{backfill, program, text};
 use crate::args::OutputFormat;
 use crate::errors::problem_of;
 use crate::sql::hosted::{Venue, asks_for_hosting};
@@ -69,7 +70,8 @@ pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
     }
     let response = response.map_err(|error| definition.explain(error))?;
     text::warn(&response.warnings);
-    let mut fields = json::deployment(&name, &response, args.dry_run);
+    let fields = json::deployment(&name, &response, args.dry_run);
+    let mut fields = crate::verdict::with_fields(fields, response.verdict.as_ref());
     if let Some(notebook) = definition.notebook() {
         fields["skipped"] = notebook.skipped().clone();
     }

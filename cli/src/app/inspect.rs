@@ -5,10 +5,11 @@ use std::io::{self, Write, stdout};
 use serde_json::Value;
 use weir_common::config::Config;
 use weir_proto::v1;
+use weir_status::application as json;
 
 use super::api::{Api, LONG_POLL};
 use super::args::{LogsArgs, NameArgs};
-use super::{backfill, json, text};
+use super::{backfill, text};
 use crate::args::{ClusterCommand, OutputFormat};
 use crate::terminal::notice;
 

@@ -8,12 +8,13 @@ use serde_json::json;
 use weir_common::config::Config;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status;
+use weir_status::application as json;
 
 use super::api::{Api, is_not_found, request_id};
 use super::args::{DeleteSnapshotArgs, ExportSnapshotArgs, NameArgs, SavepointType};
 use super::progress::Progress;
+use super::text;
 use super::wait::Command;
-use super::{json, text};
 use crate::args::{ClusterCommand, OutputFormat};
 use crate::status::units::bytes;
 use crate::terminal::notice;

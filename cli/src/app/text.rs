@@ -8,9 +8,9 @@ use weir_application::spec::SpecExt;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status};
 use weir_proto::v1::deploy_application_response::Change;
+use weir_status::application::{self as json, condition_name, short, status_name};
 
 use super::backfill;
-use super::json::{self, condition_name, short, status_name};
 use crate::jobs::state_name;
 use crate::listing::{fit, lines, table, time};
 use crate::status::row_problems;

@@ -9,11 +9,12 @@ use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::{Kind, Status};
+use weir_status::application as json;
 
 use super::api::{Api, LONG_POLL, is_not_found};
 use super::args::{NameArgs, WaitArgs};
 use super::progress::Progress;
-use super::{json, text};
+use super::text;
 use crate::args::OutputFormat;
 use crate::errors::{Interrupted, reported};
 use crate::roles::Interrupts;

@@ -1,6 +1,5 @@
 //! Dropped rows and NULL fields, for the status of jobs and applications.
 
-use serde_json::{Value, json};
 use weir_common::clock::Clock;
 use weir_proto::v1;
 use weir_taskmanager::KeptMeters;
@@ -42,18 +41,4 @@ pub fn fields(job: &v1::GetJobResponse) -> Vec<(&'static str, String)> {
     }
     fields.retain(|(_, value)| !value.is_empty());
     fields
-}
-
-pub fn to_json(problem: &v1::RowProblem) -> Value {
-    let example = problem.example.as_ref();
-    json!({
-        "kind": problem.kind().as_str_name().trim_start_matches("KIND_"),
-        "severity": problem.severity().as_str_name().trim_start_matches("SEVERITY_"),
-        "operator": problem.operator, "vertex_id": problem.vertex_id, "column": problem.column,
-        "count": problem.count, "per_second": problem.per_second, "age_ms": problem.age_ms,
-        "event_time_ms": problem.event_time_ms, "dead_lettered": problem.dead_lettered,
-        "cause": problem.cause, "next_step": problem.next_step,
-        "example": example.map(|example| &example.record),
-        "position": example.map(|example| &example.position),
-    })
 }

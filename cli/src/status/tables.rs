@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use comfy_table::Table;
 use weir_proto::v1;
+use weir_status::job::subtask_state;
 
-use super::subtask_state;
 use super::units::{amount, bytes, duration, percent};
 use crate::listing::{fit, lines, table, time};
 

@@ -53,11 +53,7 @@ pub fn status(response: &v1::GetApplicationResponse) -> Value {
     json["spec"] = response.version.as_ref().map(spec).into();
     json["operation"] = response.operation.as_ref().map(operation).into();
     json["progress"] = response.progress.clone().into();
-    json["job"] = response
-        .job
-        .as_ref()
-        .map(crate::status::json::status)
-        .into();
+    json["job"] = response.job.as_ref().map(crate::job::status).into();
     json["latest_snapshot"] = response.latest_snapshot.as_ref().map(snapshot).into();
     json["autoscaling"] = response.autoscaling.clone().into();
     json["now_ms"] = response.now_ms.into();
@@ -138,13 +134,14 @@ pub fn standalone_snapshot(listed: &v1::StandaloneSnapshot) -> Value {
     json
 }
 
+/// Without the fields of the verdict.
 pub fn deployment(name: &str, response: &v1::DeployApplicationResponse, dry_run: bool) -> Value {
     let connection = |connection: &v1::TableConnection| {
         let error = (!connection.error.is_empty()).then_some(&connection.error);
         json!({ "table": connection.table, "error": error })
     };
     let effect = |effect: &v1::StateEffect| json!({ "operator": effect.operator, "action": effect.action, "reason": effect.reason });
-    let fields = json!({
+    json!({
         "name": name,
         "operation": response.operation.as_ref().map(operation),
         "change": short(response.change().as_str_name()),
@@ -154,8 +151,7 @@ pub fn deployment(name: &str, response: &v1::DeployApplicationResponse, dry_run:
         "effects": response.effects.iter().map(effect).collect::<Value>(),
         "warnings": response.warnings,
         "backfill": response.backfill.as_ref().map(|plan| json!({ "sinks": plan.sinks })),
-    });
-    crate::verdict::with_fields(fields, response.verdict.as_ref())
+    })
 }
 
 pub fn log_line(line: &v1::LogLine) -> Value {

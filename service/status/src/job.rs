@@ -6,11 +6,22 @@ use serde_json::{Value, json};
 use weir_common::ids::SubtaskId;
 use weir_proto::v1;
 
-use super::{row_problems, subtask_state};
-use crate::commands::summary_json;
+pub fn summary(job: &v1::JobSummary) -> Value {
+    json!({
+        "job_id": job.job_id,
+        "name": job.name,
+        "state": job.state().as_str_name().trim_start_matches("JOB_STATE_"),
+        "attempt": job.attempt,
+        "restarts": job.restarts,
+        "submitted_ms": job.submitted_ms,
+        "ended_ms": job.ended_ms,
+        "error": job.error,
+        "application": job.application,
+    })
+}
 
 pub fn status(answer: &v1::GetJobResponse) -> Value {
-    let mut json = summary_json(&answer.job.clone().unwrap_or_default());
+    let mut json = summary(&answer.job.clone().unwrap_or_default());
     json["now_ms"] = answer.now_ms.into();
     json["restored_from"] = answer.restored_from.clone().into();
     json["fallbacks"] = answer.fallbacks.into();
@@ -18,11 +29,7 @@ pub fn status(answer: &v1::GetJobResponse) -> Value {
     json["waiting"] = answer.waiting.clone().into();
     json["failure"] = answer.failure.as_ref().map(failure).into();
     json["findings"] = answer.findings.iter().map(finding).collect();
-    json["row_problems"] = answer
-        .row_problems
-        .iter()
-        .map(row_problems::to_json)
-        .collect();
+    json["row_problems"] = answer.row_problems.iter().map(row_problem).collect();
     json["bottleneck"] = answer.bottleneck.as_ref().map(bottleneck).into();
     json["watermarks"] = answer.watermarks.iter().map(watermark).collect();
     json["failed_checkpoints"] = answer.failed_checkpoints.into();
@@ -131,4 +138,22 @@ fn subtask(info: &v1::SubtaskInfo, activity: &BTreeMap<SubtaskId, &v1::SubtaskAc
         "watermark_ms": metrics.watermark_ms, "state_bytes": metrics.state_bytes,
         "memory_bytes": metrics.memory_bytes, "activity": activity,
     })
+}
+
+fn row_problem(problem: &v1::RowProblem) -> Value {
+    let example = problem.example.as_ref();
+    json!({
+        "kind": problem.kind().as_str_name().trim_start_matches("KIND_"),
+        "severity": problem.severity().as_str_name().trim_start_matches("SEVERITY_"),
+        "operator": problem.operator, "vertex_id": problem.vertex_id, "column": problem.column,
+        "count": problem.count, "per_second": problem.per_second, "age_ms": problem.age_ms,
+        "event_time_ms": problem.event_time_ms, "dead_lettered": problem.dead_lettered,
+        "cause": problem.cause, "next_step": problem.next_step,
+        "example": example.map(|example| &example.record),
+        "position": example.map(|example| &example.position),
+    })
+}
+
+pub fn subtask_state(state: v1::SubtaskState) -> &'static str {
+    state.as_str_name().trim_start_matches("SUBTASK_STATE_")
 }
