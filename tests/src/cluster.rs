@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
-use weir_proto::transport::{TlsMaterial, connect};
+use weir_proto::transport::{Credentials, TlsMaterial, connect};
 use weir_proto::v1;
 use weir_proto::v1::job_service_client::JobServiceClient;
 
+use crate::api::Api;
 use crate::eventually::eventually;
 use crate::process::{Process, run, weir, weir_at};
 use crate::tls;
@@ -110,6 +111,13 @@ impl Cluster {
             Duration::from_secs(60),
             || (cluster.registered() >= expected).then_some(()),
         )?;
+        Ok(cluster)
+    }
+
+    /// For client commands to a cluster that runs already. It has no processes.
+    pub fn at(address: String) -> anyhow::Result<Self> {
+        let mut cluster = Self::start(ClusterOptions::default())?;
+        cluster.addresses.push(address);
         Ok(cluster)
     }
 
@@ -420,11 +428,29 @@ impl Cluster {
         self.call("run", &[&[path.as_str()], arguments].concat())
     }
 
-    /// `weir status JOB --format json`
+    /// What `weir status JOB --format json` prints.
     pub fn status(&self, job: &str) -> anyhow::Result<Value> {
-        Ok(serde_json::from_str(
-            &self.call("status", &[job, "--format", "json"])?,
-        )?)
+        self.api()?.job_status(job)
+    }
+
+    /// A gRPC client with the cluster's certificates.
+    pub fn api(&self) -> anyhow::Result<Api> {
+        Ok(Api {
+            addresses: self.addresses.clone(),
+            credentials: Credentials {
+                tls: self.certificates()?,
+                token: None,
+            },
+        })
+    }
+
+    fn certificates(&self) -> anyhow::Result<Option<TlsMaterial>> {
+        let Some(directory) = &self.options.tls else {
+            return Ok(None);
+        };
+        let [ca, certificate, key] =
+            ["ca.pem", "cert.pem", "key.pem"].map(|name| directory.join(name));
+        Ok(Some(TlsMaterial::read(&ca, &certificate, &key, None)?))
     }
 
     /// Waits until a job is in a state; fails at once if it is in another final one.
@@ -461,15 +487,7 @@ impl Cluster {
 
     /// The leader's response to `GetCluster`.
     pub fn describe(&self) -> anyhow::Result<v1::GetClusterResponse> {
-        let tls: Option<TlsMaterial> = match &self.options.tls {
-            Some(tls) => Some(TlsMaterial::read(
-                &tls.join("ca.pem"),
-                &tls.join("cert.pem"),
-                &tls.join("key.pem"),
-                None,
-            )?),
-            None => None,
-        };
+        let tls = self.certificates()?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;

@@ -2,6 +2,7 @@
 //!
 //! Owns: processes, services, data sets and oracles for the tests under `tests/`. Must never know: what is inside of the binary.
 
+pub mod api;
 pub mod aws;
 pub mod cluster;
 pub mod dead_letters;

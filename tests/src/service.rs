@@ -9,7 +9,9 @@ use std::time::Duration;
 use anyhow::Context;
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use weir_proto::transport::Token;
 
+use crate::api::Api;
 use crate::cluster::free_port;
 use crate::eventually::eventually;
 use crate::process::{Process, weir};
@@ -209,10 +211,18 @@ impl Service {
         self.app(&["deploy", &file])
     }
 
-    /// The output of `weir app status --format json`.
+    /// A gRPC client with [`Self::client_token`].
+    pub fn api(&self) -> Api {
+        let token = self.client_token.as_ref();
+        let mut api = Api::at(&self.grpc);
+        api.credentials.token = token.map(|token| Token::fixed(token, "the test").unwrap());
+        api
+    }
+
+    /// What `weir app status --format json` prints.
     #[track_caller]
     pub fn status(&self, name: &str) -> Value {
-        self.app_json(&["status", name])
+        self.api().application_status(name).unwrap()
     }
 
     /// Polls [`Service::status`] until `condition` holds, and returns that status.
@@ -222,11 +232,14 @@ impl Service {
         description: &str,
         condition: impl Fn(&Value) -> bool,
     ) -> anyhow::Result<Value> {
-        let mut last = String::new();
+        let mut last = Value::Null;
         let found = eventually(description, TIMEOUT, || {
-            let output = self.app(&["status", name, "--format", "json"]);
-            last = format!("{}{}", output.out, output.err);
-            serde_json::from_str(&output.out).ok().filter(&condition)
+            match self.api().application_status(name) {
+                Ok(status) if condition(&status) => return Some(status),
+                Ok(status) => last = status,
+                Err(error) => last = error.to_string().into(),
+            }
+            None
         });
         found.with_context(|| format!("the last status of '{name}' was {last}"))
     }

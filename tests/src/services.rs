@@ -1,44 +1,19 @@
-//! Real servers, started by the scripts under `tests/services`; each test has its own, except [`SharedKafka`].
+//! Real servers, started by the scripts under `tests/services`; each test has its own, except a [`Shared`] one.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::cluster::free_port;
 
-/// The port of the broker that `tools/test.sh` starts for a whole test run.
-const SHARED_KAFKA_PORT: &str = "WEIR_SHARED_KAFKA_PORT";
+mod shared;
 
-/// A Kafka broker that other tests use at the same time, so topic names and transactional ID
-/// prefixes must be unique across tests. Outside `make test` it is a broker of the test's own.
-pub struct SharedKafka {
-    address: String,
-    _own: Option<Service>,
-}
-
-impl SharedKafka {
-    pub fn connect() -> anyhow::Result<Self> {
-        if let Ok(port) = std::env::var(SHARED_KAFKA_PORT) {
-            return Ok(Self {
-                address: format!("127.0.0.1:{port}"),
-                _own: None,
-            });
-        }
-        let own = Service::kafka("test")?;
-        Ok(Self {
-            address: own.address(),
-            _own: Some(own),
-        })
-    }
-
-    pub fn address(&self) -> String {
-        self.address.clone()
-    }
-}
+pub use shared::{Shared, SharedKafka};
 
 /// A server that is stopped when it is dropped. Only where a test has failed its data and its log stay.
 pub struct Service {
     script: PathBuf,
     environment: Vec<(String, String)>,
+    log: PathBuf,
     pub port: u16,
 }
 
@@ -62,9 +37,12 @@ impl Service {
         );
         // The script itself stops a server that does not get ready, and names its log, which has to stay.
         run(&script, &environment, "start")?;
+        let directory = std::env::var_os("WEIR_RUN")
+            .map_or_else(|| crate::hosted::cache().join("run"), PathBuf::from);
         Ok(Self {
             script,
             environment,
+            log: directory.join(format!("{name}-{instance}-{port}.log")),
             port,
         })
     }
@@ -224,6 +202,13 @@ impl Service {
         Self::start("ministack", instance, "MINISTACK_PORT", &[])
     }
 
+    /// A job manager and a task manager, with this `taskmanager.memory_bytes` or the default.
+    pub fn cluster(memory_bytes: Option<&str>) -> anyhow::Result<Self> {
+        let environment = shared::cluster_environment(memory_bytes);
+        let more = environment.iter().map(|(key, value)| (*key, &**value));
+        Self::start("cluster", "own", "CLUSTER_PORT", &Vec::from_iter(more))
+    }
+
     /// For clients that want a URL.
     pub fn endpoint(&self) -> String {
         format!("http://{}", self.address())
@@ -314,6 +299,7 @@ mod tests {
             Service {
                 script: script("kafka"),
                 environment: variables.map(|(key, value)| (key.to_owned(), value)).into(),
+                log: log.clone(),
                 port: 0,
             }
         };

@@ -16,8 +16,8 @@ pub(crate) fn scale_timeout(timeout: Duration) -> Duration {
     }
 }
 
-/// The seeds of random faults, from `WEIR_SEEDS`, which `make` derives from the commit. Each is
-/// printed when it is taken.
+/// The seeds of random faults, from `WEIR_SEEDS`, which `make test` derives from the commit and
+/// `make test-full` from the time. Each is printed when it is taken.
 ///
 /// # Panics
 /// If the variable is not a list of numbers.
@@ -33,8 +33,18 @@ pub fn seeds() -> impl Iterator<Item = u64> {
 
 /// Every `step`th item, starting at one that the seed chooses. `make test-full` takes all of them.
 pub fn sample<T>(items: impl IntoIterator<Item = T>, step: usize) -> Vec<T> {
+    every(items, if is_full() { 1 } else { step })
+}
+
+/// Like [`sample`], for the items of a long test. Only `make test-full ALL=1` takes all of them.
+pub fn sample_long<T>(items: impl IntoIterator<Item = T>, step: usize) -> Vec<T> {
+    let takes_all = std::env::var_os("WEIR_TEST_ALL").is_some();
+    every(items, if takes_all { 1 } else { step })
+}
+
+fn every<T>(items: impl IntoIterator<Item = T>, step: usize) -> Vec<T> {
     let items: Vec<T> = items.into_iter().collect();
-    if is_full() || items.is_empty() {
+    if step == 1 || items.is_empty() {
         return items;
     }
     let step = step.min(items.len());

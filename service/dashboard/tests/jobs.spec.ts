@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { Kafka, logLevel, Partitioners } from "kafkajs";
 import { HTML } from "./sql-editor";
 import { expect, test } from "./support/fixtures";
+import { sharedBroker } from "./support/kafka";
 import { countingScript, FAILING_SCRIPT } from "./support/scripts";
 import type { Message, Weir } from "./support/weir";
 
@@ -59,9 +60,7 @@ test("names a bottleneck, and shows its skew and the checkpoints that it delays"
 });
 
 test("names the Kafka partition that holds back the watermark", async ({ page, weir }) => {
-  const port = process.env.WEIR_SHARED_KAFKA_PORT;
-  if (!port) throw new Error("this test needs a broker: run `make test-dashboard`");
-  const broker = `127.0.0.1:${port}`;
+  const broker = sharedBroker();
   const topic = `clicks-${randomUUID().slice(0, 8)}`;
   const kafka = new Kafka({ brokers: [broker], logLevel: logLevel.NOTHING, retry: { retries: 10 } });
   const [admin, producer] = [kafka.admin(), kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })];

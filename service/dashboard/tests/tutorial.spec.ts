@@ -5,11 +5,11 @@ import { promisify } from "node:util";
 import { Kafka, logLevel } from "kafkajs";
 import { Editor } from "./sql-editor";
 import { test as base, expect } from "./support/fixtures";
+import { sharedBroker } from "./support/kafka";
 import { withS3 } from "./support/s3";
 
 const TUTORIAL = readFileSync(new URL("../../../docs/getting-started.md", import.meta.url), "utf8");
 const TOPIC = `shop-sales-${randomUUID().slice(0, 8)}`;
-const BROKER = `127.0.0.1:${process.env.WEIR_SHARED_KAFKA_PORT}`;
 
 const test = base.extend<{ s3Env: NodeJS.ProcessEnv }>({ s3Env: ({}, use) => withS3(use) });
 
@@ -17,12 +17,11 @@ const test = base.extend<{ s3Env: NodeJS.ProcessEnv }>({ s3Env: ({}, use) => wit
 function block(text: string): string {
   const code = TUTORIAL.split(/^```.*\n/m).find((part, index) => index % 2 === 1 && part.includes(text));
   if (!code) throw new Error(`the tutorial has no code block with "${text}"`);
-  return code.replaceAll("127.0.0.1:9092", BROKER).replaceAll("shop-sales", TOPIC);
+  return code.replaceAll("127.0.0.1:9092", sharedBroker()).replaceAll("shop-sales", TOPIC);
 }
 
 test.beforeAll(async () => {
-  if (!process.env.WEIR_SHARED_KAFKA_PORT) throw new Error("this test needs a broker: run `make test-dashboard`");
-  const admin = new Kafka({ brokers: [BROKER], logLevel: logLevel.NOTHING, retry: { retries: 10 } }).admin();
+  const admin = new Kafka({ brokers: [sharedBroker()], logLevel: logLevel.NOTHING, retry: { retries: 10 } }).admin();
   const topics = [{ topic: TOPIC, numPartitions: 1 }];
   await admin.createTopics({ topics, waitForLeaders: false }).finally(() => admin.disconnect());
 });
@@ -46,10 +45,10 @@ test("follows the tutorial from a Kafka topic to S3", async ({ s3Env: env, page,
   await test.step("infer", async () => {
     expectedFailures.push(/InferTable/);
     await editor.button("Infer table").click();
-    await dialog.getByLabel("Source").fill(`kafka://${BROKER}`);
+    await dialog.getByLabel("Source").fill(`kafka://${sharedBroker()}`);
     await editor.button("Infer and insert").click();
     await expect(dialog.getByRole("alert")).toContainText("the source must be", { ignoreCase: true });
-    await dialog.getByLabel("Source").fill(`kafka://${BROKER}/${TOPIC}`);
+    await dialog.getByLabel("Source").fill(`kafka://${sharedBroker()}/${TOPIC}`);
     await dialog.getByLabel("Table name").fill("sales");
     await screenshot("1-infer-dialog");
     await editor.button("Infer and insert").click();

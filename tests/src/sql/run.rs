@@ -6,26 +6,21 @@ use std::fmt;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context;
-use tokio::runtime::Runtime;
-use tonic::transport::Channel;
-use weir_proto::transport::connect;
 use weir_proto::v1;
-use weir_proto::v1::job_service_client::JobServiceClient;
 
 use super::case::{Case, Expected};
 use super::feed::{self, Portion};
 use super::fold::Rows;
-use crate::cluster::{Cluster, ClusterOptions};
+use crate::cluster::Cluster;
 use crate::eventually::eventually;
+use crate::services::{Service, Shared};
 use crate::tier;
 
 /// No case works for longer, also on a machine that does much else.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Enough for all runs of a case at once.
-const SLOTS: u32 = 16;
 
 /// How a case is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,12 +69,23 @@ pub fn modes(case: &Case) -> Vec<Mode> {
     modes
 }
 
+/// Whether a case expects an error, and `plan` returns that error for its script.
+pub fn is_refused_by(case: &Case, plan: impl FnOnce(&str) -> Option<String>) -> bool {
+    let Expected::Error(parts) = &case.expected else {
+        return false;
+    };
+    // Planning reads no input.
+    let folder = Path::new("/nonexistent");
+    let script = Place { case, folder }.script(Portion::All, "");
+    plan(&script.text).is_some_and(|message| script.error_difference(&message, parts).is_empty())
+}
+
 /// The cluster that cases run on.
 pub struct Runner {
+    server: Shared,
+    /// Other cases may have caused these.
+    earlier_panics: usize,
     cluster: Cluster,
-    /// Polling through the command line would cost more than the cases themselves.
-    jobs: JobServiceClient<Channel>,
-    runtime: Runtime,
 }
 
 /// What the client said.
@@ -90,38 +96,30 @@ struct Answer {
 }
 
 impl Runner {
-    /// Starts the cluster.
-    pub fn start() -> anyhow::Result<Self> {
-        Self::with_memory(None)
+    /// Uses the cluster that all cases share.
+    pub fn shared() -> anyhow::Result<Self> {
+        Self::on(Shared::cluster()?)
     }
 
-    /// Starts the cluster with this `taskmanager.memory_bytes`, or the default.
-    pub fn with_memory(memory: Option<String>) -> anyhow::Result<Self> {
-        let memory = memory.map(|bytes| ("taskmanager.memory_bytes".into(), bytes));
-        let options = ClusterOptions {
-            job_managers: 1,
-            task_managers: 1,
-            slots: SLOTS,
-            // A task manager tells with it how many rows were read.
-            job_manager_conf: vec![("jobmanager.heartbeat_interval_ms".into(), "20".into())],
-            task_manager_conf: memory.into_iter().collect(),
-            ..ClusterOptions::default()
-        };
-        let cluster = Cluster::start(options)?;
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
-        let channel = runtime.block_on(async { connect(&cluster.addresses[0], None) })?;
+    /// Starts a cluster with this `taskmanager.memory_bytes`.
+    pub fn with_memory(bytes: &str) -> anyhow::Result<Self> {
+        Self::on(Service::cluster(Some(bytes))?.into())
+    }
+
+    fn on(server: Shared) -> anyhow::Result<Self> {
         Ok(Self {
-            cluster,
-            jobs: JobServiceClient::new(channel),
-            runtime,
+            earlier_panics: panics(&server.log_text()).len(),
+            cluster: Cluster::at(server.address())?,
+            server,
         })
     }
 
-    /// Whether a thread of the cluster has panicked.
-    pub fn has_panicked(&self) -> bool {
-        self.cluster.logs_contain("panicked")
+    /// Fails if a thread of the cluster has panicked since this runner was created.
+    #[track_caller]
+    pub fn assert_no_panic(&self) {
+        let log = self.server.log_text();
+        let new = Vec::from_iter(panics(&log).into_iter().skip(self.earlier_panics));
+        assert!(new.is_empty(), "the cluster has panicked: {new:#?}");
     }
 
     /// Runs a case in a mode; says what is not as it must be.
@@ -166,11 +164,7 @@ impl Runner {
         let script = place.script(Portion::All, "");
         let answer = self.client(place, &script.text, 1)?.end()?;
         anyhow::ensure!(!answer.succeeded, "it succeeds, with\n{}", answer.out);
-        let message = with_lines_from(&answer.err, script.header_lines);
-        let missing = parts.iter().find(|part| !message.contains(part.as_str()));
-        Ok(missing.map_or_else(String::new, |part| {
-            format!("  not in the message: {part}\n  the message: {message}\n")
-        }))
+        Ok(script.error_difference(&answer.err, parts))
     }
 
     fn restored(&self, place: &Place<'_>, before: u32, after: u32) -> anyhow::Result<String> {
@@ -217,21 +211,13 @@ impl Runner {
 
     /// Id of the job of this name that runs.
     fn running(&self, name: &str) -> Option<String> {
-        let mut client = self.jobs.clone();
-        let listed = self
-            .runtime
-            .block_on(client.list_jobs(v1::ListJobsRequest {}));
-        let mut jobs = listed.ok()?.into_inner().jobs.into_iter();
+        let mut jobs = self.cluster.api().ok()?.jobs().ok()?.into_iter();
         let job = jobs.find(|job| job.name == name && job.state() == v1::JobState::Running)?;
         Some(job.job_id)
     }
 
     fn subtasks(&self, job_id: String) -> Option<Vec<v1::SubtaskInfo>> {
-        let mut client = self.jobs.clone();
-        let job = self
-            .runtime
-            .block_on(client.get_job(v1::GetJobRequest { job_id }));
-        Some(job.ok()?.into_inner().subtasks)
+        Some(self.cluster.api().ok()?.job(&job_id).ok()?.subtasks)
     }
 
     fn client(&self, place: &Place<'_>, script: &str, parallelism: u32) -> anyhow::Result<Client> {
@@ -252,6 +238,12 @@ impl Runner {
             err: file("err"),
         })
     }
+}
+
+fn panics(log: &str) -> Vec<&str> {
+    log.lines()
+        .filter(|line| line.contains("panicked"))
+        .collect()
 }
 
 /// The number of source operators that read a table, and the rows that they have read in total.
@@ -348,6 +340,17 @@ struct Script {
     header_lines: usize,
 }
 
+impl Script {
+    /// Empty if the error message has all these parts.
+    fn error_difference(&self, message: &str, parts: &[String]) -> String {
+        let message = with_lines_from(message, self.header_lines);
+        let missing = parts.iter().find(|part| !message.contains(part.as_str()));
+        missing.map_or_else(String::new, |part| {
+            format!("  not in the message: {part}\n  the message: {message}\n")
+        })
+    }
+}
+
 impl Place<'_> {
     /// Writes the tables' files; how many rows the first file of each table has.
     fn write(&self, portion: Portion) -> anyhow::Result<Vec<(String, u64)>> {
@@ -398,16 +401,9 @@ impl Client {
 
     /// Waits for its end.
     fn end(mut self) -> anyhow::Result<Answer> {
-        let deadline = Instant::now() + TIMEOUT;
-        let status = loop {
-            if let Some(status) = self.child.try_wait()? {
-                break status;
-            }
-            if Instant::now() > deadline {
-                anyhow::bail!("the query has not ended within {TIMEOUT:?}");
-            }
-            std::thread::sleep(Duration::from_millis(5));
-        };
+        let status = eventually("the query ends", TIMEOUT, || {
+            self.child.try_wait().transpose()
+        })??;
         Ok(Answer {
             succeeded: status.success(),
             out: std::fs::read_to_string(&self.out)?,

@@ -2,13 +2,19 @@
 //!
 //! Each case runs at several parallelisms, and with a restore in the middle. `make test` samples these runs.
 
+use weir_connectors::CONNECTORS;
+use weir_sql::{Session, SessionDefaults, parse_script};
 use weir_tests::sql::case::read_named;
-use weir_tests::sql::run::{Runner, modes};
+use weir_tests::sql::run::{Runner, is_refused_by, modes};
 use weir_tests::tier;
 
 fn check(name: &str) {
     let case = &read_named(name).unwrap();
-    let runner = &Runner::start().unwrap();
+    // The full tier also checks how the CLI prints these errors.
+    if !tier::is_full() && is_refused_by(case, planning_error) {
+        return;
+    }
+    let runner = &Runner::shared().unwrap();
     let mut modes = modes(case);
     // Otherwise one seed would restore all cases, and the next seed none.
     let offset = name.len() % modes.len();
@@ -21,8 +27,18 @@ fn check(name: &str) {
         let results = runs.into_iter().map(|run| run.join().unwrap());
         results.filter_map(Result::err).collect()
     });
-    assert!(!runner.has_panicked(), "a cluster thread panicked");
+    runner.assert_no_panic();
     assert!(failures.is_empty(), "{}", failures.concat());
+}
+
+/// Plans a script in this process, and returns its first error as the CLI prints it.
+fn planning_error(script: &str) -> Option<String> {
+    let mut session = Session::new(SessionDefaults::new(CONNECTORS)).unwrap();
+    let planned = parse_script(script).and_then(|statements| {
+        let mut statements = statements.iter();
+        statements.try_for_each(|statement| session.execute(statement).map(drop))
+    });
+    planned.err().map(|error| format!("error: {error}"))
 }
 
 // Unlike a function, a macro is in scope in all generated modules.

@@ -7,7 +7,7 @@ use weir_tests::tier;
 /// Runs each case of a directory in its last mode, which has a restore unless the case rules that out.
 /// `make test` runs every eighth case, and which ones depends on the commit.
 fn check(group: &str) {
-    let runner = Runner::with_memory(Some("1".to_owned())).unwrap();
+    let runner = Runner::with_memory("1").unwrap();
     let entries = std::fs::read_dir(folder().join(group)).unwrap();
     let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|ending| ending == "test"));
@@ -19,7 +19,7 @@ fn check(group: &str) {
         let case = read_named(&name).unwrap();
         failures.extend(runner.check(&case, modes(&case).pop().unwrap()).err());
     }
-    assert!(!runner.has_panicked(), "a cluster thread panicked");
+    runner.assert_no_panic();
     assert!(failures.is_empty(), "{failures}");
 }
 
