@@ -1,5 +1,6 @@
 //! End-to-end tests, in one binary to save link time.
 
+mod architecture;
 mod availability;
 mod compatibility;
 mod conformance;

@@ -1,0 +1,202 @@
+//! The dependencies between crates follow ARCHITECTURE.md.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde::Deserialize;
+use weir_tests::hosted::{repository, succeed};
+
+/// The planner and the managers.
+const CORE: [&str; 4] = [
+    "weir-sql",
+    "weir-session",
+    "weir-jobmanager",
+    "weir-taskmanager",
+];
+
+#[derive(Deserialize)]
+struct Workspace {
+    workspace_root: PathBuf,
+    packages: Vec<Package>,
+}
+
+#[derive(Deserialize)]
+struct Package {
+    name: String,
+    manifest_path: PathBuf,
+    dependencies: Vec<Dependency>,
+    targets: Vec<Target>,
+}
+
+#[derive(Deserialize)]
+struct Dependency {
+    name: String,
+    /// `dev` or `build`, unless it is a normal dependency.
+    kind: Option<String>,
+    /// Only Weir's crates have one.
+    path: Option<PathBuf>,
+}
+
+#[derive(Deserialize)]
+struct Target {
+    kind: Vec<String>,
+}
+
+impl Workspace {
+    fn read() -> Self {
+        let mut cargo = Command::new(env!("CARGO"));
+        cargo.current_dir(repository());
+        cargo.args(["metadata", "--offline", "--no-deps", "--format-version=1"]);
+        serde_json::from_str(&succeed(&mut cargo)).unwrap()
+    }
+
+    fn package(&self, name: &str) -> &Package {
+        let found = self.packages.iter().find(|package| package.name == name);
+        found.unwrap_or_else(|| panic!("the workspace has no crate {name}"))
+    }
+
+    fn directory<'a>(&self, package: &'a Package) -> &'a str {
+        let directory = package.manifest_path.parent().unwrap();
+        let relative = directory.strip_prefix(&self.workspace_root).unwrap();
+        relative.to_str().unwrap()
+    }
+
+    /// These crates and all that they depend on, directly or not.
+    fn with_dependencies<'a>(&'a self, names: impl Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
+        let (mut found, mut pending) = (BTreeSet::new(), Vec::from_iter(names));
+        while let Some(name) = pending.pop() {
+            if found.insert(name) {
+                pending.extend(self.package(name).dependencies());
+            }
+        }
+        found
+    }
+}
+
+impl Package {
+    /// Weir's crates, including those that only the tests use.
+    fn test_dependencies(&self) -> impl Iterator<Item = &Dependency> {
+        let dependencies = self.dependencies.iter();
+        dependencies.filter(|dependency| dependency.path.is_some())
+    }
+
+    fn dependencies(&self) -> impl Iterator<Item = &str> {
+        self.test_dependencies()
+            .filter(|dependency| dependency.kind.as_deref() != Some("dev"))
+            .map(|dependency| dependency.name.as_str())
+    }
+}
+
+/// The first cells of the table of crates in a page.
+fn crate_cells(page: &str) -> Vec<String> {
+    let text = std::fs::read_to_string(repository().join(page)).unwrap();
+    let table = text.lines().skip_while(|row| !row.starts_with("| Crate |"));
+    let rows = table.skip(2).take_while(|row| row.starts_with('|'));
+    rows.map(|row| row.split('|').nth(1).unwrap().trim().to_owned())
+        .collect()
+}
+
+fn code_spans(cell: &str) -> impl Iterator<Item = &str> {
+    cell.split('`').skip(1).step_by(2)
+}
+
+/// The directories of the crates, in their documented order.
+fn documented_order() -> Vec<String> {
+    let mut order = Vec::new();
+    for cell in crate_cells("ARCHITECTURE.md") {
+        if cell.contains("Other crates in `connectors`") {
+            let cells = crate_cells("connectors/README.md");
+            let names = cells.iter().flat_map(|cell| code_spans(cell));
+            let others = names.filter(|name| *name != "api");
+            order.extend(others.map(|name| format!("connectors/{name}")));
+        } else {
+            order.extend(code_spans(&cell).map(str::to_owned));
+        }
+    }
+    order
+}
+
+/// What breaks the rule that each part is listed, and depends only on parts before it.
+fn violations(order: &[String], dependencies: &BTreeMap<&str, Vec<&str>>) -> Vec<String> {
+    let position = |name: &str| order.iter().position(|listed| listed == name);
+    let unknown = order
+        .iter()
+        .filter(|name| !dependencies.contains_key(name.as_str()));
+    let mut violations = Vec::from_iter(unknown.map(|name| format!("{name} does not exist")));
+    for (name, used) in dependencies {
+        let Some(own) = position(name) else {
+            violations.push(format!("{name} is not listed"));
+            continue;
+        };
+        let later = used
+            .iter()
+            .filter(|other| position(other).is_none_or(|theirs| theirs > own));
+        violations.extend(later.map(|other| format!("{name} depends on {other}")));
+    }
+    violations
+}
+
+#[test]
+fn a_crate_depends_only_on_crates_above_it() {
+    let workspace = Workspace::read();
+    let mut dependencies = BTreeMap::new();
+    for package in &workspace.packages {
+        let directory = workspace.directory(package);
+        if !Path::new(directory).iter().any(|part| part == "tests") {
+            let used = package.dependencies().map(|name| workspace.package(name));
+            let used = used.map(|other| workspace.directory(other));
+            dependencies.insert(directory, used.collect());
+        }
+    }
+    let violations = violations(&documented_order(), &dependencies);
+    assert!(
+        violations.is_empty(),
+        "see ARCHITECTURE.md: {violations:#?}"
+    );
+}
+
+#[test]
+fn every_kind_of_violation_is_reported() {
+    let order = ["low", "high", "removed"].map(str::to_owned);
+    let dependencies = BTreeMap::from([
+        ("low", vec!["high"]),
+        ("high", vec!["low", "new"]),
+        ("new", vec![]),
+    ]);
+    let expected = [
+        "removed does not exist",
+        "high depends on new",
+        "low depends on high",
+        "new is not listed",
+    ];
+    assert_eq!(violations(&order, &dependencies), expected);
+}
+
+#[test]
+fn an_edit_to_a_connector_recompiles_neither_the_planner_nor_a_manager() {
+    let workspace = Workspace::read();
+    let mut connectors = workspace.with_dependencies(CORE.into_iter());
+    connectors.retain(|name| name.starts_with("weir-connectors"));
+    let advice = "use weir-connectors-api, and pass a ConnectorRegistry";
+    assert_eq!(connectors, ["weir-connectors-api"].into(), "{advice}");
+
+    // Their unit tests use a few real connectors.
+    let for_tests = CORE
+        .iter()
+        .flat_map(|name| workspace.package(name).test_dependencies())
+        .map(|dependency| dependency.name.as_str());
+    let for_tests = workspace.with_dependencies(for_tests);
+    assert!(!for_tests.contains("weir-connectors-kafka"), "{advice}");
+}
+
+/// Otherwise `cargo install --git` would need the package's name. Other programs are examples.
+#[test]
+fn only_one_package_has_a_binary() {
+    let workspace = Workspace::read();
+    let is_binary = |target: &Target| target.kind == ["bin"];
+    let packages = workspace.packages.iter();
+    let with_binary = packages.filter(|package| package.targets.iter().any(is_binary));
+    let names = Vec::from_iter(with_binary.map(|package| package.name.as_str()));
+    assert_eq!(names, ["weir"]);
+}
