@@ -11,6 +11,8 @@ use weir_tests::eventually::eventually;
 use weir_tests::said::{sql, weir_says};
 use weir_tests::services::Service;
 
+use super::kill::Numbers;
+
 const ROWS: u64 = 8_000;
 const SHOPS: u64 = 300;
 
@@ -75,12 +77,13 @@ fn the_table_is_the_result_over_partial_failures_throttling_lost_answers_and_kil
         ..ClusterOptions::default()
     };
     let mut cluster = Cluster::start(options).unwrap();
+    let numbers = Numbers::new(ROWS, 1000);
+    let input = numbers.options();
     let script = format!(
         "SET 'execution.checkpointing.interval' = '500 ms';
          SET 'execution.checkpointing.dir' = 'file://{}/checkpoints';
          CREATE TABLE orders (id BIGINT)
-         WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '{ROWS}',
-               'rows-per-second' = '1000');
+         WITH ({input});
          CREATE TABLE totals (shop BIGINT, n BIGINT, total BIGINT, PRIMARY KEY (shop) NOT ENFORCED)
          WITH ('connector' = 'dynamodb', 'table-name' = 'totals', {});
          INSERT INTO totals SELECT MOD(id, {SHOPS}), COUNT(*), SUM(id) FROM orders GROUP BY MOD(id, {SHOPS})
@@ -88,15 +91,7 @@ fn the_table_is_the_result_over_partial_failures_throttling_lost_answers_and_kil
         cluster.dir.path().display(),
         access(&front.endpoint)
     );
-    let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
-    cluster
-        .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
-        .unwrap();
-    cluster.kill_task_manager(0);
-    cluster.start_task_manager(0).unwrap();
-    let status = cluster
-        .wait_for_state(&job, "FINISHED", Duration::from_secs(120))
-        .unwrap();
+    let status = numbers.run_across_a_kill(&mut cluster, &script);
     assert_eq!(status["restarts"], 1, "{status}");
     let injected = front.injected();
     for kind in [

@@ -1,12 +1,13 @@
 //! INSERT OVERWRITE replaces a table, or the partitions that get new rows.
 
 use std::path::Path;
-use std::time::Duration;
 
 use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::process::weir;
 use weir_tests::said::{Said, said};
 use weir_tests::services::Service;
+
+use super::kill::{Numbers, WAIT};
 
 const BATCH: &str = "SET 'execution.runtime-mode' = 'batch';";
 
@@ -194,23 +195,16 @@ fn a_restarted_job_does_not_read_what_it_appended_to_its_input() {
     let root = directory.path().to_str().unwrap();
     let tables = tables(root, "");
     sql(&format!("{tables} INSERT INTO t VALUES (-1);")).fine();
+    let numbers = Numbers::new(2000, 1000);
+    let input = numbers.options();
     let script = format!(
         "{tables} SET 'execution.runtime-mode' = 'streaming';
          SET 'execution.checkpointing.interval' = '300 ms';
          SET 'execution.checkpointing.dir' = 'file://{root}/checkpoints';
-         CREATE TABLE n (id INT) WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence',
-           'fields.id.start' = '1', 'fields.id.end' = '2000', 'rows-per-second' = '500');
+         CREATE TABLE n (id INT) WITH ({input});
          INSERT INTO t SELECT id FROM t UNION ALL SELECT id FROM n;"
     );
-    let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
-    let patience = Duration::from_secs(90);
-    for _ in 0..2 {
-        let checkpoint = cluster.wait_for_checkpoint_after_now(&job, patience);
-        checkpoint.unwrap();
-    }
-    cluster.kill_task_manager(0);
-    cluster.start_task_manager(0).unwrap();
-    cluster.wait_for_state(&job, "FINISHED", patience).unwrap();
+    numbers.run_across_a_kill(&mut cluster, &script);
     let summary = format!("{tables} SELECT COUNT(*) AS n, COUNT(DISTINCT id) AS d FROM t;");
     assert_eq!(sql(&summary).fine(), "n,d\n2002,2001\n");
 }
@@ -228,24 +222,22 @@ fn a_job_that_loses_a_task_manager_replaces_its_own_input_once() {
     let root = directory.path().to_str().unwrap();
     let tables = tables(root, "");
     sql(&format!("{tables} INSERT INTO t VALUES (-2), (-1);")).fine();
+    let numbers = Numbers::new(4000, 1000);
+    let input = numbers.options();
     let script = format!(
         "{tables} SET 'execution.checkpointing.interval' = '300 ms';
          SET 'execution.checkpointing.dir' = 'file://{root}/checkpoints';
-         CREATE TABLE n (id INT) WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence',
-           'fields.id.start' = '1', 'fields.id.end' = '4000', 'rows-per-second' = '500');
+         CREATE TABLE n (id INT) WITH ({input});
          INSERT OVERWRITE t SELECT id * 10 FROM t UNION ALL SELECT id FROM n;"
     );
     let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
-    let patience = Duration::from_secs(90);
-    for _ in 0..2 {
-        let checkpoint = cluster.wait_for_checkpoint_after_now(&job, patience);
-        checkpoint.unwrap();
-    }
-    cluster.kill_task_manager(0);
     let summary = format!("{tables} SELECT COUNT(*) AS n, SUM(id) AS s FROM t;");
-    assert_eq!(sql(&summary).fine(), "n,s\n2,-3\n");
-    cluster.start_task_manager(0).unwrap();
-    cluster.wait_for_state(&job, "FINISHED", patience).unwrap();
+    numbers.send_around(&mut cluster, &job, |cluster| {
+        cluster.kill_task_manager(0);
+        assert_eq!(sql(&summary).fine(), "n,s\n2,-3\n");
+        cluster.start_task_manager(0).unwrap();
+    });
+    cluster.wait_for_state(&job, "FINISHED", WAIT).unwrap();
     let sum = 4000 * 4001 / 2 - 30;
     assert_eq!(sql(&summary).fine(), format!("n,s\n4002,{sum}\n"));
     assert_eq!(hidden_files(&directory.path().join("t")), 0);

@@ -9,7 +9,7 @@ use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::said::sql;
 use weir_tests::services::Service;
 
-use super::kill::finish_across_a_kill;
+use super::kill::Numbers;
 
 const ROWS: u64 = 3_000;
 
@@ -48,19 +48,21 @@ fn nothing_is_lost_over_partial_failures_throttling_lost_answers_and_kill_9() {
         ..ClusterOptions::default()
     };
     let mut cluster = Cluster::start(options).unwrap();
+    let numbers = Numbers::new(ROWS, 500);
+    let input = numbers.options();
     let script = format!(
         "SET 'execution.checkpointing.interval' = '500 ms';
          SET 'execution.checkpointing.dir' = 'file://{}/checkpoints';
          CREATE TABLE numbers (id BIGINT)
-         WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '{ROWS}',
-               'rows-per-second' = '$RATE');
+         WITH ({input});
          CREATE TABLE events (id BIGINT, name STRING)
          WITH ('connector' = 'firehose', 'delivery-stream' = 'events', 'format' = 'json', 'sink.record-delimiter' = '\\n', {});
          INSERT INTO events SELECT id, 'n' || CAST(id AS STRING) FROM numbers;",
         cluster.dir.path().display(),
         access(&front.endpoint)
     );
-    finish_across_a_kill(&mut cluster, &script, ROWS, 500);
+    let status = numbers.run_across_a_kill(&mut cluster, &script);
+    assert_eq!(status["restarts"], 1, "{status}");
     let mut seen: BTreeMap<u64, u64> = BTreeMap::new();
     for object in bucket.read_all("events").unwrap() {
         for line in object.split_terminator('\n') {

@@ -12,7 +12,7 @@ use weir_tests::process::run;
 use weir_tests::said::{Said, sql, weir_says};
 use weir_tests::services::Service;
 
-use super::kill::finish_across_a_kill;
+use super::kill::Numbers;
 
 /// A database, and what the tests need to say in its own words.
 struct Database {
@@ -221,7 +221,7 @@ fn mistakes_are_told(database: &Database) {
     sql(&script("narrow", "a INT", &wrong)).refuses(&["cannot connect to", "weir"]);
 }
 
-/// 2,000 rows over a kill -9 of the task manager that writes them.
+/// 20,000 rows over a kill -9 of the task manager that writes them.
 fn kill_9_leaves_the_table_exact(database: &Database) {
     database.run("CREATE TABLE shops (shop BIGINT PRIMARY KEY, n BIGINT, total BIGINT)");
     let options = ClusterOptions {
@@ -232,19 +232,20 @@ fn kill_9_leaves_the_table_exact(database: &Database) {
     };
     let mut cluster = Cluster::start(options).unwrap();
     let checkpoints = format!("file://{}/checkpoints", cluster.dir.path().display());
+    let numbers = Numbers::new(20_000, 5000);
+    let input = numbers.options();
     let script = format!(
         "SET 'execution.checkpointing.interval' = '300 ms';
          SET 'execution.checkpointing.dir' = '{checkpoints}';
-         CREATE TABLE orders (id BIGINT) WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1',
-           'fields.id.end' = '2000', 'rows-per-second' = '$RATE');
+         CREATE TABLE orders (id BIGINT) WITH ({input});
          CREATE TABLE shops (shop BIGINT, n BIGINT, total BIGINT, PRIMARY KEY (shop) NOT ENFORCED) {};
          INSERT INTO shops SELECT MOD(id, 100), COUNT(*), SUM(id) FROM orders GROUP BY MOD(id, 100);",
         database.with("shops", "")
     );
-    finish_across_a_kill(&mut cluster, &script, 2000, 5000);
+    numbers.run_across_a_kill(&mut cluster, &script);
     let sums = database.run("SELECT COUNT(*), MIN(n), MAX(n), SUM(total) FROM shops");
     let sums: Vec<&str> = sums.trim().split(['|', '\t']).collect();
-    assert_eq!(sums, ["100", "20", "20", "2001000"]);
+    assert_eq!(sums, ["100", "200", "200", "200010000"]);
 }
 
 fn holds(database: &Database) {

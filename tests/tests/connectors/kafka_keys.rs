@@ -11,19 +11,20 @@ use weir_tests::rows::{fold_debezium, read_lines};
 use weir_tests::said::sql;
 use weir_tests::services::SharedKafka;
 
+use super::kill::Numbers;
+
 const ROWS: u64 = 40_000;
 const SHOPS: u64 = 49;
 const PARTITIONS: i32 = 3;
 const TOPIC: &str = "keyed-totals";
 
-fn script(brokers: &str, checkpoints: &str) -> String {
+fn script(input: &str, brokers: &str, checkpoints: &str) -> String {
     format!(
         "SET 'pipeline.name' = 'totals';
          SET 'execution.checkpointing.interval' = '300 ms';
          SET 'execution.checkpointing.dir' = '{checkpoints}';
          CREATE TABLE orders (id BIGINT)
-         WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '{ROWS}',
-               'rows-per-second' = '5000');
+         WITH ({input});
          CREATE TABLE totals (shop BIGINT, n BIGINT, total BIGINT, PRIMARY KEY (shop) NOT ENFORCED)
          WITH ('connector' = 'upsert-kafka', 'topic' = '{TOPIC}', 'properties.bootstrap.servers' = '{brokers}',
                'key.format' = 'json', 'value.format' = 'json', 'value.fields-include' = 'EXCEPT_KEY',
@@ -121,17 +122,9 @@ fn updates_by_key_are_exact_over_kill_9_and_are_read_back_with_their_keys() {
     };
     let mut cluster = Cluster::start(options).unwrap();
     let checkpoints = format!("file://{}/checkpoints", cluster.dir.path().display());
-    let job = cluster
-        .submit(&script(&brokers, &checkpoints), &["--parallelism", "2"])
-        .unwrap();
-    cluster
-        .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
-        .unwrap();
-    cluster.kill_task_manager(0);
-    cluster.start_task_manager(0).unwrap();
-    let status = cluster
-        .wait_for_state(&job, "FINISHED", Duration::from_secs(120))
-        .unwrap();
+    let numbers = Numbers::new(ROWS, 5000);
+    let script = script(&numbers.options(), &brokers, &checkpoints);
+    let status = numbers.run_across_a_kill(&mut cluster, &script);
     assert_eq!(status["restarts"], 1, "{status}");
 
     let records = read_records(&brokers, TOPIC, PARTITIONS, Duration::from_secs(30)).unwrap();

@@ -1,45 +1,96 @@
-//! A kill in the middle of a bounded job.
+//! A kill in the middle of a bounded job, whose input the test holds open.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use serde_json::Value;
 use weir_tests::cluster::Cluster;
 use weir_tests::eventually::eventually;
+use weir_tests::kafka::{create_topic, produce};
+use weir_tests::services::SharedKafka;
 
-const WAIT: Duration = Duration::from_secs(120);
+pub const WAIT: Duration = Duration::from_secs(180);
+const PARTITIONS: u64 = 2;
+const BATCHES_PER_SECOND: u64 = 50;
 
-/// Runs a script at parallelism 2 to its end, and kills the first task manager after a checkpoint.
-///
-/// The script generates `rows` rows at `$RATE` per second. Until the job has recovered, the input
-/// is too slow to end within a wait. It then continues from a savepoint at `rate`.
-pub fn finish_across_a_kill(cluster: &mut Cluster, script: &str, rows: u64, rate: u64) {
-    let at = |rate: u64| script.replace("$RATE", &rate.to_string());
-    let slow = at(rows / WAIT.as_secs());
-    let job = cluster.submit(&slow, &["--parallelism", "2"]).unwrap();
-    // Otherwise the checkpoint could be one from before the first row.
-    eventually("a row is read", WAIT, || {
-        let status = cluster.status(&job).ok()?;
-        let mut subtasks = status["subtasks"].as_array()?.iter();
-        let has_read = subtasks.any(|subtask| subtask["records_in"].as_u64() > Some(0));
-        has_read.then_some(())
-    })
-    .unwrap();
-    cluster.wait_for_checkpoint_after_now(&job, WAIT).unwrap();
-    cluster.kill_task_manager(0);
-    cluster.start_task_manager(0).unwrap();
-    let recovered = eventually("the job recovers", WAIT, || {
-        let status = cluster.status(&job).ok()?;
-        (status["restarts"] != 0 && status["state"] == "RUNNING").then_some(status)
-    })
-    .unwrap();
-    assert_eq!(recovered["restarts"], 1, "{recovered}");
-    cluster.wait_for_checkpoint_after_now(&job, WAIT).unwrap();
+/// The numbers from 1 to `rows` in a topic. A job that reads them cannot finish before the last is sent.
+pub struct Numbers {
+    kafka: SharedKafka,
+    topic: String,
+    rows: u64,
+    rows_per_second: u64,
+}
 
-    let target = cluster.dir.path().join("savepoints").display().to_string();
-    let savepoint = cluster
-        .call("stop", &[&job, "--savepoint", &target])
-        .unwrap();
-    let arguments = ["--parallelism", "2", "--from-savepoint", &savepoint];
-    let job = cluster.submit(&at(rate), &arguments).unwrap();
-    let status = cluster.wait_for_state(&job, "FINISHED", WAIT).unwrap();
-    assert_eq!(status["restarts"], 0, "{status}");
+impl Numbers {
+    pub fn new(rows: u64, rows_per_second: u64) -> Self {
+        assert_eq!(rows % (2 * PARTITIONS), 0, "each half fills all partitions");
+        let kafka = SharedKafka::connect().unwrap();
+        let topic = format!("numbers-{}", rand::random::<u64>());
+        create_topic(&kafka.address(), &topic, PARTITIONS as i32).unwrap();
+        Self {
+            kafka,
+            topic,
+            rows,
+            rows_per_second,
+        }
+    }
+
+    /// The options of a table with one column.
+    pub fn options(&self) -> String {
+        let (brokers, end) = (self.kafka.address(), self.rows / PARTITIONS);
+        format!(
+            "'connector' = 'kafka', 'topic' = '{}', 'properties.bootstrap.servers' = '{brokers}', 'format' = 'csv',
+             'scan.startup.mode' = 'earliest-offset', 'scan.bounded.mode' = 'specific-offsets',
+             'scan.bounded.specific-offsets' = 'partition:0,offset:{end};partition:1,offset:{end}'",
+            self.topic
+        )
+    }
+
+    /// Sends the first half while `fault` runs, and the second half afterwards. The fault begins
+    /// when the job has read a row and completed a checkpoint since.
+    pub fn send_around(&self, cluster: &mut Cluster, job: &str, fault: impl FnOnce(&mut Cluster)) {
+        cluster.wait_for_state(job, "RUNNING", WAIT).unwrap();
+        let half = self.rows / 2;
+        std::thread::scope(|scope| {
+            scope.spawn(|| self.send(1..=half));
+            eventually("a row is read", WAIT, || {
+                let status = cluster.status(job).ok()?;
+                let mut subtasks = status["subtasks"].as_array()?.iter();
+                subtasks
+                    .find(|subtask| subtask["records_in"].as_u64() > Some(0))
+                    .cloned()
+            })
+            .unwrap();
+            cluster.wait_for_checkpoint_after_now(job, WAIT).unwrap();
+            fault(cluster);
+        });
+        self.send(half + 1..=self.rows);
+    }
+
+    /// Runs a script at parallelism 2 to its end, with a kill of the first task manager. Returns the last status.
+    pub fn run_across_a_kill(&self, cluster: &mut Cluster, script: &str) -> Value {
+        let job = cluster.submit(script, &["--parallelism", "2"]).unwrap();
+        self.send_around(cluster, &job, |cluster| {
+            cluster.kill_task_manager(0);
+            cluster.start_task_manager(0).unwrap();
+            eventually("the job recovers", WAIT, || {
+                let status = cluster.status(&job).ok()?;
+                (status["restarts"] != 0 && status["state"] == "RUNNING").then_some(())
+            })
+            .unwrap();
+        });
+        cluster.wait_for_state(&job, "FINISHED", WAIT).unwrap()
+    }
+
+    /// The pace spreads the rows over many requests of the sink.
+    fn send(&self, numbers: RangeInclusive<u64>) {
+        let batch = self.rows_per_second / BATCHES_PER_SECOND;
+        let paced = numbers.map(|number| {
+            if number % batch == 0 {
+                std::thread::sleep(Duration::from_secs(1) / BATCHES_PER_SECOND as u32);
+            }
+            number.to_string()
+        });
+        produce(&self.kafka.address(), &self.topic, PARTITIONS as i32, paced).unwrap();
+    }
 }

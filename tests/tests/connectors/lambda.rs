@@ -15,6 +15,8 @@ use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::said::{said, sql};
 use weir_tests::services::Service;
 
+use super::kill::Numbers;
+
 const ROWS: u64 = 6_000;
 const KEYS: u64 = 5;
 
@@ -63,12 +65,13 @@ fn nothing_is_lost_and_repeated_records_keep_their_id_over_failures_of_all_kinds
         expired: 0.0,
     };
     let front = Front::start(Lambda, &service.endpoint(), faults, 7).unwrap();
+    let numbers = Numbers::new(ROWS, 800);
+    let input = numbers.options();
     let script = format!(
         "SET 'execution.checkpointing.interval' = '1 s';
          SET 'execution.checkpointing.dir' = 'file://{}/checkpoints';
          CREATE TABLE numbers (id BIGINT)
-         WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '{ROWS}',
-               'rows-per-second' = '800');
+         WITH ({input});
          CREATE TABLE calls (k BIGINT, id BIGINT)
          WITH ('connector' = 'lambda', 'function-name' = 'record', 'format' = 'json', 'key.fields' = 'k',
                'sink.flush-buffer.timeout' = '200 ms', {});
@@ -76,15 +79,7 @@ fn nothing_is_lost_and_repeated_records_keep_their_id_over_failures_of_all_kinds
         cluster.dir.path().display(),
         access(&front.endpoint)
     );
-    let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
-    cluster
-        .wait_for_checkpoint_after_now(&job, Duration::from_secs(60))
-        .unwrap();
-    cluster.kill_task_manager(0);
-    cluster.start_task_manager(0).unwrap();
-    let status = cluster
-        .wait_for_state(&job, "FINISHED", Duration::from_secs(180))
-        .unwrap();
+    let status = numbers.run_across_a_kill(&mut cluster, &script);
     assert_eq!(status["restarts"], 1, "{status}");
     let records = recorded(&log);
     let mut ids: BTreeMap<u64, BTreeSet<&str>> = BTreeMap::new();

@@ -4,7 +4,7 @@
 //! `WEIR_S3_AWAY_SECONDS`: how long it is away.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 use weir_common::config::{S3Config, Secret};
@@ -14,6 +14,8 @@ use weir_tests::cluster::{Cluster, ClusterOptions};
 use weir_tests::eventually::eventually;
 use weir_tests::services::Service;
 use weir_tests::wire::Wire;
+
+use super::kill::{Numbers, WAIT};
 
 /// Each with a text of 1000 characters, so that files are large enough to break inside.
 const ROWS: u64 = 30_000;
@@ -96,16 +98,16 @@ impl Faulty {
     }
 }
 
-fn script(rows: u64) -> String {
+/// `input` has the options of the table of numbers.
+fn script(input: &str) -> String {
     format!(
         "SET 'execution.checkpointing.interval' = '1 s';
          SET 'execution.checkpointing.dir' = 's3://weir/checkpoints';
-         CREATE TABLE numbers (id BIGINT, text STRING)
-         WITH ('connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '{rows}',
-               'fields.text.length' = '1000', 'rows-per-second' = '{ROWS_A_SECOND}');
+         CREATE TABLE numbers (id BIGINT)
+         WITH ({input});
          CREATE TABLE files (id BIGINT, text STRING)
          WITH ('connector' = 'filesystem', 'path' = 's3://weir/out', 'format' = 'json');
-         INSERT INTO files SELECT * FROM numbers;"
+         INSERT INTO files SELECT id, REPEAT('x', 1000) FROM numbers;"
     )
 }
 
@@ -114,24 +116,20 @@ fn script(rows: u64) -> String {
 fn files_are_exact_over_errors_broken_connections_and_a_service_that_is_away() {
     let s3 = Faulty::start("faults");
     let mut cluster = s3.cluster();
+    let input = Numbers::new(ROWS, ROWS_A_SECOND);
     let job = cluster
-        .submit(&script(ROWS), &["--parallelism", "2"])
-        .unwrap();
-    let patience = Duration::from_secs(90);
-    cluster
-        .wait_for_checkpoint_after_now(&job, patience)
-        .unwrap();
-    cluster.kill_task_manager(0);
-    cluster.start_task_manager(0).unwrap();
-    cluster
-        .wait_for_checkpoint_after_now(&job, patience)
+        .submit(&script(&input.options()), &["--parallelism", "2"])
         .unwrap();
     let away = std::env::var("WEIR_S3_AWAY_SECONDS").ok();
     let away = away.and_then(|seconds| seconds.parse().ok()).unwrap_or(10);
-    s3.wire.set_away(true);
-    std::thread::sleep(Duration::from_secs(away));
-    s3.wire.set_away(false);
-    let back = Instant::now();
+    input.send_around(&mut cluster, &job, |cluster| {
+        cluster.kill_task_manager(0);
+        cluster.start_task_manager(0).unwrap();
+        cluster.wait_for_checkpoint_after_now(&job, WAIT).unwrap();
+        s3.wire.set_away(true);
+        std::thread::sleep(Duration::from_secs(away));
+        s3.wire.set_away(false);
+    });
     let status = cluster
         .wait_for_state(&job, "FINISHED", Duration::from_secs(240))
         .unwrap();
@@ -147,9 +145,8 @@ fn files_are_exact_over_errors_broken_connections_and_a_service_that_is_away() {
     })
     .unwrap_or_else(|error| panic!("{error}: {:?}", s3.left_over()));
     println!(
-        "{ROWS} rows, each once; {injected:?}, {} connections broken, away for {away} s, at the end {:?} later, {} restarts",
+        "{ROWS} rows, each once; {injected:?}, {} connections broken, away for {away} s, {} restarts",
         s3.wire.broken(),
-        back.elapsed(),
         status["restarts"]
     );
 }
@@ -158,8 +155,12 @@ fn files_are_exact_over_errors_broken_connections_and_a_service_that_is_away() {
 fn a_cancelled_job_leaves_nothing_that_it_had_begun() {
     let s3 = Faulty::start("cancelled");
     let cluster = s3.cluster();
+    let input = format!(
+        "'connector' = 'datagen', 'fields.id.kind' = 'sequence', 'fields.id.start' = '1', 'fields.id.end' = '1000000',
+         'rows-per-second' = '{ROWS_A_SECOND}'"
+    );
     let job = cluster
-        .submit(&script(1_000_000), &["--parallelism", "2"])
+        .submit(&script(&input), &["--parallelism", "2"])
         .unwrap();
     for _ in 0..2 {
         cluster
