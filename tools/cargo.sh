@@ -30,9 +30,17 @@ export CCACHE_DIR=${CCACHE_DIR:-$WEIR_CACHE/ccache} CCACHE_MAXSIZE=${CCACHE_MAXS
 export CCACHE_NOHASHDIR=1
 
 cd "$source"
-# Optimized builds leave this machine, so they always contain RocksDB.
 . tools/rocksdb.sh
-[[ " $* " == *" --release "* || " $* " =~ \ --profile[\ =](release|dist)\  ]] || use_prebuilt_rocksdb
+case " $* " in
+  # These builds leave this machine, so they always contain RocksDB.
+  *" --release "* | *" --profile"[\ =]"release "* | *" --profile"[\ =]"dist "*) ;;
+  *" --profile"[\ =]"simulation "*) use_prebuilt_rocksdb ;;
+  *)
+    use_prebuilt_rocksdb
+    # Clippy is also a compiler. A separate `cargo clippy` would check every dependency again.
+    export RUSTC_WORKSPACE_WRAPPER=${RUSTC_WORKSPACE_WRAPPER-clippy-driver}
+    ;;
+esac
 [ -n "${WEIR_BLESS:-}" ] || exec cargo "$@"
 started=$(mktemp)
 copy_back() {

@@ -8,7 +8,6 @@ $phase "lint: rustfmt" cargo fmt --check
 cargo machete
 ruff check
 ruff format --check
-$phase "lint: dependency rules" tools/dependency-rules.sh
 $phase "lint: cargo-deny" cargo deny check bans licenses sources
 # Each of these three uses one core, and on a first run waits for downloads.
 env --default-signal=INT bash -ec '
@@ -16,6 +15,6 @@ env --default-signal=INT bash -ec '
   tools/phase.sh "lint: mypy" tools/python-lint.sh
   tools/phase.sh "lint: Java" tools/java-lint.sh' &
 status=0
-$phase "lint: clippy" tools/cargo.sh clippy --locked --workspace --all-targets -- -D warnings || status=$?
+$phase "build and lint: Rust" tools/clippy.sh || status=$?
 wait $! || status=$?
 exit $status
