@@ -25,7 +25,7 @@ jobs:
         with:
           cache: full
       - uses: mamba-org/setup-micromamba@v2
-      - run: make test-full SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
+      - run: make test-full ALL=1 SHARD=${{ matrix.shard }}/${{ strategy.job-total }}
 
   simulate:
     runs-on: ubuntu-24.04

@@ -26,6 +26,7 @@ pub mod secrets;
 pub mod skew;
 pub mod storage_layout;
 pub mod telemetry;
+pub mod testing;
 pub mod text;
 pub mod thresholds;
 pub mod units;

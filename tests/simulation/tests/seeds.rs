@@ -5,6 +5,7 @@
 use std::process::{Command, ExitCode};
 
 use libtest_mimic::{Arguments, Trial};
+use weir_common::testing::random_seeds;
 
 /// Each seed needs a process of its own, so this executable is also the simulator.
 fn main() -> anyhow::Result<ExitCode> {
@@ -42,10 +43,12 @@ fn simulate(arguments: &[&str]) -> String {
 }
 
 fn the_invariants_hold() {
-    assert_eq!(
-        simulate(&["search", "1", "12"]),
-        "12 runs from seed 1 hold\n"
-    );
+    for seed in random_seeds(12) {
+        assert_eq!(
+            simulate(&["search", &seed.to_string(), "1"]),
+            format!("1 runs from seed {seed} hold\n")
+        );
+    }
 }
 
 fn a_seed_replays_exactly() {

@@ -2,10 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use weir_tests::hosted;
+use weir_tests::{hosted, tier};
 
 const SECONDS_PER_TEST: &str = "120";
 const KNOWN: &str = include_str!("../../programs/task/itcases/known-failures.txt");
+const CLASSES: &str = include_str!("../../programs/task/itcases/resources/classes.txt");
+
+/// A regular expression for an eighth of the classes that test the API.
+fn sampled_classes(line: &str) -> String {
+    let classes = CLASSES.lines().filter_map(|row| {
+        let (lines, class) = row.strip_prefix("api ")?.trim_start().split_once(' ')?;
+        let applies = lines.split(',').any(|listed| listed == line);
+        applies.then(|| format!("\\Q{}\\E", class.trim()))
+    });
+    tier::sample_long(classes, 8).join("|")
+}
 
 /// Returns the runner's report: outcome, class, test, milliseconds and cause, separated by tabs.
 fn run(line: &str) -> String {
@@ -19,7 +30,7 @@ fn run(line: &str) -> String {
         jar.display(),
         scratch.path().display()
     );
-    let classes = std::env::var("ITCASES").unwrap_or_else(|_| ".*".to_owned());
+    let classes = std::env::var("ITCASES").unwrap_or_else(|_| sampled_classes(line));
     // The runner limits the time of each test.
     let status = hosted::local(&jar, line)
         .env("WEIR_JAVA__OPTIONS", options)

@@ -117,12 +117,6 @@ fn compare_random(language: Language, steps: usize) {
 
 #[test]
 #[ignore = "long: make test-full"]
-fn a_jar_goes_through_a_short_life_cycle() {
-    compare_random(Language::Java, 2);
-}
-
-#[test]
-#[ignore = "long: make test-full"]
 fn a_jar_goes_through_random_steps() {
     compare_random(Language::Java, 4);
 }

@@ -2,6 +2,7 @@
 
 use weir_tests::memory::{run, run_together};
 use weir_tests::nexmark::{example_script, queries, write_side_table};
+use weir_tests::tier;
 
 const DEFAULT_BUDGET: u64 = 640 << 20;
 const SMALL_BUDGET: u64 = 128 << 20;
@@ -19,7 +20,7 @@ fn every_query_stays_within_the_default_budget() {
     let side = directory.path().join("side_input.csv");
     write_side_table(&side).unwrap();
     let mut failures = Vec::new();
-    for (name, _) in queries() {
+    for (name, _) in tier::sample_long(queries(), 4) {
         let script = script(name, 10_000_000);
         let script = script.replace("/tmp/side_input.csv", side.to_str().unwrap());
         let measured = run(DEFAULT_BUDGET, 2, &script).unwrap();

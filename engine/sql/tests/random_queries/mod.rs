@@ -1,7 +1,6 @@
 //! Random queries on random changelogs, planned and run as in a job, against a model that computes the result from whole tables.
 //!
-//! A case is given by its seed alone: `WEIR_RANDOM_SEED=17` runs that one, `WEIR_RANDOM_CASES=1000000` more than CI does,
-//! and `WEIR_RANDOM_FIRST=5000000` other ones.
+//! A case is given by its seed alone. [`random_seeds`] lists the variables that select seeds.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
@@ -25,10 +24,10 @@ mod verdicts;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
+use weir_common::testing::random_seeds;
 use weir_connectors::CONNECTORS;
 use weir_proto::v1::JobGraph;
 use weir_sql::{Session, SessionDefaults, StatementResult, parse_script};
@@ -39,7 +38,6 @@ use query::Query;
 use tables::Step;
 use value::Row;
 
-/// `make test-full` runs 10,000.
 const CASES: u64 = 400;
 /// After so many the test ends.
 const FAILURES: usize = 3;
@@ -186,28 +184,19 @@ fn setup(random: &mut SmallRng) -> Setup {
     }
 }
 
-fn number(variable: &str) -> Option<u64> {
-    let text = std::env::var(variable).ok()?;
-    Some(text.parse().expect("a number"))
-}
-
 fn check_seeds(check: impl Fn(u64) -> Result<(), Failure> + Sync) {
     check_first_seeds(CASES, check);
 }
 
 /// Runs the seeds on all cores.
 fn check_first_seeds(cases: u64, check: impl Fn(u64) -> Result<(), Failure> + Sync) {
-    let only = number("WEIR_RANDOM_SEED");
-    let first = only.or(number("WEIR_RANDOM_FIRST")).unwrap_or(0);
-    let end = first + only.map_or_else(|| number("WEIR_RANDOM_CASES").unwrap_or(cases), |_| 1);
-    let next = AtomicU64::new(first);
+    let seeds = Mutex::new(random_seeds(cases));
     let failures = Mutex::new(Vec::new());
     let work = || {
         while failures.lock().unwrap().len() < FAILURES {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= end {
+            let Some(seed) = seeds.lock().unwrap().next() else {
                 return;
-            }
+            };
             if let Err(failure) = check(seed) {
                 let mut failures = failures.lock().unwrap();
                 failures.push(format!("WEIR_RANDOM_SEED={seed}\n{failure}"));

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_tests::hosted::{LINES, finish};
+use weir_tests::tier;
 
 use super::engines::Example;
 
@@ -82,6 +83,7 @@ fn car_events() -> Option<String> {
 }
 
 fn compare(example: &Example, lines: &[&str], view: View) {
+    let lines = tier::sample_long(lines, 2);
     let expected: Vec<_> = lines
         .iter()
         .map(|line| view(example.on_flink(line)))

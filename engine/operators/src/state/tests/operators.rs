@@ -331,19 +331,16 @@ fn run(case: &Case, seed: u64, budget: Option<usize>) -> Results {
 
 #[test]
 fn budgets_barriers_and_restores_change_no_result() {
-    let seeds = std::env::var("WEIR_RANDOM_CASES")
-        .map_or(1, |cases| cases.parse::<u64>().unwrap().div_ceil(500));
-    for (case, seed) in cases()
-        .iter()
-        .flat_map(|case| (0..seeds).map(move |seed| (case, seed)))
-    {
+    let cases = cases();
+    let seeds = weir_common::testing::random_seeds(1);
+    for (case, seed) in seeds.flat_map(|seed| cases.iter().map(move |case| (case, seed))) {
         let expected = run(case, seed, None);
         assert!(!expected.is_empty(), "{:?}", case.fixture.kind);
         for budget in [0, 6000, 20_000, usize::MAX] {
             let found = run(case, seed, Some(budget));
             assert!(
                 found == expected,
-                "seed {seed}, {budget} bytes: {:?}",
+                "WEIR_RANDOM_SEED={seed}, {budget} bytes: {:?}",
                 case.fixture.kind
             );
         }

@@ -1,0 +1,35 @@
+# shellcheck shell=bash
+# Chooses the long tests of `make test-full`. Sourced by test.sh, never run.
+
+# One long test of each guarantee in CONTRIBUTING.md. They run every time.
+GUARANTEES='test(/^sql::nexmark_cluster::/)
+  | test(=hosted::cluster::exactly_once::output_is_exact_through_kills_rescales_and_an_upgrade)
+  | test(=service::failover::every_operation_survives_the_death_of_the_leader)
+  | test(=memory::nexmark::several_jobs_share_a_small_budget)
+  | test(=compatibility::application_kinds::a_jar_changes_versions)'
+# These run the binaries of earlier releases, which take long to build. They have the last rotation to themselves.
+UPGRADES='test(/^availability::(upgrade::|entry_points::each_upgraded_)/)
+  | test(/^compatibility::clients::/)
+  | test(/^connectors::(s3_upgrade::|.*_the_release)/)
+  | test(/^service::((disaster|kubernetes)::upgrade::|.*_the_release)/)'
+ROTATIONS=6
+
+# The rotation after the previous one on this machine. A new machine starts at one that the seed chooses.
+next_rotation() {
+  local file=$WEIR_CACHE/rotation previous
+  previous=$(cat "$file" 2>/dev/null) || previous=${WEIR_SEEDS%%[, ]*}
+  echo $((previous % ROTATIONS + 1)) | tee "$file"
+}
+
+long_tests() { # long_tests ARGUMENT...: the names of the long tests that these nextest arguments select
+  nextest list --run-ignored only --message-format oneline --cargo-quiet "$@" | awk '{print $2}'
+}
+
+# A nextest filter for all short tests, the guarantees' long tests and those of one rotation.
+rotation_filter() { # rotation_filter N
+  local others
+  # Neighbors in the list are similar, so each rotation gets a part of every subject.
+  others=$(long_tests -E "not ($GUARANTEES | $UPGRADES)" |
+    awk -v own="$1" -v count=$((ROTATIONS - 1)) 'NR % count + 1 != own {printf "test(=%s) | ", $1}') || return
+  if (($1 == ROTATIONS)); then echo "not (${others}none())"; else echo "not ($others$UPGRADES)"; fi
+}
