@@ -46,10 +46,10 @@ test-python: test-setup dashboard
 test-dashboard: test-setup dashboard
 	tools/test.sh browser --grep-invert @long $(if $(TEST),--grep "$(TEST)")
 
-# Adds the long tests. SHARD=2/8 runs the second of eight parts, and TEST=text only the Rust tests whose name contains the text.
-test-full: SHARD ?= 1/1
+# Adds the slow variations and the next rotation of the long tests, or ROTATION=n. ALL=1 runs every test, and with SHARD=2/8 the
+# second of eight parts. TEST=text runs only the Rust tests whose name contains the text.
 test-full: test-setup dashboard
-	tools/test.sh full $(SHARD) $(TEST)
+	tools/test.sh full $(TEST)
 
 # Runs the chart's pods in the images, which needs root or sudo. WEIR=path uses that binary instead of a development build.
 .PHONY: test-image
@@ -80,6 +80,15 @@ build: setup
 	mkdir -p bin
 	cp --remove-destination $(CARGO_TARGET_DIR)/release/weir bin/weir
 
+# An incremental build for profiling, in which the code that handles rows is optimized.
+.PHONY: tune
+tune: setup
+	RUSTC_WORKSPACE_WRAPPER=$(abspath $(WEIR_CACHE))/source/tools/tune-rustc.sh $(CARGO) build --locked --workspace --bin weir --config tools/tune.toml
+	mkdir -p bin
+	cp --remove-destination $(CARGO_TARGET_DIR)/debug/weir bin/weir-tune
+	@# The tests use this path. Cargo restores their binary without compiling.
+	@rm $(CARGO_TARGET_DIR)/debug/weir
+
 # The profile `dist` adds link-time optimization, and compiles all dependencies for it.
 package: dashboard
 	tools/setup.sh package
@@ -105,7 +114,8 @@ ifdef WEIR
 # bench-pipelines handles every record.
 driver = $(CARGO) build --locked --workspace --example $(1) --config profile.dev.package.weir-bench.opt-level=2 \
 	&& $(CARGO_TARGET_DIR)/debug/examples/$(1) --weir $(WEIR)
-bench-weir: setup
+bench-weir: setup $(if $(filter bin/weir-tune,$(WEIR)),tune)
+	@$(if $(is_development_build),echo "Not for publication: $(WEIR) is not a release build.")
 else
 WEIR := bin/weir
 driver = $(call release_example,weir-bench,$(1)) --weir $(WEIR)
@@ -113,24 +123,27 @@ bench-weir: build
 endif
 # $(call option,FLAG,VALUE) passes a flag if its variable is set. The drivers have the defaults.
 option = $(if $(2),--$(1) $(2))
+# The figures of other builds go to a file of their own, whose name marks them.
+is_development_build = $(findstring development build,$(shell $(WEIR) --version))
+output = $(call option,output,$(if $(is_development_build),$(basename $(or $(OUTPUT),$@)).not-for-publication.json,$(OUTPUT)))
 
 bench-nexmark: bench-weir
 	tools/setup.sh bench
 	$(call driver,bench-nexmark) $(call option,queries,$(QUERIES)) $(call option,engines,$(ENGINES)) $(call option,events,$(EVENTS)) \
 		$(call option,warm-up,$(WARM_UP)) $(call option,parallelism,$(PARALLELISM)) $(call option,mode,$(MODE)) \
-		$(call option,timeout-seconds,$(TIMEOUT)) $(call option,output,$(OUTPUT)) $(call option,check,$(CHECK))
+		$(call option,timeout-seconds,$(TIMEOUT)) $(output) $(call option,check,$(CHECK))
 
 bench-pipelines: bench-weir
 	tools/setup.sh bench
 	$(WEIR) flink install 2.3
 	$(call driver,bench-pipelines) $(call option,pipelines,$(PIPELINES)) $(call option,engines,$(ENGINES)) $(call option,rates,$(RATES)) \
-		$(call option,events,$(EVENTS)) $(call option,warm-up,$(WARM_UP)) $(call option,seconds,$(DURATION)) $(call option,output,$(OUTPUT))
+		$(call option,events,$(EVENTS)) $(call option,warm-up,$(WARM_UP)) $(call option,seconds,$(DURATION)) $(output)
 
 # STATE_MB is the state of each of three task managers. RESTORE=s3 restores it from S3 onto an empty disk.
 bench-recovery: bench-weir
 	tools/setup.sh bench
 	$(call driver,bench-recovery) $(call option,engines,$(ENGINES)) $(call option,state-mb,$(STATE_MB)) $(call option,kills,$(KILLS)) \
-		$(call option,restore,$(RESTORE)) $(call option,output,$(OUTPUT))
+		$(call option,restore,$(RESTORE)) $(output)
 
 # A running job from 2 to 4 subtasks and back. STATE_MB is a quarter of the state.
 bench-rescale: ENGINES ?= weir,flink-tuned
@@ -139,14 +152,14 @@ bench-rescale: RESCALE ?= 4,2
 bench-rescale: OUTPUT ?= bench-rescale.json
 bench-rescale: bench-weir
 	tools/setup.sh bench
-	$(call driver,bench-recovery) --engines $(ENGINES) --state-mb $(STATE_MB) --rescale $(RESCALE) --output $(OUTPUT)
+	$(call driver,bench-recovery) --engines $(ENGINES) --state-mb $(STATE_MB) --rescale $(RESCALE) $(output)
 
 # MEMORY_MB limits the task manager, page cache included.
 bench-large-state: bench-weir
 	tools/setup.sh bench
 	$(call driver,bench-large-state) $(call option,workloads,$(WORKLOADS)) $(call option,runs,$(RUNS)) $(call option,state-gb,$(STATE_GB)) \
 		$(call option,memory-mb,$(MEMORY_MB)) $(call option,seconds,$(SECONDS)) $(call option,settle-seconds,$(SETTLE_SECONDS)) \
-		$(call option,output,$(OUTPUT))
+		$(output)
 
 # How long a barrier holds an aggregation up, and what a checkpoint uploads when CHANGED of KEYS keys have changed.
 bench-barrier: KEYS ?= 10000000
@@ -169,7 +182,7 @@ bench-hosted: FLINK ?= 2.3
 bench-hosted: OUTPUT ?= bench-hosted.json
 bench-hosted: bench-weir
 	tools/setup.sh bench
-	python3 tests/bench/hosted/run.py --weir $(WEIR) --flink $(FLINK) --output $(OUTPUT) $(call option,workloads,$(WORKLOADS)) \
+	python3 tests/bench/hosted/run.py --weir $(WEIR) --flink $(FLINK) $(output) $(call option,workloads,$(WORKLOADS)) \
 		$(call option,scale,$(SCALE))
 
 # The time from weir.connect() to the first row of a query.

@@ -14,6 +14,18 @@ fn main() {
         .or_else(commit_from_git)
         .unwrap_or_else(|| "unknown".to_owned());
     println!("cargo::rustc-env=WEIR_BUILD_COMMIT={}", commit.trim());
+    // The benchmarks mark the figures of such a build.
+    let is_release = std::env::var("PROFILE").is_ok_and(|profile| profile == "release");
+    let kind = if is_release {
+        ""
+    } else {
+        ", development build"
+    };
+    println!("cargo::rustc-env=WEIR_BUILD_KIND={kind}");
+    // Applying a million relocations would double the start-up time of each process of the tests.
+    if !is_release && std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|os| os == "linux") {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
 }
 
 fn commit_from_git() -> Option<String> {

@@ -24,6 +24,7 @@ pub const VERSION: &str = concat!(
     env!("CARGO_PKG_VERSION"),
     " (",
     env!("WEIR_BUILD_COMMIT"),
+    env!("WEIR_BUILD_KIND"),
     ")"
 );
 

@@ -204,6 +204,7 @@ fn the_version_names_the_commit() {
     let prefix = format!("weir {} (", env!("CARGO_PKG_VERSION"));
     let commit = version.fine().strip_prefix(&prefix);
     let commit = commit.and_then(|rest| rest.strip_suffix(")\n")).unwrap();
+    let commit = commit.trim_end_matches(", development build");
     let head = Command::new("git")
         .args(["rev-parse", "--short=12", "HEAD"])
         .output();
