@@ -1,18 +1,24 @@
 //! Compatibility with released versions: their plans run, their state resumes and their interface
 //! still exists. `tests/data/README.md` describes the fixtures.
 
+mod application_features;
 mod application_kinds;
 mod applications;
 mod batch_over;
+mod bucket;
 mod catalog;
 mod clients;
 mod connectors;
+mod dead_letters;
 mod expired_state;
 pub mod generate;
+mod iceberg;
 mod interface;
 mod job_manager;
 mod keyed_sink;
+mod numbers;
 pub mod python;
+mod python_aggregate;
 pub mod release;
 pub mod site;
 mod sql;

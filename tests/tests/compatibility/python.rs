@@ -20,9 +20,14 @@ pub fn package(source: &Path) -> PathBuf {
 
 /// The variables with which a task manager runs functions on this checkout's package.
 pub fn environment() -> Vec<(String, String)> {
+    environment_of(&checkout())
+}
+
+/// The same for the package of any source tree.
+pub fn environment_of(source: &Path) -> Vec<(String, String)> {
     let paths = [
         ("WEIR_PYTHON__EXECUTABLE", interpreter()),
-        ("PYTHONPATH", package(&checkout())),
+        ("PYTHONPATH", package(source)),
     ];
     paths
         .map(|(name, path)| (name.to_owned(), path.display().to_string()))

@@ -8,13 +8,14 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
+use weir_tests::api::Api;
 use weir_tests::cluster::free_port;
 use weir_tests::eventually::eventually;
 use weir_tests::process::{Process, weir};
 use weir_tests::rows::read_lines;
 use weir_tests::said::{Said, said};
 
-use crate::compatibility::release::{copy, entries, name, write};
+use crate::compatibility::release::{copy, entries, files, name, write};
 
 pub const WAIT: Duration = Duration::from_secs(120);
 
@@ -77,6 +78,19 @@ impl Site {
         }
     }
 
+    /// Saves the directories of file sinks as if the job had crashed right after the fixture's
+    /// savepoint. The job must not have committed before that.
+    pub fn save_uncommitted(&self, names: &[&str], fixture: &Path) {
+        std::fs::remove_file(fixture.join("savepoint/_committed")).unwrap();
+        for file in names.iter().flat_map(|name| files(&self.path(name))) {
+            if name(&file).starts_with("part-") {
+                let relative = file.strip_prefix(self.directory.path()).unwrap();
+                let pending = relative.with_file_name(format!(".{}.pending", name(&file)));
+                write(&fixture.join(pending), std::fs::read(&file).unwrap());
+            }
+        }
+    }
+
     /// Starts a job manager and a task manager. `more` is appended to their configuration file.
     pub fn start(&mut self, host: &str, more: &str) {
         self.address = format!("{host}:{}", free_port());
@@ -97,9 +111,7 @@ impl Site {
             let process = Process::start(&mut command, &log).unwrap();
             self.processes.push(process);
         }
-        self.wait("the job manager answers", || {
-            (self.run(&["list"]).code == Some(0)).then_some(())
-        });
+        self.wait("the job manager answers", || self.api().jobs().ok());
     }
 
     /// Kills the job manager first, so that its log does not record the loss of the task manager.
@@ -158,8 +170,13 @@ impl Site {
         self.call(&["run", "script.sql"])
     }
 
+    pub fn api(&self) -> Api {
+        Api::at(&self.address)
+    }
+
+    #[track_caller]
     pub fn status(&self, job: &str) -> Value {
-        serde_json::from_str(&self.call(&["status", job, "--format", "json"])).unwrap()
+        self.api().job_status(job).unwrap()
     }
 
     /// Waits for a condition. A timeout reports the logs of the cluster.

@@ -45,12 +45,7 @@ impl Tally {
             hosted::succeed(install.args(["flink", "install", "2.3", "--python"]));
         }
         if matches!(kind, Kind::PythonFunctions | Kind::Notebook) {
-            let variables = [
-                ("WEIR_PYTHON__EXECUTABLE", python::interpreter()),
-                ("PYTHONPATH", python::package(source)),
-            ];
-            let variables = variables.map(|(key, path)| (key.into(), path.display().to_string()));
-            site.environment.extend(variables);
+            site.environment.extend(python::environment_of(source));
         }
         Self {
             site,

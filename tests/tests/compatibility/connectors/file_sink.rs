@@ -1,41 +1,14 @@
 //! Committables of the filesystem sink: pending local files, partition commits and S3 uploads.
 
 use std::path::Path;
-use std::process::Command;
 
-use weir_tests::said::said;
 use weir_tests::services::Service;
 
 use super::assert_numbers;
-use crate::compatibility::release::{copy, entries, name, write, write_lines};
-use crate::compatibility::site::{ALREADY_READ, OUTPUT, Site, parallel, resumed};
+use crate::compatibility::release::write_lines;
+use crate::compatibility::site::{OUTPUT, Site};
+use crate::compatibility::{bucket, numbers};
 
-const WATCH: &str = ", 'source.monitor-interval' = '1 h'";
-
-fn source(options: &str) -> String {
-    format!(
-        "CREATE TABLE numbers (n BIGINT, ts AS TO_TIMESTAMP_LTZ(n * 8640000, 3),
-           WATERMARK FOR ts AS ts)
-         WITH ('connector' = 'filesystem', 'path' = 'input', 'format' = 'csv'{options});"
-    )
-}
-
-/// Runs a job over the numbers below 15 and stores its savepoint.
-fn record(site: &Site, sink: &str, fixture: &Path) {
-    write_lines(&site.path("input/1.csv"), 0..15);
-    let job = site.submit(&parallel(2, &(source(WATCH) + sink)));
-    site.wait_until_read(&job, "numbers", 15);
-    copy(&site.stop(&job), &fixture.join("savepoint"));
-}
-
-/// Continues with the numbers below 30.
-fn resume(site: &Site, sink: &str) {
-    write(&site.path("input/1.csv"), ALREADY_READ);
-    write_lines(&site.path("input/2.csv"), 15..30);
-    site.sql(&resumed(3, &(source("") + sink))).fine();
-}
-
-/// Ten numbers make one day.
 fn partitioned() -> String {
     format!(
         "CREATE TABLE days (n BIGINT, dt STRING) PARTITIONED BY (dt)
@@ -49,25 +22,16 @@ fn partitioned() -> String {
 
 pub fn record_local(fixture: &Path) {
     let site = Site::with_cluster();
-    record(&site, &partitioned(), fixture);
-    // Undoes the commit, as if the job had crashed right after the savepoint.
-    for partition in entries(&site.path("output")) {
-        if name(&partition).starts_with("dt=") {
-            let parts = entries(&partition).into_iter();
-            for part in parts.filter(|path| name(path).starts_with("part-")) {
-                let pending = format!("output/{}/.{}.pending", name(&partition), name(&part));
-                write(&fixture.join(pending), std::fs::read(part).unwrap());
-            }
-        }
-    }
+    numbers::record(&site, &partitioned(), fixture);
+    site.save_uncommitted(&["output"], fixture);
 }
 
 pub fn resume_local(fixture: &Path) {
     let site = Site::new();
     site.load(fixture);
     assert_eq!(site.output(), [""; 0]);
-    resume(&site, &partitioned());
-    assert_numbers(&site.output(), 0..30);
+    numbers::resume(&site, &partitioned());
+    assert_numbers(&site.output(), 0..numbers::COUNT);
     for day in 1..=3 {
         let marker = site.path(&format!("output/dt=1970-01-0{day}/_SUCCESS"));
         assert!(marker.exists(), "{} is missing", marker.display());
@@ -101,7 +65,7 @@ fn s3_rows(site: &Site) -> Vec<serde_json::Value> {
 pub fn record_s3(fixture: &Path) {
     let s3 = Service::s3("compatibility").unwrap();
     let site = s3_site(&s3);
-    record(&site, &s3_insert(), fixture);
+    numbers::record(&site, &s3_insert(), fixture);
     let rows = s3_rows(&site);
     let object = rows[0]["object"].as_str().unwrap();
     assert!(rows.iter().all(|row| row["object"] == object));
@@ -115,16 +79,9 @@ pub fn resume_s3(fixture: &Path) {
     let s3 = Service::s3("compatibility").unwrap();
     let site = s3_site(&s3);
     site.load(fixture);
-    for object in entries(&fixture.join("objects")) {
-        let url = format!("{}/weir/compatibility/{}", s3.endpoint(), name(&object));
-        let mut curl = Command::new("curl");
-        curl.args(["-fsS", "--noproxy", "*", "--user", "weirtest:weirtest123"])
-            .args(["--aws-sigv4", "aws:amz:us-east-1:s3"])
-            .args(["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", &url, "-T"]);
-        said(curl.arg(object)).fine();
-    }
-    resume(&site, &s3_insert());
+    bucket::upload(&s3, &fixture.join("objects"), "compatibility");
+    numbers::resume(&site, &s3_insert());
     let rows = s3_rows(&site);
     let numbers: Vec<String> = rows.iter().map(|row| row["n"].to_string()).collect();
-    assert_numbers(&numbers, 0..30);
+    assert_numbers(&numbers, 0..numbers::COUNT);
 }

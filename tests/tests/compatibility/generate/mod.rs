@@ -9,10 +9,12 @@ use std::path::{Path, PathBuf};
 
 use weir_tests::said::weir_says;
 
+use crate::compatibility::application_features::{self, Feature, Origin};
 use crate::compatibility::application_kinds::{self, Kind, Scope};
 use crate::compatibility::release::{copy, data, files, write};
 use crate::compatibility::{
-    applications, catalog, connectors, expired_state, interface, job_manager, keyed_sink,
+    applications, catalog, connectors, dead_letters, expired_state, iceberg, interface,
+    job_manager, keyed_sink, python_aggregate,
 };
 
 fn variable(name: &str) -> String {
@@ -106,6 +108,19 @@ fn applications_of_each_kind() {
 
 #[test]
 #[ignore = "writes fixtures"]
+fn applications_with_each_feature() {
+    for feature in Feature::ALL {
+        let record = |fixture: &Path| application_features::record(feature, fixture);
+        store(feature.fixture(), record, |fixture| {
+            for origin in [Origin::RaftLog, Origin::Backup] {
+                application_features::resume(feature, origin, fixture);
+            }
+        });
+    }
+}
+
+#[test]
+#[ignore = "writes fixtures"]
 fn shared_catalog() {
     store("catalog", catalog::record, catalog::resume);
 }
@@ -124,6 +139,43 @@ fn state_that_has_expired() {
 #[ignore = "writes fixtures"]
 fn join_into_a_keyed_sink() {
     store("keyed_sink", keyed_sink::record, keyed_sink::resume);
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn dead_letter_table() {
+    store("dead_letters", dead_letters::record, dead_letters::resume);
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn iceberg_sink() {
+    store(
+        "iceberg/built_in_sink",
+        iceberg::record_sink,
+        iceberg::resume_sink,
+    );
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn connector_jars() {
+    store(
+        "iceberg/connector_jars",
+        iceberg::record_mixed,
+        iceberg::resume_mixed,
+    );
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn python_aggregate_function() {
+    let source = released_source();
+    store(
+        "python_aggregate",
+        |fixture| python_aggregate::record(fixture, &source),
+        |fixture| python_aggregate::resume(fixture, &source),
+    );
 }
 
 #[test]

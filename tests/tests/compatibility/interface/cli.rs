@@ -46,7 +46,8 @@ pub fn list(_: &Path) -> Items {
                 };
                 // A flag that rejects a number takes a value that the help lists, or one of another form.
                 let forms = vec!["1s", "1GiB", "a=b", "127.0.0.1:1", "http://127.0.0.1:1"];
-                let candidates = [vec!["1"], possible_values(&text), forms];
+                let connectors = vec!["iceberg", "mysql-cdc", "paimon", "postgres-cdc"];
+                let candidates = [vec!["1"], possible_values(&text), forms, connectors];
                 let accepted = candidates
                     .into_iter()
                     .map(lines)
@@ -61,7 +62,9 @@ pub fn list(_: &Path) -> Items {
 
 /// The words before the description on a line that declares a flag.
 fn declarations(help: &str) -> impl Iterator<Item = &str> {
-    let lines = help.lines().map(str::trim_start);
+    // A description that wraps is indented further, and may continue with a flag's name.
+    let lines = help.lines().filter(|line| !line.starts_with("       "));
+    let lines = lines.map(str::trim_start);
     let lines = lines.filter(|line| line.starts_with('-') && !line.starts_with("- "));
     lines.map(|line| line.split("  ").next().unwrap_or(line))
 }

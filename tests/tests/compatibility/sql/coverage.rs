@@ -17,8 +17,14 @@ const STATELESS: [&str; 5] = [
     "window_assign",
 ];
 
-/// The stored plans in `application_kinds` have these.
-const IN_APPLICATIONS: [&str; 3] = ["hosted", "python_calc", "python_correlate"];
+/// The stored plans in `application_kinds` have these, or the replay in `application_features/backfill`.
+const IN_APPLICATIONS: [&str; 5] = [
+    "conform",
+    "hosted",
+    "python_calc",
+    "python_correlate",
+    "sink_gate",
+];
 
 /// Of all releases, because a release does not repeat the fixtures of earlier ones.
 fn sql_fixtures() -> Vec<PathBuf> {
@@ -108,8 +114,8 @@ fn every_function_is_in_a_compiled_query() {
 
 #[test]
 fn every_group_has_a_test() {
-    for release in releases() {
-        for group in entries(&release.join("sql")) {
+    for sql in fixtures("sql") {
+        for group in entries(&sql) {
             assert!(GROUPS.contains(&name(&group)), "{}", group.display());
         }
     }
