@@ -1,7 +1,7 @@
 //! `weir state export`: whole tables into files, as JSON lines or Parquet.
 
 use std::fs::File;
-use std::io::{BufWriter, Write};
+use std::io::{BufWriter, Write, stdout};
 use std::path::Path;
 
 use anyhow::{Context, bail};
@@ -36,10 +36,12 @@ pub fn run(config: &Config, command: &StateExportCommand) -> anyhow::Result<()> 
         let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
         let rows = write(reader, operator, table, command.format, file.path())?;
         let url = target.put(&config.s3, operator, table, file.path())?;
-        println!(
+        writeln!(
+            stdout(),
             "{url}: {rows} rows of '{}' of {}",
-            table.name, operator.name
-        );
+            table.name,
+            operator.name
+        )?;
     }
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! `weir state ls`: the operators of a snapshot and the tables of each.
 
+use std::io::{Write, stdout};
+
 use arrow::datatypes::Schema;
 use serde_json::json;
 use weir_common::config::Config;
@@ -29,10 +31,10 @@ pub fn run(config: &Config, command: &StateLsCommand) -> anyhow::Result<()> {
     match command.format {
         OutputFormat::Json => {
             for operator in &reader.contents().operators {
-                println!("{}", operator_json(operator, &mut counts));
+                writeln!(stdout(), "{}", operator_json(operator, &mut counts))?;
             }
         }
-        OutputFormat::Text => print_text(reader, &mut counts),
+        OutputFormat::Text => print_text(reader, &mut counts)?,
     }
     Ok(())
 }
@@ -88,7 +90,10 @@ fn operator_json(
     })
 }
 
-fn print_text(reader: &SnapshotReader, counts: &mut dyn Iterator<Item = Option<u64>>) {
+fn print_text(
+    reader: &SnapshotReader,
+    counts: &mut dyn Iterator<Item = Option<u64>>,
+) -> std::io::Result<()> {
     let manifest = reader.manifest();
     let kind = match manifest.kind() {
         v1::SnapshotKind::Savepoint => "savepoint",
@@ -104,13 +109,14 @@ fn print_text(reader: &SnapshotReader, counts: &mut dyn Iterator<Item = Option<u
             "not described",
         ),
     };
-    println!(
+    writeln!(
+        stdout(),
         "{kind} {} of job {} ({}), {}, {layout}\n",
         manifest.checkpoint_id,
         manifest.job_name,
         manifest.job_id,
         time(manifest.created_ms),
-    );
+    )?;
     let mut shown = table(&[
         "OPERATOR", "KIND", "BYTES", "TABLE", "ROWS", "COLUMNS", "NAME",
     ]);
@@ -146,5 +152,5 @@ fn print_text(reader: &SnapshotReader, counts: &mut dyn Iterator<Item = Option<u
             shown.add_row(row(table.name.clone(), rows, columns));
         }
     }
-    println!("{shown}");
+    writeln!(stdout(), "{shown}")
 }

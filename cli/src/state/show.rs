@@ -1,5 +1,7 @@
 //! `weir state show`: the first rows of an operator's state.
 
+use std::io::{Write, stdout};
+
 use arrow::array::RecordBatch;
 use weir_common::config::Config;
 use weir_dataflow::Batch;
@@ -14,10 +16,13 @@ pub fn run(config: &Config, command: &StateShowCommand) -> anyhow::Result<()> {
     let reader = opened.for_rows()?;
     for (operator, table) in selected(reader, command)? {
         if command.format == OutputFormat::Text {
-            println!(
+            writeln!(
+                stdout(),
                 "{} ({}), table '{}':",
-                operator.name, operator.uid, table.name
-            );
+                operator.name,
+                operator.uid,
+                table.name
+            )?;
         }
         let mut renderer = Renderer::new(&table.schema, Display::plain(command.format.into()))?;
         renderer.add(&first_rows(reader, operator, table, command.limit)?)?;

@@ -294,3 +294,15 @@ fn rows_in_flight_are_counted() {
         assert_eq!(of("Source: orders")["in_flight_rows"], 0);
     }
 }
+
+#[test]
+fn a_closed_pipe_ends_the_output_quietly() {
+    for command in ["ls", "show"] {
+        let (_, closed) = std::io::pipe().unwrap();
+        let mut weir = weir_tests::process::weir();
+        weir.args(["state", command]).arg(newest("group-aggregate"));
+        let output = weir.stdout(closed).output().unwrap();
+        assert_eq!(output.status.code(), Some(141), "{output:?}");
+        assert!(output.stderr.is_empty(), "{output:?}");
+    }
+}
