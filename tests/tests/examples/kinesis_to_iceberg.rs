@@ -97,8 +97,11 @@ fn counts_every_event(catalog: Catalog) {
     assert_eq!(cluster.status(&job).unwrap()["restarts"], 0);
 
     // The checkpoint is complete and its commit is not, so the restore has to make it.
-    gate.hold(|| write_hour(2), || cluster.kill_task_manager(0), refused);
+    let before_kill = || write(&kinesis, 7200..10_400);
+    gate.hold(before_kill, || cluster.kill_task_manager(0), refused);
     cluster.start_task_manager(0).unwrap();
+    // After a restore, a shard holds back the watermark until it delivers another record.
+    write(&kinesis, 10_400..10_800);
     check_hour(2);
 
     cluster.wait_for_state(&job, "RUNNING", TIMEOUT).unwrap();
