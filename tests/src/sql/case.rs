@@ -27,6 +27,16 @@ pub struct Case {
     pub stages: Option<Stages>,
 }
 
+impl Case {
+    /// Whether it is only a query, which neither changes nor lists the catalog.
+    pub fn is_query(&self) -> bool {
+        let starts = ["SELECT", "WITH", "VALUES", "("];
+        self.statements.is_empty()
+            && starts.iter().any(|start| self.sql.starts_with(start))
+            && !self.sql.contains(';')
+    }
+}
+
 /// The sections of a case with a sink.
 #[derive(Debug, Clone, Default)]
 pub struct Stages {

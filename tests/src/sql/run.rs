@@ -96,9 +96,13 @@ struct Answer {
 }
 
 impl Runner {
-    /// Uses the cluster that all cases share.
-    pub fn shared() -> anyhow::Result<Self> {
-        Self::on(Shared::cluster()?)
+    /// Queries share a cluster. Other cases get their own, because a cluster has one catalog.
+    pub fn for_case(case: &Case) -> anyhow::Result<Self> {
+        if case.is_query() {
+            Self::on(Shared::cluster()?)
+        } else {
+            Self::on(Service::cluster(None)?.into())
+        }
     }
 
     /// Starts a cluster with this `taskmanager.memory_bytes`.
@@ -372,7 +376,14 @@ impl Place<'_> {
             text += &format!("SET '{key}' = '{value}';\n");
         }
         for table in &self.case.tables {
-            text += &feed::create_table(self.folder, table, portion);
+            let statement = feed::create_table(self.folder, table, portion);
+            // This keeps the shared cluster's catalog empty.
+            let create = if self.case.is_query() {
+                "CREATE TEMPORARY"
+            } else {
+                "CREATE"
+            };
+            text += &statement.replacen("CREATE", create, 1);
         }
         text
     }

@@ -14,7 +14,7 @@ fn check(name: &str) {
     if !tier::is_full() && is_refused_by(case, planning_error) {
         return;
     }
-    let runner = &Runner::shared().unwrap();
+    let runner = &Runner::for_case(case).unwrap();
     let mut modes = modes(case);
     // Otherwise one seed would restore all cases, and the next seed none.
     let offset = name.len() % modes.len();
