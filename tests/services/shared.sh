@@ -34,7 +34,7 @@ case "${1:-}" in
         is_used "$port" || is_used $((port + 1)) || break
       done
       # In a session of its own, because a test that times out is killed with its process group.
-      env "${2^^}_PORT=$port" WEIR_RUN="$WEIR_SHARED_SERVICES" WEIR_INSTANCE= WEIR_FRESH=1 KAFKA_HEAP=1g \
+      env "${2^^}_PORT=$port" WEIR_RUN="$WEIR_SHARED_SERVICES" WEIR_INSTANCE= WEIR_FRESH=1 KAFKA_HEAP=1g KAFKA_TIER=1 \
         setsid --wait "$here/$2.sh" start >&2
       echo "$port" >"$file"
     fi

@@ -49,8 +49,12 @@ fn a_job_is_upgraded_by_its_name() {
     };
     let name = "Bob's orders";
     let first = submit(&[]);
-    assert_eq!(cluster.status(&first[..12]).unwrap()["name"], name);
-    assert_eq!(cluster.status(name).unwrap()["restored_from"], "");
+    let status = |job: &str| {
+        let printed = call("status", &[job, "--format", "json"]);
+        serde_json::from_str::<serde_json::Value>(printed.fine()).unwrap()
+    };
+    assert_eq!(status(&first[..12])["name"], name);
+    assert_eq!(status(name)["restored_from"], "");
     let directory = cluster.dir.path().join("savepoints").display().to_string();
     assert!(
         call("savepoint", &[name, &directory])
@@ -62,9 +66,9 @@ fn a_job_is_upgraded_by_its_name() {
         .unwrap();
 
     let second = submit(&["--from-savepoint", &savepoint]);
-    let status = cluster.status(name).unwrap();
-    assert_eq!(status["job_id"], second.as_str());
-    assert_eq!(status["restored_from"], savepoint.as_str());
+    let restored = status(name);
+    assert_eq!(restored["job_id"], second.as_str());
+    assert_eq!(restored["restored_from"], savepoint.as_str());
     let line = format!("restored from: {savepoint}\n");
     assert!(call("status", &[name]).fine().contains(&line));
 
@@ -84,7 +88,7 @@ fn a_job_is_upgraded_by_its_name() {
     call("sql", &["-e", "STOP JOB 'Bob''s orders';"]).fine();
     assert_eq!(cluster.status(&second).unwrap()["state"], "CANCELED");
     // All jobs of the name have ended.
-    assert_eq!(cluster.status(name).unwrap()["job_id"], third.as_str());
+    assert_eq!(status(name)["job_id"], third.as_str());
 }
 
 #[test]
