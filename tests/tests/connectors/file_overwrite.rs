@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use weir_tests::cluster::{Cluster, ClusterOptions};
+use weir_tests::eventually::eventually;
 use weir_tests::process::weir;
 use weir_tests::said::{Said, said};
 use weir_tests::services::Service;
 
-use super::kill::{Numbers, WAIT};
+use super::kill::{Numbers, WAIT, kill_and_recover};
 
 const BATCH: &str = "SET 'execution.runtime-mode' = 'batch';";
 
@@ -204,8 +205,16 @@ fn a_restarted_job_does_not_read_what_it_appended_to_its_input() {
          CREATE TABLE n (id INT) WITH ({input});
          INSERT INTO t SELECT id FROM t UNION ALL SELECT id FROM n;"
     );
-    numbers.run_across_a_kill(&mut cluster, &script);
+    let job = cluster.submit(&script, &["--parallelism", "2"]).unwrap();
     let summary = format!("{tables} SELECT COUNT(*) AS n, COUNT(DISTINCT id) AS d FROM t;");
+    numbers.send_around(&mut cluster, &job, |cluster| {
+        eventually("appended rows are committed", WAIT, || {
+            (sql(&summary).fine() != "n,d\n1,1\n").then_some(())
+        })
+        .unwrap();
+        kill_and_recover(cluster, &job);
+    });
+    cluster.wait_for_state(&job, "FINISHED", WAIT).unwrap();
     assert_eq!(sql(&summary).fine(), "n,d\n2002,2001\n");
 }
 

@@ -1,6 +1,6 @@
 //! A kill in the middle of a bounded job, whose input the test holds open.
 
-use std::ops::RangeInclusive;
+use std::sync::mpsc;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -23,7 +23,11 @@ pub struct Numbers {
 
 impl Numbers {
     pub fn new(rows: u64, rows_per_second: u64) -> Self {
-        assert_eq!(rows % (2 * PARTITIONS), 0, "each half fills all partitions");
+        assert_eq!(
+            rows % (4 * PARTITIONS),
+            0,
+            "each quarter fills all partitions"
+        );
         let kafka = SharedKafka::connect().unwrap();
         let topic = format!("numbers-{}", rand::random::<u64>());
         create_topic(&kafka.address(), &topic, PARTITIONS as i32).unwrap();
@@ -46,44 +50,45 @@ impl Numbers {
         )
     }
 
-    /// Sends the first half while `fault` runs, and the second half afterwards. The fault begins
-    /// when the job has read a row and completed a checkpoint since.
+    /// Sends a quarter of the rows, and waits for a checkpoint that has read some. The next half
+    /// arrives while `fault` runs, and the rest afterwards.
     pub fn send_around(&self, cluster: &mut Cluster, job: &str, fault: impl FnOnce(&mut Cluster)) {
         cluster.wait_for_state(job, "RUNNING", WAIT).unwrap();
-        let half = self.rows / 2;
+        let quarter = self.rows / 4;
+        self.send(1..=quarter);
+        eventually("a row is read", WAIT, || {
+            let status = cluster.status(job).ok()?;
+            let mut subtasks = status["subtasks"].as_array()?.iter();
+            subtasks
+                .find(|subtask| subtask["records_in"].as_u64() > Some(0))
+                .cloned()
+        })
+        .unwrap();
+        cluster.wait_for_checkpoint_after_now(job, WAIT).unwrap();
+        // The fault meets a busy job, because the sender starts it.
+        let (start, started) = mpsc::channel();
+        let middle = (quarter + 1..=3 * quarter).inspect(move |number| {
+            if *number == quarter + quarter / 2 {
+                start.send(()).unwrap();
+            }
+        });
         std::thread::scope(|scope| {
-            scope.spawn(|| self.send(1..=half));
-            eventually("a row is read", WAIT, || {
-                let status = cluster.status(job).ok()?;
-                let mut subtasks = status["subtasks"].as_array()?.iter();
-                subtasks
-                    .find(|subtask| subtask["records_in"].as_u64() > Some(0))
-                    .cloned()
-            })
-            .unwrap();
-            cluster.wait_for_checkpoint_after_now(job, WAIT).unwrap();
+            scope.spawn(|| self.send(middle));
+            started.recv().unwrap();
             fault(cluster);
         });
-        self.send(half + 1..=self.rows);
+        self.send(3 * quarter + 1..=self.rows);
     }
 
     /// Runs a script at parallelism 2 to its end, with a kill of the first task manager. Returns the last status.
     pub fn run_across_a_kill(&self, cluster: &mut Cluster, script: &str) -> Value {
         let job = cluster.submit(script, &["--parallelism", "2"]).unwrap();
-        self.send_around(cluster, &job, |cluster| {
-            cluster.kill_task_manager(0);
-            cluster.start_task_manager(0).unwrap();
-            eventually("the job recovers", WAIT, || {
-                let status = cluster.status(&job).ok()?;
-                (status["restarts"] != 0 && status["state"] == "RUNNING").then_some(())
-            })
-            .unwrap();
-        });
+        self.send_around(cluster, &job, |cluster| kill_and_recover(cluster, &job));
         cluster.wait_for_state(&job, "FINISHED", WAIT).unwrap()
     }
 
     /// The pace spreads the rows over many requests of the sink.
-    fn send(&self, numbers: RangeInclusive<u64>) {
+    fn send(&self, numbers: impl Iterator<Item = u64>) {
         let batch = self.rows_per_second / BATCHES_PER_SECOND;
         let paced = numbers.map(|number| {
             if number % batch == 0 {
@@ -93,4 +98,15 @@ impl Numbers {
         });
         produce(&self.kafka.address(), &self.topic, PARTITIONS as i32, paced).unwrap();
     }
+}
+
+/// Replaces the first task manager, and waits until the job runs again.
+pub fn kill_and_recover(cluster: &mut Cluster, job: &str) {
+    cluster.kill_task_manager(0);
+    cluster.start_task_manager(0).unwrap();
+    eventually("the job recovers", WAIT, || {
+        let status = cluster.status(job).ok()?;
+        (status["restarts"] != 0 && status["state"] == "RUNNING").then_some(())
+    })
+    .unwrap();
 }
