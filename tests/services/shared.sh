@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Servers that the tests of one run share. Each starts when a test first asks for it.
-# Usage: shared.sh run COMMAND...   runs the command, and then removes the servers that it has started
+# Usage: shared.sh run COMMAND...   runs the command, and then removes the servers that it has started; a failure keeps their logs
 #        shared.sh port SERVICE     inside such a command: prints the server's port
 set -euo pipefail
 here=$(realpath "$(dirname "$0")")
@@ -8,11 +8,16 @@ is_used() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 server() { WEIR_RUN=$WEIR_SHARED_SERVICES WEIR_INSTANCE='' "$here/$1.sh" "$2"; } # server SERVICE VERB
 
 remove_all() {
-  local file
+  local status=$? file
   for file in "$WEIR_SHARED_SERVICES"/*.pid; do
     [ ! -e "$file" ] || server "$(basename "$file" .pid)" stop >/dev/null
   done
-  rm -rf "$WEIR_SHARED_SERVICES"
+  if [ $status != 0 ] && compgen -G "$WEIR_SHARED_SERVICES/*.log" >/dev/null; then
+    find "$WEIR_SHARED_SERVICES" -mindepth 1 -maxdepth 1 ! -name '*.log' -exec rm -rf {} +
+    echo "the logs of the shared servers are in $WEIR_SHARED_SERVICES" >&2
+  else
+    rm -rf "$WEIR_SHARED_SERVICES"
+  fi
 }
 
 case "${1:-}" in
@@ -28,6 +33,9 @@ case "${1:-}" in
     flock 7
     # A server that has died is replaced, so that it fails only the tests that were using it.
     if [ ! -s "$file" ] || ! is_used "$(<"$file")"; then
+      server "$2" stop >/dev/null
+      log=$WEIR_SHARED_SERVICES/$2
+      [ ! -e "$log.log" ] || mv "$log.log" "$log.until-$(date +%s).log"
       # Above the ports that tests choose, and below the kernel's ephemeral ports. Some servers use two.
       for port in $(shuf -i 15000-16350 -n 20); do
         port=$((port * 2))

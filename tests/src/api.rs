@@ -29,6 +29,11 @@ impl Api {
         }
     }
 
+    pub fn cluster(&self) -> anyhow::Result<v1::GetClusterResponse> {
+        let request = v1::GetClusterRequest {};
+        self.call(|client| async move { client.jobs().get_cluster(request).await })
+    }
+
     pub fn jobs(&self) -> anyhow::Result<Vec<v1::JobSummary>> {
         let request = v1::ListJobsRequest {};
         let response = self.call(|client| async move { client.jobs().list_jobs(request).await })?;

@@ -11,9 +11,8 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
-use weir_proto::transport::{Credentials, TlsMaterial, connect};
+use weir_proto::transport::{Credentials, TlsMaterial};
 use weir_proto::v1;
-use weir_proto::v1::job_service_client::JobServiceClient;
 
 use crate::api::Api;
 use crate::eventually::eventually;
@@ -487,22 +486,9 @@ impl Cluster {
 
     /// The leader's response to `GetCluster`.
     pub fn describe(&self) -> anyhow::Result<v1::GetClusterResponse> {
-        let tls = self.certificates()?;
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
+        let api = self.api()?;
         eventually("a job manager leads", Duration::from_secs(30), || {
-            runtime.block_on(async {
-                for address in &self.addresses {
-                    let mut client = JobServiceClient::new(connect(address, tls.as_ref()).ok()?);
-                    let call = client.get_cluster(v1::GetClusterRequest {});
-                    let answer = tokio::time::timeout(Duration::from_secs(2), call).await;
-                    if let Ok(Ok(cluster)) = answer {
-                        return Some(cluster.into_inner());
-                    }
-                }
-                None
-            })
+            api.cluster().ok()
         })
     }
 

@@ -7,7 +7,7 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
 /// Asks until the answer is there; fails with `what` after `timeout`.
 ///
-/// The pause is a tenth of the time waited so far: many questions start a process, and would take a core from what is waited for.
+/// The pause is a tenth of the time waited so far: frequent questions would take a core from what is waited for.
 pub fn eventually<T>(
     what: &str,
     timeout: Duration,

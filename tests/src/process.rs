@@ -186,13 +186,18 @@ impl Drop for Process {
         kill(self.pid(), Signal::SIGCONT).ok();
         self.kill_9();
         // The log is removed with the test's directory.
-        if std::thread::panicking() {
-            let log = self.log_text();
-            let is_problem = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ");
-            let problems: Vec<_> = log.lines().filter(is_problem).collect();
-            for line in &problems[problems.len().saturating_sub(10)..] {
-                eprintln!("{}: {line}", self.log.display());
-            }
+        print_problems_after_failure(&self.log);
+    }
+}
+
+/// Prints the last warnings and errors of a log, if the test is failing.
+pub fn print_problems_after_failure(path: &Path) {
+    if std::thread::panicking() {
+        let log = std::fs::read_to_string(path).unwrap_or_default();
+        let is_problem = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ");
+        let problems: Vec<_> = log.lines().filter(is_problem).collect();
+        for line in &problems[problems.len().saturating_sub(10)..] {
+            eprintln!("{}: {line}", path.display());
         }
     }
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::{Service, script};
-use crate::process::weir_binary;
+use crate::process::{print_problems_after_failure, weir_binary};
 
 /// The directory of the run's shared servers.
 const DIRECTORY: &str = "WEIR_SHARED_SERVICES";
@@ -50,6 +50,12 @@ impl Shared {
 
     pub fn log_text(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap()
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        print_problems_after_failure(&self.log);
     }
 }
 

@@ -4,6 +4,7 @@ use anyhow::Context;
 use weir_proto::v1::SubtaskInfo;
 
 use super::{Place, Runner, TIMEOUT, has_read};
+use crate::cluster::Cluster;
 use crate::eventually::eventually;
 use crate::rows::{fold_debezium, read_lines};
 use crate::services::Service;
@@ -15,6 +16,40 @@ use crate::sql::fold::Rows;
 struct Outside<'a> {
     place: &'a Place<'a>,
     database: Option<Service>,
+}
+
+/// A job that is cancelled if its case fails, because it would keep slots of the shared cluster.
+struct Submitted<'a> {
+    cluster: &'a Cluster,
+    /// `None` once it has stopped.
+    job: Option<String>,
+}
+
+impl Submitted<'_> {
+    fn submit(&mut self, script: &str, arguments: &[&str]) -> anyhow::Result<String> {
+        let job = self.cluster.submit(script, arguments)?;
+        self.job = Some(job.clone());
+        Ok(job)
+    }
+
+    /// Returns the savepoint.
+    fn stop(&mut self, place: &Place<'_>) -> anyhow::Result<String> {
+        let job = self.job.as_deref().context("no job is running")?;
+        let savepoints = place.folder.join("savepoints").display().to_string();
+        let savepoint = self
+            .cluster
+            .call("stop", &[job, "--savepoint", &savepoints])?;
+        self.job = None;
+        Ok(savepoint)
+    }
+}
+
+impl Drop for Submitted<'_> {
+    fn drop(&mut self) {
+        if let Some(job) = &self.job {
+            self.cluster.call("cancel", &[job]).ok();
+        }
+    }
 }
 
 impl Runner {
@@ -30,21 +65,23 @@ impl Runner {
         let outside = Outside::new(place, last)?;
         let parallelism = parallelism.to_string();
         let mut rows = outside.deliver(false)?;
-        let mut job = self
-            .cluster
-            .submit(&outside.script(case)?, &["--parallelism", &parallelism])?;
+        let mut submitted = Submitted {
+            cluster: &self.cluster,
+            job: None,
+        };
+        let mut job = submitted.submit(&outside.script(case)?, &["--parallelism", &parallelism])?;
         let subtasks = self.wait_for_rows(&job, &[], &rows)?;
         self.cluster.wait_for_checkpoint_after_now(&job, TIMEOUT)?;
         let mut previous = Vec::new();
         if stages.edited.is_some() {
-            let savepoint = self.stop(place, &job)?;
+            let savepoint = submitted.stop(place)?;
             let arguments = [
                 "--parallelism",
                 &parallelism,
                 "--from-savepoint",
                 &savepoint,
             ];
-            job = match self.cluster.submit(&outside.script(last)?, &arguments) {
+            job = match submitted.submit(&outside.script(last)?, &arguments) {
                 Err(refusal) if stages.may_refuse && refusal.to_string().contains("operator '") => {
                     return Ok(String::new());
                 }
@@ -66,7 +103,7 @@ impl Runner {
             difference().ok().filter(String::is_empty)
         })
         .ok();
-        self.stop(place, &job)?;
+        submitted.stop(place)?;
         difference()
     }
 
@@ -82,12 +119,6 @@ impl Runner {
             has_read(&seen, previous, rows).then(|| seen.clone())
         });
         has_all.with_context(|| format!("the job is {seen:?}"))
-    }
-
-    fn stop(&self, place: &Place<'_>, job: &str) -> anyhow::Result<String> {
-        let savepoints = place.folder.join("savepoints").display().to_string();
-        self.cluster
-            .call("stop", &[job, "--savepoint", &savepoints])
     }
 }
 
