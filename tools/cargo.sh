@@ -26,7 +26,7 @@ export WEIR_COMMIT=${WEIR_COMMIT:-unknown}
 # RocksDB takes long to compile: tools/cxx makes that shorter, and ccache once.
 export PATH=$source/tools/cxx:/usr/lib/ccache:$WEIR_CACHE/tools/bin:$PATH
 export CCACHE_DIR=${CCACHE_DIR:-$WEIR_CACHE/ccache} CCACHE_MAXSIZE=${CCACHE_MAXSIZE:-3G}
-# Clippy builds librdkafka in a directory of its own, which would otherwise miss the cache.
+# Each profile builds librdkafka in a directory of its own, which would otherwise miss the cache.
 export CCACHE_NOHASHDIR=1
 
 cd "$source"

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Chooses the long tests of `make test-full`. Sourced by test.sh, never run.
 
-# One long test of each guarantee in CONTRIBUTING.md. They run every time.
+# One long test of each guarantee in CONTRIBUTING.md. They run every time. Eviction has `sql::evicting`, which the full tier lengthens.
 GUARANTEES='test(/^sql::nexmark_cluster::/)
   | test(=hosted::cluster::exactly_once::output_is_exact_through_kills_rescales_and_an_upgrade)
   | test(=service::failover::every_operation_survives_the_death_of_the_leader)
@@ -23,6 +23,14 @@ next_rotation() {
 
 long_tests() { # long_tests ARGUMENT...: the names of the long tests that these nextest arguments select
   nextest list --run-ignored only --message-format oneline --cargo-quiet "$@" | awk '{print $2}'
+}
+
+# After a rename, a guarantee's test would silently rotate with the others.
+check_guarantees() {
+  local filter
+  while read -r filter; do
+    [ -n "$(long_tests -E "${filter#| }")" ] || refuse "tools/test-rotation.sh: no long test matches ${filter#| }"
+  done <<<"$GUARANTEES"
 }
 
 # A nextest filter for all short tests, the guarantees' long tests and those of one rotation.

@@ -71,7 +71,9 @@ full() { # full [TEXT...]
   if [ -n "${ALL:-}$*" ]; then
     # By hash, a test stays in its shard when others are added.
     selection=(--partition "hash:$shard" "$@") eviction_part=hash:$shard
+    repeat+="${ALL:+ ALL=1}${SHARD:+ SHARD=$SHARD}"
   else
+    check_guarantees
     rotation=${rotation:-$(next_rotation)}
     selection=(-E "$(rotation_filter "$rotation")") eviction_part=slice:$rotation/$ROTATIONS
     repeat+=" ROTATION=$rotation"
@@ -82,10 +84,10 @@ full() { # full [TEXT...]
     for commit in 3ef1433 90df8c1; do $phase "build: release $commit" tools/build-release.sh $commit; done
   fi
   rust Rust --profile full --run-ignored all "${selection[@]}"
-  [ $# = 0 ] || return 0
   # The restore and rescale tests again, with a memory budget at which every batch evicts.
-  WEIR_TEST_MEMORY_BYTES=1 rust "Rust with eviction" --profile full --run-ignored all --no-tests pass --partition "$eviction_part" -E \
+  WEIR_TEST_MEMORY_BYTES=1 rust "Rust with eviction" --profile full --run-ignored all --no-tests pass --partition "$eviction_part" "$@" -E \
     'package(weir-tests) & test(/^(savepoints::|recovery::|compatibility::sql|unaligned::|availability::(rescale|handover)|sql::nexmark_res)/)'
+  [ $# = 0 ] || return 0
   browser --shard "$shard" --pass-with-no-tests
   python --shard "$shard"
 }
