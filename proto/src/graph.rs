@@ -54,6 +54,13 @@ impl Kind {
     }
 }
 
+impl PythonFunction {
+    /// Whether a JVM runs it.
+    pub fn is_java(&self) -> bool {
+        matches!(self.code, Some(crate::v1::python_function::Code::Java(_)))
+    }
+}
+
 impl Source {
     /// Changes with the code that computes the event time. Empty without Python steps.
     pub fn python_fingerprint(&self) -> String {

@@ -5,6 +5,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_job::hosted::key_groups;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
@@ -16,14 +17,6 @@ use crate::{Fate, Verdict};
 /// `OperatorDescription.kind` of a hosted operator. Its `detail` is what the program passed to uid(). In a native job, its
 /// `lineage` is the UID of the source or sink that it belongs to.
 pub const KIND: &str = "hosted";
-
-/// The number of key groups of a vertex of any job.
-pub fn key_groups(graph: &v1::JobGraph, vertex: &v1::Vertex) -> u32 {
-    match vertex.max_parallelism {
-        0 => graph.max_parallelism,
-        own => own,
-    }
-}
 
 /// Whether a Flink program wrote the snapshot.
 pub fn is_hosted(manifest: &v1::Manifest) -> bool {

@@ -10,6 +10,11 @@ const WITHOUT_GUARANTEE: [&str; 3] = ["blackhole", "collect", "print"];
 const DIRECTORY: &str = "execution.checkpointing.dir";
 const INTERVAL: &str = "execution.checkpointing.interval";
 
+/// Whether the job may commit output with its checkpoints. Any of Flink's operators can.
+pub fn commits_output(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> bool {
+    graph.has_hosted_vertices() || !exactly_once_sinks(graph, connectors).is_empty()
+}
+
 /// The tables whose sinks commit their output with checkpoints.
 pub fn exactly_once_sinks(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Vec<&str> {
     tables(graph, |sink| connectors.is_transactional(sink))

@@ -18,7 +18,7 @@ use crate::options::SessionOptions;
 pub use description::parse_description;
 pub(crate) use description::{Language, Signature, is_aggregate};
 pub(crate) use graph::functions_in;
-pub use graph::{check_graph, functions_of};
+pub use graph::functions_of;
 pub use needs::{ScriptNeeds, script_needs};
 
 /// The `python.*` settings. Paths are as the user wrote them.

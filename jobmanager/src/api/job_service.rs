@@ -22,9 +22,9 @@ use crate::cluster::leadership::Leadership;
 use crate::cluster::{membership, provisioning};
 use crate::error::propose_status;
 use crate::job::driver::Message;
-use crate::job::parallelism::Rescale;
 use crate::job::visibility::check_job;
 use crate::raft::meta::view::has_ended;
+use weir_job::rescale::Rescale;
 
 /// See the file's head.
 pub struct Jobs {

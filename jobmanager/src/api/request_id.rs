@@ -104,7 +104,7 @@ fn uids(graph: &v1::JobGraph) -> BTreeSet<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::validate::tests::two_vertices;
+    use weir_job::testing::two_vertices;
 
     fn stored(change: fn(&mut v1::JobRecord)) -> [Arc<v1::JobRecord>; 1] {
         let mut job = v1::JobRecord {

@@ -13,6 +13,8 @@ use weir_common::config::S3Config;
 use weir_common::ids::JobId;
 use weir_common::limits;
 use weir_common::problem::Problem;
+use weir_job::rescale::Rescale;
+use weir_job::{hosted, validate};
 use weir_layout::judge;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
@@ -26,11 +28,10 @@ use super::request_id;
 use crate::checkpoint::storage;
 use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
-use crate::job::parallelism::Rescale;
 use crate::job::planning::plan_in_background;
 use crate::job::profile::Profile;
 use crate::job::programs::Java;
-use crate::job::{artifacts, hosted, validate, visibility};
+use crate::job::{artifacts, visibility};
 use crate::raft::meta::{Outcome, version};
 
 /// Shorter than the time for which clients wait for a submission.

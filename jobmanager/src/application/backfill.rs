@@ -10,15 +10,16 @@ use weir_backfill::{Backfill, Request};
 use weir_common::ids::is_replay;
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
 use weir_common::problem::{ErrorCode, Problem};
+use weir_job::rescale::Rescale;
+use weir_job::validate;
 use weir_proto::v1;
 
 use super::effects::Setback;
 use super::prepare;
 use super::storage::StorageError;
 use crate::cluster::leadership::Leadership;
+use crate::job::Input;
 use crate::job::driver::Message;
-use crate::job::parallelism::Rescale;
-use crate::job::{Input, validate};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A deployment also has the restored positions, which are as large as those in the graph.

@@ -9,6 +9,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use weir_application::reconcile::{Effect, Outcome, RecordExt as _, layout};
 use weir_common::backoff::Backoff;
 use weir_common::problem::{ErrorCode, Problem};
+use weir_job::rescale::Rescale;
 
 use super::planning::site::plan_stored;
 use super::storage::{self, StorageError};
@@ -20,7 +21,6 @@ use crate::cluster::members::Tenant;
 use crate::cluster::provisioning::{self, Reservation};
 use crate::job::action::Stop;
 use crate::job::driver::{Message, Reply};
-use crate::job::parallelism::Rescale;
 
 const RETRIES: Backoff = Backoff {
     max: Duration::from_secs(10),
@@ -278,7 +278,7 @@ impl Site {
     /// Such a job has no checkpoint to stop at.
     fn is_batch(&self, job_id: &str) -> bool {
         let job = self.leader.raft.view().read().job(job_id);
-        job.is_some_and(|job| job.graph.as_ref().is_some_and(crate::job::hosted::is_batch))
+        job.is_some_and(|job| job.graph.as_ref().is_some_and(weir_job::hosted::is_batch))
     }
 
     async fn reserve(

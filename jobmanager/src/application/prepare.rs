@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use super::planning::compatibility::Incompatible;
 use weir_application::reconcile::{Outcome, REPAIR_GRAPH_VERSION, RecordExt as _, layout};
+use weir_job::hosted;
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 
 use super::effects::Setback;
+use super::planning::compatibility::Incompatible;
 use super::storage::{self, StorageError};
 use crate::cluster::leadership::Leadership;
-use crate::job::hosted;
-use crate::job::parallelism::Rescale;
 use crate::job::profile::Profile;
 use crate::raft::meta::version::{CLUSTER_VERSION_3, required_by_graph};
 
@@ -103,7 +103,7 @@ pub(super) async fn graph(
 
 /// See `SkippedRecord.origin_sha256`.
 pub fn origin_sha256(source: &v1::Source) -> String {
-    storage::sha256(weir_backfill::source_origin(source).as_bytes())
+    weir_job::artifacts::sha256(weir_backfill::source_origin(source).as_bytes())
 }
 
 fn skip_records(leader: &Leadership, records: &[v1::SkippedRecord], graph: &mut v1::JobGraph) {

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
-use sha2::{Digest as _, Sha256};
 use tonic::Status;
 use weir_application::reconcile::RecordExt as _;
 use weir_common::config::{Config, S3Config};
+use weir_job::artifacts::sha256;
 use weir_proto::v1;
 use weir_snapshot::{SnapshotError, Store};
 
@@ -109,11 +109,6 @@ fn is_one_machine(leader: &Leadership) -> bool {
         true => leader.config.jobmanager.bind.ip().is_loopback(),
         false => addresses.into_iter().all(is_here),
     }
-}
-
-/// In hexadecimal digits.
-pub fn sha256(content: &[u8]) -> String {
-    hex::encode(Sha256::digest(content))
 }
 
 /// Files that directories have under their hashes.

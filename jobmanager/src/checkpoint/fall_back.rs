@@ -80,7 +80,10 @@ impl<'a> FallBack<'a> {
         };
         let output =
             format!("the output that was committed{sinks} in the {seconds:.1} s between them");
-        if allows_fallback(graph, crate::job::hosted::commits_output(graph, connectors)) {
+        if allows_fallback(
+            graph,
+            weir_sql::guarantee::commits_output(graph, connectors),
+        ) {
             return Ok(format!(
                 "fell back from {from} to {to}, which repeats {output}: {damage}"
             ));
@@ -106,7 +109,7 @@ impl<'a> FallBack<'a> {
             .job
             .graph
             .as_ref()
-            .and_then(crate::job::hosted::flink_savepoint);
+            .and_then(weir_job::hosted::flink_savepoint);
         match self.job.from_savepoint.as_str() {
             path if path.is_empty() || Some(path) == flink => Next::Empty,
             path => Next::Submitted(path),

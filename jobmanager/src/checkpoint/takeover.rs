@@ -17,7 +17,7 @@ pub fn announcements(job: &v1::JobRecord) -> Vec<Request> {
     let restored = job
         .graph
         .as_ref()
-        .map_or(0, crate::job::hosted::restored_checkpoint_id);
+        .map_or(0, weir_job::hosted::restored_checkpoint_id);
     let given_up = (last_allocated > newest.max(restored)).then_some(Request::Notify {
         id: last_allocated,
         completed: false,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use weir_common::ids::SubtaskId;
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_snapshot::recovery::Verify;
@@ -11,7 +12,6 @@ use crate::checkpoint::coordinator::{self, Ticket};
 use crate::checkpoint::storage::Restore;
 use crate::cluster::members::{Resources, Wanted};
 use crate::cluster::scheduler::place::Shortage;
-use crate::job::parallelism::Rescale;
 
 /// A request to end the job behind a snapshot.
 #[derive(Debug, Clone, Default)]

@@ -4,105 +4,24 @@
 //! in the Raft log has only the hashes and a location, unless a plain job's Python artifacts are
 //! small enough to stay in it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tonic::Status;
 use weir_access::Principal;
-use weir_proto::v1::{self, operator::Kind, python_function::Code};
+use weir_job::artifacts::{INLINE_BYTES, detach, of_python, verify};
+use weir_job::hosted;
+use weir_proto::v1;
 
 use crate::application::storage::{self, StoredFiles};
 use crate::cluster::leadership::Leadership;
-use crate::job::hosted;
 use crate::job::profile::Profile;
 use crate::job::programs::Uploads;
 use crate::raft::meta::view::has_ended;
 
-/// Up to this total size, a plain job needs no shared storage for its artifacts.
-const INLINE_BYTES: usize = 256 << 10;
 /// No application's directory has this name, because those end with an ID.
 const DIRECTORY: &str = weir_common::storage_layout::JOB_ARTIFACTS;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Verifies the Python artifacts of a graph and removes their content from it. Returns each content once.
-pub fn detach(graph: &mut v1::JobGraph) -> Result<Vec<Bytes>, Status> {
-    verify(graph)?;
-    let contents = artifacts(graph).into_iter().map(|artifact| {
-        let content = std::mem::take(&mut artifact.content);
-        (artifact.sha256.clone(), Bytes::from(content))
-    });
-    let distinct: BTreeMap<_, _> = contents.collect();
-    Ok(distinct.into_values().collect())
-}
-
-/// The files that [`detach`] has removed from a graph, and that `directory` has.
-pub fn detached(graph: &mut v1::JobGraph, directory: &str) -> StoredFiles {
-    StoredFiles::new(directory, artifacts(graph).into_iter().map(|it| &*it))
-}
-
-/// All files that the task managers of a stored plan read.
-pub fn needed(graph: &mut v1::JobGraph) -> Vec<v1::Artifact> {
-    let mut all = Vec::from_iter(graph.hosted.iter().flat_map(hosted::artifacts).cloned());
-    all.extend(graph.java.iter().flat_map(|java| &java.jars).cloned());
-    all.extend(
-        artifacts(graph)
-            .into_iter()
-            .map(|artifact| artifact.clone()),
-    );
-    all
-}
-
-/// Also clears the locations, because a client must not choose what task managers read.
-pub fn verify(graph: &mut v1::JobGraph) -> Result<(), Status> {
-    if let Some(environment) = &mut graph.python {
-        environment.location.clear();
-    }
-    if let Some(environment) = &mut graph.java {
-        environment.location.clear();
-    }
-    for artifact in artifacts(graph) {
-        if artifact.content.len() as u64 != artifact.size_bytes
-            || storage::sha256(&artifact.content) != artifact.sha256
-        {
-            return Err(Status::invalid_argument(format!(
-                "the content of artifact '{}' is missing or does not match its size and SHA-256",
-                artifact.name
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// Large pickles become artifacts on the way.
-fn artifacts(graph: &mut v1::JobGraph) -> Vec<&mut v1::Artifact> {
-    let operators = graph.vertices.iter_mut().flat_map(|it| &mut it.chain);
-    let kinds = operators.flat_map(|operator| &mut operator.kind);
-    let functions = kinds.flat_map(Kind::python_functions_mut);
-    let pickles = functions.filter_map(|function| pickle(function.code.as_mut()?));
-    let environment = graph.python.iter_mut();
-    let files = environment.flat_map(|it| it.files.iter_mut().chain(&mut it.packages));
-    files.chain(pickles).collect()
-}
-
-fn pickle(code: &mut Code) -> Option<&mut v1::Artifact> {
-    if let Code::Pickled(content) = code
-        && content.len() > INLINE_BYTES
-    {
-        let artifact = v1::Artifact {
-            name: "function.pickle".to_owned(),
-            sha256: storage::sha256(content),
-            size_bytes: content.len() as u64,
-            content: std::mem::take(content),
-        };
-        *code = Code::PickledArtifact(artifact);
-    }
-    match code {
-        Code::PickledArtifact(artifact) => Some(artifact),
-        _ => None,
-    }
-}
 
 /// Stores the artifacts of a plain job that is about to enter the log.
 pub async fn store(
@@ -141,11 +60,12 @@ async fn store_python(
     job_id: &str,
     graph: &mut v1::JobGraph,
 ) -> Result<(), Status> {
-    let size: usize = artifacts(graph).iter().map(|it| it.content.len()).sum();
+    let size: usize = of_python(graph).iter().map(|file| file.content.len()).sum();
+    let invalid = |error| Status::invalid_argument(format!("{error}"));
     if size <= INLINE_BYTES {
-        return verify(graph);
+        return verify(graph).map_err(invalid);
     }
-    let contents = detach(graph)?;
+    let contents = detach(graph).map_err(invalid)?;
     let root = profile.storage().map_err(|error| {
         Status::failed_precondition(format!(
             "more than {INLINE_BYTES} bytes of Python code are kept in the applications' storage: \
@@ -220,43 +140,4 @@ fn delete_after_job(leader: &Arc<Leadership>, job_id: String, location: String) 
         }
     };
     leader.spawn(task);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn graph(content: &[u8]) -> v1::JobGraph {
-        let artifact = v1::Artifact {
-            name: "files.zip".to_owned(),
-            sha256: storage::sha256(b"code"),
-            size_bytes: 4,
-            content: content.to_vec(),
-        };
-        v1::JobGraph {
-            python: Some(v1::PythonEnvironment {
-                files: vec![artifact.clone(), artifact],
-                location: "/chosen/by/the/client".to_owned(),
-                ..Default::default()
-            }),
-            ..Default::default()
-        }
-    }
-
-    #[test]
-    fn a_detached_graph_has_neither_content_nor_the_clients_location() {
-        let mut graph = graph(b"code");
-        assert_eq!(detach(&mut graph).unwrap(), [Bytes::from_static(b"code")]);
-        let environment = graph.python.unwrap();
-        assert!(environment.location.is_empty());
-        assert!(environment.files.iter().all(|it| it.content.is_empty()));
-    }
-
-    #[test]
-    fn missing_or_different_content_is_refused() {
-        for content in [&b""[..], &b"cope"[..]] {
-            let refused = detach(&mut graph(content)).unwrap_err();
-            assert!(refused.message().contains("files.zip"), "{refused}");
-        }
-    }
 }

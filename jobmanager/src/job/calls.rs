@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weir_common::metric_names;
+use weir_job::rescale::Rescale;
 use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::{self, HandoverStep};
 use weir_snapshot::recovery::Verify;
@@ -22,7 +23,6 @@ use crate::checkpoint::{storage, unrecorded};
 use crate::cluster::leadership::Leadership;
 use crate::cluster::members::{Members, Wanted};
 use crate::cluster::scheduler::place::Shortage;
-use crate::job::parallelism::Rescale;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
 use crate::raft::meta::view::newest_checkpoint_id;
@@ -180,7 +180,7 @@ async fn choose_restore(
 /// A rebuilt quorum can lack the last entries of the log, and skips checkpoint IDs. The backup of an application reveals that, but
 /// a plain job has none.
 fn may_lack_checkpoint(leader: &Leadership, job: &v1::JobRecord) -> bool {
-    let commits = |graph| super::hosted::commits_output(graph, leader.connectors);
+    let commits = |graph| weir_sql::guarantee::commits_output(graph, leader.connectors);
     job.application.is_empty()
         && job.next_checkpoint_id > newest_checkpoint_id(job) + SKIPPED_CHECKPOINTS
         && job.graph.as_ref().is_some_and(commits)

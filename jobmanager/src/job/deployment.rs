@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_common::key_group::KeyGroupRange;
-use weir_layout::hosted::key_groups;
+use weir_job::hosted::key_groups;
 use weir_proto::v1;
 use weir_snapshot::reduce::{Needed, Reducer};
 

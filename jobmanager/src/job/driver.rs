@@ -10,6 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use weir_common::ids::JobId;
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 
@@ -22,7 +23,6 @@ use crate::checkpoint::coordinator::{Event, Ticket};
 use crate::checkpoint::storage;
 use crate::cluster::leadership::Leadership;
 use crate::error::Undelivered;
-use crate::job::parallelism::Rescale;
 use crate::raft::ProposeError;
 use crate::raft::meta::view::has_ended;
 

@@ -14,10 +14,8 @@ mod commit;
 mod deployment;
 pub mod driver;
 pub mod execution;
-pub mod hosted;
 mod io;
 mod kept;
-pub mod parallelism;
 pub mod placement;
 pub mod planning;
 mod prepare;
@@ -30,7 +28,6 @@ mod snapshots;
 pub mod states;
 pub mod status;
 mod suspects;
-pub mod validate;
 pub mod visibility;
 
 use std::sync::Arc;
@@ -46,8 +43,8 @@ use placement::Placement;
 use states::State;
 
 use crate::cluster::members::{Applicant, Resources, Wanted};
-use crate::job::parallelism::Rescale;
 use crate::job::restart_policy::RestartPolicy;
+use weir_job::rescale::Rescale;
 
 /// Times that the configuration gives.
 #[derive(Debug, Clone, Copy)]
@@ -267,7 +264,7 @@ impl Job {
         let mut context = Context {
             job_id: record.job_id.clone(),
             policy: RestartPolicy::of(&graph),
-            is_transactional: crate::job::hosted::commits_output(&graph, connectors),
+            is_transactional: weir_sql::guarantee::commits_output(&graph, connectors),
             needs_checkpoint: record.checkpoints.last().is_none_or(|last| last.savepoint),
             graph,
             limits,

@@ -1,3 +1,4 @@
+use weir_job::testing::two_vertices;
 use weir_proto::v1;
 
 use super::action::Choice;
@@ -7,7 +8,6 @@ use crate::checkpoint::storage::Restore;
 use crate::cluster::scheduler::place::Shortage;
 use crate::job::action::Stop;
 use crate::job::execution::subtasks_of;
-use crate::job::validate::tests::two_vertices;
 use crate::testing::CONNECTORS;
 
 mod hosted;

@@ -18,9 +18,10 @@ pub(crate) enum Language {
 
 impl Language {
     pub fn of(function: &v1::PythonFunction) -> Self {
-        match function.code {
-            Some(v1::python_function::Code::Java(_)) => Self::Java,
-            _ => Self::Python,
+        if function.is_java() {
+            Self::Java
+        } else {
+            Self::Python
         }
     }
 }

@@ -1,9 +1,8 @@
 //! The user-defined functions of a job graph.
 
-use weir_proto::v1::{self, JobGraph, operator::Kind, python_function};
+use weir_proto::v1::{self, JobGraph, operator::Kind};
 
 use super::Language;
-use crate::error::{Result, SqlError};
 
 /// The function of each Python call in a job. A function that is called twice occurs twice.
 pub fn functions_of(graph: &JobGraph) -> impl Iterator<Item = &v1::PythonFunction> {
@@ -21,103 +20,4 @@ pub(crate) fn functions_in(
 
 fn operators(graph: &JobGraph) -> impl Iterator<Item = &v1::Operator> {
     graph.vertices.iter().flat_map(|vertex| &vertex.chain)
-}
-
-/// Checks the function calls and artifact references of a submitted graph.
-///
-/// # Errors
-/// If a task manager could not run them.
-pub fn check_graph(graph: &JobGraph) -> Result<()> {
-    for operator in operators(graph) {
-        let Some(kind) = &operator.kind else { continue };
-        let functions = kind.python_functions();
-        let calls = match kind {
-            Kind::PythonCalc(calc) => calc.calls.len(),
-            Kind::PythonCorrelate(_) => 1,
-            _ if functions.is_empty() => continue,
-            _ => functions.len(),
-        };
-        let invalid = |reason| SqlError::new(format!("operator '{}' {reason}", operator.name));
-        let has = |language| {
-            functions
-                .iter()
-                .any(|function| Language::of(function) == language)
-        };
-        if has(Language::Java) && (graph.format_version < 3 || graph.java.is_none()) {
-            return Err(invalid(
-                "requires job graph format 3 and a Java environment",
-            ));
-        }
-        if mixes_languages(kind) {
-            return Err(invalid("calls both Java and Python functions"));
-        }
-        let needs_python = has(Language::Python) || functions.is_empty();
-        if needs_python && (graph.format_version < 2 || graph.python.is_none()) {
-            return Err(invalid(
-                "requires job graph format 2 and a Python environment",
-            ));
-        }
-        let runnable = functions
-            .iter()
-            .filter(|function| is_runnable(function, kind));
-        if calls == 0 || runnable.count() != calls {
-            return Err(invalid(
-                "lacks a function, its code, or a matching function kind",
-            ));
-        }
-    }
-    let pickles = functions_of(graph).filter_map(|function| match &function.code {
-        Some(python_function::Code::PickledArtifact(artifact)) => Some(artifact),
-        _ => None,
-    });
-    let environment = graph.python.iter();
-    let files = environment.flat_map(|it| it.files.iter().chain(&it.packages));
-    let jars = graph.java.iter().flat_map(|java| &java.jars);
-    files
-        .chain(pickles)
-        .chain(jars)
-        .try_for_each(check_artifact)
-}
-
-/// Each step of a source has a worker of its own.
-fn mixes_languages(operator: &Kind) -> bool {
-    if let Kind::Source(source) = operator {
-        return source
-            .python_steps
-            .iter()
-            .flat_map(|step| &step.kind)
-            .any(mixes_languages);
-    }
-    let functions = operator.python_functions();
-    functions
-        .windows(2)
-        .any(|pair| Language::of(pair[0]) != Language::of(pair[1]))
-}
-
-fn is_runnable(function: &v1::PythonFunction, operator: &Kind) -> bool {
-    use python_function::Kind::{Aggregate, Scalar, Table, Unspecified};
-    function.code.is_some()
-        && (Language::of(function) == Language::Python || matches!(function.kind(), Scalar | Table))
-        && match operator {
-            Kind::PythonCorrelate(_) => function.kind() == Table,
-            Kind::GroupAggregate(_) => function.kind() == Aggregate,
-            _ => !matches!(function.kind(), Table | Unspecified),
-        }
-}
-
-/// Task managers use the hash and the name as file names.
-fn check_artifact(artifact: &v1::Artifact) -> Result<()> {
-    let (name, hash) = (artifact.name.as_str(), artifact.sha256.as_str());
-    if matches!(name, "" | "." | "..") || name.contains(['/', '\0']) {
-        return Err(SqlError::new(format!(
-            "artifact name '{name}' is not a file name"
-        )));
-    }
-    let is_hex = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
-    if hash.len() != 64 || !hash.bytes().all(is_hex) {
-        return Err(SqlError::new(format!(
-            "artifact '{name}' has an invalid SHA-256 hash"
-        )));
-    }
-    Ok(())
 }

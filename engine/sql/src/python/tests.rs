@@ -86,7 +86,7 @@ fn graph(session: &mut Session, script: &str) -> v1::JobGraph {
         StatementResult::Job(job) => job.graph,
         other => panic!("{script} gives {other:?}"),
     };
-    check_graph(&graph).unwrap();
+    weir_job::validate::graph(&graph).unwrap();
     graph
 }
 
@@ -297,21 +297,19 @@ fn a_submitted_script_is_planned_from_its_bundle() {
         .remove(0);
     let names: Vec<_> = functions_of(&graph).map(|it| it.name.as_str()).collect();
     assert_eq!(names, ["h", "f"]);
-    check_graph(&graph).unwrap();
+    weir_job::validate::graph(&graph).unwrap();
     let python = graph.python.as_mut().unwrap();
     assert_eq!((python.executable.as_str(), python.files.len()), ("py", 1));
     python.files[0].name = "../m.py".to_owned();
     assert!(
-        check_graph(&graph)
+        weir_job::validate::graph(&graph)
             .unwrap_err()
-            .message
             .contains("not a file name")
     );
     graph.python = None;
     assert!(
-        check_graph(&graph)
+        weir_job::validate::graph(&graph)
             .unwrap_err()
-            .message
             .contains("Python environment")
     );
 }

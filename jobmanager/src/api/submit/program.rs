@@ -1,6 +1,7 @@
 //! The parts of a submission that only Flink programs need.
 
 use tonic::Status;
+use weir_job::hosted;
 use weir_proto::v1;
 use weir_sql::java::{HostedScript, PLANNER, requires_native};
 use weir_sql::options::current_key;
@@ -8,7 +9,6 @@ use weir_sql::options::current_key;
 use super::{Recovery, unreadable};
 use crate::application::storage;
 use crate::cluster::leadership::Leadership;
-use crate::job::hosted;
 
 /// No application's directory has this name, because those end with an ID.
 const CHECKPOINTS: &str = weir_common::storage_layout::JOB_CHECKPOINTS;

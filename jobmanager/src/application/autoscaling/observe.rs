@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use weir_application::spec::AutoscalingPolicy;
 use weir_autoscaler::{Counters, Objective, Operator};
 use weir_common::ids::{SubtaskId, VertexId};
+use weir_job::hosted::{highest_parallelism, is_scalable};
 use weir_proto::v1;
 
 use crate::cluster::members::Members;
-use crate::job::hosted::{highest_parallelism, is_scalable};
 
 const ROWS_PER_SECOND: &str = "sink.rows-per-second";
 
@@ -148,7 +148,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::job::validate::tests::two_vertices;
+    use weir_job::testing::two_vertices;
 
     fn heartbeat(subtasks: &[(u32, u32)], external_wait_total_ms: Option<u64>) -> Readings {
         let ids = || {

@@ -6,6 +6,8 @@ use tonic::Status;
 use weir_application::reconcile::{PlannedVersion, VersionExt as _};
 use weir_application::spec::SpecError;
 use weir_common::config::ProfileGrant;
+use weir_job::rescale::Rescale;
+use weir_job::{artifacts, validate};
 use weir_proto::v1;
 use weir_sql::{Environment, Properties, SessionDefaults};
 
@@ -14,9 +16,7 @@ use super::settings::{Plan, Settings};
 use crate::application::Artifacts;
 use crate::application::storage::{self, StoredFiles};
 use crate::cluster::leadership::Leadership;
-use crate::job::parallelism::Rescale;
 use crate::job::programs::Java;
-use crate::job::{artifacts, validate};
 
 /// A plan that the cluster can run, with the files of its version.
 pub struct Planned {
@@ -36,7 +36,7 @@ impl Planned {
         let encoded = Bytes::from(graph.encode_to_vec());
         let same = latest.filter(|_| self.keeps_job);
         let summary = PlannedVersion {
-            plan_sha256: storage::sha256(&encoded),
+            plan_sha256: weir_job::artifacts::sha256(&encoded),
             program_sha256: self.program_sha256,
             python_sha256: None,
             java_sha256: None,
@@ -160,7 +160,8 @@ impl Candidate<'_> {
         let mut graph = self
             .plan_with(&settings, weir_sql::plan_application)
             .await?;
-        let files = artifacts::detach(&mut graph)?;
+        let files = artifacts::detach(&mut graph)
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
         Ok((settings.complete(graph).map_err(invalid)?, files))
     }
 
@@ -169,7 +170,8 @@ impl Candidate<'_> {
         let settings = self.settings(1);
         let planned = self.plan_with(&settings, weir_sql::plan_application_or_query);
         let mut graph = planned.await?.graph;
-        artifacts::verify(&mut graph)?;
+        artifacts::verify(&mut graph)
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
         if let Some(environment) = &mut graph.java {
             self.java.provide(environment).await?;
         }

@@ -8,11 +8,12 @@ use weir_application::reconcile::{RecordExt as _, VersionExt as _};
 use weir_application::spec::{PARALLELISM_SETTING, worker_fields};
 use weir_common::config::ProfileGrant;
 use weir_common::problem::Action;
+use weir_job::artifacts;
 use weir_proto::v1;
 
 use super::candidate::{Candidate, Latest, Planned, invalid};
 use super::settings::checkpoint_fields;
-use crate::job::artifacts;
+use crate::application::storage::StoredFiles;
 
 const OUTDATED: &str = "the shared catalog or another input of the planner has changed since the \
                         script was planned";
@@ -57,7 +58,12 @@ pub async fn decide(candidate: &Candidate<'_>, latest: &Latest<'_>) -> Result<Ve
     ));
     let directory = latest.record.directory_of(latest.version);
     Ok(Verdict::Kept(Box::new(Planned {
-        stored: artifacts::detached(&mut plan.graph, &directory),
+        stored: StoredFiles::new(
+            &directory,
+            artifacts::of_python(&mut plan.graph)
+                .into_iter()
+                .map(|file| &*file),
+        ),
         files: vec![Bytes::from(candidate.script.to_owned())],
         program_sha256: String::new(),
         keeps_job: true,

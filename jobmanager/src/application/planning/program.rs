@@ -9,13 +9,14 @@ mod settings;
 use tonic::Status;
 use weir_application::reconcile::{RecordExt as _, VersionExt as _};
 use weir_application::spec::PARALLELISM_SETTING;
+use weir_job::{artifacts, hosted, validate};
 use weir_proto::v1;
 
 use super::candidate::{Latest, Planned, invalid};
 use super::compatibility::State;
 use super::site::Site;
 use crate::application::storage::StoredFiles;
-use crate::job::{artifacts, hosted, programs, validate};
+use crate::job::programs;
 use native::NativeSettings;
 use settings::{ProgramSettings, remove_restore_options};
 

@@ -16,13 +16,12 @@ use weir_application::spec::{
 use weir_common::problem::{Action, Remedy};
 use weir_common::units::parse_duration_ms;
 use weir_connectors_api::ConnectorRegistry;
+use weir_job::hosted;
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 use weir_sql::guarantee::exactly_once_sinks;
 use weir_sql::options::current_key;
 use weir_sql::{SessionOptions, SqlError};
-
-use crate::job::hosted;
-use crate::job::parallelism::Rescale;
 
 type Options = BTreeMap<String, String>;
 

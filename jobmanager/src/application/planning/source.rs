@@ -302,7 +302,7 @@ impl Source {
     /// See `ApplicationVersion.code_sha256`. A script's line ends make no difference.
     pub fn sha256(&self) -> String {
         match &self.script {
-            Some(script) => storage::sha256(script.as_bytes()),
+            Some(script) => weir_job::artifacts::sha256(script.as_bytes()),
             None => self.code.file.iter().map(|it| it.sha256.as_str()).collect(),
         }
     }
@@ -356,10 +356,10 @@ fn replace_bundle(artifacts: &mut Artifacts, hash: &mut String, bundle: &impl Me
     let replaced = std::mem::take(hash);
     artifacts
         .files
-        .retain(|file| replaced.is_empty() || storage::sha256(file) != replaced);
+        .retain(|file| replaced.is_empty() || weir_job::artifacts::sha256(file) != replaced);
     let content = Bytes::from(bundle.encode_to_vec());
     if !content.is_empty() {
-        *hash = storage::sha256(&content);
+        *hash = weir_job::artifacts::sha256(&content);
         artifacts.files.push(content);
     }
 }

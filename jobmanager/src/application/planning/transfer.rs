@@ -105,7 +105,7 @@ pub async fn keep(uploads: &Uploads, name: &str, content: Bytes) -> Result<v1::A
 pub fn describe(name: &str, content: &[u8]) -> v1::Artifact {
     v1::Artifact {
         name: name.to_owned(),
-        sha256: storage::sha256(content),
+        sha256: weir_job::artifacts::sha256(content),
         size_bytes: content.len() as u64,
         content: Vec::new(),
     }

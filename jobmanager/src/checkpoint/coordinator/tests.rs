@@ -403,7 +403,7 @@ fn the_end_of_an_attempt_gives_up_what_was_wanted() {
 
 #[test]
 fn an_adaptive_job_takes_no_checkpoint_that_it_could_not_go_on_from() {
-    let mut graph = crate::job::validate::tests::two_vertices(2);
+    let mut graph = weir_job::testing::two_vertices(2);
     graph.checkpoint = Some(v1::CheckpointConfig {
         unaligned: true,
         ..Default::default()

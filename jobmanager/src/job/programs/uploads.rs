@@ -10,13 +10,13 @@ use futures::{Stream, StreamExt as _, stream};
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
 use weir_access::Principal;
+use weir_job::validate;
 use weir_proto::v1;
 use weir_snapshot::{SnapshotError, Store};
 
 use crate::application::storage::{self, StorageError};
 use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
-use crate::job::validate;
 
 /// No application's directory has this name, because those end with an ID.
 const DIRECTORY: &str = weir_common::storage_layout::UPLOADS;
@@ -39,7 +39,7 @@ impl From<SnapshotError> for Failure {
 
 impl Uploads {
     pub fn of(leader: &Leadership, caller: &Principal) -> Result<Self, StorageError> {
-        let caller = &storage::sha256(caller.name.as_bytes())[..32];
+        let caller = &weir_job::artifacts::sha256(caller.name.as_bytes())[..32];
         Ok(Self(directory(leader, "")?.child(caller)?))
     }
 
@@ -196,7 +196,7 @@ mod tests {
         let uploads = Uploads(store.clone());
         let artifact = v1::Artifact {
             name: "app.jar".to_owned(),
-            sha256: storage::sha256(b"code"),
+            sha256: weir_job::artifacts::sha256(b"code"),
             size_bytes: 4,
             content: Vec::new(),
         };

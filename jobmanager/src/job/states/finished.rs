@@ -1,12 +1,12 @@
 //! FINISHED: all data has ended and everything is committed; the subtasks end, then the log says so.
 
 use weir_common::ids::SubtaskId;
+use weir_job::hosted::is_batch;
 use weir_proto::v1;
 
 use super::cancelling::Cancelling;
 use super::{Action, Context, Failure, Hit, Input, Output, State, fail_after_drain, fail_at_end};
 use crate::job::execution::vertex_name;
-use crate::job::hosted::is_batch;
 use crate::raft::meta::command;
 
 /// What sinks still hold may take long to write out. Who does not want the job any more waits no longer than this for it.

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use weir_job::rescale::Rescale;
 use weir_proto::v1::{self, HandoverStep};
 
 use super::restarting::Restarting;
@@ -14,7 +15,6 @@ use crate::checkpoint::coordinator::Settings;
 use crate::checkpoint::storage::Restore;
 use crate::job::Former;
 use crate::job::execution::SILENT_HEARTBEATS;
-use crate::job::parallelism::Rescale;
 
 /// The last barrier cannot overtake. Who has asked for unaligned checkpoints does not want to wait long for one that stands in line.
 const UNALIGNED_TIMEOUT_MS: i64 = 10_000;

@@ -14,6 +14,8 @@ mod stopping;
 mod suspending;
 
 use weir_connectors_api::OVERWRITE_OPTION;
+use weir_job::hosted::is_batch;
+use weir_job::rescale::{Rescale, is_same};
 use weir_proto::v1;
 
 use super::execution::{Execution, Failure};
@@ -21,8 +23,6 @@ use super::kept::{Hit, Kept};
 use super::{Action, Context, Input, Output};
 use crate::checkpoint::coordinator::{Coordinator, Ticket};
 use crate::checkpoint::fall_back::allows_fallback;
-use crate::job::hosted::is_batch;
-use crate::job::parallelism::{Rescale, is_same};
 use crate::job::restart_policy::Decision;
 
 const NO_SNAPSHOTS_IN_BATCH: &str = "a job in BATCH mode has no checkpoints or savepoints, so it can only run to its end or be cancelled";

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 
 use super::failed::Failed;
 use super::scheduling::Scheduling;
 use super::{Action, Context, Failure, Hit, Input, State};
-use crate::job::parallelism::Rescale;
 use crate::job::restart_policy::Delays;
 use crate::raft::meta::command;
 

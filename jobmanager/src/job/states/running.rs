@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 use weir_snapshot::recovery::Verify;
 
@@ -16,7 +17,6 @@ use super::{
 use crate::checkpoint::coordinator::{Coordinator, Event, Purpose, Request, Settings, Ticket};
 use crate::job::adaptive::ScaleUp;
 use crate::job::execution::{SILENT_HEARTBEATS, subtasks_of};
-use crate::job::parallelism::Rescale;
 use crate::job::probation::Probation;
 use crate::job::relocation::{self, Relocation};
 use crate::raft::meta::command;

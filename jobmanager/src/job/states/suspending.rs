@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 
 use super::restarting::Restarting;
@@ -13,7 +14,6 @@ use super::running::{Course, carry_out};
 use super::{Action, Context, Execution, Failure, Input, State, fail, give_up_snapshots};
 use crate::checkpoint::coordinator::{Coordinator, Event, Purpose, Settings};
 use crate::job::execution::{SILENT_HEARTBEATS, subtasks_of};
-use crate::job::parallelism::Rescale;
 use crate::raft::meta::command;
 
 #[derive(Debug)]

@@ -1,16 +1,17 @@
 //! Jobs that run Flink's operators.
 
+use weir_job::rescale::Rescale;
+use weir_job::testing::program;
+
 use super::*;
 use crate::job::action::Stop;
-use crate::job::hosted::tests::program;
-use crate::job::parallelism::Rescale;
 
 fn running(change: fn(&mut v1::JobGraph)) -> Course {
     let mut job = record(v1::JobState::Created, 0, true);
     let mut graph = program(&[v1::Partitioning::AllToAll]);
     graph.checkpoint = job.graph.unwrap().checkpoint;
     change(&mut graph);
-    crate::job::hosted::normalize(&mut graph);
+    weir_job::hosted::normalize(&mut graph);
     let start = graph.adaptive.map_or("start 1", |_| "start 1 at 2");
     job.graph = Some(graph);
     let mut course = Course::open(&job);

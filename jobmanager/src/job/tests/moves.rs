@@ -1,11 +1,11 @@
 //! Rescaling, leaving a task manager, following the slots there are.
 
-use crate::job::action::Stop;
+use weir_job::rescale::Rescale;
 use weir_proto::v1::HandoverStep::{self, CatchUp, Release, Switch};
 use weir_proto::v1::meta_command::Command;
 
 use super::*;
-use crate::job::parallelism::Rescale;
+use crate::job::action::Stop;
 
 fn to(parallelism: u32) -> Input {
     Input::Rescale(Rescale::whole(parallelism))

@@ -9,15 +9,15 @@ pub mod operations;
 
 use std::collections::HashMap;
 
-use checkpoints::Checkpoints;
-use failures::Failures;
-use metrics::Metrics;
-use operations::Operations;
 use parking_lot::Mutex;
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 
 use crate::raft::meta::view::has_ended;
+use checkpoints::Checkpoints;
+use failures::Failures;
+use metrics::Metrics;
+use operations::Operations;
 
 /// The histories of all jobs and applications.
 pub struct History {
@@ -93,7 +93,7 @@ impl JobHistory {
                 .as_ref()
                 .map(|graph| config(graph, connectors))
                 .unwrap_or_default(),
-            is_batch: job.graph.as_ref().is_some_and(crate::job::hosted::is_batch),
+            is_batch: job.graph.as_ref().is_some_and(weir_job::hosted::is_batch),
             state_times: Vec::new(),
         };
         history.enter(v1::JobState::Created, job.submitted_ms);

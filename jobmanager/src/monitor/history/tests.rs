@@ -1,9 +1,9 @@
+use weir_job::testing::two_vertices;
 use weir_proto::v1::checkpoint_stats::Status;
 
 use super::operations::TooManyOperations;
 use super::*;
 use crate::checkpoint::coordinator::Request;
-use crate::job::validate::tests::two_vertices;
 
 fn trigger(history: &mut Checkpoints, id: u64) {
     let request = Request::Trigger {

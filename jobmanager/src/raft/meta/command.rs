@@ -1,9 +1,8 @@
 //! The commands, as their proposers write them.
 
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
-
-use crate::job::parallelism::Rescale;
 
 /// Builds the entry's content.
 pub fn at(now_ms: i64, command: Command) -> v1::MetaCommand {

@@ -45,7 +45,7 @@ fn outline(graph: &v1::JobGraph, vertex: &v1::Vertex) -> v1::VertexInfo {
         own_parallelism: vertex.own_parallelism,
         operators: vertex.chain.iter().map(operator).collect(),
         inputs: inputs.map(input).collect(),
-        max_parallelism: weir_layout::hosted::key_groups(graph, vertex),
+        max_parallelism: weir_job::hosted::key_groups(graph, vertex),
         flink_id: vertex.flink_id.clone(),
     }
 }

@@ -148,7 +148,7 @@ pub fn graph(session: &mut Session, script: &str) -> v1::JobGraph {
         Ok(StatementResult::Query(query)) => query.graph,
         other => panic!("{script} gives {other:?}"),
     };
-    crate::python::check_graph(&graph).unwrap();
+    weir_job::validate::graph(&graph).unwrap();
     graph
 }
 

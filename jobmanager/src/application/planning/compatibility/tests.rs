@@ -60,7 +60,7 @@ fn advice_on_settings_uses_the_application_file() {
 
 #[test]
 fn a_native_plan_never_drops_hosted_state() {
-    let state = State::of_job(&crate::job::hosted::tests::program(&[]), 1, CONNECTORS).unwrap();
+    let state = State::of_job(&weir_job::testing::program(&[]), 1, CONNECTORS).unwrap();
     assert!(state.is_hosted());
     let restore = v1::Restore {
         allow_non_restored_state: true,

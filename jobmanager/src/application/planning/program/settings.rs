@@ -9,6 +9,9 @@ use weir_application::spec::{
 };
 use weir_common::limits::PARALLELISM_MAX;
 use weir_common::secrets::REFERENCE_START;
+use weir_job::artifacts::sha256;
+use weir_job::hosted;
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 use weir_sql::options::current_key;
 
@@ -16,9 +19,6 @@ use crate::application::planning::settings::{
     IGNORE_UNCLAIMED, MANAGED, NAME, Plan, RESTART_STRATEGY, RESTORE_PATH, STORAGE,
     checkpoint_fields, conflict, inherited, use_autoscaling,
 };
-use crate::application::storage::sha256;
-use crate::job::hosted;
-use crate::job::parallelism::Rescale;
 
 /// Whose default parallelism counts if the program sets one too. Plans of release 0.1.0 lack it, and follow the application's.
 const PRECEDENCE: &str = "parallelism.precedence";
@@ -367,7 +367,7 @@ mod tests {
     }
 
     fn graph() -> v1::JobGraph {
-        hosted::tests::program(&[v1::Partitioning::AllToAll])
+        weir_job::testing::program(&[v1::Partitioning::AllToAll])
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! RescaleJob: the graph changes between two attempts, of which the first cannot hand over to the second.
 
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 
 use super::{MetaState, Outcome, Refusal, check_attempt};
-use crate::job::parallelism::Rescale;
 use crate::raft::meta::view::state_name;
 
 pub(super) fn apply(

@@ -1,10 +1,10 @@
 //! StartAttempt: from here on only this attempt may complete checkpoints.
 
+use weir_job::rescale::Rescale;
 use weir_proto::v1;
 
 use super::super::view::newest_checkpoint_id;
 use super::{MetaState, Outcome, Refusal};
-use crate::job::parallelism::Rescale;
 
 pub(super) fn apply(
     state: &mut MetaState,

@@ -54,7 +54,7 @@ pub(super) fn record_of(state: &MetaState, new: &v1::NewJob, now_ms: i64) -> v1:
             .as_ref()
             .map(|checkpoint| checkpoint.directory.clone())
             .unwrap_or_default(),
-        next_checkpoint_id: crate::job::hosted::restored_checkpoint_id(&graph).saturating_add(1),
+        next_checkpoint_id: weir_job::hosted::restored_checkpoint_id(&graph).saturating_add(1),
         graph: Some(graph),
         state: v1::JobState::Created.into(),
         from_savepoint: new.from_savepoint.clone(),

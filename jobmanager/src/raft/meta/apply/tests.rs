@@ -108,7 +108,7 @@ fn a_recovery_does_not_pass_over_a_checkpoint_that_completed_meanwhile() {
 fn an_attempt_may_bring_its_own_parallelism() {
     let mut state = MetaState::default();
     submit(&mut state, "r", "a", 3);
-    let mut graph = crate::job::validate::tests::two_vertices(4);
+    let mut graph = weir_job::testing::two_vertices(4);
     graph.vertices[1].fixed_parallelism = true;
     Arc::make_mut(state.jobs.get_mut("a").unwrap()).graph = Some(graph);
     let parallelism = |state: &MetaState| -> Vec<u32> {

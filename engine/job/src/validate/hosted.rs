@@ -7,7 +7,7 @@ use weir_proto::v1::operator::Kind;
 use weir_proto::v1::{self, Partitioning};
 
 use super::Refusal;
-use crate::job::hosted;
+use crate::hosted;
 
 /// Job managers and task managers that read only older formats know no hosted operators.
 pub const HOSTED_GRAPH_FORMAT: u32 = 2;
@@ -117,8 +117,8 @@ pub fn artifacts<'a>(artifacts: impl Iterator<Item = &'a v1::Artifact>) -> Resul
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::hosted::tests::program;
-    use crate::job::validate;
+    use crate::testing::program;
+    use crate::validate;
 
     fn plan(graph: &mut v1::JobGraph) -> &mut v1::Artifact {
         graph.hosted.as_mut().unwrap().plan.as_mut().unwrap()

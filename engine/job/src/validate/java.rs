@@ -57,7 +57,7 @@ fn has_bridges(graph: &v1::JobGraph) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::hosted::tests::mixed;
+    use crate::testing::mixed;
 
     #[track_caller]
     fn assert_refused(expected: &str, change: impl FnOnce(&mut v1::JobGraph)) {

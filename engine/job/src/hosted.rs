@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use weir_connectors_api::ConnectorRegistry;
-use weir_layout::hosted::key_groups;
 use weir_proto::v1;
 
 /// Restricts a graph to what its hosted vertices support. Leaves other graphs alone.
@@ -47,6 +45,14 @@ pub fn forward_group(graph: &v1::JobGraph, mut vertices: BTreeSet<u32>) -> BTree
     vertices
 }
 
+/// The number of key groups of a vertex of any job.
+pub fn key_groups(graph: &v1::JobGraph, vertex: &v1::Vertex) -> u32 {
+    match vertex.max_parallelism {
+        0 => graph.max_parallelism,
+        own => own,
+    }
+}
+
 /// Whether a rescale of the whole job changes the vertex.
 pub fn is_scalable(vertex: &v1::Vertex) -> bool {
     !vertex.fixed_parallelism && !vertex.own_parallelism
@@ -80,12 +86,6 @@ pub fn restored_checkpoint_id(graph: &v1::JobGraph) -> u64 {
     hosted.or(mixed).unwrap_or(0)
 }
 
-/// Whether the job may commit output with its checkpoints. Any of Flink's operators can.
-pub fn commits_output(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> bool {
-    graph.has_hosted_vertices()
-        || !weir_sql::guarantee::exactly_once_sinks(graph, connectors).is_empty()
-}
-
 pub fn artifacts(job: &v1::HostedJob) -> impl Iterator<Item = &v1::Artifact> {
     job.plan.iter().chain(&job.jars).chain(&job.files)
 }
@@ -98,67 +98,12 @@ pub fn artifacts_mut(job: &mut v1::HostedJob) -> impl Iterator<Item = &mut v1::A
 }
 
 #[cfg(test)]
-pub mod tests {
+mod tests {
     use v1::Partitioning::{AllToAll, Forward};
 
     use super::*;
-    use crate::job::parallelism::Rescale;
-
-    /// A chain of vertices with the IDs 1, 2, ... at parallelism 2, connected by these edges.
-    pub fn program(edges: &[v1::Partitioning]) -> v1::JobGraph {
-        let vertex = |id: u32| v1::Vertex {
-            id,
-            name: format!("vertex {id}"),
-            parallelism: 2,
-            chain: vec![v1::Operator {
-                uid: format!("{id:032x}"),
-                name: format!("operator {id}"),
-                kind: Some(v1::operator::Kind::Hosted(v1::HostedOperator::default())),
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        let edge = |(id, partitioning): (u32, &v1::Partitioning)| v1::Edge {
-            id,
-            source_vertex: id,
-            target_vertex: id + 1,
-            partitioning: (*partitioning).into(),
-            ..Default::default()
-        };
-        v1::JobGraph {
-            format_version: 2,
-            max_parallelism: 128,
-            vertices: (1..).take(edges.len() + 1).map(vertex).collect(),
-            edges: (1..).zip(edges).map(edge).collect(),
-            hosted: Some(v1::HostedJob {
-                flink_version: "1.20".to_owned(),
-                plan: Some(v1::Artifact {
-                    name: "plan".to_owned(),
-                    sha256: "0".repeat(64),
-                    ..Default::default()
-                }),
-                ..Default::default()
-            }),
-            ..Default::default()
-        }
-    }
-
-    /// A jar's reader, the native source and sink, and a jar's writer.
-    pub fn mixed() -> v1::JobGraph {
-        let mut graph = program(&[Forward, v1::Partitioning::Rebalance, Forward]);
-        graph.format_version = 3;
-        graph.hosted = None;
-        graph.java.get_or_insert_default();
-        graph.vertices[1].chain[0].kind = Some(v1::operator::Kind::Source(v1::Source {
-            jar: Some(Box::default()),
-            ..Default::default()
-        }));
-        graph.vertices[2].chain[0].kind = Some(v1::operator::Kind::Sink(v1::Sink {
-            jar: Some(Box::default()),
-            ..Default::default()
-        }));
-        graph
-    }
+    use crate::rescale::Rescale;
+    use crate::testing::{mixed, program};
 
     #[test]
     fn both_ends_of_a_bridge_keep_the_same_parallelism() {

@@ -1,5 +1,6 @@
 //! Checks a graph before it gets into the log: whoever submits it need not be our planner. Pure.
 
+mod functions;
 mod hosted;
 mod java;
 
@@ -53,7 +54,7 @@ pub fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
     java::graph(graph)?;
     let order = vertices(graph)?;
     edges(graph, &order)?;
-    weir_sql::python::check_graph(graph).map_err(|error| error.to_string())?;
+    functions::graph(graph)?;
     checkpoints(graph)?;
     adaptive(graph)
 }
@@ -67,7 +68,7 @@ fn vertices(graph: &v1::JobGraph) -> Result<BTreeMap<u32, usize>, Refusal> {
         if order.insert(vertex.id, position).is_some() {
             return Err(format!("two vertices have the id {}", vertex.id));
         }
-        let key_groups = weir_layout::hosted::key_groups(graph, vertex);
+        let key_groups = crate::hosted::key_groups(graph, vertex);
         let limit = PARALLELISM_MAX.min(key_groups);
         if vertex.parallelism == 0 || vertex.parallelism > limit {
             return Err(format!(
@@ -218,8 +219,7 @@ fn adaptive(graph: &v1::JobGraph) -> Result<(), Refusal> {
     let Some(scheduler) = &graph.adaptive else {
         return Ok(());
     };
-    let key_groups =
-        crate::job::hosted::highest_parallelism(graph).unwrap_or(graph.max_parallelism);
+    let key_groups = crate::hosted::highest_parallelism(graph).unwrap_or(graph.max_parallelism);
     let (bound, limit) = (scheduler.upper_bound, PARALLELISM_MAX.min(key_groups));
     if bound == 0 || bound > limit {
         return Err(format!(
@@ -247,42 +247,9 @@ fn adaptive(graph: &v1::JobGraph) -> Result<(), Refusal> {
 }
 
 #[cfg(test)]
-pub mod tests {
+mod tests {
     use super::*;
-
-    /// Source → (hash) → sink, both of this parallelism.
-    pub fn two_vertices(parallelism: u32) -> v1::JobGraph {
-        let vertex = |id: u32, kind: v1::operator::Kind| v1::Vertex {
-            id,
-            name: format!("vertex {id}"),
-            parallelism,
-            chain: vec![v1::Operator {
-                uid: format!("uid-{id}"),
-                name: format!("operator {id}"),
-                kind: Some(kind),
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        v1::JobGraph {
-            format_version: 1,
-            name: "test".to_owned(),
-            max_parallelism: 128,
-            vertices: vec![
-                vertex(1, v1::operator::Kind::Source(v1::Source::default())),
-                vertex(2, v1::operator::Kind::Sink(v1::Sink::default())),
-            ],
-            edges: vec![v1::Edge {
-                id: 1,
-                source_vertex: 1,
-                target_vertex: 2,
-                partitioning: v1::Partitioning::Hash.into(),
-                key_columns: vec![0],
-                ..Default::default()
-            }],
-            ..Default::default()
-        }
-    }
+    use crate::testing::two_vertices;
 
     #[test]
     fn hostile_graphs_are_refused_with_the_reason() {

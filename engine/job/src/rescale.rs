@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_proto::v1::{self, Partitioning};
 
-use crate::job::hosted;
-use crate::job::validate::{self, Refusal};
+use crate::hosted;
+use crate::validate::{self, Refusal};
 
 /// A change of parallelism.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -199,7 +199,7 @@ fn check_order(graph: &v1::JobGraph) -> Result<(), Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::validate::tests::two_vertices;
+    use crate::testing::two_vertices;
 
     fn forward(parallelism: u32, append_only: bool) -> v1::JobGraph {
         let mut graph = two_vertices(parallelism);
