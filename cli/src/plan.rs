@@ -7,7 +7,7 @@ use anyhow::Context;
 use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_connectors::CONNECTORS;
-use weir_layout::{Fate, Verdict, fates, judge};
+use weir_edits::{Fate, Verdict, fates, judge};
 use weir_proto::v1;
 use weir_session::CatalogCopy;
 use weir_session::jobs::PROFILE_SETTING;

@@ -6,19 +6,19 @@ use std::collections::BTreeMap;
 use arrow::datatypes::{DataType, Field, Fields};
 use weir_proto::v1::{self, StateEncoding};
 
-use crate::definition::wording::spelled_out;
 use crate::migrate::{Migration, TableMigration, TableRewrite, ValuePart};
 use crate::parts::{Piece, Table};
-use crate::row_store::tells_waiting_rows;
-use crate::stage::PACKED_ROW;
 use crate::stored_row::{RowRewrite, StreamColumn};
+use crate::tables::PACKED_ROW;
+use crate::tables::row_store::tells_waiting_rows;
 use crate::types::{casts, shares_bytes, sql_type, widens};
+use crate::wording::spelled_out;
 
 /// Why a snapshot can't be restored: names the operator and the column.
 pub type Refusal = String;
 
 /// The key of the field metadata by which a stored column also fills a new one.
-pub(crate) fn copy_key(new_column: &str) -> String {
+pub fn copy_key(new_column: &str) -> String {
     format!("weir.copied-to.{new_column}")
 }
 
@@ -26,7 +26,7 @@ pub(crate) fn copy_key(new_column: &str) -> String {
 ///
 /// Columns may be dropped, and widened where the stored bytes have room: an integer to a larger one, FLOAT to DOUBLE, a DECIMAL of the
 /// same scale to more digits. Whole rows may also get columns, which are NULL in old rows, and higher precisions. An aggregation may
-/// get accumulators, which start empty. Columns correspond by name; [`crate::fit`] renames those of `old` by their definitions.
+/// get accumulators, which start empty. Columns correspond by name; the edit analysis renames those of `old` by their definitions.
 ///
 /// # Errors
 /// If that can't be done without loss.
@@ -69,7 +69,7 @@ pub fn check_operator(
 }
 
 /// What is different about the columns of a state that can be carried over, in words.
-pub(crate) fn changes(old: &v1::OperatorDescription, new: &v1::OperatorDescription) -> String {
+pub fn changes(old: &v1::OperatorDescription, new: &v1::OperatorDescription) -> String {
     let tables = |description: &v1::OperatorDescription| {
         let tables = description.tables.iter();
         tables

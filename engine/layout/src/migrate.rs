@@ -10,9 +10,9 @@ use weir_dataflow::state::{LAYOUT_LIST, TIMERS_LIST};
 use weir_dataflow::{Error, KeyedState, Result, StateTable, StateWrites};
 use weir_proto::v1::StateEncoding;
 
-use crate::join::COUNT;
 use crate::parts::{Table, behind_length, broken_entry, cut, put_varint, varint};
 use crate::stored_row::{RowRewrite, StreamColumn, rewrite_rows};
+use crate::tables::join::COUNT;
 
 /// What is to be done with every entry of an operator. The default changes nothing.
 #[derive(Debug, Default)]
@@ -72,7 +72,7 @@ impl Migration {
         }
     }
 
-    /// Of an operator that [tells rows that wait](crate::row_store::tells_waiting_rows) from emitted ones.
+    /// Of an operator that [tells rows that wait](crate::tables::row_store::tells_waiting_rows) from emitted ones.
     pub(crate) fn telling_waiting_rows(mut self) -> Self {
         let changes = self
             .tables

@@ -7,7 +7,7 @@ use weir_proto::v1::{self, StateEncoding};
 
 /// One piece of a key or value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Piece {
+pub struct Piece {
     pub encoding: StateEncoding,
     /// First column of the table's that it fills, and how many.
     pub first: usize,
@@ -17,7 +17,7 @@ pub(crate) struct Piece {
 
 /// A table's description, checked: the pieces fill the columns of the schema, each once and in order.
 #[derive(Debug, Clone)]
-pub(crate) struct Table {
+pub struct Table {
     pub name: String,
     pub number: u8,
     pub schema: SchemaRef,
@@ -202,7 +202,7 @@ pub(crate) fn behind_length(bytes: &[u8]) -> Result<&[u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::describe::{constant, field, schema_of};
+    use crate::tables::fields::{constant, field, schema_of};
     use arrow::datatypes::{DataType, Field};
     use proptest::prelude::*;
 

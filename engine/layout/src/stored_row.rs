@@ -77,7 +77,7 @@ pub(crate) struct RowRewrite {
     schema: SchemaRef,
     columns: Vec<StreamColumn>,
     is_identity: bool,
-    /// See [`crate::row_store::tells_waiting_rows`].
+    /// See [`crate::tables::row_store::tells_waiting_rows`].
     pub tells_waiting: bool,
 }
 

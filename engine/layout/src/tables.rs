@@ -1,9 +1,16 @@
 //! The declarations of the operators' stored tables.
 //!
 //! Each keyed operator has one function that turns its message and input schemas into a [`Declaration`]. The operator builds its
-//! tables and codecs from the result, and [`describe`](crate::describe()) derives the manifest's description from it.
+//! tables and codecs from the result, and [`crate::describe`] derives the manifest's description from it.
 
+pub(crate) mod aggregate;
+pub(crate) mod fields;
+pub(crate) mod join;
+pub(crate) mod match_recognize;
 pub mod number;
+pub(crate) mod over;
+pub(crate) mod row_store;
+mod sink_gate;
 
 use std::sync::Arc;
 
@@ -12,23 +19,28 @@ use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 
-pub use crate::aggregate::{
-    Aggregates, Groups, Layout, Placement, group_aggregate, hop_slice_ms, running_aggregates,
-    window_aggregate,
+pub use self::aggregate::{
+    Aggregates, Groups, Layout, Placement, Stored, group_aggregate, has_undescribed_entries,
+    hop_slice_ms, running_aggregates, running_calls, stored_calls, window_aggregate,
 };
-use crate::describe::{all_fields, input_field};
-pub use crate::join::{
-    JoinFormat, JoinSide, interval_join, join, multi_join, preserves, tracks_matches, window_join,
+use self::fields::input_field;
+pub use self::fields::{Placed, all_fields, schema_of};
+pub use self::join::{
+    JoinFormat, JoinSide, interval_join, join, kind_text, multi_join, preserves, tracks_matches,
+    window_join,
 };
-pub use crate::match_recognize::{Runs, match_recognize};
-pub use crate::over::{OverFrames, OverTables, batch_over, narrow, over, sorted_over};
-pub use crate::row_store::{
+pub use self::match_recognize::{Runs, match_recognize};
+pub use self::over::{BATCH_DETAIL, OverFrames, OverTables, batch_over, narrow, over, sorted_over};
+pub use self::row_store::{
     Batches, Rows, Shape, changelog_normalize, deduplicate, rank, sort, temporal_join, window_rank,
 };
-pub use crate::sink_gate::{GateTable, sink_gate};
+pub use self::sink_gate::{GateTable, sink_gate};
 
 /// First byte of every value.
 pub const VALUE_VERSION: u8 = 1;
+
+/// The name of the column in which a sink's materializer keeps the columns outside the key.
+pub const PACKED_ROW: &str = "$row";
 
 /// What an operator stores.
 pub struct Declaration<T> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use arrow::datatypes::{DataType, Field, TimeUnit};
 use weir_dataflow::types::LogicalType;
 
-pub(crate) fn sql_type(field: &Field) -> String {
+pub fn sql_type(field: &Field) -> String {
     let logical = LogicalType::from_field(field);
     logical.map_or_else(
         || field.data_type().to_string(),
@@ -14,7 +14,7 @@ pub(crate) fn sql_type(field: &Field) -> String {
 }
 
 /// The same record gives the same value under both types.
-pub(crate) fn widens(from: &DataType, to: &DataType) -> bool {
+pub fn widens(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (DataType::Decimal128(p, s), DataType::Decimal128(q, t)) => q >= p && s == t,
         _ => {
@@ -31,7 +31,7 @@ pub(crate) fn shares_bytes(from: &DataType, to: &DataType) -> bool {
 }
 
 /// Every value of the one type is one of the other.
-pub(crate) fn casts(from: &DataType, to: &DataType) -> bool {
+pub fn casts(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         (DataType::Decimal128(p, s), DataType::Decimal128(q, t)) => {
             t >= s && i16::from(*q) - i16::from(*t) >= i16::from(*p) - i16::from(*s)
@@ -45,7 +45,7 @@ pub(crate) fn casts(from: &DataType, to: &DataType) -> bool {
 }
 
 /// Whether a record can give another value after its column's SQL type has changed like this, as 0.7 does as FLOAT and DOUBLE.
-pub(crate) fn changes_values(from: &str, to: &str) -> bool {
+pub fn changes_values(from: &str, to: &str) -> bool {
     fn class(name: &str) -> &str {
         match name.split_once('(').map_or(name, |(base, _)| base) {
             "TINYINT" | "SMALLINT" | "INT" | "BIGINT" => "INTEGER",

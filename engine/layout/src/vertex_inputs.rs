@@ -29,7 +29,7 @@ pub fn input_schemas(graph: &v1::JobGraph, vertex: u32) -> Result<Vec<SchemaRef>
 }
 
 /// `schema` with the columns nullable that `other` has as such.
-pub(crate) fn united(schema: &Schema, other: &Schema) -> SchemaRef {
+pub fn united(schema: &Schema, other: &Schema) -> SchemaRef {
     let is_nullable = |index: usize| {
         other
             .fields()

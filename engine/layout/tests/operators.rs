@@ -10,7 +10,9 @@ use weir_dataflow::testing::{
     Harness, HarnessSnapshot, batch, call, format_rows, open_context, schema,
 };
 use weir_dataflow::{Batch, KeyedState, OperatorStates, StateTable};
-use weir_layout::{RowReader, check_operator, describe};
+use weir_layout::describe::describe_operator;
+use weir_layout::tables::Placed;
+use weir_layout::{RowReader, check_operator};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
@@ -18,7 +20,6 @@ const TIME: DataType = DataType::Timestamp(TimeUnit::Millisecond, None);
 
 type Column = (&'static str, DataType);
 
-/// An operator behind one source for each input.
 struct Job {
     kind: Kind,
     inputs: Vec<SchemaRef>,
@@ -37,29 +38,12 @@ impl Job {
     }
 
     fn description(&self) -> v1::OperatorDescription {
-        let vertex = |id: u32, operator: v1::Operator| v1::Vertex {
-            id,
-            chain: vec![operator],
-            ..v1::Vertex::default()
+        let placed = Placed {
+            operator: &self.operator(),
+            kind: &self.kind,
+            inputs: self.inputs.clone(),
         };
-        let mut graph = v1::JobGraph::default();
-        for (index, input) in self.inputs.iter().enumerate() {
-            let source = v1::Operator {
-                uid: format!("source {index}"),
-                kind: Some(Kind::Source(v1::Source::default())),
-                ..v1::Operator::default()
-            };
-            graph.vertices.push(vertex(index as u32, source));
-            graph.edges.push(v1::Edge {
-                source_vertex: index as u32,
-                target_vertex: 9,
-                target_input: index as u32,
-                schema: encode_schema(input),
-                ..v1::Edge::default()
-            });
-        }
-        graph.vertices.push(vertex(9, self.operator()));
-        describe(&graph).unwrap().pop().unwrap()
+        describe_operator(&placed).unwrap()
     }
 
     /// Opens the operator and gives it `rows` on its first input.

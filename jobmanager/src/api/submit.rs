@@ -13,9 +13,9 @@ use weir_common::config::S3Config;
 use weir_common::ids::JobId;
 use weir_common::limits;
 use weir_common::problem::Problem;
+use weir_edits::judge;
 use weir_job::rescale::Rescale;
 use weir_job::{hosted, validate};
-use weir_layout::judge;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::submit_job_request::Program;
@@ -348,7 +348,7 @@ async fn check_savepoint(
     let opened = storage::open_savepoint(&leader.s3, path).await;
     let from = opened.map_err(|error| unreadable(path, &error))?;
     let manifest = from.manifest.unwrap_or_default();
-    weir_layout::hosted::adopt(graph, &manifest);
+    weir_edits::adopt(graph, &manifest);
     let needs_hosting = graph.hosted.is_none() && weir_layout::hosted::is_hosted(&manifest);
     let edit =
         judge(graph, manifest, recovery.allow_non_restored_state).map_err(|mut refusal| {

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use prost::Message as _;
 use weir_application::reconcile::{self, Outcome, RecordExt as _, Round};
-use weir_backfill::{Backfill, Request};
 use weir_common::ids::is_replay;
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
 use weir_common::problem::{ErrorCode, Problem};
+use weir_edits::backfill::{Backfill, Request};
 use weir_job::rescale::Rescale;
 use weir_job::validate;
 use weir_proto::v1;

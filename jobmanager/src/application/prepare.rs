@@ -46,7 +46,9 @@ pub(super) async fn job(
     let require = |version| leader.raft.view().read().require_version(version);
     require(required_by_graph(&graph)).map_err(|error| Setback::failed(error.to_string()))?;
     let contents = match require(CLUSTER_VERSION_3) {
-        Ok(()) => weir_backfill::contents_after_edit(&graph, restored.as_ref(), leader.connectors),
+        Ok(()) => {
+            weir_edits::backfill::contents_after_edit(&graph, restored.as_ref(), leader.connectors)
+        }
         Err(_) => v1::SinkContents::Unknown,
     };
     Ok(Outcome::Prepared {
@@ -103,7 +105,7 @@ pub(super) async fn graph(
 
 /// See `SkippedRecord.origin_sha256`.
 pub fn origin_sha256(source: &v1::Source) -> String {
-    weir_job::artifacts::sha256(weir_backfill::source_origin(source).as_bytes())
+    weir_job::artifacts::sha256(weir_edits::source_origin(source).as_bytes())
 }
 
 fn skip_records(leader: &Leadership, records: &[v1::SkippedRecord], graph: &mut v1::JobGraph) {
@@ -169,8 +171,8 @@ async fn check_state(
             });
         }
     };
-    weir_layout::hosted::adopt(graph, &located.manifest);
-    let edit = weir_layout::judge(
+    weir_edits::adopt(graph, &located.manifest);
+    let edit = weir_edits::judge(
         graph,
         located.manifest.clone(),
         point.allow_non_restored_state,

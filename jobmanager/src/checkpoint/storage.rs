@@ -5,7 +5,7 @@ use std::ops::Range;
 use weir_common::config::S3Config;
 use weir_common::ids::{CheckpointId, JobId};
 use weir_connectors_api::ConnectorRegistry;
-use weir_layout::fit;
+use weir_edits::fit;
 use weir_proto::v1;
 use weir_snapshot::recovery::{self, Candidate, Verify, examine};
 use weir_snapshot::{

@@ -1,6 +1,6 @@
 //! What a backfill promises each sink, and what it refuses.
 
-use weir_backfill::Backfill;
+use weir_edits::backfill::Backfill;
 use weir_proto::v1::SinkContents;
 use weir_proto::v1::source_replay::Start;
 

@@ -2,8 +2,8 @@
 
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
-use weir_backfill::{Backfill, BackfillError, Request};
 use weir_connectors::CONNECTORS;
+use weir_edits::backfill::{Backfill, BackfillError, Request};
 use weir_proto::v1::{self, JobGraph};
 
 use super::edit::Edit;

@@ -7,7 +7,7 @@ pub enum Failure {
     #[error("the script gives no job: {0:?}")]
     NoJob(Option<Box<weir_sql::StatementResult>>),
     #[error(transparent)]
-    Backfill(#[from] weir_backfill::BackfillError),
+    Backfill(#[from] weir_edits::backfill::BackfillError),
     #[error(transparent)]
     Job(#[from] weir_dataflow::Error),
     #[error("it panics")]

@@ -4,7 +4,8 @@ use weir_common::key_group::KeyGroupRange;
 use weir_common::problem::Problem;
 use weir_dataflow::OperatorStates;
 use weir_dataflow::testing::{HarnessSnapshot, MemoryState};
-use weir_layout::{Edit, check_operator, describe, fit, judge};
+use weir_edits::{Edit, describe, fit, judge};
+use weir_layout::check_operator;
 use weir_proto::v1;
 
 use super::job::Snapshot;

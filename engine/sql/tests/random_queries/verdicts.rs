@@ -1,6 +1,6 @@
 //! The verdicts of the manual's edits, and of edits that the generator does not make.
 
-use weir_layout::judge;
+use weir_edits::judge;
 use weir_proto::v1::JobGraph;
 use weir_proto::v1::edit_verdict::Kind;
 use weir_sql::StatementResult;

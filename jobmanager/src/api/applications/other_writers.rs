@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use weir_backfill::shared_destination;
+use weir_edits::shared_destination;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 

@@ -9,7 +9,8 @@ use tonic::Status;
 use weir_application::reconcile::{RecordExt, VersionExt as _};
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_connectors_api::ConnectorRegistry;
-use weir_layout::{Verdict, describe, fates, hosted, judge};
+use weir_edits::{Verdict, describe, fates, judge};
+use weir_layout::hosted;
 use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
 use weir_snapshot::{ManifestError, SnapshotError};
@@ -43,7 +44,7 @@ pub struct Incompatible(pub Problem);
 impl State {
     /// Whether it makes sense to advise a backfill for the change to this plan.
     pub fn allows_backfill(&self, graph: &v1::JobGraph) -> bool {
-        !weir_layout::involves_hosted_operators(graph, &self.manifest)
+        !weir_edits::involves_hosted_operators(graph, &self.manifest)
     }
 
     /// `None` if the job would start without state. `record` is absent for a new application.
@@ -259,7 +260,7 @@ impl State {
         }
         let may_drop = self.may_drop || restore.allow_non_restored_state;
         let mut graph = graph.clone();
-        hosted::adopt(&mut graph, &self.manifest);
+        weir_edits::adopt(&mut graph, &self.manifest);
         let edit = judge(&graph, self.manifest.clone(), may_drop);
         let refusal = |mut problem: Problem| {
             if self.is_hosted() && graph.hosted.is_none() {
@@ -348,7 +349,7 @@ pub fn effects(
     }
     let empty = v1::Manifest::default();
     let fates = fates(graph, state.map_or(&empty, |it| &it.manifest));
-    let effect = |fate: weir_layout::Fate| v1::StateEffect {
+    let effect = |fate: weir_edits::Fate| v1::StateEffect {
         operator: fate.operator_name,
         action: match fate.verdict {
             Verdict::Keep => "keep",

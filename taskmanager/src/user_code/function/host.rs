@@ -92,7 +92,7 @@ impl<'a> FunctionHost<'a> {
 
     /// Set if the operator belongs to the previous version in a backfill, and so runs that version's code.
     pub(crate) fn replay_of(&self, context: &OpenContext) -> Option<&'a v1::Replay> {
-        let is_previous = context.info.uid.starts_with(weir_layout::REPLAY_UID_PREFIX);
+        let is_previous = context.info.uid.starts_with(weir_edits::REPLAY_UID_PREFIX);
         self.graph.replay.as_deref().filter(|_| is_previous)
     }
 

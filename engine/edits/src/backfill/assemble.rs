@@ -1,0 +1,336 @@
+//! Builds the graph of a replay: the new plan, the needed part of the previous one, and a gate before each sink.
+//!
+//! ```text
+//! new sources ──────▶ new operators ──────▶ Conform ──▶ SinkGate ──▶ sink
+//! previous sources ─▶ previous operators ─▶ Conform ──────┘
+//! ```
+
+use std::collections::BTreeMap;
+
+use arrow::datatypes::{Field, Schema};
+use weir_common::ids::REPLAY_NAME_SUFFIX;
+use weir_dataflow::schema::encode_schema;
+use weir_proto::v1;
+use weir_proto::v1::operator::Kind;
+use weir_proto::v1::sink_gate::Mode;
+
+use crate::backfill::Request;
+use crate::backfill::error::Result;
+use crate::backfill::plan::{Plan, Vertices, previous_uid};
+use crate::backfill::sinks::{Route, Writer, widens};
+use crate::fit::REPLAY_UID_PREFIX;
+
+const REPLAY_GRAPH_VERSION: u32 = 3;
+/// Bounds the work that a failure repeats.
+const CHECKPOINT_INTERVAL_MS: u64 = 30_000;
+/// The final checkpoint waits until the sinks have taken the whole difference.
+const WRITE_TIMEOUT_MS: u64 = 24 * 3_600_000;
+
+/// The ID of a vertex in the replay, by its ID in a plan.
+type Ids = BTreeMap<u32, u32>;
+
+/// The ID of each vertex is its index.
+#[derive(Default)]
+struct Builder {
+    vertices: Vec<v1::Vertex>,
+    edges: Vec<v1::Edge>,
+}
+
+pub fn graph(
+    request: &Request<'_>,
+    routes: &[Route<'_>],
+    replay: v1::Replay,
+) -> Result<v1::JobGraph> {
+    let mut builder = Builder::default();
+    let new = builder.add(
+        request.new,
+        &request
+            .new
+            .vertices
+            .iter()
+            .map(|vertex| vertex.id)
+            .collect(),
+    );
+    let replayed =
+        Plan::new(request.previous)?.upstream(routes.iter().flat_map(Route::replayed_vertices));
+    let previous = builder.add(request.previous, &replayed);
+    for operator in builder
+        .vertices
+        .iter_mut()
+        .skip(new.len())
+        .flat_map(|vertex| &mut vertex.chain)
+    {
+        operator.uid = previous_uid(&operator.uid);
+        operator.name.push_str(" (previous version)");
+    }
+    for route in routes {
+        builder.add_gate(route, (&previous, &new), replay.is_last);
+    }
+    for vertex in &mut builder.vertices {
+        vertex.name =
+            Vec::from_iter(vertex.chain.iter().map(|operator| operator.name.as_str())).join(" -> ");
+        if let Some(v1::Operator {
+            uid,
+            kind: Some(Kind::Source(source)),
+            ..
+        }) = vertex.chain.first_mut()
+        {
+            request.connectors.disable_side_effects(source);
+            let is_capped = replay
+                .sources
+                .get(uid)
+                .is_some_and(|source| source.watermark_ms.is_some());
+            // A split that waits at its limit is not idle, and the watermark must not pass its next rows.
+            if let Some(watermark) = source.watermark.as_mut().filter(|_| !is_capped) {
+                watermark.idle_timeout_ms = 0;
+            }
+        }
+    }
+    let plan = request.new.clone();
+    Ok(v1::JobGraph {
+        format_version: plan
+            .format_version
+            .max(request.previous.format_version)
+            .max(REPLAY_GRAPH_VERSION),
+        name: format!("{}{REPLAY_NAME_SUFFIX}", plan.name),
+        vertices: builder.vertices,
+        edges: builder.edges,
+        checkpoint: Some(checkpoints(
+            plan.checkpoint.unwrap_or_default(),
+            replay.is_last,
+        )),
+        restart: Some(restarts()),
+        bounded: false,
+        adaptive: None,
+        python: plan.python.or_else(|| replay.previous_python.clone()),
+        java: plan.java.or_else(|| request.previous.java.clone()),
+        replay: Some(Box::new(replay)),
+        ..plan
+    })
+}
+
+fn checkpoints(planned: v1::CheckpointConfig, is_last: bool) -> v1::CheckpointConfig {
+    v1::CheckpointConfig {
+        interval_ms: if is_last { 0 } else { CHECKPOINT_INTERVAL_MS },
+        timeout_ms: if is_last {
+            WRITE_TIMEOUT_MS
+        } else {
+            planned.timeout_ms
+        },
+        retained: 1,
+        unaligned: false,
+        ..planned
+    }
+}
+
+/// Without a limit, because the application decides when to give up.
+fn restarts() -> v1::RestartStrategy {
+    v1::RestartStrategy {
+        initial_backoff_ms: 500,
+        max_backoff_ms: 30_000,
+        multiplier: 2.0,
+        reset_after_ms: 60_000,
+        max_attempts: u32::MAX,
+        ..Default::default()
+    }
+}
+
+impl Builder {
+    fn add(&mut self, plan: &v1::JobGraph, wanted: &Vertices) -> Ids {
+        let vertices = plan
+            .vertices
+            .iter()
+            .filter(|vertex| wanted.contains(&vertex.id));
+        let ids: Ids = vertices
+            .map(|vertex| (vertex.id, self.add_vertex(vertex.clone())))
+            .collect();
+        for edge in &plan.edges {
+            if let (Some(source), Some(target)) =
+                (ids.get(&edge.source_vertex), ids.get(&edge.target_vertex))
+            {
+                self.add_edge(v1::Edge {
+                    source_vertex: *source,
+                    target_vertex: *target,
+                    ..edge.clone()
+                });
+            }
+        }
+        ids
+    }
+
+    fn add_vertex(&mut self, vertex: v1::Vertex) -> u32 {
+        let id = self.vertices.len() as u32;
+        self.vertices.push(v1::Vertex { id, ..vertex });
+        id
+    }
+
+    fn add_edge(&mut self, edge: v1::Edge) {
+        self.edges.push(v1::Edge {
+            id: self.edges.len() as u32,
+            ..edge
+        });
+    }
+
+    /// Returns the ID of the sink's vertex.
+    fn replace_sink(
+        &mut self,
+        writer: &Writer<'_>,
+        ids: &Ids,
+        operators: impl IntoIterator<Item = v1::Operator>,
+    ) -> u32 {
+        let id = ids[&writer.node.vertex.id];
+        let chain = &mut self.vertices[id as usize].chain;
+        chain.pop();
+        chain.extend(operators);
+        id
+    }
+
+    fn add_gate(&mut self, route: &Route<'_>, (previous, new): (&Ids, &Ids), opens: bool) {
+        let writer = &route.writer;
+        let fields = writer
+            .input
+            .fields()
+            .iter()
+            .map(|field| Field::clone(field).with_nullable(true));
+        let schema = encode_schema(&Schema::new(fields.collect::<Vec<_>>()));
+        let operator = |uid: String, name: &str, kind: Kind| v1::Operator {
+            uid: format!("{REPLAY_UID_PREFIX}{uid}"),
+            name: name.to_owned(),
+            output_schema: schema.clone(),
+            kind: Some(kind),
+            ..Default::default()
+        };
+        let gate = v1::SinkGate {
+            mode: route.mode.into(),
+            key_columns: key_columns(route),
+            skips_unchanged: route.skips_unchanged,
+            opens,
+        };
+        let chain = vec![
+            operator(
+                format!("gate-{}", writer.node.operator.uid),
+                "SinkGate",
+                Kind::SinkGate(gate),
+            ),
+            sink(writer),
+        ];
+        if route.mode == Mode::Discard {
+            self.replace_sink(writer, new, chain);
+            return;
+        }
+        let is_single = needs_one_writer(route);
+        let target_vertex = self.add_vertex(v1::Vertex {
+            parallelism: if is_single {
+                1
+            } else {
+                writer.node.vertex.parallelism
+            },
+            fixed_parallelism: is_single,
+            chain,
+            ..Default::default()
+        });
+        let own = route
+            .siblings
+            .iter()
+            .chain([writer])
+            .map(|feeder| (0, feeder, new));
+        for (target_input, feeder, ids) in
+            own.chain(route.previous.iter().map(|feeder| (1, feeder, previous)))
+        {
+            let uid = format!("conform-{target_input}-{}", feeder.node.operator.uid);
+            let source_vertex = self.replace_sink(
+                feeder,
+                ids,
+                [v1::Operator {
+                    dead_letters: feeder.node.operator.dead_letters,
+                    ..operator(uid, "Conform", conform(feeder, writer))
+                }],
+            );
+            self.add_edge(v1::Edge {
+                source_vertex,
+                target_vertex,
+                target_input,
+                partitioning: if is_single {
+                    v1::Partitioning::Global
+                } else {
+                    v1::Partitioning::Hash
+                }
+                .into(),
+                key_columns: if is_single {
+                    Vec::new()
+                } else {
+                    key_columns(route)
+                },
+                schema: schema.clone(),
+                append_only: route.mode == Mode::Append,
+                ..Default::default()
+            });
+        }
+    }
+}
+
+/// The sink checks all its NOT NULL columns, because it also gets rows of other INSERTs.
+fn sink(writer: &Writer<'_>) -> v1::Operator {
+    let mut spec = writer.node.spec.clone();
+    let columns = (0..).zip(writer.schema.fields());
+    let not_null =
+        columns.filter(|(index, field)| !field.is_nullable() || spec.not_null.contains(index));
+    spec.not_null = not_null.map(|(index, _)| index).collect();
+    v1::Operator {
+        kind: Some(Kind::Sink(spec)),
+        // No edge leads from a gate to the dead-letter table, so a row that the connector rejects fails the replay.
+        dead_letters: v1::DeadLetters::Unspecified.into(),
+        ..writer.node.operator.clone()
+    }
+}
+
+fn key_columns(route: &Route<'_>) -> Vec<u32> {
+    match route.writer.node.spec.primary_key.as_slice() {
+        _ if !route.compares() => Vec::new(),
+        [] => (0..route.writer.schema.fields().len() as u32).collect(),
+        key => key.to_vec(),
+    }
+}
+
+/// Whether the order of rows with different keys matters.
+fn needs_one_writer(route: &Route<'_>) -> bool {
+    let sink = route.writer.node.spec;
+    // By default, MySQL treats keys that differ in case as equal. One subtask could delete what another has just written.
+    let may_fold_keys = sink.connector == "jdbc"
+        && !sink
+            .options
+            .get("url")
+            .is_some_and(|url| url.starts_with("jdbc:postgresql:"));
+    !route.compares()
+        || sink.primary_key.is_empty()
+        || (may_fold_keys && !route.previous.is_empty())
+}
+
+/// Columns correspond by their names in the table.
+fn conform(from: &Writer<'_>, to: &Writer<'_>) -> Kind {
+    let columns = to.schema.fields().iter().map(|wanted| {
+        let fitting = from
+            .schema
+            .column_with_name(wanted.name())
+            .filter(|(_, field)| {
+                widens(field.data_type(), wanted.data_type())
+                    && (wanted.is_nullable() || !field.is_nullable())
+            });
+        v1::conform::Column {
+            input: fitting.map(|(index, _)| index as u32),
+            not_null: !wanted.is_nullable(),
+        }
+    });
+    let sink = from.node.spec;
+    let changes_rows = sink.drop_null_rows
+        || sink.length_enforcer() == v1::sink::LengthEnforcer::TrimPad
+        || from.node.operator.dead_letters() == v1::DeadLetters::DroppedAndFailed;
+    Kind::Conform(v1::Conform {
+        constraints: changes_rows.then(|| v1::Sink {
+            connector: String::new(),
+            options: BTreeMap::new(),
+            ..sink.clone()
+        }),
+        columns: columns.collect(),
+    })
+}

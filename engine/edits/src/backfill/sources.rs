@@ -1,0 +1,273 @@
+//! Decides which part of its table each source replays.
+
+use std::collections::BTreeMap;
+
+use weir_connectors_api::ConnectorRegistry;
+use weir_connectors_api::replay::Replayable;
+use weir_dataflow::schema::decode_schema;
+use weir_proto::v1;
+use weir_proto::v1::source_replay::Start;
+
+use crate::backfill::checkpoint::Checkpoint;
+use crate::backfill::clock::Clock;
+use crate::backfill::error::{BackfillError, Result};
+use crate::backfill::exactness::needs_history;
+use crate::backfill::plan::{Plan, Source, Vertices, previous_uid};
+use crate::backfill::sinks::Route;
+use crate::backfill::{Findings, Request};
+use crate::location::Location;
+
+/// A source of the replay.
+pub struct Reading<'a> {
+    source: Source<'a>,
+    /// It is part of the previous version's plan.
+    is_previous: bool,
+    /// The source of the previous version whose positions apply. `None` for a new table.
+    leader: Option<Source<'a>>,
+    /// It has no leader, but may read the data of a previous source under another name, such as a topic pattern.
+    may_be_renamed: bool,
+    needs_history: bool,
+    clock: Clock<'a>,
+}
+
+/// `replayed` are the vertices of the previous version that run in the replay.
+pub fn readings<'a>(
+    request: &Request<'_>,
+    (previous, replayed): (Plan<'a>, &Vertices),
+    new: Plan<'a>,
+    routes: &[Route<'a>],
+    findings: &mut Findings,
+) -> Result<Vec<Reading<'a>>> {
+    let mut readings: Vec<Reading<'a>> = new
+        .sources()
+        .map(|source| Reading::of_new(source, (previous, new), routes, findings))
+        .collect();
+    for route in routes.iter().filter(|route| route.appends_to_previous()) {
+        findings
+            .inexact
+            .extend(discontinuity(route, routes, &readings, previous));
+    }
+    let kept = previous
+        .sources()
+        .filter(|source| replayed.contains(&source.vertex.id));
+    readings.extend(kept.map(|source| {
+        Reading {
+            source,
+            is_previous: true,
+            leader: Some(source),
+            may_be_renamed: false,
+            needs_history: previous
+                .consumers(source)
+                .any(|node| needs_history(node.spec)),
+            clock: Clock::of_previous(source),
+        }
+    }));
+    for reading in &readings {
+        findings
+            .inexact
+            .extend(reading.check_connector(request.connectors)?);
+    }
+    Ok(readings)
+}
+
+fn reads_same_data(old: &v1::Source, new: &v1::Source) -> bool {
+    let location = Location::of_source(old);
+    // The positions of a generator mean nothing under other options.
+    location.overlaps(&Location::of_source(new))
+        && (!location.is_generated() || old.options == new.options)
+}
+
+/// An append-only table continues without a gap only if each source continues the one that has fed it. The previous version
+/// can have several sources of one table, at different positions.
+fn discontinuity(
+    route: &Route<'_>,
+    routes: &[Route<'_>],
+    readings: &[Reading<'_>],
+    previous: Plan<'_>,
+) -> Option<String> {
+    let table = &route.writer.node.spec.table;
+    let feeds_table = |reading: &&Reading<'_>| {
+        routes.iter().any(|other| {
+            other.writer.node.spec.table == *table && other.is_fed_by(reading.source.vertex.id)
+        })
+    };
+    let readings: Vec<&Reading<'_>> = readings.iter().filter(feeds_table).collect();
+    let is_replaced = |old: &Source<'_>| {
+        let mut leaders = readings.iter().filter_map(|reading| reading.leader);
+        let mut sources = readings.iter().map(|reading| reading.source.spec);
+        !leaders.any(|leader| leader.vertex.id == old.vertex.id)
+            && sources.any(|new| new.table == old.spec.table || reads_same_data(old.spec, new))
+    };
+    let replaced = previous
+        .sources()
+        .filter(|old| route.was_fed_by(old.vertex.id))
+        .find(is_replaced)?;
+    Some(format!(
+        "the versions read table '{}' differently, so table '{table}' may miss or repeat rows at the switch",
+        replaced.spec.table
+    ))
+}
+
+impl<'a> Reading<'a> {
+    fn of_new(
+        source: Source<'a>,
+        (previous, new): (Plan<'a>, Plan<'a>),
+        routes: &[Route<'a>],
+        findings: &mut Findings,
+    ) -> Self {
+        let reached: Vec<&Route<'a>> = routes
+            .iter()
+            .filter(|route| route.is_fed_by(source.vertex.id))
+            .collect();
+        let filter = |source: &Source<'a>| {
+            source
+                .spec
+                .filter
+                .as_ref()
+                .map(|filter| filter.text.as_str())
+        };
+        let candidates = previous
+            .sources()
+            .filter(|old| reads_same_data(old.spec, source.spec));
+        let leader = candidates.max_by_key(|old| {
+            let shared = || {
+                reached
+                    .iter()
+                    .filter(|route| route.was_fed_by(old.vertex.id))
+            };
+            (
+                old.spec.table == source.spec.table,
+                shared().filter(|route| route.appends_to_previous()).count(),
+                filter(old) == filter(&source),
+                old.operator.uid == source.operator.uid,
+                shared().count(),
+            )
+        });
+        if let Some(leader) = leader
+            && let Some(added) =
+                Location::of_source(source.spec).addition(&Location::of_source(leader.spec))
+            && reached
+                .iter()
+                .any(|route| route.is_timed() || route.appends_to_previous())
+        {
+            findings.inexact.insert(format!(
+                "table '{}' reads {added} only after the switch (to replay it, declare it as another table and use UNION ALL)",
+                source.spec.table
+            ));
+        }
+        let is_dropped = |old: &Source<'_>| {
+            !new.sources()
+                .any(|kept| reads_same_data(old.spec, kept.spec))
+        };
+        let mut dropped = previous.sources().filter(is_dropped);
+        Self {
+            source,
+            is_previous: false,
+            leader,
+            may_be_renamed: leader.is_none()
+                && dropped.any(|old| old.spec.connector == source.spec.connector),
+            needs_history: new.consumers(source).any(|node| needs_history(node.spec)),
+            clock: Clock::of_new(source, leader, previous, &reached, findings),
+        }
+    }
+
+    /// Returns the reason if the source can only approximate its earlier rows.
+    fn check_connector(&self, connectors: ConnectorRegistry) -> Result<Option<String>> {
+        let v1::Source {
+            table,
+            connector,
+            options,
+            table_schema,
+            primary_key,
+            ..
+        } = self.source.spec;
+        let replayable = connectors.replayable(self.source.spec);
+        if replayable == Replayable::No {
+            let description = connectors.describe_source(
+                connector,
+                options,
+                &*decode_schema(table_schema)?,
+                primary_key,
+            )?;
+            if !description.bounded {
+                return Err(BackfillError::Unsupported(format!(
+                    "the connector '{connector}' of table '{table}'"
+                )));
+            }
+        }
+        let is_exact = replayable == Replayable::Exactly || self.leader.is_none();
+        Ok((!is_exact)
+            .then(|| format!("table '{table}' may return other rows when it is read again")))
+    }
+
+    fn replay(
+        &self,
+        previous: Plan<'_>,
+        checkpoint: Checkpoint<'_>,
+        options: &v1::Backfill,
+    ) -> Result<v1::SourceReplay> {
+        let mut replay = v1::SourceReplay {
+            accepts_missing_input: options.allow_inexact,
+            watermark_ms: self.clock.watermark_ms(previous, checkpoint),
+            needs_history: self.needs_history,
+            ..Default::default()
+        };
+        if self.clock.is_required && replay.watermark_ms.is_none() && !options.allow_inexact {
+            return Err(BackfillError::Inexact(vec![format!(
+                "the watermark of table '{}' is unknown until the application has read a record since Weir was upgraded",
+                self.source.spec.table
+            )]));
+        }
+        // The end of a changelog is not the content of its table.
+        let is_changelog = self
+            .source
+            .operator
+            .kind
+            .as_ref()
+            .is_some_and(|kind| crate::meaning::emits_updates(kind, false));
+        let not_before_ms = options.from_ms.filter(|_| !is_changelog);
+        // Its consumer group may have the previous version's offsets.
+        if self.may_be_renamed {
+            replay.not_before_ms = not_before_ms;
+            replay.set_start(not_before_ms.map_or(Start::Unknown, |_| Start::Oldest));
+        }
+        let Some(leader) = self.leader else {
+            return Ok(replay);
+        };
+        let limit = checkpoint.positions(&leader.operator.uid);
+        replay.limit =
+            Some(limit.ok_or_else(|| BackfillError::NoPositions(leader.spec.table.clone()))?);
+        replay.not_before_ms = not_before_ms;
+        // The previous version must not produce keys that it never wrote.
+        if replay.not_before_ms.is_some() && !self.is_previous {
+            replay.set_start(Start::Oldest);
+            return Ok(replay);
+        }
+        replay.first_positions = checkpoint.first_positions(&leader.operator.uid);
+        replay.set_start(if replay.first_positions.is_some() {
+            Start::FirstPositions
+        } else {
+            Start::Unknown
+        });
+        Ok(replay)
+    }
+}
+
+/// By the UID in the replay.
+pub fn replays(
+    readings: &[Reading<'_>],
+    previous: Plan<'_>,
+    checkpoint: Checkpoint<'_>,
+    options: &v1::Backfill,
+) -> Result<BTreeMap<String, v1::SourceReplay>> {
+    let entry = |reading: &Reading<'_>| {
+        let uid = &reading.source.operator.uid;
+        let uid = if reading.is_previous {
+            previous_uid(uid)
+        } else {
+            uid.clone()
+        };
+        Ok((uid, reading.replay(previous, checkpoint, options)?))
+    };
+    readings.iter().map(entry).collect()
+}

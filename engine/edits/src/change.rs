@@ -1,0 +1,143 @@
+//! Edits that keep the state only with the user's permission.
+
+use std::fmt;
+
+use weir_common::problem::{Action, Remedy};
+use weir_layout::wording::contrasted;
+use weir_proto::v1;
+
+use crate::definition::Doubt;
+use crate::fingerprint::differs;
+
+const ALLOW_FILTERS: &str = "execution.state-recovery.allow-changed-filters";
+const ALLOW_SOURCES: &str = "execution.state-recovery.allow-changed-sources";
+const ALLOW_EXPRESSIONS: &str = "execution.state-recovery.allow-changed-expressions";
+const ALLOW_FUNCTIONS: &str = "execution.state-recovery.allow-changed-functions";
+
+/// The advice in a refusal that `allow_non_restored_state` would lift.
+pub(crate) const WAY_TO_DROP: &str = "to drop this state, pass '--allow-non-restored-state' or set \
+                           'execution.state-recovery.ignore-unclaimed-state'";
+
+/// The remedies that keep the state across each kind of [`Change`].
+pub(crate) fn allowances() -> impl Iterator<Item = Remedy> {
+    let settings = [
+        ALLOW_FILTERS,
+        ALLOW_SOURCES,
+        ALLOW_EXPRESSIONS,
+        ALLOW_FUNCTIONS,
+    ];
+    settings.into_iter().map(allowance)
+}
+
+fn allowance(setting: &str) -> Remedy {
+    Remedy {
+        subject: setting.to_owned(),
+        ..Action::AllowChange.worded(format!("set '{setting}' = 'true'"))
+    }
+}
+
+/// An edit after which the state still has the right schema, but may mean something else.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Change {
+    Filter,
+    Source {
+        was: String,
+        is: String,
+    },
+    Expression {
+        column: String,
+        was: String,
+        is: String,
+    },
+    Argument {
+        was: String,
+        is: String,
+    },
+    Values(Doubt),
+    /// The code of this user-defined function, which is an aggregate or has an updating input.
+    Function(String),
+}
+
+impl Change {
+    /// The job setting that keeps the state across this change.
+    pub fn setting(&self) -> &'static str {
+        match self {
+            Self::Filter => ALLOW_FILTERS,
+            Self::Source { .. } => ALLOW_SOURCES,
+            Self::Expression { .. } | Self::Argument { .. } | Self::Values(_) => ALLOW_EXPRESSIONS,
+            Self::Function(_) => ALLOW_FUNCTIONS,
+        }
+    }
+
+    /// When and how to keep the state.
+    pub fn way_to_keep(&self) -> String {
+        let purpose = match self {
+            Self::Filter => "to keep the state and apply the new filter to later rows",
+            Self::Source { .. } => "if the same data has only moved, to keep the read positions",
+            Self::Expression { .. } | Self::Argument { .. } => {
+                "if the stored values are still valid, to keep them"
+            }
+            Self::Values(_) => "if earlier rows have the same values as before, to keep the state",
+            Self::Function(_) => "if it returns the same results as before, to keep the state",
+        };
+        format!("{purpose}, {}", allowance(self.setting()))
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Filter => f.write_str("a filter before it changed"),
+            Self::Source { was, is } => write!(f, "it read {was} and now reads {is}"),
+            Self::Expression { column, was, is } => {
+                let [was, is] = contrasted(was, is);
+                write!(f, "column {column} was {was} and is now {is}")
+            }
+            Self::Argument { was, is } => write!(f, "accumulator '{was}' is now '{is}'"),
+            Self::Values(doubt) => f.write_str(&doubt.reason),
+            Self::Function(name) => write!(
+                f,
+                "the code of function '{name}' changed, and its input is updating or it has \
+                 accumulators, so its new results may not fit those that it computed before"
+            ),
+        }
+    }
+}
+
+impl Change {
+    pub fn is_allowed(&self, graph: &v1::JobGraph) -> bool {
+        graph
+            .options
+            .get(self.setting())
+            .is_some_and(|value| value == "true")
+    }
+
+    /// Changes of the data that a source reads and of Python functions. Snapshots of earlier releases record neither.
+    pub fn of_origins_and_functions(
+        old: &v1::OperatorDescription,
+        new: &v1::OperatorDescription,
+    ) -> Vec<Self> {
+        let mut changes = Vec::new();
+        // Positions are stored by topic or stream, so a list of them may grow and shrink.
+        let overlaps = old
+            .origins
+            .iter()
+            .any(|origin| new.origins.contains(origin));
+        if !old.origins.is_empty() && !new.origins.is_empty() && !overlaps {
+            changes.push(Self::Source {
+                was: old.origins.join(", "),
+                is: new.origins.join(", "),
+            });
+        }
+        for (name, was) in &old.python_functions {
+            if new
+                .python_functions
+                .get(name)
+                .is_some_and(|is| differs(was, is))
+            {
+                changes.push(Self::Function(name.clone()));
+            }
+        }
+        changes
+    }
+}

@@ -1,0 +1,106 @@
+//! Reports what a restore would do with each operator's state, by the rules of [`crate::fit`].
+
+use weir_layout::compare::{Refusal, changes, check_operator};
+use weir_layout::describe::find;
+use weir_proto::v1;
+
+use crate::change::Change;
+use crate::describe::describe;
+use crate::fate::{Fate, Verdict};
+use crate::fit::has_state;
+use crate::matching::{Matching, Successor};
+
+/// The job's sources, stateful operators and sinks in graph order, then the state that is left over.
+///
+/// # Errors
+/// If the graph is broken.
+pub fn fates(graph: &v1::JobGraph, manifest: &v1::Manifest) -> Result<Vec<Fate>, Refusal> {
+    if graph.hosted.is_some() {
+        return Ok(crate::hosted::fates(graph, manifest));
+    }
+    let wanted = describe(graph).map_err(|error| error.to_string())?;
+    let matching = Matching::new(graph, &wanted, manifest).map_err(|error| error.to_string())?;
+    let is_listed = |new: &&v1::OperatorDescription| {
+        !new.tables.is_empty() || matches!(new.kind.as_str(), "source" | "sink")
+    };
+    let of_job = wanted.iter().filter(is_listed).map(|new| {
+        let (verdict, reason) = fate(new, &matching, manifest);
+        Fate {
+            operator_uid: new.operator_uid.clone(),
+            operator_name: new.operator_name.clone(),
+            verdict,
+            reason,
+        }
+    });
+    let mut dropped: Vec<Fate> = Vec::new();
+    for old in manifest.operators.iter().filter(|old| has_state(old)) {
+        let uid = &old.operator_uid;
+        if matching.taker(uid).is_some() || dropped.iter().any(|it| it.operator_uid == *uid) {
+            continue;
+        }
+        let reason = match matching.successor(uid) {
+            None if matching.obsolete.contains(uid) => {
+                "it is no longer needed, because the sink is updated by the key of its input"
+                    .to_owned()
+            }
+            Some(successor) => successor.obstacles(),
+            None => {
+                let closest = matching.closest_match(find(&manifest.descriptions, uid), &wanted);
+                format!("no operator of the job has its state{closest}")
+            }
+        };
+        dropped.push(Fate {
+            operator_uid: uid.clone(),
+            operator_name: old.operator_name.clone(),
+            verdict: Verdict::Drop,
+            reason,
+        });
+    }
+    Ok(of_job.chain(dropped).collect())
+}
+
+fn fate(
+    new: &v1::OperatorDescription,
+    matching: &Matching,
+    manifest: &v1::Manifest,
+) -> (Verdict, String) {
+    let start = match new.kind.as_str() {
+        "source" => "it reads from its start position",
+        "sink" => "it writes only the rows from now on",
+        _ => "it begins empty",
+    };
+    let Some((old_uid, successor)) = matching.predecessor(&new.operator_uid) else {
+        let reason = format!("it has no state yet: {start}");
+        return (Verdict::Rebuild, reason);
+    };
+    if successor.incompatible.is_some() {
+        return (Verdict::Rebuild, successor.obstacles());
+    }
+    if !successor.takes_state() {
+        let reason = format!("{}: {start}", successor.obstacles());
+        return (Verdict::Rebuild, reason);
+    }
+    let renamed = successor.renamed.as_ref();
+    let Some(old) = renamed.or_else(|| find(&manifest.descriptions, old_uid)) else {
+        return (Verdict::Keep, "it is the same operator".to_owned());
+    };
+    match check_operator(old, new) {
+        Err(refusal) => (Verdict::Rebuild, refusal),
+        Ok(migration) if migration.is_identity() => (Verdict::Keep, why_kept(old, successor)),
+        Ok(_) => (Verdict::Migrate, changes(old, new)),
+    }
+}
+
+fn why_kept(old: &v1::OperatorDescription, successor: &Successor) -> String {
+    if !successor.allowed.is_empty() {
+        let explain = |change: &Change| format!("{change}, which '{}' allows", change.setting());
+        let all: Vec<String> = successor.allowed.iter().map(explain).collect();
+        return all.join("; ");
+    }
+    let reason = match old.kind.as_str() {
+        "sink" => "output that it had prepared is committed",
+        _ if old.operator_uid == successor.uid => "nothing that it keeps has changed",
+        _ => "the query has changed, and nothing that it keeps",
+    };
+    reason.to_owned()
+}

@@ -1,0 +1,312 @@
+//! Follows rows through a job graph: what reaches each source, stateful operator and sink, and from where.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use arrow::datatypes::{Schema, SchemaRef};
+use weir_dataflow::{Error, Result};
+use weir_layout::united;
+use weir_proto::v1;
+use weir_proto::v1::operator::Kind;
+
+use crate::definition::{Definition, of_expression, union};
+use crate::meaning::{self, decode, is_described, local_keys};
+use crate::stage::{Feed, Input, Stage};
+
+/// Each UNION ALL can double the paths to an operator.
+const FEEDS_MAX: usize = 1 << 14;
+
+/// The operators of a graph in topological order. A [`Stage`] and a [`Feed`] refer to them by position.
+pub(crate) struct Flow<'a> {
+    nodes: Vec<Node<'a>>,
+}
+
+struct Node<'a> {
+    operator: &'a v1::Operator,
+    kind: &'a Kind,
+    links: Vec<Link<'a>>,
+    consumers: Vec<usize>,
+    /// The number of stages on the longest path that ends here.
+    level: usize,
+}
+
+struct Link<'a> {
+    from: usize,
+    /// `None` within a chain.
+    edge: Option<&'a v1::Edge>,
+}
+
+/// The rows between two operators.
+#[derive(Clone)]
+struct Stream {
+    schema: SchemaRef,
+    columns: Vec<Definition>,
+    feeds: Vec<Feed>,
+    /// Set after the LOCAL phase of an aggregation: its key columns. The stream then stands for the input of that phase.
+    local_keys: Option<Vec<u32>>,
+}
+
+impl<'a> Flow<'a> {
+    pub fn new(graph: &'a v1::JobGraph) -> Self {
+        let mut nodes: Vec<Node<'a>> = Vec::new();
+        let mut ends: BTreeMap<u32, usize> = BTreeMap::new();
+        for vertex in graph.vertices.iter().filter(|vertex| !vertex.is_hosted()) {
+            let edges = graph
+                .row_edges()
+                .filter(|edge| edge.target_vertex == vertex.id);
+            let link = |edge: &'a v1::Edge| {
+                let from = *ends.get(&edge.source_vertex)?;
+                Some(Link {
+                    from,
+                    edge: Some(edge),
+                })
+            };
+            let mut links: Vec<Link<'a>> = edges.filter_map(link).collect();
+            for operator in &vertex.chain {
+                let Some(kind) = &operator.kind else { continue };
+                let from = nodes.len();
+                let links = std::mem::replace(&mut links, vec![Link { from, edge: None }]);
+                links
+                    .iter()
+                    .for_each(|link| nodes[link.from].consumers.push(from));
+                let before = links.iter().map(|link| nodes[link.from].level).max();
+                nodes.push(Node {
+                    operator,
+                    kind,
+                    links,
+                    consumers: Vec::new(),
+                    level: before.unwrap_or(0) + usize::from(is_described(kind)),
+                });
+                ends.insert(vertex.id, from);
+            }
+        }
+        Self { nodes }
+    }
+
+    pub fn operator(&self, index: usize) -> &'a v1::Operator {
+        self.nodes[index].operator
+    }
+
+    /// The operator before one that has a single incoming link.
+    pub fn only_input(&self, index: usize) -> Option<usize> {
+        match self.nodes[index].links.as_slice() {
+            [link] => Some(link.from),
+            _ => None,
+        }
+    }
+
+    /// An operator and all that its rows reach.
+    pub fn downstream(&self, index: usize) -> impl Iterator<Item = &'a v1::Operator> {
+        let (mut seen, mut pending) = (BTreeSet::new(), vec![index]);
+        while let Some(next) = pending.pop() {
+            if seen.insert(next) {
+                pending.extend(&self.nodes[next].consumers);
+            }
+        }
+        seen.into_iter().map(|index| self.operator(index))
+    }
+
+    /// The SQL tables of the sinks that an operator's rows reach.
+    pub fn sinks(&self, index: usize) -> BTreeSet<&'a str> {
+        let table = |operator: &'a v1::Operator| match &operator.kind {
+            Some(Kind::Sink(sink)) => Some(sink.table.as_str()),
+            _ => None,
+        };
+        self.downstream(index).filter_map(table).collect()
+    }
+
+    /// Visits the stages level by level. What `visit` changes of a stage applies to the columns that it emits.
+    pub fn walk(&self, mut visit: impl FnMut(&mut [Stage<'a>]) -> Result<()>) -> Result<()> {
+        let mut levels: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+        for (index, node) in self.nodes.iter().enumerate() {
+            levels.entry(node.level).or_default().push(index);
+        }
+        let mut outputs: BTreeMap<usize, Stream> = BTreeMap::new();
+        for level in levels.into_values() {
+            let (described, others): (Vec<usize>, Vec<usize>) = level
+                .iter()
+                .partition(|index| is_described(self.nodes[**index].kind));
+            let stages = described
+                .into_iter()
+                .map(|index| self.stage(index, &outputs));
+            let mut stages = stages.collect::<Result<Vec<_>>>()?;
+            visit(&mut stages)?;
+            for stage in &stages {
+                outputs.insert(stage.index, emitted(stage)?);
+            }
+            for index in others {
+                let node = &self.nodes[index];
+                let input = inputs(node, &outputs)?.pop().unwrap_or_else(Stream::empty);
+                outputs.insert(index, passed(node, input)?);
+            }
+        }
+        Ok(())
+    }
+
+    fn stage(&self, index: usize, outputs: &BTreeMap<usize, Stream>) -> Result<Stage<'a>> {
+        let node = &self.nodes[index];
+        let streams = inputs(node, outputs)?;
+        let mut kind = node.kind.clone();
+        // A two-phase aggregation keeps the same state as a single one.
+        match (
+            &mut kind,
+            streams
+                .first()
+                .and_then(|stream| stream.local_keys.as_ref()),
+        ) {
+            (Kind::GroupAggregate(spec), Some(keys)) => spec.key_columns.clone_from(keys),
+            (Kind::WindowAggregate(spec), Some(keys)) => spec.key_columns.clone_from(keys),
+            _ => {}
+        }
+        let input = |stream: Stream| Input::new(stream.schema, stream.columns, stream.feeds);
+        Stage::new(
+            index,
+            node.operator,
+            kind,
+            streams.into_iter().map(input).collect(),
+        )
+    }
+}
+
+impl Stream {
+    fn empty() -> Self {
+        Self {
+            schema: SchemaRef::new(Schema::empty()),
+            columns: Vec::new(),
+            feeds: Vec::new(),
+            local_keys: None,
+        }
+    }
+
+    /// As it arrives over an edge.
+    fn over(mut self, edge: &v1::Edge) -> Result<Self> {
+        if self.local_keys.is_none() {
+            self.schema = decode(&edge.schema)?;
+        }
+        let width = self.schema.fields().len();
+        self.columns.resize(width, Definition::default());
+        let is_explained = self.feeds.iter().any(|feed| feed.is_updating);
+        for feed in &mut self.feeds {
+            feed.columns.resize(width, Definition::default());
+            feed.is_updating = !edge.append_only && (feed.is_updating || !is_explained);
+        }
+        Ok(self)
+    }
+}
+
+fn inputs(node: &Node<'_>, outputs: &BTreeMap<usize, Stream>) -> Result<Vec<Stream>> {
+    let mut inputs: BTreeMap<u32, Vec<Stream>> = BTreeMap::new();
+    for link in &node.links {
+        let stream = outputs
+            .get(&link.from)
+            .cloned()
+            .unwrap_or_else(Stream::empty);
+        let (number, stream) = match link.edge {
+            Some(edge) => (edge.target_input, stream.over(edge)?),
+            None => (0, stream),
+        };
+        inputs.entry(number).or_default().push(stream);
+    }
+    inputs.into_values().map(merged).collect()
+}
+
+fn merged(mut branches: Vec<Stream>) -> Result<Stream> {
+    if branches.len() == 1 {
+        return Ok(branches.remove(0));
+    }
+    if branches
+        .iter()
+        .map(|branch| branch.feeds.len())
+        .sum::<usize>()
+        > FEEDS_MAX
+    {
+        return Err(Error::Config(format!(
+            "a UNION ALL has more than {FEEDS_MAX} branches"
+        )));
+    }
+    let last = branches.last().cloned().unwrap_or_else(Stream::empty);
+    let column = |at: usize| {
+        let columns = branches
+            .iter()
+            .map(|branch| branch.columns.get(at).cloned().unwrap_or_default());
+        union(&columns.collect::<Vec<_>>())
+    };
+    Ok(Stream {
+        schema: branches.iter().fold(last.schema.clone(), |schema, branch| {
+            united(&schema, &branch.schema)
+        }),
+        columns: (0..last.columns.len()).map(column).collect(),
+        feeds: branches
+            .into_iter()
+            .flat_map(|branch| branch.feeds)
+            .collect(),
+        ..last
+    })
+}
+
+/// One definition for each field, with its type.
+fn fitted(mut columns: Vec<Definition>, schema: &Schema) -> Vec<Definition> {
+    columns.resize(schema.fields().len(), Definition::default());
+    let pairs = columns.into_iter().zip(schema.fields());
+    pairs
+        .map(|(column, field)| column.of_type(field.data_type()))
+        .collect()
+}
+
+fn emitted(stage: &Stage<'_>) -> Result<Stream> {
+    let schema = decode(&stage.operator.output_schema)?;
+    let columns = fitted(stage.output(), &schema);
+    let pushed = match &stage.kind {
+        Kind::Source(source) => source.filter.as_ref(),
+        _ => None,
+    };
+    let feed = Feed {
+        from: stage.index,
+        source_filter: pushed.map(|filter| of_expression(Some(filter), &columns)),
+        filters: Vec::new(),
+        steps: Vec::new(),
+        step_definitions: Vec::new(),
+        doubt: stage.doubt.clone(),
+        columns: columns.clone(),
+        is_updating: meaning::emits_updates(&stage.kind, false),
+    };
+    Ok(Stream {
+        schema,
+        columns,
+        feeds: vec![feed],
+        local_keys: None,
+    })
+}
+
+/// The output of an operator without state.
+fn passed(node: &Node<'_>, mut stream: Stream) -> Result<Stream> {
+    if let Some(keys) = local_keys(node.kind) {
+        stream.local_keys = Some(keys.to_vec());
+        return Ok(stream);
+    }
+    stream.schema = decode(&node.operator.output_schema)?;
+    let width = stream.schema.fields().len();
+    let output = |input: &[Definition]| {
+        fitted(
+            meaning::stateless_output(node.kind, input, width),
+            &stream.schema,
+        )
+    };
+    stream.columns = output(&stream.columns);
+    for feed in &mut stream.feeds {
+        if let Kind::Calc(v1::Calc {
+            filter: Some(filter),
+            ..
+        }) = node.kind
+        {
+            let filter = of_expression(Some(filter), &feed.columns);
+            feed.filters.extend_from_slice(filter.conjuncts());
+        }
+        if let Some(step) = meaning::step(node.kind, &feed.columns) {
+            feed.steps.push(step.text().to_owned());
+            feed.step_definitions.push(step);
+        }
+        feed.columns = output(&feed.columns);
+        feed.is_updating = meaning::emits_updates(node.kind, feed.is_updating);
+    }
+    Ok(stream)
+}

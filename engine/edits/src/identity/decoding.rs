@@ -1,0 +1,226 @@
+//! Records how a source makes columns of its records. The name of a column alone does not say what it holds.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use arrow::datatypes::{DataType, Field};
+use weir_layout::types::sql_type;
+use weir_proto::v1;
+
+use crate::definition::{Cause, Doubt};
+use crate::meaning::decode;
+
+type Entries = BTreeMap<String, String>;
+
+const POSITION: &str = "position of ";
+const SELECTION: &str = "selected records";
+const LENIENT: &str = "ignores parse errors";
+
+/// The format options that change decoded values: the name, the default, and a part of the SQL types that it affects.
+/// None of them is a credential.
+const VALUE_OPTIONS: &[(&str, Option<&str>, &str)] = &[
+    ("array-element-delimiter", Some(";"), "<"),
+    ("charset", Some("UTF-8"), ""),
+    ("disable-quote-character", Some("false"), ""),
+    ("endianness", Some("big-endian"), ""),
+    ("escape-character", None, ""),
+    ("field-delimiter", Some(","), ""),
+    ("lossless", Some("false"), ""),
+    ("message-class-name", None, ""),
+    ("null-literal", None, ""),
+    ("quote-character", Some("\""), ""),
+    ("read-default-values", Some("false"), ""),
+    ("timestamp-format.standard", Some("SQL"), "TIMESTAMP"),
+    ("timestamp_mapping.legacy", Some("true"), "TIMESTAMP"),
+    ("utc-timezone", Some("true"), "TIMESTAMP"),
+];
+
+/// The format options that skip records, with their defaults.
+const RECORD_OPTIONS: &[(&str, Option<&str>)] = &[
+    ("allow-comments", Some("false")),
+    ("database.include", None),
+    ("ignore-first-line", Some("false")),
+    ("table.include", None),
+];
+
+/// The format of a record's key or value.
+struct Format<'a> {
+    source: &'a v1::Source,
+    prefix: &'static str,
+    name: &'a str,
+}
+
+impl<'a> Format<'a> {
+    fn find(source: &'a v1::Source, prefix: &'static str) -> Option<Self> {
+        let name = source.options.get(&format!("{prefix}format"))?.trim();
+        Some(Self {
+            source,
+            prefix,
+            name,
+        })
+    }
+
+    /// `None` if the option has its default.
+    fn option(&self, name: &str, default: Option<&str>) -> Option<String> {
+        let value = self
+            .source
+            .options
+            .get(&format!("{}{}.{name}", self.prefix, self.name))?;
+        let is_default = default.is_some_and(|default| value.eq_ignore_ascii_case(default));
+        (!is_default).then(|| format!("'{name}' = '{value}'"))
+    }
+
+    /// `fields` are in the order of the record.
+    fn record(&self, fields: &[&Field], entries: &mut Entries) {
+        // Only an Avro file brings its own schema.
+        let is_positional =
+            self.name == "csv" || (self.name == "avro" && self.source.connector != "filesystem");
+        for (at, field) in fields.iter().enumerate() {
+            let type_name = sql_type(field);
+            let options = VALUE_OPTIONS
+                .iter()
+                .filter(|(.., affected)| type_name.contains(affected));
+            let mut parts = vec![self.name.to_owned()];
+            parts.extend((self.prefix == "key.").then(|| "record key".to_owned()));
+            parts.extend(options.filter_map(|(name, default, _)| self.option(name, *default)));
+            entries.insert(format_key(field.name()), parts.join(", "));
+            if is_positional {
+                record_positions(position_key(field.name()), at, field, entries);
+            }
+        }
+    }
+}
+
+fn format_key(column: &str) -> String {
+    format!("format of `{column}`")
+}
+
+fn position_key(column: &str) -> String {
+    format!("{POSITION}`{column}`")
+}
+
+fn record_positions(key: String, at: usize, field: &Field, entries: &mut Entries) {
+    let children = match field.data_type() {
+        DataType::Struct(fields) => &fields[..],
+        DataType::List(item) | DataType::Map(item, _) => std::slice::from_ref(item),
+        _ => &[],
+    };
+    for (at, child) in children.iter().enumerate() {
+        record_positions(format!("{key}.`{}`", child.name()), at, child, entries);
+    }
+    entries.insert(key, (at + 1).to_string());
+}
+
+/// Entries of `OperatorDescription.definitions`.
+pub(crate) fn entries(source: &v1::Source) -> Entries {
+    let mut entries = Entries::new();
+    let value = Format::find(source, "").or_else(|| Format::find(source, "value."));
+    let (Some(value), Ok(table)) = (value, decode(&source.table_schema)) else {
+        return entries;
+    };
+    let mut fields: Vec<&Field> = table.fields().iter().map(AsRef::as_ref).collect();
+    let included = source.options.get("value.fields-include");
+    if included.is_some_and(|included| included.trim().eq_ignore_ascii_case("EXCEPT_KEY"))
+        && let Some(format) = Format::find(source, "key.")
+    {
+        let keys: Vec<&Field> = match source.options.get("key.fields") {
+            Some(names) => names
+                .split(';')
+                .filter_map(|name| table.field_with_name(name.trim()).ok())
+                .collect(),
+            None => source
+                .primary_key
+                .iter()
+                .filter_map(|at| fields.get(*at as usize).copied())
+                .collect(),
+        };
+        format.record(&keys, &mut entries);
+        fields.retain(|field| !keys.contains(field));
+    }
+    value.record(&fields, &mut entries);
+    let selection = RECORD_OPTIONS
+        .iter()
+        .filter_map(|(name, default)| value.option(name, *default));
+    entries.insert(SELECTION.to_owned(), Vec::from_iter(selection).join(", "));
+    if value.option("ignore-parse-errors", Some("false")).is_some() {
+        entries.insert(LENIENT.to_owned(), "true".to_owned());
+    }
+    entries
+}
+
+/// The entries of a source in a snapshot and in the job.
+pub(crate) struct Comparison<'a> {
+    table: &'a str,
+    old: &'a Entries,
+    new: &'a Entries,
+    /// The keys of the fields that have another position, with the old and the new one.
+    moved: Vec<(&'a str, usize, usize)>,
+}
+
+impl<'a> Comparison<'a> {
+    pub fn new(table: &'a str, old: &'a Entries, new: &'a Entries) -> Self {
+        let positions = old.iter().filter(|(key, _)| key.starts_with(POSITION));
+        let moved = positions
+            .filter_map(|(key, was)| {
+                Some((
+                    key.as_str(),
+                    was.parse::<usize>().ok()?,
+                    new.get(key)?.parse::<usize>().ok()?,
+                ))
+            })
+            .filter(|(_, was, is)| was != is)
+            .collect();
+        Self {
+            table,
+            old,
+            new,
+            moved,
+        }
+    }
+
+    fn changed(&self, key: &str) -> Option<(&'a String, &'a String)> {
+        self.old
+            .get(key)
+            .zip(self.new.get(key))
+            .filter(|(was, is)| was != is)
+    }
+
+    /// Why other records may be read now.
+    pub fn records(&self) -> Option<Doubt> {
+        let (was, is) = self.changed(SELECTION)?;
+        Some(Doubt::new(format!(
+            "the format of table '{}' selected records by [{was}] and now by [{is}]",
+            self.table
+        )))
+    }
+
+    /// Why the same record may give another value for a column.
+    pub fn column(&self, name: &str, is_widened: bool) -> Option<Doubt> {
+        let (table, own) = (self.table, position_key(name));
+        if let Some((key, was, is)) = self.moved.iter().find(|(key, ..)| key.starts_with(&own)) {
+            let path = key.trim_start_matches(POSITION).replace('`', "");
+            let any_moved =
+                |way: Ordering| self.moved.iter().any(|(_, was, is)| is.cmp(was) == way);
+            return Some(Doubt {
+                // A field that the producer has added or removed shifts the others one way.
+                cause: if any_moved(Ordering::Less) && any_moved(Ordering::Greater) {
+                    Cause::Redefinition
+                } else {
+                    Cause::Decoding
+                },
+                ..Doubt::new(format!(
+                    "{table}.{path} was field {was} and is now field {is}"
+                ))
+            });
+        }
+        if let Some((was, is)) = self.changed(&format_key(name)) {
+            return Some(Doubt::new(format!(
+                "{table}.{name} was decoded as [{was}] and is now decoded as [{is}]"
+            )));
+        }
+        (is_widened && self.old.contains_key(LENIENT)).then(|| Doubt {
+            reason: format!("{table}.{name} was read as NULL where it did not fit its type").into(),
+            cause: Cause::Overflow,
+        })
+    }
+}

@@ -1,0 +1,31 @@
+//! The edit analysis: whether a job can start from the state of another one, what that means for its results, and how a
+//! backfill makes them exact.
+//!
+//! Must not depend on: I/O, operators, or the SQL planner.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
+pub mod backfill;
+mod change;
+mod definition;
+mod describe;
+mod fate;
+mod fates;
+mod fingerprint;
+mod fit;
+mod flow;
+mod functions;
+mod hosted;
+mod identity;
+mod location;
+mod matching;
+mod meaning;
+mod origin;
+mod stage;
+
+pub use describe::describe;
+pub use fate::{Fate, Verdict};
+pub use fates::fates;
+pub use fit::{Edit, REPLAY_UID_PREFIX, fit, involves_hosted_operators, judge};
+pub use hosted::adopt;
+pub use location::{shared_destination, source_origin};
