@@ -52,12 +52,12 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
     let located = weir_snapshot::locate(&command.diff, &config.s3).await?;
     let (mut refusals, mut remedies) = (Vec::new(), Vec::new());
     for graph in &graphs {
-        let fates = fates(graph, &located.manifest).map_err(anyhow::Error::msg)?;
+        let fates = fates(graph, &located.manifest, CONNECTORS).map_err(anyhow::Error::msg)?;
         let setting = graph
             .options
             .get("execution.state-recovery.ignore-unclaimed-state");
         let allowed = command.allow_non_restored_state || setting.is_some_and(|it| it == "true");
-        let edit = judge(graph, located.manifest.clone(), allowed);
+        let edit = judge(graph, located.manifest.clone(), allowed, CONNECTORS);
         let verdict = edit.as_ref().ok().and_then(|edit| edit.verdict.as_ref());
         match command.format {
             OutputFormat::Text => {

@@ -1,7 +1,7 @@
 //! Accessors for fields that are in several places of a job graph.
 
 use crate::v1::operator::Kind;
-use crate::v1::{PythonFunction, Source};
+use crate::v1::{ChangelogMode, Expr, OperatorProperties, PythonFunction, Source};
 
 /// One body for shared and mutable access.
 macro_rules! python_functions {
@@ -43,6 +43,18 @@ impl crate::v1::JobGraph {
 }
 
 impl Kind {
+    /// The filter and the projection of a source or a Calc.
+    pub fn row_expressions(&self) -> impl Iterator<Item = &Expr> {
+        let (filter, projection) = match self {
+            Self::Source(source) => (source.filter.as_ref(), &source.projection[..]),
+            Self::Calc(calc) => (calc.filter.as_ref(), &calc.projection[..]),
+            _ => (None, &[][..]),
+        };
+        filter
+            .into_iter()
+            .chain(projection.iter().flat_map(|column| &column.expr))
+    }
+
     /// The function of each Python call that the operator makes.
     pub fn python_functions(&self) -> Vec<&PythonFunction> {
         python_functions!(self, iter, Kind::python_functions)
@@ -51,6 +63,23 @@ impl Kind {
     /// See [`Self::python_functions`].
     pub fn python_functions_mut(&mut self) -> Vec<&mut PythonFunction> {
         python_functions!(self, iter_mut, Kind::python_functions_mut)
+    }
+}
+
+impl ChangelogMode {
+    pub fn of(is_updating: bool) -> Self {
+        if is_updating {
+            Self::Updating
+        } else {
+            Self::InsertOnly
+        }
+    }
+}
+
+impl OperatorProperties {
+    /// Whether the rows include updates or deletions.
+    pub fn is_updating(&self) -> bool {
+        self.changelog_mode() != ChangelogMode::InsertOnly
     }
 }
 

@@ -13,6 +13,7 @@ use weir_proto::v1;
 use crate::connection::ConnectionCheck;
 use crate::context::{SinkContext, SourceContext};
 use crate::description::{SinkDescription, SourceDescription};
+use crate::location::Location;
 use crate::lookup::{LookupContext, LookupOptions};
 use crate::options::OptionReader;
 use crate::replay::Replayable;
@@ -54,6 +55,12 @@ pub trait ConnectorFactory: Sync {
     /// For a connector without a source: an error that says what to do instead.
     fn refuse_source(&self) -> Option<Error> {
         None
+    }
+
+    /// Where a table's data is. A connector that keeps or reads data must name it, so that an edit which
+    /// changes it is noticed. The options may be invalid, and secret references are not resolved.
+    fn location(&self, options: &Options) -> Location {
+        Location::new(None, options)
     }
 
     /// What PARTITIONED BY means for its tables.

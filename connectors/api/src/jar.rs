@@ -4,8 +4,9 @@ use weir_common::local_paths::LocalPaths;
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
 
-use crate::factory::{ConnectorFactory, LocalPath};
+use crate::factory::{ConnectorFactory, LocalPath, Options};
 use crate::job_access::{Direction, check_unresolved, for_validation};
+use crate::location::Location;
 use crate::secrets::{SecretOption, is_sensitive};
 use crate::{throttle, watermark_options};
 
@@ -26,6 +27,19 @@ pub(crate) const SECRETS: [SecretOption; 8] = [
     },
     SecretOption::Url("jdbc-url", |name, _| is_sensitive(name)),
 ];
+
+/// The location of a table of an installable connector that is not built in. That of other jars has no name.
+pub(crate) fn location(connector: &str, options: &Options) -> Location {
+    match connector {
+        "paimon" => Location::of_directory(options),
+        "postgres-cdc" | "mysql-cdc" => Location::of_table(
+            "table",
+            &["database-name", "schema-name", "table-name"],
+            options,
+        ),
+        _ => Location::new(None, options),
+    }
+}
 
 /// Stands for any jar's connector in the checks of paths.
 pub(crate) struct AnyJar;

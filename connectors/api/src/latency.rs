@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use weir_common::units::parse_duration_ms;
+use weir_job::properties;
 use weir_proto::v1::{self, Partitioning, operator::Kind};
 
 use crate::registry::ConnectorRegistry;
@@ -20,24 +21,13 @@ const LONG_WAIT: Duration = Duration::from_millis(500);
 const WAITS_PER_CHECKPOINT: u64 = 20;
 /// The same for the watermark delay of a table whose splits can be idle.
 const WAITS_PER_DELAY: u32 = 10;
-/// Parts of the names of the functions that tell when a row is processed. A false match only shortens a wait.
-const CLOCK_FUNCTIONS: [&str; 8] = [
-    "CURRENT_DATE",
-    "CURRENT_ROW_TIMESTAMP",
-    "CURRENT_TIME",
-    "CURRENT_WATERMARK",
-    "LOCALTIME",
-    "NOW(",
-    "PROCTIME(",
-    "UNIX_TIMESTAMP()",
-];
 
 /// How long the source with this operator UID waits at most.
 pub fn source_wait(graph: &v1::JobGraph, uid: &str, connectors: ConnectorRegistry) -> Duration {
     let found = graph.vertices.iter().find_map(|vertex| {
         let head = vertex.chain.first().filter(|head| head.uid == uid)?;
         match &head.kind {
-            Some(Kind::Source(source)) => Some((vertex.id, source)),
+            Some(Kind::Source(source)) => Some((vertex, source)),
             _ => None,
         }
     });
@@ -45,10 +35,14 @@ pub fn source_wait(graph: &v1::JobGraph, uid: &str, connectors: ConnectorRegistr
         return Duration::ZERO;
     };
     let configured = configured_budget(graph);
-    let budgets = paths(graph, vertex).into_iter().map(|(path, sink)| {
+    let delay_ms = properties::of_chain(graph, vertex)
+        .first()
+        .and_then(|head| head.watermark_delay_ms);
+    let delay = Duration::from_millis(delay_ms.unwrap_or(0));
+    let budgets = paths(graph, vertex.id).into_iter().map(|(path, sink)| {
         let budget = configured
             .unwrap_or_else(|| path.budget(graph, source, connectors.is_transactional(sink)));
-        path.idle_limit(source)
+        path.idle_limit(source, delay)
             .map_or(budget, |limit| budget.min(limit))
     });
     connectors.source_wait(source, budgets.min().unwrap_or_default())
@@ -89,12 +83,10 @@ impl Path {
         }
     }
 
-    fn through(mut self, kind: &Kind) -> Self {
-        let has_window = self.has_window;
-        for text in expressions(kind).iter().filter(|_| !has_window) {
-            if text == "PROCTIME()" {
-                self.has_processing_time = true;
-            } else if CLOCK_FUNCTIONS.iter().any(|name| text.contains(name)) {
+    fn through(mut self, kind: &Kind, properties: &v1::OperatorProperties) -> Self {
+        if !self.has_window {
+            self.has_processing_time |= properties.has_processing_time;
+            if properties.reads_clock {
                 self.clock_limit = self.clock_limit.or(Some(self.shuffle_wait()));
             }
         }
@@ -144,21 +136,10 @@ impl Path {
     }
 
     /// While the first record of an idle split is held, other splits move the watermark. A longer wait would make it late.
-    fn idle_limit(self, source: &v1::Source) -> Option<Duration> {
+    fn idle_limit(self, source: &v1::Source, delay: Duration) -> Option<Duration> {
         let watermark = source.watermark.as_ref()?;
-        (self.has_state && watermark.idle_timeout_ms > 0)
-            .then(|| delay(watermark).unwrap_or_default() / WAITS_PER_DELAY)
+        (self.has_state && watermark.idle_timeout_ms > 0).then(|| delay / WAITS_PER_DELAY)
     }
-}
-
-/// The delay of a watermark with the form `column - INTERVAL ...`.
-fn delay(watermark: &v1::WatermarkSpec) -> Option<Duration> {
-    let (column, interval) = watermark.expr.as_ref()?.text.rsplit_once(" - INTERVAL '")?;
-    if column.contains("INTERVAL") {
-        return None;
-    }
-    let seconds = interval.strip_suffix("' SECOND")?.parse().ok()?;
-    Duration::try_from_secs_f64(seconds).ok()
 }
 
 /// The distinct paths from a vertex to each sink.
@@ -178,12 +159,12 @@ fn paths(graph: &v1::JobGraph, start: u32) -> Vec<(Path, &v1::Sink)> {
                 }));
             }
         }
-        for kind in vertex
-            .chain
-            .iter()
-            .filter_map(|operator| operator.kind.as_ref())
-        {
-            paths = paths.into_iter().map(|path| path.through(kind)).collect();
+        for (operator, properties) in vertex.chain.iter().zip(properties::of_chain(graph, vertex)) {
+            let Some(kind) = &operator.kind else { continue };
+            paths = paths
+                .into_iter()
+                .map(|path| path.through(kind, &properties))
+                .collect();
             if let Kind::Sink(sink) = kind {
                 complete.extend(paths.iter().map(|path| (*path, sink)));
             }
@@ -199,19 +180,4 @@ fn is_shuffle(from: &v1::Vertex, edge: &v1::Edge, to: &v1::Vertex) -> bool {
     let is_chained =
         matches!(head, Some(Kind::Sink(_))) && from.parallelism == 1 && to.parallelism == 1;
     edge.partitioning() != Partitioning::Forward && !is_chained
-}
-
-/// The filter and the projection of an operator, in capitals.
-fn expressions(kind: &Kind) -> Vec<String> {
-    let (filter, projection) = match kind {
-        Kind::Source(source) => (&source.filter, &source.projection),
-        Kind::Calc(calc) => (&calc.filter, &calc.projection),
-        _ => return Vec::new(),
-    };
-    let projected = projection.iter().filter_map(|column| column.expr.as_ref());
-    filter
-        .iter()
-        .chain(projected)
-        .map(|expr| expr.text.to_uppercase())
-        .collect()
 }

@@ -13,6 +13,7 @@ mod factory;
 mod jar;
 mod job_access;
 pub mod latency;
+pub mod location;
 mod lookup;
 pub mod options;
 mod overwrite;
@@ -36,6 +37,7 @@ pub use factory::{
 };
 pub use jar::{INSTALLABLE_CONNECTORS, check_jar_options, check_jar_paths};
 pub use job_access::JobAccess;
+pub use location::Location;
 pub use lookup::{CacheKind, LookupContext, LookupOptions, PartialCache};
 pub use options::OptionReader;
 pub use overwrite::{OVERWRITE_OPTION, paths_overlap};

@@ -20,6 +20,7 @@ use crate::factory::{
 };
 use crate::jar;
 use crate::job_access::{self, Direction, JobAccess, for_validation};
+use crate::location::Location;
 use crate::lookup::{self, LookupContext};
 use crate::options::{OptionReader, nearest, quoted};
 use crate::replay::Replayable;
@@ -316,6 +317,14 @@ impl ConnectorRegistry {
         match self.find(connector).and_then(|factory| factory.source()) {
             Some(source) => watermark_options::alignment(&reader, source),
             None => Ok(None),
+        }
+    }
+
+    /// See [`ConnectorFactory::location`]. A jar's connector has the options of the built-in one with its name.
+    pub fn location(self, connector: &str, options: &Options) -> Location {
+        match self.find(connector) {
+            Some(factory) => factory.location(options),
+            None => jar::location(connector, options),
         }
     }
 

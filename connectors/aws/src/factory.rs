@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use arrow::datatypes::Schema;
 use bytes::Bytes;
+use weir_connectors_api::location::list;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectionCheck, ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions,
-    OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory,
-    SourceContext, SourceDescription, SourceFactory,
+    ConnectionCheck, ConnectorFactory, Factories, Location, LookupContext, LookupFactory,
+    LookupOptions, OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription,
+    SinkFactory, SourceContext, SourceDescription, SourceFactory,
 };
 use weir_connectors_support::aws;
 use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
@@ -32,6 +33,10 @@ struct DynamoDb;
 impl ConnectorFactory for DynamoDb {
     fn name(&self) -> &'static str {
         "dynamodb"
+    }
+
+    fn location(&self, options: &Options) -> Location {
+        Location::of_table("table", &["table-name"], options)
     }
 
     fn sink(&self) -> Option<&dyn SinkFactory> {
@@ -101,6 +106,10 @@ impl ConnectorFactory for Firehose {
         "firehose"
     }
 
+    fn location(&self, options: &Options) -> Location {
+        Location::of_target("delivery-stream", options)
+    }
+
     fn sink(&self) -> Option<&dyn SinkFactory> {
         Some(self)
     }
@@ -145,6 +154,12 @@ struct Kinesis {
 impl ConnectorFactory for Kinesis {
     fn name(&self) -> &'static str {
         self.name
+    }
+
+    fn location(&self, options: &Options) -> Location {
+        let region = options.get("aws.region").map(|region| region.trim());
+        let streams = list(options, "stream.arn").chain(list(options, "stream"));
+        Location::new(streams.map(|stream| stream_name(stream, region)), options)
     }
 
     fn source(&self) -> Option<&dyn SourceFactory> {
@@ -246,6 +261,10 @@ impl ConnectorFactory for Lambda {
         "lambda"
     }
 
+    fn location(&self, options: &Options) -> Location {
+        Location::of_target("function-name", options)
+    }
+
     fn sink(&self) -> Option<&dyn SinkFactory> {
         Some(self)
     }
@@ -276,5 +295,20 @@ impl SinkFactory for Lambda {
         context: SinkContext,
     ) -> Result<Box<dyn SinkWriter>> {
         lambda::open(options, spec, &context)
+    }
+}
+
+/// The same for a stream's ARN, and for its name and region.
+fn stream_name(written: &str, region: Option<&str>) -> String {
+    let parts: Vec<&str> = written.splitn(6, ':').collect();
+    let (name, region) = match parts[..] {
+        ["arn", _, _, region, _, resource] => {
+            (resource.trim_start_matches("stream/"), Some(region))
+        }
+        _ => (written, region),
+    };
+    match region {
+        Some(region) => format!("stream '{name}' in {region}"),
+        None => format!("stream '{name}'"),
     }
 }

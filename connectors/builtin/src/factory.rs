@@ -5,8 +5,8 @@ use std::sync::Arc;
 use arrow::datatypes::Schema;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectorFactory, Factories, LocalPath, LookupContext, LookupFactory, LookupOptions,
-    OptionReader, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory,
+    ConnectorFactory, Factories, LocalPath, Location, LookupContext, LookupFactory, LookupOptions,
+    OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory,
     SourceContext, SourceDescription, SourceFactory,
 };
 use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
@@ -326,6 +326,10 @@ struct Savepoint;
 impl ConnectorFactory for Savepoint {
     fn name(&self) -> &'static str {
         "savepoint"
+    }
+
+    fn location(&self, options: &Options) -> Location {
+        Location::of_directory(options)
     }
 
     fn source(&self) -> Option<&dyn SourceFactory> {

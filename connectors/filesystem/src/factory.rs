@@ -5,9 +5,9 @@ use std::sync::Arc;
 use arrow::datatypes::Schema;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectionCheck, ConnectorFactory, Factories, LookupContext, LookupFactory, LookupOptions,
-    OptionReader, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory,
-    SourceContext, SourceDescription, SourceFactory,
+    ConnectionCheck, ConnectorFactory, Factories, Location, LookupContext, LookupFactory,
+    LookupOptions, OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription,
+    SinkFactory, SourceContext, SourceDescription, SourceFactory,
 };
 use weir_connectors_support::aws;
 use weir_dataflow::{LookupTable, Result, SinkWriter, SourceReader};
@@ -21,6 +21,10 @@ struct FileSystem;
 impl ConnectorFactory for FileSystem {
     fn name(&self) -> &'static str {
         "filesystem"
+    }
+
+    fn location(&self, options: &Options) -> Location {
+        Location::of_directory(options)
     }
 
     fn source(&self) -> Option<&dyn SourceFactory> {

@@ -3,7 +3,8 @@
 use arrow::datatypes::Schema;
 use weir_connectors_api::{
     Accepts, CheckContext, ConnectionCheck, ConnectorFactory, Established, Factories, LocalPath,
-    OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory,
+    Location, OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription,
+    SinkFactory,
 };
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result, SinkWriter};
@@ -23,6 +24,11 @@ struct Iceberg;
 impl ConnectorFactory for Iceberg {
     fn name(&self) -> &'static str {
         CONNECTOR
+    }
+
+    fn location(&self, options: &Options) -> Location {
+        let levels = ["base-namespace", "catalog-database", "catalog-table"];
+        Location::of_table("Iceberg table", &levels, options)
     }
 
     fn sink(&self) -> Option<&dyn SinkFactory> {

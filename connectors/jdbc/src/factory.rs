@@ -5,9 +5,9 @@ use std::sync::Arc;
 use arrow::datatypes::Schema;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectionCheck, ConnectorFactory, Factories, LocalPath, LookupContext, LookupFactory,
-    LookupOptions, OptionReader, SecretOption, SinkContext, SinkDescription, SinkFactory,
-    SourceContext, SourceDescription, SourceFactory,
+    ConnectionCheck, ConnectorFactory, Factories, LocalPath, Location, LookupContext,
+    LookupFactory, LookupOptions, OptionReader, Options, SecretOption, SinkContext,
+    SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
 };
 use weir_dataflow::{LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
@@ -20,6 +20,17 @@ struct Jdbc;
 impl ConnectorFactory for Jdbc {
     fn name(&self) -> &'static str {
         "jdbc"
+    }
+
+    fn location(&self, options: &Options) -> Location {
+        let database = options
+            .get("url")
+            .and_then(|url| database_name(url.trim()))
+            .unwrap_or("");
+        let table = options
+            .get("table-name")
+            .map(|table| format!("table '{}' of database '{database}'", table.trim()));
+        Location::new(table, options)
     }
 
     fn source(&self) -> Option<&dyn SourceFactory> {
@@ -111,4 +122,12 @@ impl LookupFactory for Jdbc {
     ) -> Result<(Arc<dyn LookupTable>, LookupOptions)> {
         crate::open_lookup(options, spec, context)
     }
+}
+
+/// `shop` of `jdbc:postgresql://user:password@host:5432/shop?password=secret`.
+fn database_name(url: &str) -> Option<&str> {
+    let (_, rest) = url.split_once("://")?;
+    let location = rest.split('?').next()?;
+    let (_, name) = location.rsplit('@').next()?.split_once('/')?;
+    Some(name)
 }

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use arrow::datatypes::Schema;
 use bytes::Bytes;
+use weir_connectors_api::location::list;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectionCheck, ConnectorFactory, Factories, LocalPath, OptionReader, Options, SecretOption,
-    SinkContext, SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
+    ConnectionCheck, ConnectorFactory, Factories, LocalPath, Location, OptionReader, Options,
+    SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext, SourceDescription,
+    SourceFactory,
 };
 use weir_connectors_support::aws;
 use weir_dataflow::{Result, SinkWriter, SourceReader};
@@ -33,6 +35,14 @@ struct Kafka {
 impl ConnectorFactory for Kafka {
     fn name(&self) -> &'static str {
         self.name
+    }
+
+    fn location(&self, options: &Options) -> Location {
+        let topics = list(options, "topic").map(|topic| format!("topic '{topic}'"));
+        let pattern = options
+            .get("topic-pattern")
+            .map(|pattern| format!("topic pattern '{}'", pattern.trim()));
+        Location::new(topics.chain(pattern), options)
     }
 
     fn source(&self) -> Option<&dyn SourceFactory> {

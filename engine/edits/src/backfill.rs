@@ -65,7 +65,10 @@ impl<'a> Backfill<'a> {
     /// # Errors
     /// If the backfill is impossible, or inexact without the user's consent.
     pub fn plan(request: Request<'a>) -> Result<Self> {
-        let (previous, new) = (Plan::new(request.previous)?, Plan::new(request.new)?);
+        let (previous, new) = (
+            Plan::new(request.previous, request.connectors)?,
+            Plan::new(request.new, request.connectors)?,
+        );
         let mut findings = Findings::default();
         let routes = sinks::routes(&request, previous, new, &mut findings)?;
         let replayed = previous.upstream(routes.iter().flat_map(Route::replayed_vertices));
@@ -145,12 +148,12 @@ impl<'a> Backfill<'a> {
         manifest: &v1::Manifest,
     ) -> Result<v1::JobGraph> {
         let checkpoint = Checkpoint::new(manifest);
-        let previous = Plan::new(self.request.previous)?;
+        let previous = Plan::new(self.request.previous, self.request.connectors)?;
         let mut replay = v1::Replay {
             round,
             is_last,
             sources: sources::replays(&self.readings, previous, checkpoint, &self.request.options)?,
-            descriptions: crate::describe::describe(self.request.new)?,
+            descriptions: crate::describe::describe(self.request.new, self.request.connectors)?,
             previous_python: self.request.previous.python.clone(),
             previous_java: self.request.previous.java.as_deref().cloned(),
             is_exact: self.verdict().kind() == VerdictKind::Exact,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
 use weir_layout::describe::describe_operator;
 use weir_layout::tables::Placed;
@@ -10,13 +11,47 @@ use weir_proto::v1::operator::Kind;
 
 use crate::flow::Flow;
 use crate::identity;
-use crate::origin::origins;
 
 /// Describes every operator of a graph that can have state, in the graph's order.
 ///
 /// # Errors
-/// If the graph is broken: a schema that can't be decoded, an aggregate that can't be computed.
-pub fn describe(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescription>> {
+/// If the graph is malformed.
+pub fn describe(
+    graph: &v1::JobGraph,
+    connectors: ConnectorRegistry,
+) -> Result<Vec<v1::OperatorDescription>> {
+    let mut descriptions = describe_state(graph)?;
+    if graph.replay.is_some() {
+        return Ok(descriptions);
+    }
+    let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+    let kinds = BTreeMap::from_iter(
+        operators.filter_map(|operator| Some((&operator.uid, operator.kind.as_ref()?))),
+    );
+    for description in &mut descriptions {
+        match (
+            kinds.get(&description.operator_uid),
+            &mut description.definition,
+        ) {
+            (Some(Kind::Source(source)), _) => {
+                description.origins = connectors
+                    .location(&source.connector, &source.options)
+                    .names;
+            }
+            (Some(Kind::Sink(sink)), Some(definition)) => {
+                definition.targets = connectors.location(&sink.connector, &sink.options).names;
+            }
+            _ => {}
+        }
+    }
+    Ok(descriptions)
+}
+
+/// Like [`describe`], but without the locations of tables, which a migration does not need.
+///
+/// # Errors
+/// If the graph is malformed.
+pub fn describe_state(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescription>> {
     if graph.hosted.is_some() {
         return Ok(crate::hosted::describe(graph));
     }
@@ -35,9 +70,6 @@ pub fn describe(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescription>> {
                     .map(|input| input.schema.clone())
                     .collect(),
             })?;
-            if let Kind::Source(source) = &stage.kind {
-                description.origins = origins(&source.connector, &source.options);
-            }
             description
                 .added_accumulators
                 .clone_from(&stage.operator.added_accumulators);

@@ -1,5 +1,6 @@
 //! Reports what a restore would do with each operator's state, by the rules of [`crate::fit`].
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_layout::compare::{Refusal, changes, check_operator};
 use weir_layout::describe::find;
 use weir_proto::v1;
@@ -14,11 +15,15 @@ use crate::matching::{Matching, Successor};
 ///
 /// # Errors
 /// If the graph is broken.
-pub fn fates(graph: &v1::JobGraph, manifest: &v1::Manifest) -> Result<Vec<Fate>, Refusal> {
+pub fn fates(
+    graph: &v1::JobGraph,
+    manifest: &v1::Manifest,
+    connectors: ConnectorRegistry,
+) -> Result<Vec<Fate>, Refusal> {
     if graph.hosted.is_some() {
         return Ok(crate::hosted::fates(graph, manifest));
     }
-    let wanted = describe(graph).map_err(|error| error.to_string())?;
+    let wanted = describe(graph, connectors).map_err(|error| error.to_string())?;
     let matching = Matching::new(graph, &wanted, manifest).map_err(|error| error.to_string())?;
     let is_listed = |new: &&v1::OperatorDescription| {
         !new.tables.is_empty() || matches!(new.kind.as_str(), "source" | "sink")

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_common::problem::{Action, ErrorCode, Problem};
+use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::state::holds_state;
 use weir_layout::compare::Refusal;
 use weir_layout::describe::find;
@@ -95,8 +96,9 @@ pub fn fit(
     graph: &v1::JobGraph,
     manifest: v1::Manifest,
     allow_non_restored_state: bool,
+    connectors: ConnectorRegistry,
 ) -> Result<v1::Manifest, Problem> {
-    let assigned = assign_state(graph, manifest, allow_non_restored_state);
+    let assigned = assign_state(graph, manifest, allow_non_restored_state, connectors);
     assigned.map(|(manifest, _)| manifest).map_err(problem)
 }
 
@@ -105,8 +107,9 @@ pub fn judge(
     graph: &v1::JobGraph,
     manifest: v1::Manifest,
     allow_non_restored_state: bool,
+    connectors: ConnectorRegistry,
 ) -> Result<Edit, Problem> {
-    let assigned = assign_state(graph, manifest, allow_non_restored_state);
+    let assigned = assign_state(graph, manifest, allow_non_restored_state, connectors);
     assigned.map(|(_, edit)| edit).map_err(problem)
 }
 
@@ -120,6 +123,7 @@ fn assign_state(
     graph: &v1::JobGraph,
     mut manifest: v1::Manifest,
     allow_non_restored_state: bool,
+    connectors: ConnectorRegistry,
 ) -> Result<(v1::Manifest, Edit), Refusal> {
     if graph.hosted.is_some() || is_hosted(&manifest) {
         return Ok((
@@ -134,7 +138,7 @@ fn assign_state(
         ));
     }
     forget_replaced_sinks(graph, &mut manifest);
-    let wanted = describe(graph).map_err(|error| error.to_string())?;
+    let wanted = describe(graph, connectors).map_err(|error| error.to_string())?;
     let matching = Matching::new(graph, &wanted, &manifest).map_err(|error| error.to_string())?;
     let with_migration = |refusal| add_migration(refusal, &manifest);
     refuse_other_job(&manifest, &matching).map_err(with_migration)?;
@@ -362,7 +366,15 @@ fn refuse_edited_in_flight(manifest: &v1::Manifest, matching: &Matching) -> Resu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Fate, Verdict, fates};
+    use crate::{Fate, Verdict};
+
+    fn fit(
+        graph: &v1::JobGraph,
+        manifest: v1::Manifest,
+        may_drop: bool,
+    ) -> Result<v1::Manifest, Problem> {
+        super::fit(graph, manifest, may_drop, ConnectorRegistry::EMPTY)
+    }
 
     fn two_vertices() -> v1::JobGraph {
         let vertex = |id: u32, kind: v1::operator::Kind| v1::Vertex {
@@ -540,7 +552,7 @@ mod tests {
     fn each_state_has_a_fate_with_a_reason() {
         let mut snapshot = manifest(&[("uid-1", "operator 1"), ("gone", "Sum")]);
         let verdicts = |snapshot: &v1::Manifest| {
-            let fates = fates(&two_vertices(), snapshot).unwrap();
+            let fates = crate::fates(&two_vertices(), snapshot, ConnectorRegistry::EMPTY).unwrap();
             let verdict = |fate: Fate| (fate.operator_uid, fate.verdict);
             fates.into_iter().map(verdict).collect::<Vec<_>>()
         };
@@ -559,29 +571,5 @@ mod tests {
             verdicts(&snapshot),
             [("uid-1".to_owned(), Verdict::Rebuild), sink, gone]
         );
-    }
-
-    #[test]
-    fn topics_may_be_added_and_removed_but_not_all_replaced() {
-        let mut snapshot = manifest(&[("uid-1", "operator 1")]);
-        snapshot.descriptions = vec![v1::OperatorDescription {
-            detail: "kafka".to_owned(),
-            origins: vec!["topic 'a'".to_owned(), "topic 'b'".to_owned()],
-            ..description("uid-1", "source", "")
-        }];
-        let restore = |topics: &str, allow_non_restored_state: bool| {
-            let mut job = two_vertices();
-            job.vertices[0].chain[0].kind = Some(v1::operator::Kind::Source(v1::Source {
-                connector: "kafka".to_owned(),
-                options: [("topic".to_owned(), topics.to_owned())].into(),
-                ..Default::default()
-            }));
-            let fitted = fit(&job, snapshot.clone(), allow_non_restored_state)?;
-            Ok::<_, Problem>(fitted.operators[0].operator_uid == "uid-1")
-        };
-        assert_eq!(restore("b;c", false), Ok(true));
-        assert_eq!(restore("c", true), Ok(false));
-        let refusal = restore("c", false).unwrap_err().message;
-        assert!(refusal.contains("now reads topic 'c'"), "{refusal}");
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_dataflow::{Error, Result};
+use weir_job::properties;
 use weir_layout::united;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -23,6 +24,7 @@ pub(crate) struct Flow<'a> {
 struct Node<'a> {
     operator: &'a v1::Operator,
     kind: &'a Kind,
+    is_updating: bool,
     links: Vec<Link<'a>>,
     consumers: Vec<usize>,
     /// The number of stages on the longest path that ends here.
@@ -61,7 +63,9 @@ impl<'a> Flow<'a> {
                 })
             };
             let mut links: Vec<Link<'a>> = edges.filter_map(link).collect();
-            for operator in &vertex.chain {
+            for (operator, properties) in
+                vertex.chain.iter().zip(properties::of_chain(graph, vertex))
+            {
                 let Some(kind) = &operator.kind else { continue };
                 let from = nodes.len();
                 let links = std::mem::replace(&mut links, vec![Link { from, edge: None }]);
@@ -72,6 +76,7 @@ impl<'a> Flow<'a> {
                 nodes.push(Node {
                     operator,
                     kind,
+                    is_updating: properties.is_updating(),
                     links,
                     consumers: Vec::new(),
                     level: before.unwrap_or(0) + usize::from(is_described(kind)),
@@ -131,7 +136,10 @@ impl<'a> Flow<'a> {
             let mut stages = stages.collect::<Result<Vec<_>>>()?;
             visit(&mut stages)?;
             for stage in &stages {
-                outputs.insert(stage.index, emitted(stage)?);
+                outputs.insert(
+                    stage.index,
+                    emitted(stage, self.nodes[stage.index].is_updating)?,
+                );
             }
             for index in others {
                 let node = &self.nodes[index];
@@ -184,10 +192,8 @@ impl Stream {
         }
         let width = self.schema.fields().len();
         self.columns.resize(width, Definition::default());
-        let is_explained = self.feeds.iter().any(|feed| feed.is_updating);
         for feed in &mut self.feeds {
             feed.columns.resize(width, Definition::default());
-            feed.is_updating = !edge.append_only && (feed.is_updating || !is_explained);
         }
         Ok(self)
     }
@@ -252,7 +258,7 @@ fn fitted(mut columns: Vec<Definition>, schema: &Schema) -> Vec<Definition> {
         .collect()
 }
 
-fn emitted(stage: &Stage<'_>) -> Result<Stream> {
+fn emitted(stage: &Stage<'_>, is_updating: bool) -> Result<Stream> {
     let schema = decode(&stage.operator.output_schema)?;
     let columns = fitted(stage.output(), &schema);
     let pushed = match &stage.kind {
@@ -267,7 +273,7 @@ fn emitted(stage: &Stage<'_>) -> Result<Stream> {
         step_definitions: Vec::new(),
         doubt: stage.doubt.clone(),
         columns: columns.clone(),
-        is_updating: meaning::emits_updates(&stage.kind, false),
+        is_updating,
     };
     Ok(Stream {
         schema,
@@ -306,7 +312,10 @@ fn passed(node: &Node<'_>, mut stream: Stream) -> Result<Stream> {
             feed.step_definitions.push(step);
         }
         feed.columns = output(&feed.columns);
-        feed.is_updating = meaning::emits_updates(node.kind, feed.is_updating);
+        // The others pass on each branch of a UNION ALL as it is.
+        if matches!(node.kind, Kind::ChangelogConversion(_)) {
+            feed.is_updating = node.is_updating;
+        }
     }
     Ok(stream)
 }

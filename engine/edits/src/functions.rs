@@ -70,10 +70,11 @@ pub(crate) fn record(graph: &v1::JobGraph, descriptions: &mut [v1::OperatorDescr
     let mut by_operator: HashMap<&str, &v1::Vertex> = HashMap::new();
     for vertex in &graph.vertices {
         let inputs = graph.row_edges().filter(|it| it.target_vertex == vertex.id);
-        let emits_updates = |head: &&v1::Operator| {
-            (head.kind.as_ref()).is_some_and(|kind| crate::meaning::emits_updates(kind, false))
-        };
-        let head = vertex.chain.first().filter(emits_updates);
+        let properties = weir_job::properties::of_chain(graph, vertex);
+        let is_updating = properties
+            .first()
+            .is_some_and(v1::OperatorProperties::is_updating);
+        let head = vertex.chain.first().filter(|_| is_updating);
         let mut functions: Fingerprints = head.into_iter().flat_map(fingerprints).collect();
         for edge in inputs {
             functions.extend(
@@ -177,10 +178,16 @@ mod tests {
         ] {
             let summary = |code: &str| {
                 let snapshot = v1::Manifest {
-                    descriptions: crate::describe(&job("old", &last)).unwrap(),
+                    descriptions: crate::describe_state(&job("old", &last)).unwrap(),
                     ..Default::default()
                 };
-                let edit = crate::judge(&job(code, &last), snapshot, false).unwrap();
+                let edit = crate::judge(
+                    &job(code, &last),
+                    snapshot,
+                    false,
+                    weir_connectors_api::ConnectorRegistry::EMPTY,
+                )
+                .unwrap();
                 let summary = edit.verdict.unwrap().summary;
                 assert_eq!(edit.changes_functions, summary == clause);
                 summary

@@ -20,7 +20,6 @@ use weir_proto::v1::operator_definition as stored;
 use crate::definition::{Definition, named, of_expression};
 use crate::flow::Flow;
 use crate::meaning::{aggregate, all_at, at, match_values, time_column, used_columns};
-use crate::origin::origins;
 use crate::stage::{Input, Stage};
 
 /// A stage as it would be described if its input columns had other names.
@@ -127,7 +126,6 @@ pub(crate) fn definition(stage: &Stage<'_>, flow: &Flow<'_>) -> Result<v1::Opera
         Kind::Source(source) => definition.table.clone_from(&source.table),
         Kind::Sink(sink) => {
             definition.table.clone_from(&sink.table);
-            definition.targets = origins(&sink.connector, &sink.options);
             definition.primary_key.clone_from(&sink.primary_key);
         }
         _ => {}

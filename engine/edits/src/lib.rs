@@ -20,10 +20,9 @@ mod identity;
 mod location;
 mod matching;
 mod meaning;
-mod origin;
 mod stage;
 
-pub use describe::describe;
+pub use describe::{describe, describe_state};
 pub use fate::{Fate, Verdict};
 pub use fates::fates;
 pub use fit::{Edit, REPLAY_UID_PREFIX, fit, involves_hosted_operators, judge};

@@ -7,7 +7,6 @@ mod arguments;
 mod columns;
 mod doubts;
 mod feeds;
-mod implication;
 mod jars;
 mod legacy;
 mod lineage;

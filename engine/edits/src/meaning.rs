@@ -1,4 +1,4 @@
-//! What each kind of operator does to rows: the definitions of its output columns, and whether it emits updates.
+//! What each kind of operator does to rows: the definitions of its output columns.
 
 use std::collections::BTreeSet;
 
@@ -7,9 +7,9 @@ use weir_dataflow::Result;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::types::METADATA_KEY;
 use weir_layout::tables::kind_text;
+use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::window_aggregate::Phase;
-use weir_proto::v1::{self, JoinKind};
 
 use crate::definition::{Definition, Past, call, named, of_expression};
 use crate::fingerprint::fingerprint;
@@ -45,41 +45,6 @@ pub(crate) fn local_keys(kind: &Kind) -> Option<&[u32]> {
         Kind::WindowAggregate(spec) if spec.phase() == Phase::Local => Some(&spec.key_columns),
         _ => None,
     }
-}
-
-/// `input_updates` matters only for an operator without state.
-pub fn emits_updates(kind: &Kind, input_updates: bool) -> bool {
-    match kind {
-        Kind::Source(source) => is_changelog(source),
-        Kind::GroupAggregate(spec) => spec.input_retracts || !spec.aggregates.is_empty(),
-        Kind::WindowAggregate(spec) => spec.firing.is_some(),
-        Kind::Join(spec) => {
-            let only_adds = matches!(spec.kind(), JoinKind::Inner | JoinKind::Semi);
-            spec.left_retracts || spec.right_retracts || !only_adds
-        }
-        Kind::MultiJoin(spec) => spec.inputs.iter().any(|input| input.retracts),
-        Kind::TemporalJoin(spec) => spec.join.as_ref().is_some_and(|join| join.left_retracts),
-        Kind::Deduplicate(spec) => spec.keep_last,
-        Kind::OverAggregate(spec) => spec.order.is_some(),
-        Kind::Rank(_) | Kind::ChangelogNormalize(_) => true,
-        Kind::ChangelogConversion(spec) => {
-            spec.from_codes && spec.codes.iter().any(|code| code.row_kind != 0)
-        }
-        _ => input_updates,
-    }
-}
-
-/// The graph says so only on edges, and a sink can be chained to its source.
-fn is_changelog(source: &v1::Source) -> bool {
-    if let Some(description) = source.jar.as_ref().and_then(|jar| jar.description.as_ref()) {
-        return description.changes() != v1::jar_table_description::Changes::Inserts;
-    }
-    let formats = ["format", "value.format"]
-        .into_iter()
-        .filter_map(|key| source.options.get(key));
-    let mut tools = formats.filter_map(|format| format.trim().split('-').next());
-    source.connector == "upsert-kafka"
-        || tools.any(|tool| ["debezium", "canal", "maxwell", "ogg"].contains(&tool))
 }
 
 pub(crate) fn at(input: &[Definition], column: u32) -> Definition {

@@ -6,6 +6,8 @@
 
 pub mod artifacts;
 pub mod hosted;
+pub mod properties;
+pub mod released;
 pub mod rescale;
 pub mod testing;
 pub mod validate;

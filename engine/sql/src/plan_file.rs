@@ -106,6 +106,8 @@ fn to_text(graph: JobGraph) -> std::result::Result<String, String> {
         adaptive: None,
         ..graph
     };
+    // Without them, earlier releases can run the file.
+    weir_job::properties::remove_implied(&mut plan);
     let vertices = plan.vertices.iter_mut();
     vertices
         .filter(|vertex| !vertex.own_parallelism)

@@ -77,7 +77,7 @@ fn fingerprints_and_descriptions_are_those_of_earlier_releases() {
                 }
             }
         }
-        let described = weir_edits::describe(&graph).unwrap();
+        let described = weir_edits::describe_state(&graph).unwrap();
         for stored in &manifest.descriptions {
             let is_same = |now: &v1::OperatorDescription| {
                 now.operator_uid == stored.operator_uid && now.tables == stored.tables

@@ -54,10 +54,12 @@ pub fn check_length(request_id: &str) -> Result<(), tonic::Status> {
 /// What a Flink program's main() has produced is left out, because it differs in every run.
 pub fn digest(request: &v1::SubmitJobRequest) -> Vec<u8> {
     let mut request = request.clone();
-    if let Some(v1::submit_job_request::Program::Graph(graph)) = &mut request.program
-        && let Some(hosted) = &mut graph.hosted
-    {
-        (hosted.plan, hosted.files) = (None, Vec::new());
+    if let Some(v1::submit_job_request::Program::Graph(graph)) = &mut request.program {
+        // A leader of an earlier release drops them.
+        weir_job::properties::remove(graph);
+        if let Some(hosted) = &mut graph.hosted {
+            (hosted.plan, hosted.files) = (None, Vec::new());
+        }
     }
     Sha256::digest(request.encode_to_vec()).to_vec()
 }

@@ -350,14 +350,19 @@ async fn check_savepoint(
     let manifest = from.manifest.unwrap_or_default();
     weir_edits::adopt(graph, &manifest);
     let needs_hosting = graph.hosted.is_none() && weir_layout::hosted::is_hosted(&manifest);
-    let edit =
-        judge(graph, manifest, recovery.allow_non_restored_state).map_err(|mut refusal| {
-            if needs_hosting {
-                refusal = refusal.with_remedy(stay_hosted());
-            }
-            let refusal = refusal.wrapped(|text| format!("cannot start from {path}: {text}"));
-            Status::from(refusal.with_status(tonic::Code::InvalidArgument))
-        })?;
+    let edit = judge(
+        graph,
+        manifest,
+        recovery.allow_non_restored_state,
+        leader.connectors,
+    )
+    .map_err(|mut refusal| {
+        if needs_hosting {
+            refusal = refusal.with_remedy(stay_hosted());
+        }
+        let refusal = refusal.wrapped(|text| format!("cannot start from {path}: {text}"));
+        Status::from(refusal.with_status(tonic::Code::InvalidArgument))
+    })?;
     edit.record_in(graph);
     check_cluster_version(leader, graph)?;
     Ok(edit.verdict)

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use weir_application::reconcile::{Outcome, REPAIR_GRAPH_VERSION, RecordExt as _, layout};
+use weir_connectors_api::ConnectorRegistry;
 use weir_job::hosted;
 use weir_job::rescale::Rescale;
 use weir_proto::v1;
@@ -104,8 +105,8 @@ pub(super) async fn graph(
 }
 
 /// See `SkippedRecord.origin_sha256`.
-pub fn origin_sha256(source: &v1::Source) -> String {
-    weir_job::artifacts::sha256(weir_edits::source_origin(source).as_bytes())
+pub fn origin_sha256(source: &v1::Source, connectors: ConnectorRegistry) -> String {
+    weir_job::artifacts::sha256(weir_edits::source_origin(source, connectors).as_bytes())
 }
 
 fn skip_records(leader: &Leadership, records: &[v1::SkippedRecord], graph: &mut v1::JobGraph) {
@@ -117,7 +118,7 @@ fn skip_records(leader: &Leadership, records: &[v1::SkippedRecord], graph: &mut 
         let Some(v1::operator::Kind::Source(source)) = &mut operator.kind else {
             continue;
         };
-        let origin = origin_sha256(source);
+        let origin = origin_sha256(source, leader.connectors);
         source.skipped_records = records
             .iter()
             .filter(|record| record.table == source.table && record.origin_sha256 == origin)
@@ -176,6 +177,7 @@ async fn check_state(
         graph,
         located.manifest.clone(),
         point.allow_non_restored_state,
+        leader.connectors,
     );
     edit.map(|edit| edit.record_in(graph)).map_err(|misfit| {
         let record = read(leader, name).0;

@@ -200,7 +200,7 @@ pub async fn choose_restore(
         .map_err(|error| (refused(&error), !error.is_damage()))?;
     let graph = job.graph.clone().unwrap_or_default();
     let manifest = from.manifest.take().unwrap_or_default();
-    let fitted = fit(&graph, manifest, job.allow_non_restored_state);
+    let fitted = fit(&graph, manifest, job.allow_non_restored_state, connectors);
     from.manifest = Some(fitted.map_err(|refusal| (refused(&refusal), false))?);
     Ok(Restore {
         checkpoint_id: 0,

@@ -109,7 +109,7 @@ impl Deployment {
 /// `None` if nothing is restored, or if the task managers will fail to describe the graph.
 fn rekeyed(request: &v1::DeployRequest) -> Option<BTreeSet<String>> {
     let stored = &request.restore.as_ref()?.manifest.as_ref()?.descriptions;
-    let wanted = weir_edits::describe(request.graph.as_ref()?).ok()?;
+    let wanted = weir_edits::describe_state(request.graph.as_ref()?).ok()?;
     let moves_keys = |new: &v1::OperatorDescription| {
         let mut olds = stored
             .iter()

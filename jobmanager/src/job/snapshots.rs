@@ -80,7 +80,7 @@ pub async fn carry_out(
             operators,
         } => {
             // Without descriptions a snapshot can be restored, but not read.
-            let descriptions = weir_edits::describe(&graph).unwrap_or_else(|error| {
+            let descriptions = weir_edits::describe(&graph, leader.connectors).unwrap_or_else(|error| {
                 tracing::warn!(job = %fence.job_id, checkpoint = id, "failed to describe the state schema: {error}");
                 Vec::new()
             });

@@ -109,7 +109,7 @@ impl Node {
                 Some(Restore {
                     manifest,
                     source: RestoreSource { base, share_files },
-                    wanted: weir_edits::describe(&plan.graph)?,
+                    wanted: weir_edits::describe_state(&plan.graph)?,
                 })
             }
         };

@@ -3,6 +3,7 @@
 use weir_connectors_api::ConnectorRegistry;
 use weir_connectors_api::replay::Replayable;
 use weir_dataflow::schema::decode_schema;
+use weir_expr::functions::{is_volatile, reads_clock};
 use weir_proto::v1::edit_verdict::Kind as VerdictKind;
 use weir_proto::v1::expression_node::Kind as NodeKind;
 use weir_proto::v1::operator::Kind;
@@ -79,7 +80,9 @@ fn volatile_functions(kind: &Kind) -> Vec<&str> {
         .flat_map(|expr| &expr.expression)
         .flat_map(|expression| &expression.nodes);
     let built_in = nodes.filter_map(|node| match &node.kind {
-        Some(NodeKind::Call(call)) if weir_expr::functions::is_volatile(&call.function) => {
+        Some(NodeKind::Call(call))
+            if is_volatile(&call.function) || reads_clock(&call.function, node.operands) =>
+        {
             Some(call.function.as_str())
         }
         _ => None,
@@ -240,15 +243,17 @@ pub fn contents_after_edit(
                 .sources()
                 .all(|source| connectors.replayable(source.spec) == Replayable::Exactly)
     };
-    let Some(plan) = Plan::new(graph).ok().filter(is_repeatable) else {
+    let Some(plan) = Plan::new(graph, connectors).ok().filter(is_repeatable) else {
         return SinkContents::Unknown;
     };
     let Some(manifest) = restored else {
         return SinkContents::Complete;
     };
-    let read = plan
-        .sources()
-        .flat_map(|source| crate::origin::origins(&source.spec.connector, &source.spec.options));
+    let read = plan.sources().flat_map(|source| {
+        connectors
+            .location(&source.spec.connector, &source.spec.options)
+            .names
+    });
     let read: Vec<String> = read.collect();
     let mut read_before = manifest
         .descriptions
@@ -259,7 +264,7 @@ pub fn contents_after_edit(
     strict
         .options
         .retain(|key, _| !key.starts_with("execution.state-recovery."));
-    match crate::fit::judge(&strict, manifest.clone(), false)
+    match crate::fit::judge(&strict, manifest.clone(), false, connectors)
         .ok()
         .filter(|edit| !edit.changes_functions)
         .and_then(|edit| edit.verdict)

@@ -3,18 +3,22 @@
 use std::collections::BTreeSet;
 
 use arrow::datatypes::SchemaRef;
-use weir_connectors_api::OVERWRITE_OPTION;
+use weir_connectors_api::{ConnectorRegistry, OVERWRITE_OPTION};
 use weir_dataflow::schema::decode_schema;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use crate::backfill::error::{BackfillError, Result};
+use crate::location::Table;
 
 /// The IDs of some vertices.
 pub type Vertices = BTreeSet<u32>;
 
 #[derive(Clone, Copy)]
-pub struct Plan<'a>(&'a v1::JobGraph);
+pub struct Plan<'a> {
+    graph: &'a v1::JobGraph,
+    connectors: ConnectorRegistry,
+}
 
 /// An operator with its place in the graph. `T` is the message of its kind.
 pub struct Node<'a, T = Kind> {
@@ -49,8 +53,8 @@ pub fn previous_uid(uid: &str) -> String {
 }
 
 impl<'a> Plan<'a> {
-    pub fn new(graph: &'a v1::JobGraph) -> Result<Self> {
-        let plan = Self(graph);
+    pub fn new(graph: &'a v1::JobGraph, connectors: ConnectorRegistry) -> Result<Self> {
+        let plan = Self { graph, connectors };
         if let Some(table) = graph.jars().find_map(|jar| jar.table.as_ref()) {
             let name = table.path.last().map_or("", String::as_str);
             return Err(BackfillError::Unsupported(format!(
@@ -77,7 +81,7 @@ impl<'a> Plan<'a> {
     }
 
     pub fn operators(self) -> impl Iterator<Item = Node<'a>> {
-        self.0.vertices.iter().flat_map(|vertex| {
+        self.graph.vertices.iter().flat_map(|vertex| {
             let node = move |operator: &'a v1::Operator| {
                 Some(Node {
                     vertex,
@@ -112,7 +116,7 @@ impl<'a> Plan<'a> {
     pub fn upstream(self, vertices: impl IntoIterator<Item = u32>) -> Vertices {
         let mut found = Vertices::from_iter(vertices);
         // Vertices are in topological order.
-        for vertex in self.0.vertices.iter().rev() {
+        for vertex in self.graph.vertices.iter().rev() {
             if found.contains(&vertex.id) {
                 let inputs = self.inputs(vertex).filter(|edge| !edge.dead_letters);
                 found.extend(inputs.map(|edge| edge.source_vertex));
@@ -128,23 +132,21 @@ impl<'a> Plan<'a> {
     }
 
     fn inputs(self, vertex: &'a v1::Vertex) -> impl Iterator<Item = &'a v1::Edge> {
-        self.0
+        self.graph
             .edges
             .iter()
             .filter(move |edge| edge.target_vertex == vertex.id)
     }
 
-    /// Whether a sink gets updates or deletions.
-    pub fn is_updating(self, sink: Node<'a, v1::Sink>) -> bool {
-        let arrives_updating = self.inputs(sink.vertex).any(|edge| !edge.append_only);
-        let kinds = sink
-            .vertex
-            .chain
-            .iter()
-            .filter_map(|operator| operator.kind.as_ref());
-        kinds.fold(arrives_updating, |is_updating, kind| {
-            crate::meaning::emits_updates(kind, is_updating)
-        })
+    /// Whether an operator emits updates or deletions, or a sink gets them.
+    pub fn is_updating<T>(self, node: Node<'a, T>) -> bool {
+        let properties = weir_job::properties::of_chain(self.graph, node.vertex);
+        let mut chain = node.vertex.chain.iter().zip(properties);
+        chain.any(|(operator, own)| operator.uid == node.operator.uid && own.is_updating())
+    }
+
+    pub fn source_location(self, source: &'a v1::Source) -> Table<'a> {
+        Table::of_source(source, self.connectors)
     }
 
     /// The schema of the rows that reach a sink, before its constraints apply.
@@ -190,7 +192,10 @@ mod tests {
             vertices: vec![vertex],
             ..Default::default()
         };
-        let refusal = Plan::new(&graph).err().unwrap().to_string();
+        let refusal = Plan::new(&graph, ConnectorRegistry::EMPTY)
+            .err()
+            .unwrap()
+            .to_string();
         assert!(refusal.contains("table 'orders'"), "{refusal}");
     }
 }

@@ -15,7 +15,7 @@ use crate::backfill::exactness::{
 };
 use crate::backfill::plan::{Node, Plan, Vertices};
 use crate::backfill::{Findings, Request};
-use crate::location::Location;
+use crate::location::Table;
 
 /// One INSERT.
 #[derive(Clone)]
@@ -29,6 +29,7 @@ pub struct Writer<'a> {
     is_keyed: bool,
     is_updating: bool,
     is_transactional: bool,
+    location: Table<'a>,
     /// The watermark decides which rows it has received.
     is_timed: bool,
 }
@@ -66,6 +67,7 @@ impl<'a> Writer<'a> {
                 upstream,
                 is_timed,
                 is_transactional: description.transactional,
+                location: Table::of_sink(sink, request.connectors),
                 is_keyed: description.accepts == Accepts::Upsert && !sink.primary_key.is_empty(),
                 is_updating: description.accepts != Accepts::InsertOnly && plan.is_updating(node),
             })
@@ -74,7 +76,7 @@ impl<'a> Writer<'a> {
     }
 
     fn shares_table(&self, other: &Self) -> bool {
-        Location::of_sink(self.node.spec).overlaps(&Location::of_sink(other.node.spec))
+        self.location.overlaps(&other.location)
     }
 
     /// Whether both turn a row into the same record.
@@ -309,14 +311,15 @@ impl Route<'_> {
     ) {
         let table = &self.writer.node.spec.table;
         if self.previous.is_empty() {
-            let location = Location::of_sink(self.writer.node.spec);
+            let location = &self.writer.location;
             let plans = request
                 .earlier
                 .iter()
-                .filter_map(|graph| Plan::new(graph).ok());
+                .filter_map(|graph| Plan::new(graph, request.connectors).ok());
             let mut sinks = plans.flat_map(Plan::sinks);
             if self.mode != Mode::Discard
-                && sinks.any(|sink| Location::of_sink(sink.spec).overlaps(&location))
+                && sinks
+                    .any(|sink| Table::of_sink(sink.spec, request.connectors).overlaps(location))
             {
                 findings.inexact.insert(format!("table '{table}' keeps the rows that an earlier version has written, unless you empty it first"));
             }

@@ -15,7 +15,6 @@ use crate::backfill::exactness::needs_history;
 use crate::backfill::plan::{Plan, Source, Vertices, previous_uid};
 use crate::backfill::sinks::Route;
 use crate::backfill::{Findings, Request};
-use crate::location::Location;
 
 /// A source of the replay.
 pub struct Reading<'a> {
@@ -27,6 +26,7 @@ pub struct Reading<'a> {
     /// It has no leader, but may read the data of a previous source under another name, such as a topic pattern.
     may_be_renamed: bool,
     needs_history: bool,
+    is_changelog: bool,
     clock: Clock<'a>,
 }
 
@@ -59,6 +59,7 @@ pub fn readings<'a>(
             needs_history: previous
                 .consumers(source)
                 .any(|node| needs_history(node.spec)),
+            is_changelog: previous.is_updating(source),
             clock: Clock::of_previous(source),
         }
     }));
@@ -70,10 +71,10 @@ pub fn readings<'a>(
     Ok(readings)
 }
 
-fn reads_same_data(old: &v1::Source, new: &v1::Source) -> bool {
-    let location = Location::of_source(old);
+fn reads_same_data<'a>(plan: Plan<'a>, old: &'a v1::Source, new: &'a v1::Source) -> bool {
+    let location = plan.source_location(old);
     // The positions of a generator mean nothing under other options.
-    location.overlaps(&Location::of_source(new))
+    location.overlaps(&plan.source_location(new))
         && (!location.is_generated() || old.options == new.options)
 }
 
@@ -96,7 +97,8 @@ fn discontinuity(
         let mut leaders = readings.iter().filter_map(|reading| reading.leader);
         let mut sources = readings.iter().map(|reading| reading.source.spec);
         !leaders.any(|leader| leader.vertex.id == old.vertex.id)
-            && sources.any(|new| new.table == old.spec.table || reads_same_data(old.spec, new))
+            && sources
+                .any(|new| new.table == old.spec.table || reads_same_data(previous, old.spec, new))
     };
     let replaced = previous
         .sources()
@@ -128,7 +130,7 @@ impl<'a> Reading<'a> {
         };
         let candidates = previous
             .sources()
-            .filter(|old| reads_same_data(old.spec, source.spec));
+            .filter(|old| reads_same_data(previous, old.spec, source.spec));
         let leader = candidates.max_by_key(|old| {
             let shared = || {
                 reached
@@ -143,9 +145,9 @@ impl<'a> Reading<'a> {
                 shared().count(),
             )
         });
+        let location = new.source_location(source.spec);
         if let Some(leader) = leader
-            && let Some(added) =
-                Location::of_source(source.spec).addition(&Location::of_source(leader.spec))
+            && let Some(added) = location.addition(&previous.source_location(leader.spec))
             && reached
                 .iter()
                 .any(|route| route.is_timed() || route.appends_to_previous())
@@ -157,7 +159,7 @@ impl<'a> Reading<'a> {
         }
         let is_dropped = |old: &Source<'_>| {
             !new.sources()
-                .any(|kept| reads_same_data(old.spec, kept.spec))
+                .any(|kept| reads_same_data(previous, old.spec, kept.spec))
         };
         let mut dropped = previous.sources().filter(is_dropped);
         Self {
@@ -167,6 +169,7 @@ impl<'a> Reading<'a> {
             may_be_renamed: leader.is_none()
                 && dropped.any(|old| old.spec.connector == source.spec.connector),
             needs_history: new.consumers(source).any(|node| needs_history(node.spec)),
+            is_changelog: new.is_updating(source),
             clock: Clock::of_new(source, leader, previous, &reached, findings),
         }
     }
@@ -219,13 +222,7 @@ impl<'a> Reading<'a> {
             )]));
         }
         // The end of a changelog is not the content of its table.
-        let is_changelog = self
-            .source
-            .operator
-            .kind
-            .as_ref()
-            .is_some_and(|kind| crate::meaning::emits_updates(kind, false));
-        let not_before_ms = options.from_ms.filter(|_| !is_changelog);
+        let not_before_ms = options.from_ms.filter(|_| !self.is_changelog);
         // Its consumer group may have the previous version's offsets.
         if self.may_be_renamed {
             replay.not_before_ms = not_before_ms;

@@ -46,7 +46,7 @@ fn snapshot(graph: &v1::JobGraph) -> v1::Manifest {
         checkpoint_id: 41,
         flink_version: graph.hosted.clone().unwrap().flink_version,
         max_parallelism: graph.max_parallelism,
-        descriptions: crate::describe(graph).unwrap(),
+        descriptions: crate::describe_state(graph).unwrap(),
         operators: operators(graph).chain(operators(graph)).map(part).collect(),
         ..Default::default()
     }
@@ -56,14 +56,29 @@ fn snapshot(graph: &v1::JobGraph) -> v1::Manifest {
 fn unclaimed_state_is_refused_by_name_with_advice() {
     let old = snapshot(&job(&["kept", "counts", "auto1", "auto-empty"]));
     let new = job(&["kept", "added"]);
-    let refusal = crate::fit(&new, old.clone(), false).unwrap_err().message;
+    let refusal = crate::fit(
+        &new,
+        old.clone(),
+        false,
+        weir_connectors_api::ConnectorRegistry::EMPTY,
+    )
+    .unwrap_err()
+    .message;
     let lines: Vec<_> = refusal.lines().collect();
     assert_eq!(lines.len(), 2, "{refusal}");
     assert!(lines[0].contains("'Process counts'") && lines[0].contains("uid(\"counts-uid\")"));
     assert!(lines[1].contains("'Process auto1'") && lines[1].contains("setUidHash(\"auto1\")"));
-    assert!(crate::fit(&new, old.clone(), true).is_ok());
+    assert!(
+        crate::fit(
+            &new,
+            old.clone(),
+            true,
+            weir_connectors_api::ConnectorRegistry::EMPTY
+        )
+        .is_ok()
+    );
 
-    let fates = crate::fates(&new, &old).unwrap();
+    let fates = crate::fates(&new, &old, weir_connectors_api::ConnectorRegistry::EMPTY).unwrap();
     let verdicts: Vec<_> = fates
         .iter()
         .map(|it| (&*it.operator_uid, it.verdict))
@@ -86,9 +101,18 @@ fn an_operator_takes_the_state_under_its_uid_hash() {
     new.vertices[0].chain[0].lineage = "auto1".to_owned();
     adopt(&mut new, &old);
     assert_eq!(new.vertices[0].max_parallelism, 10);
-    assert_eq!(crate::fates(&new, &old).unwrap()[0].verdict, Verdict::Keep);
+    assert_eq!(
+        crate::fates(&new, &old, weir_connectors_api::ConnectorRegistry::EMPTY).unwrap()[0].verdict,
+        Verdict::Keep
+    );
     for manifest in [old, snapshot(&new)] {
-        let fitted = crate::fit(&new, manifest, false).unwrap();
+        let fitted = crate::fit(
+            &new,
+            manifest,
+            false,
+            weir_connectors_api::ConnectorRegistry::EMPTY,
+        )
+        .unwrap();
         assert_eq!(Vec::from_iter(stateful(&fitted)), ["counts"]);
         assert!(fitted.operators[0].keyed.is_some());
     }
@@ -106,7 +130,13 @@ fn keyed_state_keeps_its_max_parallelism() {
         new.vertices[0].max_parallelism = max_parallelism;
         new.vertices[0].parallelism = parallelism;
         adopt(&mut new, &old);
-        crate::fit(&new, old.clone(), true).map(|fitted| (new, fitted))
+        crate::fit(
+            &new,
+            old.clone(),
+            true,
+            weir_connectors_api::ConnectorRegistry::EMPTY,
+        )
+        .map(|fitted| (new, fitted))
     };
     let (new, fitted) = restore(0, 10).unwrap();
     let groups: Vec<_> = new.vertices.iter().map(|it| key_groups(&new, it)).collect();
@@ -129,7 +159,15 @@ fn state_stays_with_its_runtime_and_moves_only_to_newer_flink_versions() {
         version.clone_into(&mut graph.hosted.as_mut().unwrap().flink_version);
         graph
     };
-    assert!(crate::fit(&on("2.3"), snapshot(&on("1.20")), false).is_ok());
+    assert!(
+        crate::fit(
+            &on("2.3"),
+            snapshot(&on("1.20")),
+            false,
+            weir_connectors_api::ConnectorRegistry::EMPTY
+        )
+        .is_ok()
+    );
     let native = (v1::JobGraph::default(), v1::Manifest::default());
     for (graph, manifest, expected) in [
         (on("1.20"), snapshot(&on("2.3")), "a newer version"),
@@ -137,7 +175,14 @@ fn state_stays_with_its_runtime_and_moves_only_to_newer_flink_versions() {
         (native.0, snapshot(&on("2.3")), "written by a Flink program"),
         (on("2.3"), native.1, "written by Weir's native"),
     ] {
-        let refusal = crate::fit(&graph, manifest, true).unwrap_err().message;
+        let refusal = crate::fit(
+            &graph,
+            manifest,
+            true,
+            weir_connectors_api::ConnectorRegistry::EMPTY,
+        )
+        .unwrap_err()
+        .message;
         assert!(refusal.contains(expected), "{refusal}");
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use weir_job::released::text::aggregate_function;
 use weir_layout::Table;
 use weir_layout::tables::{all_fields, schema_of};
 use weir_layout::wording::spelled_out;
@@ -44,7 +45,7 @@ pub(super) fn renamed(
     let mut changes = Vec::new();
     for (was, is) in names.iter().filter(|(was, is)| was != is) {
         let has_moved = after.contains(was) || before.contains(is);
-        if has_moved || function(was)? != function(is)? {
+        if has_moved || aggregate_function(was)? != aggregate_function(is)? {
             return None;
         }
         changes.push(Change::Argument {
@@ -53,29 +54,4 @@ pub(super) fn renamed(
         });
     }
     (!changes.is_empty()).then_some((renamed, changes))
-}
-
-/// The function of a call, and whether it has DISTINCT.
-fn function(call: &str) -> Option<(&str, bool)> {
-    let (function, argument) = call.split_once('(')?;
-    // The name and result type of a Python aggregate are the first field of its argument.
-    let function = if function == "PYTHON" {
-        argument.split_once("ROW('")?.1.split('\'').next()?
-    } else {
-        function
-    };
-    Some((function, argument.starts_with("DISTINCT ")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::function;
-
-    #[test]
-    fn python_aggregates_differ_by_name_and_result_type() {
-        let total = function("PYTHON(ROW('total BIGINT', a))");
-        assert_eq!(total, function("PYTHON(ROW('total BIGINT', a + 1))"));
-        assert_ne!(total, function("PYTHON(ROW('total DOUBLE', a))"));
-        assert_ne!(total, function("PYTHON(ROW('mean BIGINT', a))"));
-    }
 }

@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_dataflow::Result;
+use weir_job::released::text::row_fields;
 use weir_layout::describe::find;
 use weir_layout::tables::PACKED_ROW;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use super::columns::{Origin, Relation, assign};
-use super::implication::split;
 use super::pairing::Pair;
 use super::{Context, Successor};
 use crate::identity::{label, table_names};
@@ -354,7 +354,7 @@ fn packed_origins(number: usize, input: &Input, olds: &[OldColumn<'_>]) -> Optio
     let Some((was, _)) = was.zip(is).filter(|(was, is)| !is_same_text(is, was)) else {
         return Some((0..fields.len()).map(same).collect());
     };
-    let was = split(was.strip_prefix("ROW(")?.strip_suffix(')')?, ", ");
+    let was = row_fields(was)?;
     let is_same = |field: usize, from: usize| {
         let literal = input.columns[fields.start + field].literal.as_deref();
         literal.is_some_and(|literal| is_same_text(literal, was[from]))

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
+use weir_job::released::text::conjuncts;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::implication::split;
 use crate::flow::Flow;
 use crate::stage::Stage;
 
@@ -67,33 +67,4 @@ pub(super) fn has_same_filters(
     let own = format!("{}\n{} {}", stage.operator.name, sink.table, sink.connector);
     (!materializer.lineage.is_empty() && lineage(&own, &from.lineage) == stage.operator.lineage)
         .then_some(false)
-}
-
-/// The parts of `((a > 1) AND b) AND (c OR d)`, without their parentheses.
-fn conjuncts(filter: &str) -> Vec<&str> {
-    let (mut found, mut pending) = (Vec::new(), vec![filter]);
-    while let Some(text) = pending.pop() {
-        let (mut operands, mut start, mut end) = (Vec::new(), 0, 0);
-        for part in split(text, " AND ") {
-            end += part.len();
-            let operand = &text[start..end];
-            end += " AND ".len();
-            // A CASE has no parentheses around it.
-            if split(operand, "CASE WHEN ").len() <= split(operand, " END").len() {
-                operands.push(operand);
-                start = end;
-            }
-        }
-        if operands.len() < 2 {
-            found.push(text);
-            continue;
-        }
-        pending.extend(operands.into_iter().map(|operand| {
-            operand
-                .strip_prefix('(')
-                .and_then(|rest| rest.strip_suffix(')'))
-                .unwrap_or(operand)
-        }));
-    }
-    found
 }

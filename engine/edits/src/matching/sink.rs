@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use weir_job::released::text::implies;
 use weir_layout::compare::check_operator;
 use weir_layout::describe::find;
 use weir_layout::tables::PACKED_ROW;
@@ -12,7 +13,6 @@ use weir_proto::v1::operator_definition::Feed as OldFeed;
 use super::columns::{Relation, origins};
 use super::doubts::OVERFLOW_REMAINS;
 use super::feeds::FeedPairs;
-use super::implication::implies;
 use super::lineage::has_same_filters;
 use super::replacement::changed_sink_key;
 use super::{Context, Findings, Objection};

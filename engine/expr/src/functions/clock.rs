@@ -13,7 +13,6 @@ use super::params::{Param, Returns};
 use crate::cast::temporal::from_points;
 use crate::value::calendar::Point;
 use crate::value::zone::Zone;
-
 use LogicalType as T;
 
 /// The session time zone, for what is local.
@@ -55,7 +54,7 @@ pub(super) fn functions() -> Vec<Function> {
     let now = |name, logical_type| {
         Function::new(name, ZONE, logical_type, current)
             .optional(1)
-            .volatile()
+            .reading_clock()
             .never_null()
     };
     vec![
@@ -65,7 +64,7 @@ pub(super) fn functions() -> Vec<Function> {
         now("LOCALTIMESTAMP", T::Timestamp(3)),
         now("CURRENT_DATE", T::Date),
         now("LOCALTIME", T::Time(0)).alias("CURRENT_TIME"),
-        watermark.volatile(),
+        watermark.reading_clock(),
     ]
 }
 

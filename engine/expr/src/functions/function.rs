@@ -33,6 +33,7 @@ pub struct Function {
     nullability: Nullability,
     result_size: ResultSize,
     lazy: bool,
+    pub(super) reads_clock: bool,
     signature: Signature,
     kernel: Kernel,
 }
@@ -76,6 +77,7 @@ impl Function {
             nullability: Nullability::Always,
             result_size: ResultSize::Bounded,
             lazy: false,
+            reads_clock: false,
             signature: Signature::user_defined(Volatility::Immutable),
             kernel,
         }
@@ -102,6 +104,12 @@ impl Function {
     pub(crate) fn volatile(mut self) -> Self {
         self.signature = Signature::user_defined(Volatility::Volatile);
         self
+    }
+
+    /// Its value depends on when a row is processed.
+    pub(crate) fn reading_clock(mut self) -> Self {
+        self.reads_clock = true;
+        self.volatile()
     }
 
     /// NULL only if an argument is.

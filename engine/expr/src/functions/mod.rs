@@ -103,6 +103,12 @@ pub fn is_volatile(name: &str) -> bool {
     find(name).is_some_and(Function::is_volatile)
 }
 
+/// Whether the result of a call with so many operands depends on when a row is processed.
+pub fn reads_clock(name: &str, operands: u32) -> bool {
+    find(name).is_some_and(|function| function.reads_clock)
+        || (name, operands) == ("UNIX_TIMESTAMP", 0)
+}
+
 /// A function by its name or an alias, in any case.
 pub fn lookup(name: &str) -> Option<Arc<ScalarUDF>> {
     BY_NAME.get(&name.to_ascii_uppercase()).cloned()

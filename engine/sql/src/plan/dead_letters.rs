@@ -131,6 +131,8 @@ impl Lowering {
             single: true,
             own_parallelism: None,
             updating: false,
+            key: None,
+            watermark_delay_ms: None,
             every_change: false,
             bounded: true,
         });

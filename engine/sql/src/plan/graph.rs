@@ -5,7 +5,7 @@ use weir_proto::v1::{self, Partitioning, operator::Kind};
 use super::identity::{Identity, identities};
 use super::java::bridge;
 use super::lower::{Lowering, Node, NodeId};
-use super::{dead_letters, encode};
+use super::{dead_letters, encode, properties};
 
 /// How nodes are placed.
 pub(super) struct Layout {
@@ -183,6 +183,7 @@ fn operator(node: &Node, identity: &Identity, nodes: &[Node]) -> v1::Operator {
         every_change: node.every_change,
         dead_letters: dead_letters::of(node, nodes).into(),
         added_accumulators: Default::default(),
+        properties: Some(properties::of(node)),
         kind: Some(node.kind.clone()),
     }
 }

@@ -14,7 +14,7 @@ use super::rel::{Column, Rel, RelOp, RelRef, Scan, Window};
 use super::scan::{connector, key_places, option, physical_schema, read_schema};
 use super::sink::SinkPlan;
 use super::window_firing::Firing;
-use super::{python, text, zone};
+use super::{properties, python, text, zone};
 use crate::error::{Result, SqlError};
 
 /// Place of a [`Node`] in [`Lowering::nodes`]; inputs stand before their consumers.
@@ -40,6 +40,9 @@ pub(super) struct Node {
     pub own_parallelism: Option<u32>,
     /// It emits updates and deletions.
     pub updating: bool,
+    /// See [`properties::own_key`].
+    pub key: Option<Vec<u32>>,
+    pub watermark_delay_ms: Option<u64>,
     /// It must not merge the changes of a key within a batch.
     pub every_change: bool,
     pub bounded: bool,
@@ -180,6 +183,8 @@ impl Lowering {
             single,
             own_parallelism,
             updating: plan.rel.updating,
+            key: None,
+            watermark_delay_ms: None,
             every_change: false,
         };
         if let Some(jar) = &plan.jar {
@@ -336,6 +341,9 @@ impl Lowering {
             }),
             _ => None,
         };
+        let generated = scan.watermark.as_ref().filter(|_| watermark.is_some());
+        let watermark_delay_ms =
+            generated.and_then(|watermark| properties::watermark_delay_ms(&watermark.expr));
         let passes = scan.projection.len() == read.len()
             && scan
                 .projection
@@ -390,6 +398,8 @@ impl Lowering {
             single: false,
             own_parallelism: own_parallelism(&scan.table.options, "scan.parallelism"),
             updating: rel.updating,
+            key: properties::own_key(rel),
+            watermark_delay_ms,
             every_change: false,
             bounded: scan.bounded,
         };
@@ -421,6 +431,8 @@ impl Lowering {
             single: self.are_single(inputs),
             own_parallelism: None,
             updating: rel.updating,
+            key: None,
+            watermark_delay_ms: None,
             every_change: false,
             bounded: inputs.iter().all(|input| self.nodes[*input].bounded),
         }
@@ -453,6 +465,8 @@ impl Lowering {
             bounded: inputs.iter().all(|input| self.nodes[input.from].bounded),
             inputs,
             updating: rel.updating,
+            key: properties::own_key(rel),
+            watermark_delay_ms: None,
             every_change: false,
         }
     }

@@ -1,5 +1,6 @@
 //! Plans the INSERT statements of a whole script as one job.
 
+use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::JobGraph;
 
 use super::sink::SinkPlan;
@@ -26,7 +27,8 @@ pub(crate) fn plan_merged(
                 None => error,
             })?;
             for (plan, insert) in planned.iter().zip(inserts) {
-                check_order(&all, plan).map_err(|error| error.at(&insert.target))?;
+                check_order(&all, plan, catalog.connectors())
+                    .map_err(|error| error.at(&insert.target))?;
             }
             all.extend(planned);
             all_inserts.extend(inserts.iter().cloned());
@@ -46,29 +48,15 @@ pub(crate) fn plan_merged(
 }
 
 /// A bounded read does not wait for the rows that another INSERT of the same job writes.
-fn check_order(earlier: &[SinkPlan], plan: &SinkPlan) -> Result<()> {
+fn check_order(earlier: &[SinkPlan], plan: &SinkPlan, connectors: ConnectorRegistry) -> Result<()> {
     let scans = overwrite::scans(vec![&plan.rel]).into_iter();
     for scan in scans.filter(|scan| scan.bounded && !scan.looked_up) {
         crate::budget::spend(earlier.len())?;
-        let read = |key: &str| scan.table.options.get(key);
+        let connector = super::scan::connector(&scan.table)?;
+        let read = connectors.location(connector, &scan.table.options);
         let writes_it = |sink: &SinkPlan| {
-            let same = |key: &str| read(key) == sink.options.get(key);
-            read("connector") == Some(&sink.connector)
-                && match (
-                    sink.connector.as_str(),
-                    read("path"),
-                    sink.options.get("path"),
-                ) {
-                    (_, Some(read), Some(written)) => {
-                        weir_connectors_api::paths_overlap(read, written)
-                    }
-                    ("jdbc", ..) => same("url") && same("table-name"),
-                    ("iceberg", ..) => ["uri", "warehouse", "catalog-database", "catalog-table"]
-                        .into_iter()
-                        .all(same),
-                    ("kafka" | "upsert-kafka", ..) => same("topic"),
-                    _ => false,
-                }
+            sink.connector == connector
+                && read.shares_data(&connectors.location(connector, &sink.options))
         };
         if earlier.iter().any(writes_it) {
             return Err(SqlError::new(format!(

@@ -57,6 +57,7 @@ mod order_by;
 mod over;
 mod over_window;
 mod overwrite;
+mod properties;
 mod prune;
 mod push_down;
 mod python;

@@ -77,16 +77,9 @@ impl Lowering {
     }
 }
 
-/// Whether an operator calls CURRENT_WATERMARK. A false positive only makes batches smaller.
 fn reads_watermark(kind: &Kind) -> bool {
-    let (filter, projection) = match kind {
-        Kind::Calc(calc) => (&calc.filter, &calc.projection),
-        Kind::Source(source) => (&source.filter, &source.projection),
-        _ => return false,
-    };
-    let projected = projection.iter().filter_map(|named| named.expr.as_ref());
-    let mut exprs = filter.iter().chain(projected);
-    exprs.any(|expr| expr.text.to_uppercase().contains("CURRENT_WATERMARK("))
+    let mut calls = kind.row_expressions().flat_map(super::properties::calls);
+    calls.any(|(function, _)| function == "CURRENT_WATERMARK")
 }
 
 /// Whether an operator's result depends on when watermarks arrive, even if no source row is late.

@@ -2,6 +2,7 @@
 
 use weir_common::key_group::KeyGroupRange;
 use weir_common::problem::Problem;
+use weir_connectors::CONNECTORS;
 use weir_dataflow::OperatorStates;
 use weir_dataflow::testing::{HarnessSnapshot, MemoryState};
 use weir_edits::{Edit, describe, fit, judge};
@@ -22,7 +23,7 @@ fn is_source(description: &v1::OperatorDescription) -> bool {
 }
 
 pub fn manifest(old: &v1::JobGraph) -> v1::Manifest {
-    let descriptions = describe(old).unwrap();
+    let descriptions = describe(old, CONNECTORS).unwrap();
     // Every operator counts as having state, so that the verdict does not depend on the rows.
     let part = |description: &v1::OperatorDescription| v1::OperatorSnapshot {
         operator_uid: description.operator_uid.clone(),
@@ -46,13 +47,13 @@ pub fn hand_over(
     snapshot: &Snapshot,
     new: &v1::JobGraph,
 ) -> Result<Handover, Problem> {
-    let (manifest, wanted) = (manifest(old), describe(new).unwrap());
+    let (manifest, wanted) = (manifest(old), describe(new, CONNECTORS).unwrap());
     let descriptions = manifest.descriptions.clone();
-    let edit = judge(new, manifest.clone(), false)?;
+    let edit = judge(new, manifest.clone(), false, CONNECTORS)?;
     let mut handed = Snapshot::new();
     for (before, fitted) in descriptions
         .iter()
-        .zip(fit(new, manifest, false)?.descriptions)
+        .zip(fit(new, manifest, false, CONNECTORS)?.descriptions)
     {
         let Some(after) = wanted
             .iter()

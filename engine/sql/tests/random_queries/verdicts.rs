@@ -1,5 +1,6 @@
 //! The verdicts of the manual's edits, and of edits that the generator does not make.
 
+use weir_connectors::CONNECTORS;
 use weir_edits::judge;
 use weir_proto::v1::JobGraph;
 use weir_proto::v1::edit_verdict::Kind;
@@ -333,7 +334,7 @@ fn filters_are_compared_with_those_of_a_released_materializer() {
         for description in &mut released.descriptions {
             description.definition = None;
         }
-        let edit = judge(&plan(&script(is)), released, false).ok()?;
+        let edit = judge(&plan(&script(is)), released, false, CONNECTORS).ok()?;
         Some(edit.verdict.unwrap().kind())
     };
     for filter in [
@@ -357,7 +358,11 @@ fn filters_are_compared_with_those_of_a_released_materializer() {
 fn dropping_the_state_of_a_materializer_loses_deletions() {
     let old = manifest(&plan(&format!("{TABLES}{BY_BUYER};")));
     let new = plan(&format!("{TABLES}{BY_BUYER} WHERE seller > 1;"));
-    let summary = judge(&new, old, true).unwrap().verdict.unwrap().summary;
+    let summary = judge(&new, old, true, CONNECTORS)
+        .unwrap()
+        .verdict
+        .unwrap()
+        .summary;
     assert!(
         summary.contains("later deletions of old rows are lost and those rows stay in 'wide'"),
         "{summary}"
@@ -435,6 +440,7 @@ fn the_stored_types_of_a_released_snapshot_show_widened_arithmetic() {
             &plan(&script.replace("seller INT", "seller BIGINT")),
             released,
             false,
+            CONNECTORS,
         );
         assert_eq!(judged.unwrap().verdict.unwrap().kind(), kind);
     }

@@ -64,7 +64,7 @@ pub async fn skip_record(
     let chosen = sources(&plan).find(|(_, source)| source.table == table && check(source).is_ok());
     let record = v1::SkippedRecord {
         origin_sha256: chosen
-            .map(|(_, source)| origin_sha256(source))
+            .map(|(_, source)| origin_sha256(source, call.leader.connectors))
             .unwrap_or_default(),
         table,
         position: Some(position),

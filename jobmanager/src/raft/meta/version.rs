@@ -255,6 +255,7 @@ fn required_by_job(job: &v1::NewJob) -> u32 {
 }
 
 /// The lowest cluster version at which job managers store the graph without dropping a field.
+/// `Operator.properties` may be dropped: no command reads it, and its readers derive it where it is absent.
 pub fn required_by_graph(graph: &v1::JobGraph) -> u32 {
     // Indexed by format version, so that a new format does not compile without an entry.
     const BY_FORMAT: [u32; weir_proto::JOB_GRAPH_VERSION as usize + 1] = [

@@ -14,7 +14,7 @@ fn plan(script: &str) -> v1::JobGraph {
 
 /// Hosted operators and Iceberg's built-in sink have state.
 fn snapshot(graph: &v1::JobGraph) -> v1::Manifest {
-    let descriptions = weir_edits::describe(graph).unwrap();
+    let descriptions = weir_edits::describe(graph, crate::testing::CONNECTORS).unwrap();
     let holders = descriptions
         .iter()
         .filter(|old| old.kind == KIND || old.detail == "iceberg");
@@ -37,7 +37,8 @@ fn snapshot(graph: &v1::JobGraph) -> v1::Manifest {
 
 /// The names of the hosted vertices that get state.
 fn restored<'a>(old: &v1::JobGraph, new: &'a v1::JobGraph, may_drop: bool) -> Vec<&'a str> {
-    let manifest = weir_edits::fit(new, snapshot(old), may_drop).unwrap();
+    let manifest =
+        weir_edits::fit(new, snapshot(old), may_drop, crate::testing::CONNECTORS).unwrap();
     let uids = stateful(&manifest);
     let takers = new
         .vertices
@@ -47,7 +48,7 @@ fn restored<'a>(old: &v1::JobGraph, new: &'a v1::JobGraph, may_drop: bool) -> Ve
 }
 
 fn refusal(old: &v1::JobGraph, new: &v1::JobGraph) -> String {
-    weir_edits::fit(new, snapshot(old), false)
+    weir_edits::fit(new, snapshot(old), false, crate::testing::CONNECTORS)
         .unwrap_err()
         .message
 }
@@ -76,8 +77,8 @@ fn icebergs_two_sinks_do_not_share_state() {
         ))
     });
     for (old, new) in [(&built_in, &jar), (&jar, &built_in)] {
-        assert!(weir_edits::fit(old, snapshot(old), false).is_ok());
-        assert!(weir_edits::fit(new, snapshot(old), false).is_err());
+        assert!(weir_edits::fit(old, snapshot(old), false, crate::testing::CONNECTORS).is_ok());
+        assert!(weir_edits::fit(new, snapshot(old), false, crate::testing::CONNECTORS).is_err());
     }
 }
 
