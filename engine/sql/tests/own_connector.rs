@@ -152,7 +152,7 @@ fn a_plan_file_keeps_the_changelog_mode() {
         .iter()
         .map(|statement| session.execute(statement).unwrap());
     let executed = results.filter_map(|result| match result {
-        weir_sql::StatementResult::Job(graph) => Some(graph),
+        weir_sql::StatementResult::Job(job) => Some(job.graph),
         _ => None,
     });
     let [graph] = &Vec::from_iter(executed)[..] else {

@@ -95,6 +95,19 @@ pub fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("sql")
 }
 
+/// All cases.
+pub fn read_all() -> anyhow::Result<Vec<Case>> {
+    let folder = folder();
+    let mut cases = Vec::new();
+    for entry in walkdir::WalkDir::new(&folder).sort_by_file_name() {
+        let path = entry?.into_path();
+        if path.extension().is_some_and(|ending| ending == "test") {
+            cases.push(read(&folder, &path)?);
+        }
+    }
+    Ok(cases)
+}
+
 /// The case with this name, such as `joins/left`.
 pub fn read_named(name: &str) -> anyhow::Result<Case> {
     let folder = folder();

@@ -74,10 +74,18 @@ pub fn is_refused_by(case: &Case, plan: impl FnOnce(&str) -> Option<String>) -> 
     let Expected::Error(parts) = &case.expected else {
         return false;
     };
-    // Planning reads no input.
-    let folder = Path::new("/nonexistent");
-    let script = Place { case, folder }.script(Portion::All, "");
+    let script = script_without_input(case);
     plan(&script.text).is_some_and(|message| script.error_difference(&message, parts).is_empty())
+}
+
+/// The script of a case, which can be planned but not run.
+pub fn script_to_plan(case: &Case) -> String {
+    script_without_input(case).text
+}
+
+fn script_without_input(case: &Case) -> Script {
+    let folder = Path::new("/nonexistent");
+    Place { case, folder }.script(Portion::All, "")
 }
 
 /// The cluster that cases run on.
