@@ -316,8 +316,9 @@ fn hand_over(
 }
 
 fn finish(leader: Arc<Leadership>, context: &Context, attempt: Attempt) -> Call {
-    let (is_hosted, keeps_copies) = (context.is_hosted(), context.has_successor);
-    let flushes = is_hosted || !context.has_checkpoint_directory();
+    let (is_hosted, keeps_copies) = (context.graph.has_hosted_vertices(), context.has_successor);
+    let flushes =
+        context.capabilities().commits_at_end_of_input || !context.has_checkpoint_directory();
     Box::pin(async move {
         if flushes
             && let Err(error) =
@@ -344,7 +345,7 @@ fn tear_down(leader: Arc<Leadership>, context: &Context, mut attempt: Attempt) -
         let both = context.slots.iter().chain(former.slots.iter());
         attempt.slots = Arc::new(Placement::new(both.cloned().collect()));
     }
-    let (kept, is_hosted) = (context.kept.vertices(), context.is_hosted());
+    let (kept, is_hosted) = (context.kept.vertices(), context.graph.has_hosted_vertices());
     let last = leader.last_snapshot_of_ended(&context.job_id);
     let retention = context.graph.checkpoint.as_ref().map(|it| it.retention());
     let is_retained = retention == Some(v1::CheckpointRetention::OnCancellation);

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use weir_common::ids::SubtaskId;
 use weir_common::regions::regions;
+use weir_job::Capabilities;
 use weir_proto::v1;
 use weir_proto::v1::SubtaskState;
 
@@ -83,7 +84,7 @@ impl Kept {
             attempt,
             ..Self::default()
         };
-        if graph.adaptive.is_none() && !graph.has_hosted_vertices() && *hit != Hit::Everything {
+        if Capabilities::of(graph).region_failover && *hit != Hit::Everything {
             kept.regions = all(graph, execution);
             kept.regions.retain(Region::runs);
             kept.lose(slots, hit);

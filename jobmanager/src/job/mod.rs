@@ -33,6 +33,7 @@ pub mod visibility;
 use std::sync::Arc;
 
 use weir_connectors_api::ConnectorRegistry;
+use weir_job::Capabilities;
 use weir_proto::v1;
 use weir_snapshot::recovery::Verify;
 
@@ -223,12 +224,12 @@ impl Context {
     /// if the program has no checkpoints, and its operators need not support any.
     pub fn takes_final_checkpoint(&self) -> bool {
         let is_periodic = (self.graph.checkpoint.as_ref()).is_some_and(|it| it.interval_ms > 0);
-        self.has_checkpoint_directory() && (is_periodic || self.graph.hosted.is_none())
+        self.has_checkpoint_directory()
+            && (is_periodic || self.capabilities().unscheduled_checkpoints)
     }
 
-    /// Whether the job runs any of Flink's operators.
-    pub fn is_hosted(&self) -> bool {
-        self.graph.has_hosted_vertices()
+    pub fn capabilities(&self) -> Capabilities {
+        Capabilities::of(&self.graph)
     }
 
     /// A new leader does not know all task managers before each has had the time to register.

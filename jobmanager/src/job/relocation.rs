@@ -18,7 +18,7 @@ pub fn decide(context: &Context) -> Relocation {
     let Some(leaving) = context.uses_any(&context.resources.draining) else {
         return Relocation::Stay;
     };
-    if weir_job::hosted::is_batch(&context.graph) {
+    if !context.capabilities().restorable {
         return Relocation::Stuck("cannot move because it runs in BATCH mode".to_owned());
     }
     if !context.has_checkpoint_directory() {

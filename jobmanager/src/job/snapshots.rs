@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use weir_common::metric_names;
+use weir_job::Capabilities;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 
@@ -60,7 +61,7 @@ pub async fn carry_out(
                 stop_sources,
                 drain,
                 unaligned_after_ms,
-                begins_journals: begins_journals && !graph.has_hosted_vertices(),
+                begins_journals: begins_journals && Capabilities::of(&graph).live_rescale,
             };
             let triggered = io::trigger(&leader.task_managers, &attempt, trigger).await;
             let Err(error) = triggered else {

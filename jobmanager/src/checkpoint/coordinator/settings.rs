@@ -1,5 +1,6 @@
 //! The checkpoint settings of a job, as the coordinator needs them.
 
+use weir_job::Capabilities;
 use weir_proto::v1;
 
 /// Numbers from the graph.
@@ -35,8 +36,8 @@ impl Settings {
             .all(|edge| edge.append_only || edge.partitioning() != v1::Partitioning::Forward);
         // An adaptive job may have to go on from any of them at another parallelism.
         let unaligned = config.unaligned && (rescales_unaligned || graph.adaptive.is_none());
-        // A Flink program sees every snapshot, and expects no checkpoint if it has turned them off.
-        let turned_off = graph.hosted.is_some() && config.interval_ms == 0;
+        let turned_off =
+            !Capabilities::of(graph).unscheduled_checkpoints && config.interval_ms == 0;
         Self {
             checkpoint_after_savepoint: !config.directory.is_empty() && !turned_off,
             interval_ms: if config.directory.is_empty() {

@@ -48,7 +48,7 @@ impl Finished {
         Self {
             savepoint,
             // At the end of their input, Flink's output formats still write in close() and finalizeGlobal().
-            settled: settled && !(reached_end && context.is_hosted()),
+            settled: settled && !(reached_end && context.capabilities().commits_at_end_of_input),
             is_drained: false,
             cancelled_ms: None,
         }

@@ -121,7 +121,7 @@ impl Running {
             return State::Running(self);
         }
         context.rescaling = true;
-        if context.is_hosted() {
+        if !context.capabilities().live_rescale {
             return self.change(context, Change::Parallelism(rescale));
         }
         self.next = Some(Change::Parallelism(rescale.clone()));
@@ -327,10 +327,10 @@ impl Running {
         if context.graph.replay.is_some() {
             return Restarting::relocate(context);
         }
-        // Flink's sinks commit what they restore, which rules out a handover.
-        match context.is_hosted() {
-            true => Suspending::enter(context, self.execution, wanted),
-            false => HandingOver::enter(context, self.execution, wanted),
+        if context.capabilities().live_rescale {
+            HandingOver::enter(context, self.execution, wanted)
+        } else {
+            Suspending::enter(context, self.execution, wanted)
         }
     }
 

@@ -4,6 +4,8 @@
 //!
 //! A failure before that means the job goes on: it is restarted from its newest checkpoint, and who wanted it stopped is told.
 
+use weir_proto::v1;
+
 use super::finished::Finished;
 use super::running::{Course, Running, carry_out};
 use super::{
@@ -14,7 +16,6 @@ use crate::checkpoint::coordinator::{Coordinator, Event, Purpose};
 use crate::job::action::Stop;
 use crate::job::execution::SILENT_HEARTBEATS;
 use crate::raft::meta::command;
-use weir_proto::v1;
 
 /// After the savepoint is committed, subtasks that do not report the end of their data are ended without it.
 const END_TIMEOUT_MS: i64 = 10_000;
@@ -112,8 +113,7 @@ impl Stopping {
         let Some((path, since_ms)) = &self.settled else {
             return State::Stopping(self);
         };
-        // Flink's operators do not see an end of their data when they are stopped.
-        let waits = !context.is_hosted() && !self.execution.all_ended();
+        let waits = context.capabilities().ends_after_stop && !self.execution.all_ended();
         if waits && context.now_ms - since_ms < END_TIMEOUT_MS {
             return State::Stopping(self);
         }
@@ -135,8 +135,7 @@ impl Stopping {
             return fail_after_drain(context, failure);
         }
         stop_failed(context, &failure.reason);
-        // Without checkpoints, Flink's sinks commit as soon as their input ends.
-        if self.stop.drain && context.is_hosted() {
+        if self.stop.drain && context.capabilities().commits_at_end_of_input {
             return fail_at_end(context, failure);
         }
         fail(context, failure)
