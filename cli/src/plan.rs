@@ -6,11 +6,11 @@ use std::sync::Arc;
 use anyhow::Context;
 use weir_common::config::Config;
 use weir_common::problem::{ErrorCode, Problem};
+use weir_common::settings::{IGNORE_UNCLAIMED_STATE, PROFILE};
 use weir_connectors::CONNECTORS;
 use weir_edits::{Fate, Verdict, fates, judge};
 use weir_proto::v1;
 use weir_session::CatalogCopy;
-use weir_session::jobs::PROFILE_SETTING;
 use weir_sql::java::script_setting;
 use weir_sql::{Environment, SessionDefaults, plan_script_in};
 
@@ -43,7 +43,7 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
         let client = connect(&config, &command.jobmanager)?;
         environment.catalog = CatalogCopy::default().read(&client).await?;
         java = java.on_cluster(&client);
-        java.set_profile(&script_setting(&script, &defaults, PROFILE_SETTING).unwrap_or_default());
+        java.set_profile(&script_setting(&script, &defaults, PROFILE.key).unwrap_or_default());
     }
     environment.java = Some(Arc::new(java));
     let graphs =
@@ -53,10 +53,8 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
     let (mut refusals, mut remedies) = (Vec::new(), Vec::new());
     for graph in &graphs {
         let fates = fates(graph, &located.manifest, CONNECTORS).map_err(anyhow::Error::msg)?;
-        let setting = graph
-            .options
-            .get("execution.state-recovery.ignore-unclaimed-state");
-        let allowed = command.allow_non_restored_state || setting.is_some_and(|it| it == "true");
+        let allowed =
+            command.allow_non_restored_state || IGNORE_UNCLAIMED_STATE.get(&graph.options);
         let edit = judge(graph, located.manifest.clone(), allowed, CONNECTORS);
         let verdict = edit.as_ref().ok().and_then(|edit| edit.verdict.as_ref());
         match command.format {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
 use weir_common::config::Config;
+use weir_common::settings::{CLAIM_MODE, IGNORE_UNCLAIMED_STATE, JOB_NAME, RESTORE_PATH};
 use weir_proto::v1;
 use weir_session::Cluster;
 use weir_session::running::JobWatch;
@@ -91,24 +92,22 @@ async fn run_script_locally(config: Config, command: SqlCommand) -> anyhow::Resu
 
 /// `--set`, and the settings that other flags stand for in a local SQL job.
 pub fn local_settings(command: &RunCommand) -> anyhow::Result<Vec<String>> {
-    let recovery = |key: &str, value: &str| format!("execution.state-recovery.{key}={value}");
+    let recovery = |key: &str, value: &str| format!("{key}={value}");
     let mut settings = command.settings.clone();
     if command.from_savepoint.is_some() {
-        settings.push(recovery("path", &absolute(command.from_savepoint.clone())?));
+        settings.push(recovery(
+            RESTORE_PATH.key,
+            &absolute(command.from_savepoint.clone())?,
+        ));
     }
     if command.allow_non_restored_state {
-        settings.push(recovery("ignore-unclaimed-state", "true"));
+        settings.push(recovery(IGNORE_UNCLAIMED_STATE.key, "true"));
     }
     settings.extend(command.claim_mode.map(|mode| match mode {
-        ClaimMode::NoClaim => recovery("claim-mode", "NO_CLAIM"),
-        ClaimMode::Claim => recovery("claim-mode", "CLAIM"),
+        ClaimMode::NoClaim => recovery(CLAIM_MODE.key, "NO_CLAIM"),
+        ClaimMode::Claim => recovery(CLAIM_MODE.key, "CLAIM"),
     }));
-    settings.extend(
-        command
-            .name
-            .iter()
-            .map(|name| format!("pipeline.name={name}")),
-    );
+    settings.extend(command.name.iter().map(|name| format!("{JOB_NAME}={name}")));
     Ok(settings)
 }
 

@@ -23,6 +23,7 @@ pub mod platform;
 pub mod problem;
 pub mod regions;
 pub mod secrets;
+pub mod settings;
 pub mod skew;
 pub mod storage_layout;
 pub mod telemetry;

@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::config::{Config, ProfileGrant};
+use crate::settings::{CHECKPOINT_DIRECTORY, Declaration, SAVEPOINT_DIRECTORY};
 use resolve::resolve;
 pub use s3::is_within;
 use scope::Scope;
@@ -26,11 +27,6 @@ use scope::Scope;
 const DATA_MARKER: &str = ".weir-data-dir";
 /// The environment of a process, and the token of a pod's service account.
 const SYSTEM_CREDENTIALS: [&str; 2] = ["/proc", "/var/run/secrets/kubernetes.io"];
-const CHECKPOINT_SETTINGS: [&str; 2] = ["execution.checkpointing.dir", "state.checkpoints.dir"];
-const SAVEPOINT_SETTINGS: [&str; 2] = [
-    "execution.checkpointing.savepoint-dir",
-    "state.savepoints.dir",
-];
 /// The default storage of applications, in the checkpoint directory or a data directory.
 const APPLICATIONS: &str = "applications";
 const DATA_DIRECTORY: &str = "a data directory of Weir";
@@ -155,18 +151,21 @@ impl LocalPaths {
         );
         let denied = &config.local_paths.denied;
         protect(denied, "a location listed in 'local_paths.denied'");
-        let setting = |key: &&str| local(config.job_defaults.get(*key)?);
-        let checkpoints: Vec<_> = CHECKPOINT_SETTINGS.iter().filter_map(setting).collect();
+        let configured = |setting: &Declaration| {
+            let keys = std::iter::once(&setting.key).chain(setting.older_keys);
+            Vec::from_iter(keys.filter_map(|key| config.job_defaults.get(*key)))
+        };
+        let defaults = configured(&CHECKPOINT_DIRECTORY).into_iter();
+        let checkpoints: Vec<_> = defaults.clone().filter_map(|url| local(url)).collect();
         let mut applications: Vec<_> = checkpoints.iter().map(|it| it.join(APPLICATIONS)).collect();
         applications.extend(config.applications.storage.as_deref().and_then(local));
         protect(&applications, STORAGE);
-        let defaults = CHECKPOINT_SETTINGS
-            .iter()
-            .filter_map(|key| config.job_defaults.get(*key));
         let urls = defaults
             .map(|url| format!("{url}/{APPLICATIONS}"))
             .chain(config.applications.storage.clone());
-        let savepoints = SAVEPOINT_SETTINGS.iter().filter_map(setting);
+        let savepoints = configured(&SAVEPOINT_DIRECTORY)
+            .into_iter()
+            .filter_map(|url| local(url));
         Self(Some(Arc::new(Rules {
             allowed: if scope.profiles.is_some() {
                 Some(

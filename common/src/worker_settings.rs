@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::settings::{JVM_OPTIONS, LOG_LEVEL, MEMORY_PER_SLOT};
 use crate::units::parse_bytes;
 
 // Flink's `taskmanager.memory.*` and `env.java.opts.*` describe its own processes, and scripts that carry them must keep running.
-pub const MEMORY: &str = "execution.memory-per-slot";
-pub const JVM_OPTIONS: &str = "execution.jvm-options";
-pub const LOG_LEVEL: &str = "env.log.level";
 
 /// What a job asks of the processes that run its code.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,11 +18,13 @@ pub struct WorkerSettings {
 impl WorkerSettings {
     /// Skips invalid values, which the plans of earlier releases can contain.
     pub fn of(options: &BTreeMap<String, String>) -> Self {
-        let slot_bytes = options.get(MEMORY).and_then(|text| parse_bytes(text).ok());
+        let slot_bytes = options
+            .get(MEMORY_PER_SLOT.key)
+            .and_then(|text| parse_bytes(text).ok());
         Self {
             slot_bytes: slot_bytes.filter(|bytes| *bytes > 0),
-            jvm_options: options.get(JVM_OPTIONS).cloned().unwrap_or_default(),
-            log_level: options.get(LOG_LEVEL).and_then(|text| log_level(text)),
+            jvm_options: options.get(JVM_OPTIONS.key).cloned().unwrap_or_default(),
+            log_level: options.get(LOG_LEVEL.key).and_then(|text| log_level(text)),
         }
     }
 

@@ -8,6 +8,7 @@ use weir_common::config::S3Config;
 use weir_common::ids::{AttemptId, CheckpointId};
 use weir_common::key_group::{KeyGroup, KeyGroupRange};
 use weir_common::local_paths::LocalPaths;
+use weir_common::settings::DATA_INLINE_THRESHOLD;
 use weir_dataflow::state::{Visit, VisitPrefixed};
 use weir_dataflow::{Deferred, Error, KeyedState, Result, SnapshotTarget, StateTable, StateWrites};
 use weir_proto::v1;
@@ -146,15 +147,12 @@ pub struct SnapshotTargets {
     pub inline_bytes: u64,
 }
 
-const INLINE_BYTES: &str = "execution.checkpointing.data-inline-threshold";
-const INLINE_BYTES_DEFAULT: u64 = 20 << 10;
 /// The job manager holds the manifests of all subtasks. SQL refuses more.
 const INLINE_BYTES_MOST: u64 = 1 << 20;
 
 /// What a job's options say of [`SnapshotTargets::inline_bytes`].
 pub fn inline_bytes(options: &BTreeMap<String, String>) -> u64 {
-    let set = options.get(INLINE_BYTES).and_then(|text| text.parse().ok());
-    set.unwrap_or(INLINE_BYTES_DEFAULT).min(INLINE_BYTES_MOST)
+    DATA_INLINE_THRESHOLD.get(options).min(INLINE_BYTES_MOST)
 }
 
 /// Opens a checkpoint or savepoint directory, if jobs may use it.

@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
-use weir_application::spec::{
-    ApplicationFile, CHECKPOINT_INTERVAL_SETTING, PARALLELISM_SETTING, SpecError, check_name,
-    program_kind,
-};
+use weir_application::spec::{ApplicationFile, SpecError, check_name, program_kind};
 use weir_common::config::Config;
 use weir_common::limits::SQL_SCRIPT_BYTES;
 use weir_common::problem::Place;
+use weir_common::settings::{
+    CHECKPOINT_INTERVAL, PARALLELISM, PYTHON_ARCHIVES, PYTHON_CLIENT_EXECUTABLE, PYTHON_FILES,
+    PYTHON_REQUIREMENTS,
+};
 use weir_common::text;
 use weir_proto::v1;
 use weir_sql::options::current_key;
@@ -22,10 +23,10 @@ use crate::python::Packer;
 use crate::settings;
 
 const PYTHON_CODE_SETTINGS: [&str; 4] = [
-    "python.files",
-    "python.archives",
-    "python.requirements",
-    "python.client.executable",
+    PYTHON_FILES.key,
+    PYTHON_ARCHIVES.key,
+    PYTHON_REQUIREMENTS.key,
+    PYTHON_CLIENT_EXECUTABLE.key,
 ];
 
 pub struct Definition {
@@ -299,14 +300,14 @@ fn apply(overrides: &Overrides, file: &mut ApplicationFile) -> anyhow::Result<()
         file.name.clone_from(&overrides.name);
     }
     if overrides.parallelism.is_some() {
-        file.settings.remove(PARALLELISM_SETTING);
+        file.settings.remove(PARALLELISM.key);
     }
     for (key, value) in settings::parse(&overrides.settings)? {
         let key = current_key(&key).unwrap_or(&key);
-        match key {
-            PARALLELISM_SETTING => file.parallelism = None,
-            CHECKPOINT_INTERVAL_SETTING => file.checkpoints = None,
-            _ => {}
+        if key == PARALLELISM.key {
+            file.parallelism = None;
+        } else if key == CHECKPOINT_INTERVAL.key {
+            file.checkpoints = None;
         }
         file.settings.retain(|old, _| current_key(old) != Some(key));
         file.settings.insert(key.to_owned(), value);

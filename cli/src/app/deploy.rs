@@ -5,6 +5,7 @@ use std::io::{Write, stdout};
 use weir_application::spec::program_kind;
 use weir_common::config::Config;
 use weir_common::problem::ErrorCode;
+use weir_common::settings::{ALLOWANCES, IGNORE_UNCLAIMED_STATE};
 use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
 use weir_status::application as json;
@@ -167,8 +168,7 @@ async fn inherit(api: &mut Api, definition: &mut Definition) -> anyhow::Result<u
 /// Whether a setting allows one deployment to change or drop state. The next one must not inherit it.
 fn is_permission(key: &str) -> bool {
     let key = weir_sql::options::current_key(key).unwrap_or(key);
-    let name = key.strip_prefix("execution.state-recovery.");
-    name.is_some_and(|name| name.starts_with("allow-changed-") || name == "ignore-unclaimed-state")
+    key == IGNORE_UNCLAIMED_STATE.key || ALLOWANCES.iter().any(|setting| setting.key == key)
 }
 
 /// The version that is being deployed, or else the current one.

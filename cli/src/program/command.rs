@@ -2,8 +2,9 @@
 
 use anyhow::Context;
 use weir_common::config::Config;
+use weir_common::settings::RESTORE_PATH;
 
-use super::settings::{self, RESTORE_PATH};
+use super::settings::{self};
 use super::{LocalProgram, RunOptions, Target, load, run};
 use crate::args::{OutputFormat, RunCommand, key_values};
 use crate::client::connect;
@@ -35,7 +36,7 @@ pub async fn run_loaded(
         local
             .program
             .settings
-            .insert(RESTORE_PATH.to_owned(), path.clone());
+            .insert(RESTORE_PATH.key.to_owned(), path.clone());
     }
     local.program.allow_non_restored_state = command.allow_non_restored_state;
     let wait = command.wait || command.local;

@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{anyhow, bail};
 use serde_json::json;
+use weir_common::settings::PLANNER;
 use weir_proto::v1;
 use weir_sql::SqlError;
-use weir_sql::java::{JavaResolver, PLANNER};
+use weir_sql::java::JavaResolver;
 
 use super::launch::Launched;
 use super::messages::{Explanation, JobDescription};

@@ -1,14 +1,16 @@
 //! Makes Weir's job graph from the description of a Flink job. Pure.
 
 use weir_common::key_group::{DEFAULT_KEY_GROUPS, MAX_KEY_GROUPS};
+use weir_common::settings::{
+    CHECKPOINT_INTERVAL, FIXED_DELAY_ATTEMPTS, IGNORE_UNCLAIMED_STATE, PARALLELISM,
+    RESTART_STRATEGY, RESTORE_PATH,
+};
 use weir_proto::v1::{self, Partitioning};
 use weir_sql::SessionOptions;
-use weir_sql::options::PARALLELISM;
 
 use super::messages::{Edge, JobDescription, Operator, Vertex};
-use super::settings::{IGNORE_UNCLAIMED, RESTORE_PATH, Settings};
+use super::settings::Settings;
 
-const RESTART_TYPE: &str = "restart-strategy.type";
 const COLLECT_INTERVAL: &str = "1 s";
 /// The job manager's limit.
 pub const RETAINED_MAX: u32 = 1000;
@@ -68,7 +70,7 @@ pub fn options(
     let mut options = SessionOptions::default();
     for (key, value) in settings {
         // Flink has accepted them, and knows more keys and values than Weir's SQL planner.
-        if !key.starts_with("table.") && key != RESTORE_PATH {
+        if !key.starts_with("table.") && key != RESTORE_PATH.key {
             options.set(key, value).ok();
         }
     }
@@ -76,33 +78,30 @@ pub fn options(
         options.set(key, value)?;
     }
     if job.parallelism > 0 {
-        options.set(PARALLELISM, &job.parallelism.to_string())?;
+        options.set(PARALLELISM.key, &job.parallelism.to_string())?;
     }
     if let Some(restore) = job
         .restore
         .as_ref()
         .filter(|it| it.flink_checkpoint_id.is_none())
     {
-        options.set(RESTORE_PATH, &restore.path)?;
+        options.set(RESTORE_PATH.key, &restore.path)?;
         options.set(
-            IGNORE_UNCLAIMED,
+            IGNORE_UNCLAIMED_STATE.key,
             &restore.allow_non_restored_state.to_string(),
         )?;
     }
     // collect() shows a row only after the next checkpoint.
     if job.default_interval && job.collects && !job.batch {
-        options.set("execution.checkpointing.interval", COLLECT_INTERVAL)?;
+        options.set(CHECKPOINT_INTERVAL.key, COLLECT_INTERVAL)?;
     }
     // On Flink this job would have no checkpoints, and its failure would reach the caller.
-    if job.default_interval && options.get(RESTART_TYPE).is_none() {
+    if job.default_interval && options.get(RESTART_STRATEGY.key).is_none() {
         if local {
-            options.set(RESTART_TYPE, "none")?;
+            options.set(RESTART_STRATEGY.key, "none")?;
         } else if job.bounded {
-            options.set(RESTART_TYPE, "fixed-delay")?;
-            options.set(
-                "restart-strategy.fixed-delay.attempts",
-                BOUNDED_JOB_RESTARTS,
-            )?;
+            options.set(RESTART_STRATEGY.key, "fixed-delay")?;
+            options.set(FIXED_DELAY_ATTEMPTS.key, BOUNDED_JOB_RESTARTS)?;
         }
     }
     Ok(options)

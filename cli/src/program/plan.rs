@@ -12,8 +12,8 @@ use anyhow::{Context, bail, ensure};
 use prost::Message;
 use serde_json::json;
 use weir_common::config::Config;
+use weir_common::settings::PLANNER;
 use weir_proto::v1::{self, program::Kind};
-use weir_sql::java::PLANNER;
 
 use super::engine::{self, Engine};
 use super::launch::{Launched, Mode, artifacts};
@@ -90,7 +90,9 @@ async fn graph_of(launched: &Launched, job: &JobDescription) -> anyhow::Result<v
     graph.warnings.extend(warning);
     // Tells the job manager to plan again when the application drops its state.
     if job.table.as_ref().is_some_and(|table| table.requested) {
-        graph.options.insert(PLANNER.to_owned(), "weir".to_owned());
+        graph
+            .options
+            .insert(PLANNER.key.to_owned(), "weir".to_owned());
     }
     Ok(graph)
 }

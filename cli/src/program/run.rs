@@ -4,8 +4,8 @@ use anyhow::{anyhow, bail};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use weir_common::config::Config;
+use weir_common::settings::{JOB_NAME, PARALLELISM};
 use weir_proto::v1::{JobState, program::Kind};
-use weir_sql::options::PARALLELISM;
 
 use super::cluster::{Cluster, RunOptions, Target};
 use super::launch::{Launched, Mode};
@@ -62,11 +62,8 @@ async fn start(
     };
     let parallelism = options
         .parallelism
-        .map(|it| (PARALLELISM.to_owned(), it.to_string()));
-    let name = options
-        .name
-        .clone()
-        .map(|it| ("pipeline.name".to_owned(), it));
+        .map(|it| (PARALLELISM.key.to_owned(), it.to_string()));
+    let name = options.name.clone().map(|it| (JOB_NAME.key.to_owned(), it));
     let own = std::mem::take(&mut local.program.settings);
     let layers = defaults
         .into_iter()

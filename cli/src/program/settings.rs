@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use weir_common::settings::{
+    IGNORE_UNCLAIMED_STATE, PARALLELISM, RESTORE_PATH, SCHEDULER, SCHEDULER_MODE,
+};
 use weir_proto::v1;
-use weir_sql::options::{PARALLELISM, current_key, misspelled_key};
+use weir_sql::options::{current_key, misspelled_key};
 
 pub type Settings = BTreeMap<String, String>;
-
-pub const RESTORE_PATH: &str = "execution.state-recovery.path";
-pub const IGNORE_UNCLAIMED: &str = "execution.state-recovery.ignore-unclaimed-state";
 
 /// Later entries win, also under an older name of the key. Unknown keys are kept for Flink and the program.
 pub fn merge(entries: impl IntoIterator<Item = (String, String)>) -> Settings {
@@ -29,18 +29,18 @@ pub fn misspelled<'a>(keys: impl IntoIterator<Item = &'a String>) -> Vec<String>
 pub fn for_main(program: &v1::Program, attached: bool) -> Settings {
     let mut settings = merge(program.settings.clone());
     settings
-        .entry(PARALLELISM.to_owned())
+        .entry(PARALLELISM.key.to_owned())
         .or_insert_with(|| "1".to_owned());
     if !program.flink_savepoint.is_empty() {
-        settings.insert(RESTORE_PATH.to_owned(), program.flink_savepoint.clone());
+        settings.insert(RESTORE_PATH.key.to_owned(), program.flink_savepoint.clone());
     }
     if program.allow_non_restored_state {
-        settings.insert(IGNORE_UNCLAIMED.to_owned(), "true".to_owned());
+        settings.insert(IGNORE_UNCLAIMED_STATE.key.to_owned(), "true".to_owned());
     }
     // Weir does the scheduling. With Flink's default, a BATCH graph would have no parallelism.
-    settings.remove("scheduler-mode");
+    settings.remove(SCHEDULER_MODE.key);
     let fixed = [
-        ("jobmanager.scheduler", "Default"),
+        (SCHEDULER.key, "Default"),
         ("execution.batch.adaptive.auto-parallelism.enabled", "false"),
         (
             "execution.attached",

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail, ensure};
+use weir_common::settings::{CLASSPATHS, JARS, SCHEDULER, TABLE_PARALLELISM};
 use weir_connectors::CONNECTORS;
 use weir_proto::v1;
 use weir_sql::java::JavaResolver;
@@ -21,12 +22,10 @@ use super::settings::{self, Settings};
 const OF_MAIN: [&str; 5] = [
     "execution.attached",
     "execution.batch.adaptive.",
-    "pipeline.jars",
-    "pipeline.classpaths",
+    JARS.key,
+    CLASSPATHS.key,
     "python.",
 ];
-const SCHEDULER: &str = "jobmanager.scheduler";
-const TABLE_PARALLELISM: &str = "table.exec.resource.default-parallelism";
 
 pub struct TablePlanner {
     pub job: JobDescription,
@@ -137,10 +136,10 @@ impl TablePlanner {
             .settings
             .clone()
             .into_iter()
-            .filter(|(key, _)| key != SCHEDULER);
+            .filter(|(key, _)| key != SCHEDULER.key);
         let mut all = settings::merge(self.defaults.clone().into_iter().chain(own));
         all.retain(|key, _| !OF_MAIN.iter().any(|prefix| key.starts_with(prefix)));
-        all.retain(|key, value| key != TABLE_PARALLELISM || value != "-1");
+        all.retain(|key, value| key != TABLE_PARALLELISM.key || value != "-1");
         let mut options = graph::options(&self.job, &all, self.local)?;
         let mut warnings = Vec::new();
         // These can change results, so an unsupported value is not ignored.
@@ -244,7 +243,7 @@ mod tests {
 
     #[test]
     fn the_settings_of_main_do_not_reach_the_job() {
-        let settings = json!({"execution.target": "weir", "python.files": "/a.py", "shop.region": "north", TABLE_PARALLELISM: "-1"});
+        let settings = json!({"execution.target": "weir", "python.files": "/a.py", "shop.region": "north", TABLE_PARALLELISM.key: "-1"});
         let planner = planner(settings, "INT");
         let graph = planner.graph().unwrap();
         assert_eq!(

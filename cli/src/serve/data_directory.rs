@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use tokio::time::Instant;
 use weir_common::config::Config;
+use weir_common::settings::{CHECKPOINT_DIRECTORY, SAVEPOINT_DIRECTORY};
 use weir_provisioner::process::create_private_directory;
 use weir_sql::options::current_key;
 
@@ -16,8 +17,6 @@ const DEFAULT: &str = "weir-data";
 const LOCK: &str = "serve.lock";
 /// A service that was just killed may take this long to release its lock.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
-const CHECKPOINT_DIRECTORY: &str = "execution.checkpointing.dir";
-const SAVEPOINT_DIRECTORY: &str = "execution.checkpointing.savepoint-dir";
 
 /// Locked against other services until it is dropped.
 pub struct DataDirectory {
@@ -76,13 +75,13 @@ impl DataDirectory {
             keys.any(|it| current_key(it) == Some(key))
         };
         // With a configured checkpoint directory, applications are stored there.
-        if config.applications.storage.is_none() && !has_default(config, CHECKPOINT_DIRECTORY) {
+        if config.applications.storage.is_none() && !has_default(config, CHECKPOINT_DIRECTORY.key) {
             let path = self.subdirectory("applications")?;
             config.applications.storage = Some(format!("file://{path}"));
         }
         for (key, name) in [
-            (CHECKPOINT_DIRECTORY, "checkpoints"),
-            (SAVEPOINT_DIRECTORY, "savepoints"),
+            (CHECKPOINT_DIRECTORY.key, "checkpoints"),
+            (SAVEPOINT_DIRECTORY.key, "savepoints"),
         ] {
             if !has_default(config, key) {
                 let url = format!("file://{}", self.subdirectory(name)?);

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use anyhow::Context;
 use weir_common::config::Config;
 use weir_common::problem::{Action, Problem};
+use weir_common::settings::PROFILE;
 use weir_connectors::CONNECTORS;
 use weir_jvm::Exported;
 use weir_proto::v1::{self, program::Kind};
 use weir_session::Cluster;
-use weir_session::jobs::PROFILE_SETTING;
 use weir_snapshot::{ManifestError, SnapshotError};
 use weir_sql::java::{HostedScript, Jar, deciding_snapshot, needs_flink, script_setting};
 use weir_sql::{Environment, Properties, SessionDefaults};
@@ -123,7 +123,7 @@ impl<'a> Script<'a> {
         let mut environment = Environment::default();
         if let Some(java) = java {
             java.set_profile(
-                &script_setting(self.text, &self.defaults, PROFILE_SETTING).unwrap_or_default(),
+                &script_setting(self.text, &self.defaults, PROFILE.key).unwrap_or_default(),
             );
             environment.java = Some(java.clone());
         }

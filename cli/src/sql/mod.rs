@@ -19,10 +19,9 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use weir_common::config::Config;
+use weir_common::settings::{DML_SYNC, PARALLELISM, SAVEPOINT_DIRECTORY};
 use weir_connectors::CONNECTORS;
-use weir_session::jobs::{DML_SYNC, SAVEPOINT_DIRECTORY};
 use weir_session::{CatalogCopy, Cluster};
-use weir_sql::options::PARALLELISM;
 use weir_sql::{Session, SessionDefaults};
 
 use crate::args::SqlCommand;
@@ -201,15 +200,15 @@ pub async fn open_shell(
     let packer = Packer::new(&config, script_files(command));
     let mut of_cluster = runner.cluster_defaults().await?;
     if command.parallelism.is_some() {
-        of_cluster.remove(PARALLELISM);
+        of_cluster.remove(PARALLELISM.key);
     } else {
-        let parallelism = of_cluster.entry(PARALLELISM.to_owned());
+        let parallelism = of_cluster.entry(PARALLELISM.key.to_owned());
         parallelism.or_insert_with(|| "1".to_owned());
     }
     let mut options = settings::merged(of_cluster, config.job_defaults);
     if !interactive {
         // A shared configuration file must not make existing scripts skip waiting for their jobs.
-        options.retain(|key, value| key != DML_SYNC || value.eq_ignore_ascii_case("true"));
+        options.retain(|key, value| key != DML_SYNC.key || value.eq_ignore_ascii_case("true"));
     }
     let mut session = Session::new(SessionDefaults {
         connectors: CONNECTORS,
@@ -256,7 +255,7 @@ pub async fn close_shell(
         shell.detached.leave_running(&mut shell.runner).await;
         return Ok(());
     };
-    let chosen = shell.session.options().get(SAVEPOINT_DIRECTORY);
+    let chosen = shell.session.options().get(SAVEPOINT_DIRECTORY.key);
     let directory = chosen.unwrap_or(temporary).to_owned();
     let keep = chosen.is_some();
     shell

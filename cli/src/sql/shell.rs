@@ -4,9 +4,9 @@ use std::io::Write;
 use std::sync::Arc;
 
 use weir_common::problem::Problem;
+use weir_common::settings::{MAX_RESULT_ROWS, PROFILE, RESULT_MODE};
 use weir_expr::Zone;
 use weir_session::executor::{self, Outcome, Planned};
-use weir_session::jobs::PROFILE_SETTING;
 use weir_session::{CatalogCopy, SubmittedJob};
 use weir_sql::{PlannedQuery, Session, SessionNames, Spanned};
 
@@ -16,9 +16,6 @@ use super::render::{Display, print_rows};
 use crate::args::{ResultMode, RowFormat};
 use crate::errors::Interrupted;
 use crate::java::{Recollection, Resolver};
-
-/// Default of 'sql-client.execution.max-table-result.rows'.
-const TABLE_ROWS: usize = 1000;
 
 /// A session with the cluster that its jobs run on.
 pub struct SqlShell {
@@ -63,12 +60,8 @@ impl SqlShell {
     }
 
     pub async fn plan(&mut self, statement: &Spanned) -> anyhow::Result<Planned> {
-        self.java.set_profile(
-            self.session
-                .options()
-                .get(PROFILE_SETTING)
-                .unwrap_or_default(),
-        );
+        self.java
+            .set_profile(self.session.options().get(PROFILE.key).unwrap_or_default());
         if self.interactive {
             self.java.refresh();
         }
@@ -155,14 +148,13 @@ impl SqlShell {
     fn display(&self, query: &PlannedQuery, zone: Zone) -> Display {
         let options = self.session.options();
         let bounded = query.graph.bounded;
-        let capacity = match options.get("sql-client.execution.max-table-result.rows") {
-            _ if bounded || query.row_limit.is_some() => usize::MAX,
-            rows => rows
-                .and_then(|rows| rows.parse().ok())
-                .unwrap_or(TABLE_ROWS),
+        let capacity = if bounded || query.row_limit.is_some() {
+            usize::MAX
+        } else {
+            options.value(&MAX_RESULT_ROWS) as usize
         };
         Display {
-            mode: match options.get("sql-client.execution.result-mode") {
+            mode: match options.get(RESULT_MODE.key) {
                 Some("changelog") => ResultMode::Changelog,
                 Some("table") => ResultMode::Table,
                 _ => self.result,

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use weir_common::units::parse_duration_ms;
+use weir_common::settings::{BUFFER_TIMEOUT, BUFFER_TIMEOUT_ENABLED, WATERMARK_INTERVAL};
 use weir_job::properties;
 use weir_proto::v1::{self, Partitioning, operator::Kind};
 
@@ -48,17 +48,12 @@ pub fn source_wait(graph: &v1::JobGraph, uid: &str, connectors: ConnectorRegistr
     connectors.source_wait(source, budgets.min().unwrap_or_default())
 }
 
-fn setting(graph: &v1::JobGraph, key: &str) -> Option<Duration> {
-    let millis = parse_duration_ms(graph.options.get(key)?).ok()?;
-    Some(Duration::from_millis(millis))
-}
-
 fn configured_budget(graph: &v1::JobGraph) -> Option<Duration> {
-    let enabled = graph.options.get("execution.buffer-timeout.enabled");
-    if enabled.is_some_and(|value| value == "false") {
-        return Some(LONG_WAIT);
+    if BUFFER_TIMEOUT_ENABLED.get(&graph.options) {
+        BUFFER_TIMEOUT.get(&graph.options)
+    } else {
+        Some(LONG_WAIT)
     }
-    setting(graph, "execution.buffer-timeout.interval")
 }
 
 /// What rows have passed since their source.
@@ -123,7 +118,9 @@ impl Path {
             budget = budget.max(part.min(LONG_WAIT));
         }
         // Rows that Flink would separate by a watermark must not share a batch.
-        let watermark_limit = setting(graph, "pipeline.auto-watermark-interval")
+        let watermark_limit = WATERMARK_INTERVAL
+            .text(&graph.options)
+            .map(|_| WATERMARK_INTERVAL.get(&graph.options))
             .filter(|_| self.has_state && source.watermark.is_some());
         let limits = [
             self.clock_limit,

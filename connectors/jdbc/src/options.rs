@@ -5,6 +5,7 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use weir_common::config::Secret;
+use weir_common::settings::TIME_ZONE;
 use weir_connectors_api::{CacheKind, LookupOptions, OptionReader, PartialCache};
 use weir_dataflow::{Error, Result};
 use weir_expr::Zone;
@@ -61,7 +62,7 @@ impl Partitions {
 impl JdbcOptions {
     pub(super) fn in_job(self, settings: &BTreeMap<String, String>) -> Self {
         let zone = settings
-            .get("table.local-time-zone")
+            .get(TIME_ZONE.key)
             .and_then(|name| Zone::parse(name));
         Self {
             job_zone: zone.unwrap_or(Zone::Utc),

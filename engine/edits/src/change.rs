@@ -3,16 +3,15 @@
 use std::fmt;
 
 use weir_common::problem::{Action, Remedy};
+use weir_common::settings::{
+    ALLOW_CHANGED_EXPRESSIONS, ALLOW_CHANGED_FILTERS, ALLOW_CHANGED_FUNCTIONS,
+    ALLOW_CHANGED_SOURCES, ALLOWANCES, Setting,
+};
 use weir_layout::wording::contrasted;
 use weir_proto::v1;
 
 use crate::definition::Doubt;
 use crate::fingerprint::differs;
-
-const ALLOW_FILTERS: &str = "execution.state-recovery.allow-changed-filters";
-const ALLOW_SOURCES: &str = "execution.state-recovery.allow-changed-sources";
-const ALLOW_EXPRESSIONS: &str = "execution.state-recovery.allow-changed-expressions";
-const ALLOW_FUNCTIONS: &str = "execution.state-recovery.allow-changed-functions";
 
 /// The advice in a refusal that `allow_non_restored_state` would lift.
 pub(crate) const WAY_TO_DROP: &str = "to drop this state, pass '--allow-non-restored-state' or set \
@@ -20,18 +19,12 @@ pub(crate) const WAY_TO_DROP: &str = "to drop this state, pass '--allow-non-rest
 
 /// The remedies that keep the state across each kind of [`Change`].
 pub(crate) fn allowances() -> impl Iterator<Item = Remedy> {
-    let settings = [
-        ALLOW_FILTERS,
-        ALLOW_SOURCES,
-        ALLOW_EXPRESSIONS,
-        ALLOW_FUNCTIONS,
-    ];
-    settings.into_iter().map(allowance)
+    ALLOWANCES.into_iter().map(allowance)
 }
 
-fn allowance(setting: &str) -> Remedy {
+fn allowance(setting: &Setting<bool>) -> Remedy {
     Remedy {
-        subject: setting.to_owned(),
+        subject: setting.to_string(),
         ..Action::AllowChange.worded(format!("set '{setting}' = 'true'"))
     }
 }
@@ -60,12 +53,14 @@ pub(crate) enum Change {
 
 impl Change {
     /// The job setting that keeps the state across this change.
-    pub fn setting(&self) -> &'static str {
+    pub fn setting(&self) -> &'static Setting<bool> {
         match self {
-            Self::Filter => ALLOW_FILTERS,
-            Self::Source { .. } => ALLOW_SOURCES,
-            Self::Expression { .. } | Self::Argument { .. } | Self::Values(_) => ALLOW_EXPRESSIONS,
-            Self::Function(_) => ALLOW_FUNCTIONS,
+            Self::Filter => &ALLOW_CHANGED_FILTERS,
+            Self::Source { .. } => &ALLOW_CHANGED_SOURCES,
+            Self::Expression { .. } | Self::Argument { .. } | Self::Values(_) => {
+                &ALLOW_CHANGED_EXPRESSIONS
+            }
+            Self::Function(_) => &ALLOW_CHANGED_FUNCTIONS,
         }
     }
 
@@ -106,10 +101,7 @@ impl fmt::Display for Change {
 
 impl Change {
     pub fn is_allowed(&self, graph: &v1::JobGraph) -> bool {
-        graph
-            .options
-            .get(self.setting())
-            .is_some_and(|value| value == "true")
+        self.setting().get(&graph.options)
     }
 
     /// Changes of the data that a source reads and of Python functions. Snapshots of earlier releases record neither.

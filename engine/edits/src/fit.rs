@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use weir_common::problem::{Action, ErrorCode, Problem};
+use weir_common::settings::LEGACY_BATCH_OVER;
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::state::holds_state;
 use weir_layout::compare::Refusal;
@@ -20,7 +21,6 @@ use crate::matching::{Matching, Objection, Successor};
 /// Starts the UIDs of the operators that only the replay of a backfill has. No other job needs their state.
 pub const REPLAY_UID_PREFIX: &str = "replay-";
 
-const LEGACY_BATCH_OVER: &str = "table.exec.legacy-batch-over";
 /// The most results that a verdict names.
 const LIMITATIONS_MAX: usize = 6;
 /// Task managers that run this job graph version know all migrations.
@@ -250,7 +250,7 @@ fn refuse_legacy_batch_over(
             && matching.successor(&old.operator_uid).is_none()
     });
     match legacy {
-        Some(old) if starts_batch_over && !graph.options.contains_key(LEGACY_BATCH_OVER) => {
+        Some(old) if starts_batch_over && !graph.options.contains_key(LEGACY_BATCH_OVER.key) => {
             Err(format!(
                 "the state has a streaming OVER operator ('{}', uid {}), which batch jobs no \
                  longer use by default; to restore its state, set '{LEGACY_BATCH_OVER}' = 'true'",

@@ -4,6 +4,7 @@
 mod tests;
 
 use sqlparser::tokenizer::Location;
+use weir_common::settings::{RESTORE_PATH, STATE_TTL};
 use weir_proto::v1::JobGraph;
 use weir_proto::v1::operator::Kind;
 
@@ -16,8 +17,6 @@ use crate::session::{Session, SessionDefaults, StatementResult};
 use crate::statement::{Insert, Spanned, Statement};
 use crate::submitted::{self, Environment};
 use crate::{parse, stack};
-
-pub(crate) const RESTORE_PATH: &str = "execution.state-recovery.path";
 
 /// The one job of an application. Settings of the script override `defaults`.
 ///
@@ -179,15 +178,16 @@ fn conflict(key: &str, first: Location, second: Location) -> SqlError {
          them as one job",
         first.line, second.line
     ))
-    .hint(match key {
-        "table.exec.state.ttl" => "set it once before the first INSERT, or use STATE_TTL hints",
-        _ => "set it once before the first INSERT, or deploy two applications",
+    .hint(if key == STATE_TTL.key {
+        "set it once before the first INSERT, or use STATE_TTL hints"
+    } else {
+        "set it once before the first INSERT, or deploy two applications"
     })
 }
 
 fn refusal(statement: &Statement) -> Option<SqlError> {
     match statement {
-        Statement::Set { key, .. } if current_key(key) == Some(RESTORE_PATH) => Some(
+        Statement::Set { key, .. } if current_key(key) == Some(RESTORE_PATH.key) => Some(
             SqlError::new(format!("an application cannot set '{key}'"))
                 .hint("use `weir app deploy --from-savepoint`"),
         ),

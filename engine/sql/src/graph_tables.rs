@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use weir_common::local_paths::LocalPaths;
+use weir_common::settings::IDLE_TIMEOUT;
 use weir_common::units::parse_duration_ms;
 use weir_connectors_api::{ConnectorRegistry, Options, check_jar_paths};
 use weir_proto::v1::operator::Kind;
@@ -100,6 +101,6 @@ pub(crate) fn stalled_watermarks(graph: &JobGraph) -> BTreeSet<String> {
 
 fn has_idle_timeout(table: &JarTable) -> bool {
     let own = table.options.get("scan.watermark.idle-timeout");
-    own.or_else(|| table.settings.get("table.exec.source.idle-timeout"))
+    own.or_else(|| table.settings.get(IDLE_TIMEOUT.key))
         .is_some_and(|timeout| parse_duration_ms(timeout).is_ok_and(|millis| millis > 0))
 }

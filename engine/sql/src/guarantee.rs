@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use weir_common::settings::{CHECKPOINT_DIRECTORY, CHECKPOINT_INTERVAL};
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::{self, operator::Kind};
 
 /// Sinks that promise nothing about their output.
 const WITHOUT_GUARANTEE: [&str; 3] = ["blackhole", "collect", "print"];
-const DIRECTORY: &str = "execution.checkpointing.dir";
-const INTERVAL: &str = "execution.checkpointing.interval";
 
 /// Whether the job may commit output with its checkpoints. Any of Flink's operators can.
 pub fn commits_output(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> bool {
@@ -42,7 +41,7 @@ pub fn warning(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Option<St
     let of_jars = tables(graph, |sink| sink.jar.is_some());
     let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
     let mut kinds = operators.filter_map(|operator| operator.kind.as_ref());
-    let is_deliberate = graph.options.contains_key(INTERVAL);
+    let is_deliberate = graph.options.contains_key(CHECKPOINT_INTERVAL.key);
     let consequence = if !exactly_once.is_empty() {
         format!(
             "no rows written to '{}' are committed until the job is stopped with a savepoint",
@@ -64,9 +63,13 @@ pub fn warning(graph: &v1::JobGraph, connectors: ConnectorRegistry) -> Option<St
         return None;
     };
     // The embedded cluster's temporary directory is not among the options, and does not count.
-    let missing = match graph.options.get(DIRECTORY).is_none_or(String::is_empty) {
-        true => format!("'{DIRECTORY}' and '{INTERVAL}'"),
-        false => format!("'{INTERVAL}', for example to '10 s'"),
+    let missing = match graph
+        .options
+        .get(CHECKPOINT_DIRECTORY.key)
+        .is_none_or(String::is_empty)
+    {
+        true => format!("'{CHECKPOINT_DIRECTORY}' and '{CHECKPOINT_INTERVAL}'"),
+        false => format!("'{CHECKPOINT_INTERVAL}', for example to '10 s'"),
     };
     Some(format!(
         "checkpoints are off, so {consequence}; set {missing}"

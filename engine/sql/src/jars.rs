@@ -1,7 +1,9 @@
 //! What the name of a jar tells about its content. A jar whose content is built in is never loaded.
 
+use weir_common::settings::{CLASSPATHS, JARS};
+
 /// The settings that list jars.
-pub(crate) const JAR_SETTINGS: [&str; 2] = ["pipeline.jars", "pipeline.classpaths"];
+pub(crate) const JAR_SETTINGS: [&str; 2] = [JARS.key, CLASSPATHS.key];
 
 /// The names of their files, without a version.
 const BUILT_IN: &[&str] = &[

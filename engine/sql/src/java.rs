@@ -11,25 +11,19 @@ mod trial;
 
 use sqlparser::tokenizer::Location;
 use weir_common::problem::{Action, Remedy};
+use weir_common::settings::{DEAD_LETTER_TABLE, PLANNER, RESTORE_PATH};
 pub use weir_connectors_api::INSTALLABLE_CONNECTORS;
 use weir_proto::v1;
 
-use crate::application::RESTORE_PATH;
 use crate::error::{Result, SqlError};
 use crate::jars::{self, JAR_SETTINGS};
 use crate::options::current_key;
-use crate::plan::DEAD_LETTER_TABLE;
 use crate::properties::Properties;
 use crate::python::{Language, functions_in};
 use crate::session::SessionDefaults;
 use crate::submitted::Environment;
 pub use resolver::{JavaResolver, question_key};
 use statements::{Outline, Role};
-
-/// With `flink`, a script runs on Flink's planner even if Weir's could run it. With `weir`, it never does.
-pub const PLANNER: &str = "table.exec.planner";
-
-const FORMER_RESTORE_PATH: &str = "execution.savepoint.path";
 
 /// A script that runs on Flink's planner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,12 +98,12 @@ pub fn needs_flink(
         Err(_) => return Ok(None),
     };
     let jars = named_jars(&outlines, defaults);
-    let planner = setting(&outlines, defaults, PLANNER).map_or("", |value| value.trim());
+    let planner = setting(&outlines, defaults, PLANNER.key).map_or("", |value| value.trim());
     let has_python = outlines
         .iter()
         .any(|outline| outline.role == Role::PythonFunction);
     let has_dead_letters =
-        setting(&outlines, defaults, DEAD_LETTER_TABLE).is_some_and(|name| !name.is_empty());
+        setting(&outlines, defaults, DEAD_LETTER_TABLE.key).is_some_and(|name| !name.is_empty());
     let has_secret = outlines.iter().any(|outline| outline.secret.is_some());
     let function = jvm_function(&outlines);
     let loads_nothing = function.is_none() && jars.iter().all(|jar| jars::is_built_in(&jar.path));
@@ -175,7 +169,7 @@ pub fn deciding_snapshot(
     properties: Option<&Properties>,
 ) -> Option<String> {
     let outlines = statements::outline(text, properties).ok()?;
-    let path = setting(&outlines, defaults, RESTORE_PATH).filter(|path| !path.is_empty())?;
+    let path = setting(&outlines, defaults, RESTORE_PATH.key).filter(|path| !path.is_empty())?;
     (!named_jars(&outlines, defaults).is_empty()).then(|| path.clone())
 }
 
@@ -228,7 +222,7 @@ pub fn flink_statements(
 
 /// Whether a setting is one that Weir interprets for a hosted script, so that Flink must not.
 fn is_hosting_setting(key: &str) -> bool {
-    key == PLANNER || JAR_SETTINGS.contains(&key)
+    key == PLANNER.key || JAR_SETTINGS.contains(&key)
 }
 
 fn names_jars(text: &str) -> bool {
@@ -263,7 +257,7 @@ fn setting<'a>(
     defaults: &'a SessionDefaults,
     name: &str,
 ) -> Option<&'a String> {
-    let is_named = |key: &str| key == name || (name == RESTORE_PATH && key == FORMER_RESTORE_PATH);
+    let is_named = |key: &str| key == name || current_key(key) == Some(name);
     let set = outlines
         .iter()
         .rev()

@@ -2,12 +2,22 @@
 
 mod keys;
 mod tuning;
-mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use weir_common::key_group::{DEFAULT_KEY_GROUPS, MAX_KEY_GROUPS};
 use weir_common::limits::PARALLELISM_MAX;
+use weir_common::settings::{
+    ALIGNED_CHECKPOINT_TIMEOUT, ATTEMPTS_BEFORE_RESET, BACKOFF_MULTIPLIER, CHECKPOINT_DIRECTORY,
+    CHECKPOINT_INTERVAL, CHECKPOINT_MIN_PAUSE, CHECKPOINT_RETENTION, CHECKPOINT_TIMEOUT, DML_SYNC,
+    EXECUTING_STABILIZATION, FAILURE_RATE_DELAY, FAILURE_RATE_INTERVAL, FIXED_DELAY,
+    FIXED_DELAY_ATTEMPTS, INITIAL_BACKOFF, JITTER_FACTOR, JOB_NAME, LEGACY_CASTS, MAX_BACKOFF,
+    MAX_FAILURES_PER_INTERVAL, MAX_PARALLELISM, PARALLELISM, RESCALE_COOLDOWN,
+    RESET_BACKOFF_THRESHOLD, RESTART_STRATEGY, RETAINED_CHECKPOINTS, RUNTIME_MODE,
+    SAVEPOINT_DIRECTORY, SCHEDULER, SCHEDULER_MODE, STATE_TTL, SUBMISSION_STABILIZATION, Setting,
+    TABLE_PARALLELISM, TIME_ZONE, TOLERABLE_FAILED_CHECKPOINTS, UNALIGNED_CHECKPOINTS, Value,
+};
 use weir_proto::v1::{AdaptiveScheduler, CheckpointConfig, CheckpointRetention, RestartStrategy};
 
 use crate::error::{Result, SqlError};
@@ -16,20 +26,8 @@ pub use keys::{current_key, misspelled_key, setting_keys, unknown_key};
 pub(crate) use keys::{is_ignorable, is_of_iceberg};
 pub use weir_common::units::parse_duration_ms;
 
-/// Flink's key for the parallelism of a job's operators.
-pub const PARALLELISM: &str = "parallelism.default";
-/// The share of the input that a row problem can affect before the job is unhealthy.
-pub const TOLERATED_SHARE: &str = "table.exec.row-problems.tolerated-share";
-const MAX_PARALLELISM: &str = "pipeline.max-parallelism";
-const CHECKPOINT_INTERVAL: &str = "execution.checkpointing.interval";
-const UNALIGNED: &str = "execution.checkpointing.unaligned.enabled";
-const CHECKPOINT_DIRECTORY: &str = "execution.checkpointing.dir";
 /// Applies if a checkpoint directory is set, but no interval.
 const DEFAULT_CHECKPOINT_INTERVAL_MS: u64 = 10_000;
-/// One failure may be a glitch. A second one in a row ends the attempt, so that the job can move.
-const DEFAULT_TOLERABLE_FAILURES: u32 = 1;
-const TABLE_PARALLELISM: &str = "table.exec.resource.default-parallelism";
-const RESTART_TYPE: &str = "restart-strategy.type";
 /// A strategy without a limit.
 const NO_LIMIT: u32 = u32::MAX;
 /// "Never", for the time after which a delay starts over.
@@ -117,7 +115,7 @@ impl SessionOptions {
         let mut options = self.values.clone();
         let interval_ms = self.checkpoint_interval_ms();
         if interval_ms > 0 {
-            let interval = options.entry(CHECKPOINT_INTERVAL.to_owned());
+            let interval = options.entry(CHECKPOINT_INTERVAL.key.to_owned());
             interval.or_insert_with(|| format!("{interval_ms} ms"));
         }
         options
@@ -125,7 +123,7 @@ impl SessionOptions {
 
     /// The keys whose values differ, without those that only the SQL client reads.
     pub(crate) fn job_differences(&self, other: &Self) -> BTreeSet<String> {
-        let is_of_client = |key: &str| key == "table.dml-sync" || key.starts_with("sql-client.");
+        let is_of_client = |key: &str| key == DML_SYNC.key || key.starts_with("sql-client.");
         let keys = self.values.keys().chain(other.values.keys());
         let differing = keys.filter(|key| !is_of_client(key) && self.get(key) != other.get(key));
         differing.cloned().collect()
@@ -134,7 +132,7 @@ impl SessionOptions {
     /// For a SELECT, which has no output to commit and should report a failure instead of restarting.
     pub(crate) fn without_default_checkpoints(&self) -> Self {
         let mut options = self.clone();
-        let interval = options.values.entry(CHECKPOINT_INTERVAL.to_owned());
+        let interval = options.values.entry(CHECKPOINT_INTERVAL.key.to_owned());
         interval.or_insert_with(|| "0".to_owned());
         options
     }
@@ -142,7 +140,7 @@ impl SessionOptions {
     /// For a SELECT that needs checkpoints. A restart would repeat rows that the client has seen.
     pub(crate) fn without_default_restarts(&self) -> Self {
         let mut options = self.clone();
-        let strategy = options.values.entry(RESTART_TYPE.to_owned());
+        let strategy = options.values.entry(RESTART_STRATEGY.key.to_owned());
         strategy.or_insert_with(|| "none".to_owned());
         options
     }
@@ -151,9 +149,9 @@ impl SessionOptions {
     /// progress in an unbounded job without periodic ones.
     pub(crate) fn for_mixed_job(&self, needs_checkpoints: bool) -> Self {
         let mut options = self.clone();
-        options.values.remove(UNALIGNED);
+        options.values.remove(UNALIGNED_CHECKPOINTS.key);
         if needs_checkpoints && !self.is_batch() {
-            let interval = options.values.entry(CHECKPOINT_INTERVAL.to_owned());
+            let interval = options.values.entry(CHECKPOINT_INTERVAL.key.to_owned());
             interval.or_insert_with(|| format!("{DEFAULT_CHECKPOINT_INTERVAL_MS} ms"));
         }
         options
@@ -162,9 +160,9 @@ impl SessionOptions {
     /// A warning if a setting overrides the `--parallelism` flag, which is 0 if it was not given.
     pub(crate) fn overrides_parallelism(&self, requested: u32) -> Option<String> {
         let parallelism = self.parallelism();
-        let key = match self.get(TABLE_PARALLELISM) {
-            Some(_) => TABLE_PARALLELISM,
-            None => PARALLELISM,
+        let key = match self.get(TABLE_PARALLELISM.key) {
+            Some(_) => TABLE_PARALLELISM.key,
+            None => PARALLELISM.key,
         };
         (requested > 0 && requested != parallelism).then(|| {
             format!(
@@ -176,7 +174,7 @@ impl SessionOptions {
 
     /// A warning if only a JVM option names a time zone. Following it would move the windows of existing jobs.
     pub(crate) fn ignored_jvm_zone(&self) -> Option<String> {
-        if self.get("table.local-time-zone").is_some() {
+        if self.get(TIME_ZONE.key).is_some() {
             return None;
         }
         let mut options = self
@@ -192,7 +190,7 @@ impl SessionOptions {
 
     /// 'table.exec.legacy-cast-behaviour' is 'ENABLED'.
     pub(crate) fn has_legacy_casts(&self) -> bool {
-        self.get("table.exec.legacy-cast-behaviour") == Some("ENABLED")
+        self.value(&LEGACY_CASTS) == "ENABLED"
     }
 
     /// The value as text: set, or default of the session. `None`: Flink's own default holds. Keys are Flink's newest names; an older name
@@ -210,10 +208,8 @@ impl SessionOptions {
 
     /// 'table.exec.resource.default-parallelism', else 'parallelism.default', else 1.
     pub fn parallelism(&self) -> u32 {
-        self.number(TABLE_PARALLELISM)
-            .or_else(|| self.number(PARALLELISM))
-            .unwrap_or(1)
-            .clamp(1, PARALLELISM_MAX)
+        self.value(&TABLE_PARALLELISM)
+            .unwrap_or_else(|| self.value(&PARALLELISM))
     }
 
     /// Number of key groups: 'pipeline.max-parallelism', else 128 or what a larger parallelism needs.
@@ -222,7 +218,7 @@ impl SessionOptions {
     /// If it is below the parallelism.
     pub fn max_parallelism(&self) -> Result<u32> {
         let parallelism = self.parallelism();
-        match self.number(MAX_PARALLELISM) {
+        match self.value(&MAX_PARALLELISM) {
             Some(max) if max < parallelism => Err(SqlError::new(format!(
                 "'{MAX_PARALLELISM}' ({max}) must not be less than the parallelism ({parallelism})"
             ))),
@@ -236,99 +232,75 @@ impl SessionOptions {
 
     /// 'execution.runtime-mode' is 'batch'.
     pub fn is_batch(&self) -> bool {
-        self.get("execution.runtime-mode") == Some("batch")
+        self.value(&RUNTIME_MODE) == "batch"
     }
 
     /// 'pipeline.name'
     pub fn pipeline_name(&self) -> Option<&str> {
-        self.get("pipeline.name")
+        self.get(JOB_NAME.key)
     }
 
     /// 'table.exec.state.ttl' in milliseconds; 0: kept for ever.
     pub fn state_ttl_ms(&self) -> u64 {
-        self.millis("table.exec.state.ttl").unwrap_or(0)
+        self.millis(&STATE_TTL)
     }
 
     /// 'table.local-time-zone', if it is not UTC.
     pub fn time_zone(&self) -> Option<&str> {
-        self.get("table.local-time-zone")
-            .filter(|zone| *zone != "UTC")
+        self.get(TIME_ZONE.key).filter(|zone| *zone != "UTC")
     }
 
-    /// 'table.exec.source.idle-timeout' in milliseconds; 0: never idle.
-    pub fn idle_timeout_ms(&self) -> u64 {
-        self.millis("table.exec.source.idle-timeout").unwrap_or(0)
+    /// The value of a setting, or its default.
+    pub fn value<T: Value>(&self, setting: &Setting<T>) -> T {
+        setting.get(&self.values)
     }
 
-    /// 'pipeline.auto-watermark-interval' in milliseconds.
-    pub fn watermark_interval_ms(&self) -> u64 {
-        self.millis("pipeline.auto-watermark-interval")
-            .unwrap_or(200)
+    /// In milliseconds.
+    pub fn millis(&self, setting: &Setting<Duration>) -> u64 {
+        millis(self.value(setting))
     }
 
-    /// A setting that is 'true' or 'false'.
-    pub fn flag(&self, key: &str, default: bool) -> bool {
-        self.get(key).map_or(default, |value| value == "true")
-    }
-
-    /// A duration in milliseconds, if it is set.
-    pub fn millis(&self, key: &str) -> Option<u64> {
-        self.get(key)
-            .and_then(|value| parse_duration_ms(value).ok())
-    }
-
-    fn number(&self, key: &str) -> Option<u32> {
-        self.get(key).and_then(|value| value.parse().ok())
-    }
-
-    fn text(&self, key: &str) -> String {
-        self.get(key).unwrap_or_default().to_owned()
+    /// In milliseconds, if it is set.
+    pub fn optional_millis(&self, setting: &Setting<Option<Duration>>) -> Option<u64> {
+        self.value(setting).map(millis)
     }
 
     /// 0: no periodic checkpoints.
     fn checkpoint_interval_ms(&self) -> u64 {
-        let has_directory = !self.text(CHECKPOINT_DIRECTORY).is_empty();
-        let default = match has_directory && !self.is_batch() {
-            true => DEFAULT_CHECKPOINT_INTERVAL_MS,
-            false => 0,
+        let has_directory = self
+            .value(&CHECKPOINT_DIRECTORY)
+            .is_some_and(|directory| !directory.is_empty());
+        let default = if has_directory && !self.is_batch() {
+            DEFAULT_CHECKPOINT_INTERVAL_MS
+        } else {
+            0
         };
-        self.millis(CHECKPOINT_INTERVAL).unwrap_or(default)
+        self.optional_millis(&CHECKPOINT_INTERVAL)
+            .unwrap_or(default)
     }
 
     /// The job's checkpoints.
     pub fn checkpoint(&self) -> CheckpointConfig {
-        let tolerable = self.number("execution.checkpointing.tolerable-failed-checkpoints");
         CheckpointConfig {
             interval_ms: self.checkpoint_interval_ms(),
-            timeout_ms: self
-                .millis("execution.checkpointing.timeout")
-                .unwrap_or(600_000),
-            min_pause_ms: self
-                .millis("execution.checkpointing.min-pause")
-                .unwrap_or(0),
-            retained: self
-                .number("execution.checkpointing.num-retained")
-                .unwrap_or(1)
-                .max(1),
-            directory: self.text(CHECKPOINT_DIRECTORY),
-            savepoint_directory: self.text("execution.checkpointing.savepoint-dir"),
+            timeout_ms: self.millis(&CHECKPOINT_TIMEOUT),
+            min_pause_ms: self.millis(&CHECKPOINT_MIN_PAUSE),
+            retained: self.value(&RETAINED_CHECKPOINTS),
+            directory: self.value(&CHECKPOINT_DIRECTORY).unwrap_or_default(),
+            savepoint_directory: self.value(&SAVEPOINT_DIRECTORY).unwrap_or_default(),
             // Flink counts the tolerated failures, the graph the first one that is not.
-            tolerable_failures: tolerable
-                .unwrap_or(DEFAULT_TOLERABLE_FAILURES)
-                .saturating_add(1),
-            unaligned: self.flag(UNALIGNED, false),
-            aligned_timeout_ms: self
-                .millis("execution.checkpointing.aligned-checkpoint-timeout")
-                .unwrap_or(0),
+            tolerable_failures: self.value(&TOLERABLE_FAILED_CHECKPOINTS).saturating_add(1),
+            unaligned: self.value(&UNALIGNED_CHECKPOINTS),
+            aligned_timeout_ms: self.millis(&ALIGNED_CHECKPOINT_TIMEOUT),
             retention: self.checkpoint_retention().into(),
         }
     }
 
     /// Flink's default is the last of the values; here a job that has failed keeps its checkpoints unless it is told not to.
     fn checkpoint_retention(&self) -> CheckpointRetention {
-        match self.get("execution.checkpointing.externalized-checkpoint-retention") {
-            Some("RETAIN_ON_CANCELLATION") => CheckpointRetention::OnCancellation,
-            Some("NO_EXTERNALIZED_CHECKPOINTS") => CheckpointRetention::Never,
+        match self.value(&CHECKPOINT_RETENTION).as_str() {
+            "RETAIN_ON_CANCELLATION" => CheckpointRetention::OnCancellation,
+            "NO_EXTERNALIZED_CHECKPOINTS" => CheckpointRetention::Never,
             _ => CheckpointRetention::Unspecified,
         }
     }
@@ -339,23 +311,21 @@ impl SessionOptions {
     /// # Errors
     /// If the number of key groups is refused.
     pub fn adaptive(&self) -> Result<Option<AdaptiveScheduler>> {
-        let reactive = self.get("scheduler-mode").is_some();
-        if !reactive && self.get("jobmanager.scheduler") != Some("adaptive") {
+        let reactive = self.get(SCHEDULER_MODE.key).is_some();
+        if !reactive && self.get(SCHEDULER.key) != Some("adaptive") {
             return Ok(None);
         }
-        let millis = |name: &str, default: u64| {
-            let key = format!("jobmanager.adaptive-scheduler.{name}");
-            self.millis(&key).unwrap_or(default)
-        };
         let wait = if reactive { 0 } else { 10_000 };
         Ok(Some(AdaptiveScheduler {
             upper_bound: match reactive {
                 true => self.max_parallelism()?.min(PARALLELISM_MAX),
                 false => self.parallelism(),
             },
-            submission_stabilization_ms: millis("submission.resource-stabilization-timeout", wait),
-            executing_stabilization_ms: millis("executing.resource-stabilization-timeout", 60_000),
-            cooldown_ms: millis("executing.cooldown-after-rescaling", 30_000),
+            submission_stabilization_ms: self
+                .optional_millis(&SUBMISSION_STABILIZATION)
+                .unwrap_or(wait),
+            executing_stabilization_ms: self.millis(&EXECUTING_STABILIZATION),
+            cooldown_ms: self.millis(&RESCALE_COOLDOWN),
         }))
     }
 
@@ -367,7 +337,7 @@ impl SessionOptions {
         } else {
             "none"
         };
-        match self.get(RESTART_TYPE).unwrap_or(default) {
+        match self.get(RESTART_STRATEGY.key).unwrap_or(default) {
             "exponential-delay" => self.exponential_delay(),
             "fixed-delay" => self.fixed_delay(),
             "failure-rate" => self.failure_rate(),
@@ -380,56 +350,46 @@ impl SessionOptions {
     }
 
     fn exponential_delay(&self) -> RestartStrategy {
-        let key = |name: &str| format!("restart-strategy.exponential-delay.{name}");
-        let float = |name: &str, default: f64| {
-            let value = self.get(&key(name)).and_then(|value| value.parse().ok());
-            value.unwrap_or(default)
-        };
         RestartStrategy {
-            initial_backoff_ms: self.millis(&key("initial-backoff")).unwrap_or(1000),
-            max_backoff_ms: self.millis(&key("max-backoff")).unwrap_or(60_000),
-            multiplier: float("backoff-multiplier", 1.5),
-            reset_after_ms: self
-                .millis(&key("reset-backoff-threshold"))
-                .unwrap_or(3_600_000),
-            max_attempts: self
-                .number(&key("attempts-before-reset-backoff"))
-                .unwrap_or(NO_LIMIT),
-            jitter: float("jitter-factor", 0.1),
+            initial_backoff_ms: self.millis(&INITIAL_BACKOFF),
+            max_backoff_ms: self.millis(&MAX_BACKOFF),
+            multiplier: self.value(&BACKOFF_MULTIPLIER),
+            reset_after_ms: self.millis(&RESET_BACKOFF_THRESHOLD),
+            max_attempts: self.value(&ATTEMPTS_BEFORE_RESET).unwrap_or(NO_LIMIT),
+            jitter: self.value(&JITTER_FACTOR),
             ..RestartStrategy::default()
         }
     }
 
     fn fixed_delay(&self) -> RestartStrategy {
-        let delay = self
-            .millis("restart-strategy.fixed-delay.delay")
-            .unwrap_or(1000);
+        let delay = self.millis(&FIXED_DELAY);
         RestartStrategy {
             initial_backoff_ms: delay,
             max_backoff_ms: delay,
             multiplier: 1.0,
             reset_after_ms: TEN_YEARS_MS,
-            max_attempts: self
-                .number("restart-strategy.fixed-delay.attempts")
-                .unwrap_or(1),
+            max_attempts: self.value(&FIXED_DELAY_ATTEMPTS),
             ..RestartStrategy::default()
         }
     }
 
     fn failure_rate(&self) -> RestartStrategy {
-        let key = |name: &str| format!("restart-strategy.failure-rate.{name}");
-        let delay = self.millis(&key("delay")).unwrap_or(1000);
+        let delay = self.millis(&FAILURE_RATE_DELAY);
         RestartStrategy {
             initial_backoff_ms: delay,
             max_backoff_ms: delay,
             multiplier: 1.0,
             reset_after_ms: TEN_YEARS_MS,
             max_attempts: NO_LIMIT,
-            max_failures_per_interval: self.number(&key("max-failures-per-interval")).unwrap_or(1),
-            failure_interval_ms: self.millis(&key("failure-rate-interval")).unwrap_or(60_000),
+            max_failures_per_interval: self.value(&MAX_FAILURES_PER_INTERVAL),
+            failure_interval_ms: self.millis(&FAILURE_RATE_INTERVAL),
             ..RestartStrategy::default()
         }
     }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
@@ -446,15 +406,15 @@ mod tests {
 
     #[test]
     fn reset_goes_back_to_the_sessions_defaults() {
-        let defaults = [(PARALLELISM.to_owned(), "3".to_owned())].into();
+        let defaults = [(PARALLELISM.key.to_owned(), "3".to_owned())].into();
         let mut options = SessionOptions::with_defaults(&defaults).unwrap();
-        options.set(PARALLELISM, "8").unwrap();
+        options.set(PARALLELISM.key, "8").unwrap();
         options.set("pipeline.name", "x").unwrap();
         assert_eq!(
             (options.parallelism(), options.pipeline_name()),
             (8, Some("x"))
         );
-        options.reset(PARALLELISM).unwrap();
+        options.reset(PARALLELISM.key).unwrap();
         options.reset("pipeline.name").unwrap();
         assert_eq!((options.parallelism(), options.pipeline_name()), (3, None));
     }
@@ -474,12 +434,16 @@ mod tests {
     #[test]
     fn without_checkpoints_nothing_is_restarted() {
         assert_eq!(options(&[]).restart().max_attempts, 0);
-        let restart = options(&[(CHECKPOINT_INTERVAL, "10 s")]).restart();
+        let restart = options(&[(CHECKPOINT_INTERVAL.key, "10 s")]).restart();
         assert_eq!(
             (restart.max_attempts, restart.initial_backoff_ms),
             (NO_LIMIT, 1000)
         );
-        let restart = options(&[(CHECKPOINT_INTERVAL, "10 s"), (RESTART_TYPE, "none")]).restart();
+        let restart = options(&[
+            (CHECKPOINT_INTERVAL.key, "10 s"),
+            (RESTART_STRATEGY.key, "none"),
+        ])
+        .restart();
         assert_eq!(restart.max_attempts, 0);
     }
 
@@ -489,14 +453,14 @@ mod tests {
             let restarts = options.restart().max_attempts > 0;
             (options.checkpoint().interval_ms, restarts)
         };
-        let directory = (CHECKPOINT_DIRECTORY, "s3://b/c");
+        let directory = (CHECKPOINT_DIRECTORY.key, "s3://b/c");
         assert_eq!(of(options(&[directory])), (10_000, true));
         assert_eq!(
-            options(&[directory]).of_job()[CHECKPOINT_INTERVAL],
+            options(&[directory]).of_job()[CHECKPOINT_INTERVAL.key],
             "10000 ms"
         );
         for off in [
-            (CHECKPOINT_INTERVAL, "0"),
+            (CHECKPOINT_INTERVAL.key, "0"),
             ("execution.runtime-mode", "batch"),
         ] {
             assert_eq!(of(options(&[directory, off])), (0, false));
@@ -518,7 +482,7 @@ mod tests {
         let rate = of(&[("restart-strategy", "failurerate")]);
         assert_eq!(rate, ((1, 60_000), 1000, NO_LIMIT));
         let rate = of(&[
-            (RESTART_TYPE, "failure-rate"),
+            (RESTART_STRATEGY.key, "failure-rate"),
             (
                 "restart-strategy.failure-rate.max-failures-per-interval",
                 "3",
@@ -550,9 +514,9 @@ mod tests {
     #[test]
     fn the_parallelism_follows_the_slots_if_it_is_told_to() {
         let of = |settings: &[(&str, &str)]| options(settings).adaptive().unwrap();
-        assert_eq!(of(&[(PARALLELISM, "4")]), None);
+        assert_eq!(of(&[(PARALLELISM.key, "4")]), None);
         assert_eq!(of(&[("jobmanager.scheduler", "DEFAULT")]), None);
-        let adaptive = of(&[(PARALLELISM, "4"), ("jobmanager.scheduler", "Adaptive")]).unwrap();
+        let adaptive = of(&[(PARALLELISM.key, "4"), ("jobmanager.scheduler", "Adaptive")]).unwrap();
         let expected = AdaptiveScheduler {
             upper_bound: 4,
             submission_stabilization_ms: 10_000,
@@ -561,7 +525,7 @@ mod tests {
         };
         assert_eq!(adaptive, expected);
         let reactive = of(&[
-            (PARALLELISM, "4"),
+            (PARALLELISM.key, "4"),
             ("scheduler-mode", "REACTIVE"),
             ("jobmanager.adaptive-scheduler.scaling-interval.min", "5 s"),
         ]);
@@ -620,10 +584,12 @@ mod tests {
     fn key_groups_grow_with_the_parallelism() {
         assert_eq!(options(&[]).max_parallelism().unwrap(), 128);
         assert_eq!(
-            options(&[(PARALLELISM, "100")]).max_parallelism().unwrap(),
+            options(&[(PARALLELISM.key, "100")])
+                .max_parallelism()
+                .unwrap(),
             256
         );
-        let small = options(&[(PARALLELISM, "4"), (MAX_PARALLELISM, "2")]);
+        let small = options(&[(PARALLELISM.key, "4"), (MAX_PARALLELISM.key, "2")]);
         assert!(small.max_parallelism().is_err());
     }
 }

@@ -11,6 +11,9 @@ mod tests;
 
 use std::fmt::Debug;
 
+use weir_common::settings::{
+    PYTHON_ARCHIVES, PYTHON_CLIENT_EXECUTABLE, PYTHON_EXECUTABLE, PYTHON_FILES, PYTHON_REQUIREMENTS,
+};
 use weir_proto::v1::{self, python_function::Code};
 
 use crate::error::{Result, SqlError};
@@ -43,15 +46,18 @@ impl PythonSettings {
     pub fn of(options: &SessionOptions) -> Self {
         let text = |text: &str| Some(text.trim().to_owned()).filter(|text| !text.is_empty());
         let get = |key: &str| options.get(key).unwrap_or_default();
-        let requirements = get("python.requirements");
+        let requirements = get(PYTHON_REQUIREMENTS.key);
         let (requirements, cache) = requirements.split_once('#').unwrap_or((requirements, ""));
         Self {
-            files: get("python.files").split(',').filter_map(text).collect(),
-            archives: get("python.archives").split(',').filter_map(text).collect(),
+            files: get(PYTHON_FILES.key).split(',').filter_map(text).collect(),
+            archives: get(PYTHON_ARCHIVES.key)
+                .split(',')
+                .filter_map(text)
+                .collect(),
             requirements: text(requirements),
             requirements_cache: text(cache),
-            executable: text(get("python.executable")),
-            client_executable: text(get("python.client.executable")),
+            executable: text(get(PYTHON_EXECUTABLE.key)),
+            client_executable: text(get(PYTHON_CLIENT_EXECUTABLE.key)),
         }
     }
 

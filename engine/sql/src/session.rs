@@ -11,13 +11,14 @@ use std::collections::BTreeMap;
 
 use sqlparser::tokenizer::Location;
 use weir_common::local_paths::LocalPaths;
+use weir_common::settings::{FORCE_RECOMPILE, PARALLELISM};
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1::{CatalogChange, JobGraph};
 
 use crate::budget::{self, Budget};
 use crate::catalog::{Catalog, Path, Relation, SharedCatalog};
 use crate::error::{Result, SqlError};
-use crate::options::{PARALLELISM, SessionOptions, unknown_key};
+use crate::options::{SessionOptions, unknown_key};
 use crate::plan::{self, PlannedQuery};
 use crate::statement::{CompilePlan, Insert, JobStatement, PlanFile, Spanned, Statement};
 use crate::{ctas, graph_tables, iceberg, plan_file, show, spaces, stack};
@@ -118,7 +119,7 @@ impl Session {
         let mut options = defaults.options;
         if defaults.default_parallelism > 0 {
             options
-                .entry(PARALLELISM.to_owned())
+                .entry(PARALLELISM.key.to_owned())
                 .or_insert_with(|| defaults.default_parallelism.to_string());
         }
         Ok(Self {
@@ -419,7 +420,7 @@ impl Session {
     fn compile_plan(&self, compile: &CompilePlan) -> Result<StatementResult> {
         let file = &compile.file;
         let exists = plan_file::path(file)?.exists();
-        if exists && !self.options.flag("table.plan.force-recompile", false) {
+        if exists && !self.options.value(&FORCE_RECOMPILE) {
             if compile.execute {
                 return self.execute_plan(file);
             }

@@ -13,13 +13,15 @@ use weir_common::config::S3Config;
 use weir_common::ids::JobId;
 use weir_common::limits;
 use weir_common::problem::Problem;
+use weir_common::settings::{
+    CLAIM_MODE, Declaration, IGNORE_UNCLAIMED_STATE, PROFILE, RESTORE_PATH,
+};
 use weir_edits::judge;
 use weir_job::rescale::Rescale;
 use weir_job::{hosted, validate};
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::submit_job_request::Program;
-use weir_session::jobs::PROFILE_SETTING;
 use weir_snapshot::Store;
 use weir_sql::java::{needs_flink, script_setting, stay_hosted};
 use weir_sql::{Environment, SessionDefaults, guarantee};
@@ -164,18 +166,18 @@ impl Recovery {
 
     /// The script's settings count where the request says nothing.
     fn complete(&mut self, graphs: &[v1::JobGraph]) {
-        let option = |key: &str| {
-            let key = format!("execution.state-recovery.{key}");
-            let mut set = graphs.iter().filter_map(|graph| graph.options.get(&key));
-            set.next().map(String::as_str)
-        };
+        let option =
+            |setting: &Declaration| graphs.iter().find_map(|graph| setting.text(&graph.options));
         if self.path.is_empty() {
             let flink = graphs.iter().find_map(hosted::flink_savepoint);
-            self.path = flink.or(option("path")).unwrap_or_default().to_owned();
+            self.path = flink
+                .or(option(&RESTORE_PATH))
+                .unwrap_or_default()
+                .to_owned();
         }
-        self.allow_non_restored_state |= option("ignore-unclaimed-state") == Some("true");
+        self.allow_non_restored_state |= option(&IGNORE_UNCLAIMED_STATE) == Some("true");
         if self.claim_mode == v1::ClaimMode::Unspecified {
-            self.claim_mode = match option("claim-mode") {
+            self.claim_mode = match option(&CLAIM_MODE) {
                 Some("CLAIM") => v1::ClaimMode::Claim,
                 _ => v1::ClaimMode::NoClaim,
             };
@@ -257,7 +259,7 @@ async fn graphs(
             };
             let (text, settings) = (script.clone(), defaults.clone());
             let find_profile =
-                move |_| Ok(script_setting(&text, &settings, PROFILE_SETTING).unwrap_or_default());
+                move |_| Ok(script_setting(&text, &settings, PROFILE.key).unwrap_or_default());
             let profile: String =
                 plan_in_background(leader, &caller.profiles, find_profile).await?;
             let java = Java::of_caller(leader, caller, &profile, java);

@@ -11,6 +11,7 @@ use prost::Message as _;
 use tonic::Status;
 use weir_application::reconcile::RecordExt as _;
 use weir_common::config::{Config, S3Config};
+use weir_common::settings::CHECKPOINT_DIRECTORY;
 use weir_job::artifacts::sha256;
 use weir_proto::v1;
 use weir_snapshot::{SnapshotError, Store};
@@ -19,8 +20,6 @@ use crate::cluster::leadership::Leadership;
 
 /// Shorter than the time for which clients wait for a deployment.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
-const CHECKPOINT_DIRECTORY_KEYS: [&str; 2] =
-    ["execution.checkpointing.dir", "state.checkpoints.dir"];
 
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
@@ -64,9 +63,7 @@ impl From<StorageError> for Status {
 
 /// The storage that the configuration names.
 pub fn configured_root(config: &Config) -> Option<String> {
-    let checkpoints = CHECKPOINT_DIRECTORY_KEYS
-        .iter()
-        .find_map(|key| config.job_defaults.get(*key));
+    let checkpoints = CHECKPOINT_DIRECTORY.text(&config.job_defaults);
     let beside = checkpoints
         .filter(|directory| !directory.is_empty())
         .map(|directory| format!("{}/applications", directory.trim_end_matches('/')));

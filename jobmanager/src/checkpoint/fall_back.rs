@@ -3,19 +3,16 @@
 //! Sinks may commit a restore point as soon as the log has it, so skipping one can repeat committed
 //! output. A job with exactly-once sinks does that only if [`ALLOW_FALLBACK`] is set.
 
+use weir_common::settings::ALLOW_FALLBACK;
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 use weir_sql::guarantee::exactly_once_sinks;
 
-/// The job setting that permits or forbids restoring anything but the latest restore point.
-pub const ALLOW_FALLBACK: &str = "execution.state-recovery.allow-fallback";
-
 /// Whether the job may write output again that is already committed.
 pub fn allows_fallback(graph: &v1::JobGraph, commits_output: bool) -> bool {
-    match graph.options.get(ALLOW_FALLBACK) {
-        Some(value) => value.eq_ignore_ascii_case("true"),
-        None => !commits_output,
-    }
+    ALLOW_FALLBACK
+        .get(&graph.options)
+        .unwrap_or(!commits_output)
 }
 
 /// What is to be done next.

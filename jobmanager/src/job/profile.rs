@@ -4,10 +4,10 @@
 use tonic::Status;
 use weir_common::config::{DEFAULT_PROFILE, ProfileConfig, ProfileGrant};
 use weir_common::local_paths::{LocalPaths, is_within};
+use weir_common::settings::PROFILE;
 use weir_common::storage_layout;
 use weir_connectors_api::LocalPath;
 use weir_proto::v1;
-use weir_session::jobs::PROFILE_SETTING;
 
 use crate::application::storage::{self, StorageError};
 use crate::cluster::leadership::Leadership;
@@ -120,11 +120,11 @@ impl<'a> Profile<'a> {
         if graph.has_user_code() {
             self.check_user_code()?;
         }
-        if let Some(named) = graph.options.get(PROFILE_SETTING)
+        if let Some(named) = graph.options.get(PROFILE.key)
             && self.leader.config.profiles.effective(named) != self.name
         {
             return Err(Status::invalid_argument(format!(
-                "'{PROFILE_SETTING}' is '{named}', but an application selects its profile with the field 'profile'"
+                "'{PROFILE}' is '{named}', but an application selects its profile with the field 'profile'"
             )));
         }
         let slots = graph.vertices.iter().map(|vertex| vertex.parallelism).max();
@@ -199,7 +199,7 @@ fn advised(profile: &str, status: Status) -> Status {
         return status;
     }
     let advice = format!(
-        "select a profile with an application's field 'profile', or a job's setting '{PROFILE_SETTING}'"
+        "select a profile with an application's field 'profile', or a job's setting '{PROFILE}'"
     );
     Status::new(status.code(), format!("{}\n{advice}", status.message()))
 }

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use weir_common::settings::ALLOW_FALLBACK;
 use weir_jobmanager::checkpoint::coordinator::{Coordinator, Settings};
-use weir_jobmanager::checkpoint::fall_back::ALLOW_FALLBACK;
 use weir_jobmanager::checkpoint::storage::base_of;
 use weir_jobmanager::meta::{MetaState, Outcome, command};
 use weir_proto::v1;
@@ -211,7 +211,7 @@ impl World {
                 ..Default::default()
             }),
             options: [(
-                ALLOW_FALLBACK.to_owned(),
+                ALLOW_FALLBACK.key.to_owned(),
                 submission.allow_fallback.to_string(),
             )]
             .into(),

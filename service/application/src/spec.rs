@@ -20,8 +20,5 @@ pub use defaults::{
 pub use error::SpecError;
 pub use file::{ApplicationFile, Autoscaling, Checkpoints, Isolation, Snapshots};
 pub(crate) use validate::DESCRIPTION_MAX;
-pub use validate::{
-    CHECKPOINT_INTERVAL_SETTING, MIN_PAUSE_SETTING, NAME_MAX, PARALLELISM_SETTING, check_name,
-    check_snapshot_name, program_kind, validate,
-};
+pub use validate::{NAME_MAX, check_name, check_snapshot_name, program_kind, validate};
 pub use workers::worker_fields;

@@ -2,13 +2,14 @@
 //! does the rest on the cluster. A front end renders the [`Outcome`].
 
 use weir_common::problem::Problem;
+use weir_common::settings::{DML_SYNC, SAVEPOINT_DIRECTORY};
 use weir_connectors_api::ConnectorRegistry;
 use weir_expr::Zone;
 use weir_sql::{JobStatement, PlannedQuery, Session, Spanned, SqlError, StatementResult};
 
 use crate::catalog::CatalogCopy;
 use crate::cluster::{Cluster, SubmittedJob};
-use crate::jobs::{self, DML_SYNC, SAVEPOINT_DIRECTORY};
+use crate::jobs::{self};
 use crate::preview::{self, Preview};
 
 /// Why a statement could not be planned.
@@ -77,12 +78,12 @@ impl Planned {
         let warnings = session.take_warnings();
         let options = session.options();
         let zone = options.time_zone().and_then(Zone::parse);
-        let savepoint_directory = options.get(SAVEPOINT_DIRECTORY).unwrap_or_default();
+        let savepoint_directory = options.get(SAVEPOINT_DIRECTORY.key).unwrap_or_default();
         Self {
             result,
             warnings,
             zone: zone.unwrap_or(Zone::Utc),
-            waits_for_job: options.get(DML_SYNC).map(|_| options.flag(DML_SYNC, false)),
+            waits_for_job: options.value(&DML_SYNC),
             savepoint_directory: savepoint_directory.to_owned(),
         }
     }

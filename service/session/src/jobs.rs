@@ -10,13 +10,6 @@ use weir_proto::v1::{JobState, JobSummary};
 pub const POLL_MIN: Duration = Duration::from_millis(10);
 pub const POLL_MAX: Duration = Duration::from_millis(250);
 
-/// Makes an INSERT wait for its job.
-pub const DML_SYNC: &str = "table.dml-sync";
-/// Selects the profile of a plain job.
-pub const PROFILE_SETTING: &str = "execution.profile";
-/// Where STOP JOB WITH SAVEPOINT writes.
-pub const SAVEPOINT_DIRECTORY: &str = "execution.checkpointing.savepoint-dir";
-
 /// Of SHOW JOBS and DESCRIBE JOB.
 pub const COLUMNS: &[&str] = &["job id", "job name", "status", "start time"];
 

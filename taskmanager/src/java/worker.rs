@@ -4,15 +4,16 @@ use std::io;
 
 use tempfile::{NamedTempFile, TempDir};
 use weir_common::job_memory::Need;
-use weir_common::units::parse_bytes;
-use weir_common::worker_settings::{JVM_OPTIONS, WorkerSettings};
+use weir_common::settings::JAVA_WORKER_HEAP;
+use weir_common::settings::JVM_OPTIONS;
+use weir_common::worker_settings::WorkerSettings;
 use weir_dataflow::{Error, OpenContext, Result};
 use weir_flink::{LogProgress, Runtime};
 use weir_proto::v1;
 
 use super::jars::{self, ClassPath};
 use super::launcher::{JvmSpec, not_started};
-use crate::user_code::function::{Diagnosis, FunctionHost, Language, Program, limit};
+use crate::user_code::function::{Diagnosis, FunctionHost, Language, Program};
 
 const MAIN_CLASS: &str = "weir.host.function.Worker";
 const MIN_HEAP_BYTES: u64 = 32 << 20;
@@ -70,15 +71,13 @@ fn environment(host: &FunctionHost<'_>, context: &OpenContext) -> Result<v1::Jav
 
 fn heap_bytes(graph: &v1::JobGraph, configured_bytes: u64) -> Result<u64> {
     let stated = Need::of(graph).stated_function_heap_bytes();
-    let (key, default) = (
-        Language::Java.memory_setting(),
-        configured_bytes.max(stated.unwrap_or(0)),
-    );
-    let bytes =
-        limit(&graph.options, key, parse_bytes, default)?.filter(|bytes| *bytes >= MIN_HEAP_BYTES);
+    let bytes = JAVA_WORKER_HEAP
+        .get(&graph.options)
+        .unwrap_or(configured_bytes.max(stated.unwrap_or(0)));
+    let bytes = Some(bytes).filter(|bytes| *bytes >= MIN_HEAP_BYTES);
     bytes.ok_or_else(|| {
         Error::Config(format!(
-            "'{key}' must be at least {} mb",
+            "'{JAVA_WORKER_HEAP}' must be at least {} mb",
             MIN_HEAP_BYTES >> 20
         ))
     })

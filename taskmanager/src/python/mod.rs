@@ -3,16 +3,15 @@
 mod code;
 pub(crate) mod interpreter;
 
-use weir_common::units::parse_bytes;
+use weir_common::settings::PYTHON_WORKER_MEMORY;
 use weir_common::worker_settings::WorkerSettings;
 use weir_dataflow::{Error, OpenContext, Result};
 use weir_operators::python::BoundCall;
 use weir_proto::v1::python_function::Code;
 
-use crate::user_code::function::{FunctionHost, Language, Program, limit};
+use crate::user_code::function::{FunctionHost, Language, Program};
 pub use interpreter::PythonOptions;
 
-const DEFAULT_MEMORY_BYTES: u64 = 2 << 30;
 const LOG_LEVEL_VARIABLE: &str = "PYTHON_WORKER_LOG_LEVEL";
 
 /// Makes the job's code available on this machine. Blocks.
@@ -44,18 +43,16 @@ pub fn program(
     let settings = WorkerSettings::of(&context.job_options);
     let mut command = interpreter.worker_command(local.requirements.as_deref())?;
     command.env(LOG_LEVEL_VARIABLE, settings.log_level.unwrap_or("INFO"));
-    let default_bytes = DEFAULT_MEMORY_BYTES.max(settings.slot_bytes.unwrap_or(0));
+    let mut memory_bytes = PYTHON_WORKER_MEMORY.get(&context.job_options);
+    if PYTHON_WORKER_MEMORY.text(&context.job_options).is_none() {
+        memory_bytes = memory_bytes.max(settings.slot_bytes.unwrap_or(0));
+    }
     Ok(Program {
         language: Language::Python,
         command,
         paths: local.paths,
         pickles,
-        memory_bytes: limit(
-            &context.job_options,
-            Language::Python.memory_setting(),
-            parse_bytes,
-            default_bytes,
-        )?,
+        memory_bytes: Some(memory_bytes).filter(|bytes| *bytes > 0),
         diagnosis: Box::new(interpreter),
     })
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::unistd::Pid;
 use parking_lot::Mutex;
 use weir_common::job_memory::{Need, Offer, planning_bytes};
-use weir_common::worker_settings::MEMORY;
+use weir_common::settings::MEMORY_PER_SLOT;
 
 const ADMISSION_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -23,7 +23,7 @@ impl std::fmt::Display for Overdraft {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let remedy = if self.used_bytes > self.granted_bytes {
             format!(
-                "reduce their memory use, or raise the application's 'memory' (the setting '{MEMORY}') or the limit"
+                "reduce their memory use, or raise the application's 'memory' (the setting '{MEMORY_PER_SLOT}') or the limit"
             )
         } else {
             "other processes or files in memory took the rest, so raise the limit".to_owned()

@@ -4,7 +4,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use nix::sys::signal::Signal;
-use weir_common::worker_settings::MEMORY;
+use weir_common::settings::MEMORY_PER_SLOT;
 
 use super::sizing::CRASH_REPORT;
 use crate::user_code::Overdraft;
@@ -63,7 +63,7 @@ impl Cause {
         if let Some(detail) = line.strip_prefix(OUT_OF_MEMORY) {
             let message = format!(
                 "java.lang.OutOfMemoryError{detail} (the heap limit is {} MiB); reduce the \
-                 program's memory use, or raise the application's 'memory' (the setting '{MEMORY}') \
+                 program's memory use, or raise the application's 'memory' (the setting '{MEMORY_PER_SLOT}') \
                  or worker.min_heap_bytes, which also applies to main()",
                 heap_bytes >> 20
             );

@@ -9,6 +9,7 @@ use clap::Args;
 use clap::ValueHint::FilePath;
 use serde_json::json;
 use weir_common::config::Config;
+use weir_common::settings::TIME_ZONE;
 use weir_expr::Zone;
 use weir_session::executor::Table;
 use weir_trial::{SinkTable, Sinks, Style};
@@ -61,7 +62,7 @@ pub async fn run(config: &Config, args: PreviewArgs) -> anyhow::Result<()> {
         ..Overrides::default()
     };
     let LocalPreview { plan, _java } = plan_preview(config, &args.file, overrides).await?;
-    let zone = plan.graph.options.get("table.local-time-zone");
+    let zone = plan.graph.options.get(TIME_ZONE.key);
     let style = match args.format {
         OutputFormat::Text => {
             Style::Text(zone.and_then(|name| Zone::parse(name)).unwrap_or(Zone::Utc))

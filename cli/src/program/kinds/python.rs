@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, bail, ensure};
+use weir_common::settings::{PYTHON_ARCHIVES, PYTHON_CLIENT_EXECUTABLE, PYTHON_FILES};
 use weir_flink::Package;
 
 use super::{Entry, Preparation, property_groups};
@@ -11,11 +12,10 @@ use super::{Entry, Preparation, property_groups};
 const MAIN_CLASS: &str = "weir.host.python.PythonMain";
 /// MSF's property group that names the files of a zip.
 const RUN_OPTIONS: &str = "kinesis.analytics.flink.run.options";
-const CLIENT_EXECUTABLE: &str = "python.client.executable";
 /// Flink's settings, and the run options that add to them.
 const PATH_LISTS: [(&str, &str); 2] = [
-    ("python.files", "pyFiles"),
-    ("python.archives", "pyArchives"),
+    (PYTHON_FILES.key, "pyFiles"),
+    (PYTHON_ARCHIVES.key, "pyArchives"),
 ];
 const PYTHON_PATH: &str = "python.pythonpath";
 /// `SiteDirectory.java` fills it, and knows it by this name.
@@ -39,10 +39,10 @@ pub fn entry(preparation: &Preparation<'_>) -> anyhow::Result<Entry> {
             settings.insert(key.to_owned(), paths.join(","));
         }
     }
-    if !program.settings.contains_key(CLIENT_EXECUTABLE) {
+    if !program.settings.contains_key(PYTHON_CLIENT_EXECUTABLE.key) {
         let found = crate::flink::pyflink(preparation.config, preparation.line);
         let interpreter = tokio::runtime::Handle::current().block_on(found)?;
-        settings.insert(CLIENT_EXECUTABLE.to_owned(), text(&interpreter));
+        settings.insert(PYTHON_CLIENT_EXECUTABLE.key.to_owned(), text(&interpreter));
     }
     let site = preparation.scratch.join(SITE_DIRECTORY);
     std::fs::create_dir_all(&site)?;

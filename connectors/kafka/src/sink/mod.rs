@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use bytes::Bytes;
 use crossbeam_channel::{Receiver, bounded};
 use parking_lot::Mutex;
+use weir_common::settings::CHECKPOINT_INTERVAL;
 use weir_connectors_api::{Established, OptionReader, SinkContext};
 use weir_connectors_support::io_thread::Worker;
 use weir_dataflow::row_problems::{ProblemKind, Reporter};
@@ -142,13 +143,13 @@ fn committer(
 
 /// A transaction is open from one checkpoint to the next: none would ever be committed.
 fn check_interval(options: &SinkOptions, context: &SinkContext) -> Result<()> {
-    const INTERVAL: &str = "execution.checkpointing.interval";
-    let interval = OptionReader::new("kafka", &context.job_options).duration(INTERVAL)?;
+    let interval =
+        OptionReader::new("kafka", &context.job_options).duration(CHECKPOINT_INTERVAL.key)?;
     let timeout = options.transaction_timeout;
     match interval.filter(|interval| *interval >= timeout) {
         None => Ok(()),
         Some(interval) => Err(Error::Config(format!(
-            "connector 'kafka': '{INTERVAL}' is {interval:?}, but transactions time out after \
+            "connector 'kafka': '{CHECKPOINT_INTERVAL}' is {interval:?}, but transactions time out after \
              {timeout:?}: set 'properties.transaction.timeout.ms' to more than the checkpoint \
              interval plus the longest expected outage"
         ))),

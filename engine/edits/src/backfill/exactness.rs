@@ -1,5 +1,6 @@
 //! Which operators give the same results when they process their input a second time.
 
+use weir_common::settings::ALLOWANCES;
 use weir_connectors_api::ConnectorRegistry;
 use weir_connectors_api::replay::Replayable;
 use weir_dataflow::schema::decode_schema;
@@ -263,7 +264,7 @@ pub fn contents_after_edit(
     let mut strict = graph.clone();
     strict
         .options
-        .retain(|key, _| !key.starts_with("execution.state-recovery."));
+        .retain(|key, _| ALLOWANCES.iter().all(|setting| setting.key != key));
     match crate::fit::judge(&strict, manifest.clone(), false, connectors)
         .ok()
         .filter(|edit| !edit.changes_functions)

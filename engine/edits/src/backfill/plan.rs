@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use arrow::datatypes::SchemaRef;
+use weir_common::settings::RUNTIME_MODE;
 use weir_connectors_api::{ConnectorRegistry, OVERWRITE_OPTION};
 use weir_dataflow::schema::decode_schema;
 use weir_proto::v1;
@@ -65,7 +66,7 @@ impl<'a> Plan<'a> {
             "Flink programs, or SQL that runs on Flink's operators"
         } else if graph
             .options
-            .get("execution.runtime-mode")
+            .get(RUNTIME_MODE.key)
             .is_some_and(|mode| mode == "batch")
         {
             "batch mode"

@@ -5,6 +5,8 @@ mod tables;
 
 use std::collections::BTreeMap;
 
+use weir_common::settings::{PLANNER, RESTORE_PATH};
+
 use super::*;
 use crate::testing::CONNECTORS;
 
@@ -76,7 +78,11 @@ fn settings_from_outside_name_jars_and_the_planner() {
         paths(&with("pipeline.jars", "a.jar; b.jar", PAIMON)),
         ["a.jar", "b.jar"]
     );
-    assert!(with(PLANNER, "flink", "SELECT 1").reason.contains(PLANNER));
+    assert!(
+        with(PLANNER.key, "flink", "SELECT 1")
+            .reason
+            .contains(PLANNER.key)
+    );
 }
 
 #[test]
@@ -180,7 +186,7 @@ fn hosted_state_keeps_a_script_with_a_jar_hosted() {
         needs_flink("SELECT 1", &defaults, None, &environment),
         Ok(None)
     );
-    for key in [RESTORE_PATH, FORMER_RESTORE_PATH] {
+    for key in [RESTORE_PATH.key, "execution.savepoint.path"] {
         let text = format!("SET '{key}' = '/state';");
         assert_eq!(deciding_snapshot(&text, &defaults, None), None);
         let path = deciding_snapshot(&format!("{text} ADD JAR 'a.jar'"), &defaults, None);

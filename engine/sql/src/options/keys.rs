@@ -1,45 +1,20 @@
-//! The settings there are.
+//! The keys that a session accepts: the declared settings, and those of Flink's that have no effect.
+
+use weir_common::settings::{self, Kind, Refusal};
 
 use super::tuning;
-use super::values::{Kind, Refusal};
 use crate::error::{Result, SqlError, nearest};
+use Kind::{AtLeast, Duration, Flag, Memory, OneOf, Only, Text, Unbuilt};
 
-use Kind::{
-    AtLeast, Duration, Flag, Float, Memory, OneOf, Only, Parallelism, Text, TimeZone, Unbuilt,
-};
-
-/// Flink's keys. A key whose only built value is Flink's default is here to be refused by name for the others.
+/// Flink's keys that have no effect. A key whose only built value is Flink's default is here to be refused by name for the others.
 const KEYS: &[(&str, Kind)] = &[
-    ("parallelism.default", Parallelism),
-    ("pipeline.name", Text),
-    ("execution.profile", Text),
-    ("execution.memory-per-slot", Memory(u64::MAX)),
-    ("execution.jvm-options", Text),
-    ("pipeline.jars", Kind::Jars),
-    ("pipeline.classpaths", Kind::Jars),
-    ("table.exec.planner", OneOf(&["auto", "flink", "weir"])),
-    ("python.files", Text),
-    ("python.archives", Text),
-    ("python.requirements", Text),
-    ("python.executable", Text),
-    ("python.client.executable", Text),
-    ("python.worker.timeout", Duration),
-    ("python.worker.memory-limit", Memory(u64::MAX)),
-    ("java.worker.timeout", Duration),
-    ("java.worker.heap-size", Memory(u64::MAX)),
     ("pipeline.cached-files", Unbuilt),
     ("pipeline.jobvertex-parallelism-overrides", Unbuilt),
     (
         "pipeline.sources.pause-until-first-checkpoint",
         Only("false", &["true"]),
     ),
-    ("pipeline.max-parallelism", Parallelism),
     ("pipeline.object-reuse", Flag),
-    ("pipeline.auto-watermark-interval", Duration),
-    (
-        "execution.runtime-mode",
-        Kind::Built(&["streaming", "batch"], &["automatic"]),
-    ),
     ("execution.attached", Flag),
     (
         "execution.target",
@@ -48,11 +23,6 @@ const KEYS: &[(&str, Kind)] = &[
             &["yarn-session", "yarn-application", "kubernetes-session"],
         ),
     ),
-    ("execution.buffer-timeout.enabled", Flag),
-    ("execution.buffer-timeout.interval", Duration),
-    ("execution.checkpointing.interval", Duration),
-    ("execution.checkpointing.timeout", Duration),
-    ("execution.checkpointing.min-pause", Duration),
     // One at a time is not more than any number.
     (
         "execution.checkpointing.max-concurrent-checkpoints",
@@ -70,62 +40,22 @@ const KEYS: &[(&str, Kind)] = &[
         "execution.checkpointing.mode",
         OneOf(&["EXACTLY_ONCE", "AT_LEAST_ONCE"]),
     ),
-    ("execution.checkpointing.num-retained", AtLeast(1)),
-    ("execution.checkpointing.dir", Text),
-    ("execution.checkpointing.savepoint-dir", Text),
     (
         "execution.checkpointing.storage",
         Only("filesystem", &["jobmanager"]),
     ),
     (
-        "execution.checkpointing.tolerable-failed-checkpoints",
-        AtLeast(0),
-    ),
-    (
         "execution.checkpointing.incremental",
         Only("true", &["false"]),
-    ),
-    // RocksDB's files and rows in flight always are.
-    (
-        "execution.checkpointing.snapshot-compression",
-        Only("true", &["false"]),
-    ),
-    ("execution.checkpointing.unaligned.enabled", Flag),
-    (
-        "execution.checkpointing.data-inline-threshold",
-        Memory(1 << 20),
-    ),
-    (
-        "execution.checkpointing.aligned-checkpoint-timeout",
-        Duration,
     ),
     (
         "execution.checkpointing.unaligned.forced",
         Only("false", &["true"]),
     ),
     (
-        "execution.checkpointing.externalized-checkpoint-retention",
-        OneOf(&[
-            "RETAIN_ON_CANCELLATION",
-            "DELETE_ON_CANCELLATION",
-            "NO_EXTERNALIZED_CHECKPOINTS",
-        ]),
-    ),
-    (
         "execution.checkpointing.checkpoints-after-tasks-finish",
         Only("true", &["false"]),
     ),
-    ("execution.state-recovery.path", Text),
-    (
-        "execution.state-recovery.claim-mode",
-        OneOf(&["NO_CLAIM", "CLAIM"]),
-    ),
-    ("execution.state-recovery.ignore-unclaimed-state", Flag),
-    ("execution.state-recovery.allow-fallback", Flag),
-    ("execution.state-recovery.allow-changed-filters", Flag),
-    ("execution.state-recovery.allow-changed-sources", Flag),
-    ("execution.state-recovery.allow-changed-expressions", Flag),
-    ("execution.state-recovery.allow-changed-functions", Flag),
     // State that fits is worked on in memory, whatever stands behind it.
     (
         "state.backend.type",
@@ -144,61 +74,8 @@ const KEYS: &[(&str, Kind)] = &[
     ("state.backend.rocksdb.writebuffer.count", AtLeast(1)),
     ("state.backend.local-recovery", Flag),
     (
-        "restart-strategy.type",
-        OneOf(&["exponential-delay", "fixed-delay", "failure-rate", "none"]),
-    ),
-    (
-        "restart-strategy.exponential-delay.initial-backoff",
-        Duration,
-    ),
-    ("restart-strategy.exponential-delay.max-backoff", Duration),
-    (
-        "restart-strategy.exponential-delay.backoff-multiplier",
-        Float(1.0),
-    ),
-    (
-        "restart-strategy.exponential-delay.reset-backoff-threshold",
-        Duration,
-    ),
-    (
-        "restart-strategy.exponential-delay.jitter-factor",
-        Float(0.0),
-    ),
-    (
-        "restart-strategy.exponential-delay.attempts-before-reset-backoff",
-        AtLeast(0),
-    ),
-    ("restart-strategy.fixed-delay.attempts", AtLeast(0)),
-    ("restart-strategy.fixed-delay.delay", Duration),
-    (
-        "restart-strategy.failure-rate.max-failures-per-interval",
-        AtLeast(1),
-    ),
-    (
-        "restart-strategy.failure-rate.failure-rate-interval",
-        Duration,
-    ),
-    ("restart-strategy.failure-rate.delay", Duration),
-    (
-        "jobmanager.scheduler",
-        Kind::Built(&["default", "adaptive"], &["adaptivebatch"]),
-    ),
-    ("scheduler-mode", OneOf(&["reactive"])),
-    (
-        "jobmanager.adaptive-scheduler.submission.resource-stabilization-timeout",
-        Duration,
-    ),
-    (
         "jobmanager.adaptive-scheduler.submission.resource-wait-timeout",
         Unbuilt,
-    ),
-    (
-        "jobmanager.adaptive-scheduler.executing.resource-stabilization-timeout",
-        Duration,
-    ),
-    (
-        "jobmanager.adaptive-scheduler.executing.cooldown-after-rescaling",
-        Duration,
     ),
     (
         "jobmanager.adaptive-scheduler.rescale-trigger.max-delay",
@@ -220,9 +97,7 @@ const KEYS: &[(&str, Kind)] = &[
         "jobmanager.adaptive-scheduler.prefer-minimal-taskmanagers",
         Unbuilt,
     ),
-    ("table.local-time-zone", TimeZone),
     ("table.sql-dialect", Only("default", &["hive"])),
-    ("table.dml-sync", Flag),
     ("table.column-expansion-strategy", Unbuilt),
     (
         "table.legacy-nested-row-nullability",
@@ -240,59 +115,18 @@ const KEYS: &[(&str, Kind)] = &[
         "table.plan.restore.catalog-objects",
         Only("ALL", &["ALL_ENFORCED", "IDENTIFIER"]),
     ),
-    ("table.exec.state.ttl", Duration),
-    ("table.exec.source.idle-timeout", Duration),
-    ("table.exec.source.cdc-events-duplicate", Flag),
-    ("table.exec.async-lookup.buffer-capacity", AtLeast(1)),
-    ("table.exec.async-lookup.timeout", Duration),
     (
         "table.exec.async-lookup.output-mode",
         OneOf(&["ORDERED", "ALLOW_UNORDERED"]),
     ),
     ("table.exec.async-lookup.key-ordered-enabled", Flag),
-    ("table.exec.dead-letter-table", Text),
-    ("table.exec.legacy-batch-over", Flag),
-    ("table.exec.mini-batch.enabled", Flag),
     ("table.exec.mini-batch.allow-latency", Duration),
     ("table.exec.mini-batch.size", AtLeast(1)),
-    // Windows whose results come before their end, or again behind it.
-    ("table.exec.emit.early-fire.enabled", Flag),
-    ("table.exec.emit.early-fire.delay", Duration),
-    ("table.exec.emit.late-fire.enabled", Flag),
-    ("table.exec.emit.late-fire.delay", Duration),
-    ("table.exec.emit.allow-lateness", Duration),
-    (
-        "table.exec.sink.not-null-enforcer",
-        OneOf(&["ERROR", "DROP"]),
-    ),
-    (
-        "table.exec.sink.nested-constraint-enforcer",
-        OneOf(&["IGNORE", "ROWS", "ROWS_AND_COLLECTIONS"]),
-    ),
-    (
-        "table.exec.sink.upsert-materialize",
-        OneOf(&["AUTO", "FORCE", "NONE"]),
-    ),
-    (super::TOLERATED_SHARE, Kind::Share),
-    ("table.exec.sink.require-on-conflict", Flag),
     (
         "table.exec.sink.rowtime-inserter",
         Only("ENABLED", &["DISABLED"]),
     ),
     ("table.exec.sort.default-limit", Only("-1", &[])),
-    (
-        "table.exec.sink.keyed-shuffle",
-        OneOf(&["AUTO", "NONE", "FORCE"]),
-    ),
-    (
-        "table.exec.sink.type-length-enforcer",
-        OneOf(&["IGNORE", "TRIM_PAD", "ERROR"]),
-    ),
-    ("table.exec.resource.default-parallelism", Parallelism),
-    (
-        "table.optimizer.agg-phase-strategy",
-        OneOf(&["AUTO", "ONE_PHASE", "TWO_PHASE"]),
-    ),
     ("table.optimizer.distinct-agg.split.enabled", Flag),
     ("table.optimizer.distinct-agg.split.bucket-num", AtLeast(1)),
     ("table.optimizer.reuse-sub-plan-enabled", Flag),
@@ -300,14 +134,9 @@ const KEYS: &[(&str, Kind)] = &[
     ("table.optimizer.reuse-sink-enabled", Flag),
     ("table.optimizer.incremental-agg-enabled", Flag),
     ("table.optimizer.join-reorder-enabled", Flag),
-    ("table.optimizer.multi-join.enabled", Flag),
     (
         "table.optimizer.delta-join.strategy",
         Kind::Built(&["AUTO", "NONE"], &["FORCE"]),
-    ),
-    (
-        "table.optimizer.non-deterministic-update.strategy",
-        OneOf(&["IGNORE", "TRY_RESOLVE"]),
     ),
     ("table.optimizer.source.predicate-pushdown-enabled", Flag),
     ("table.optimizer.source.aggregate-pushdown-enabled", Flag),
@@ -322,45 +151,18 @@ const KEYS: &[(&str, Kind)] = &[
         "table.exec.deduplicate.mini-batch.compact-changes-enabled",
         Flag,
     ),
-    (
-        "table.exec.legacy-cast-behaviour",
-        OneOf(&["DISABLED", "ENABLED"]),
-    ),
-    ("table.plan.force-recompile", Flag),
     ("taskmanager.memory.managed.size", Memory(u64::MAX)),
-    (
-        "sql-client.execution.result-mode",
-        OneOf(&["table", "changelog", "tableau"]),
-    ),
-    ("sql-client.execution.max-table-result.rows", AtLeast(1)),
     ("sql-client.display.max-column-width", AtLeast(1)),
     ("sql-client.verbose", Flag),
     ("sql-client.display.print-time-cost", Flag),
     ("table.display.max-column-width", AtLeast(1)),
 ];
 
-/// Names that a key had in an older Flink, and in some cases its values.
+/// Names that such a key had in an older Flink.
 const OLDER: &[(&str, &str)] = &[
-    (
-        "execution.buffer-timeout",
-        "execution.buffer-timeout.interval",
-    ),
-    ("state.checkpoints.dir", "execution.checkpointing.dir"),
-    (
-        "state.checkpoints.num-retained",
-        "execution.checkpointing.num-retained",
-    ),
-    (
-        "state.savepoints.dir",
-        "execution.checkpointing.savepoint-dir",
-    ),
     (
         "state.checkpoint-storage",
         "execution.checkpointing.storage",
-    ),
-    (
-        "state.storage.fs.memory-threshold",
-        "execution.checkpointing.data-inline-threshold",
     ),
     ("state.backend", "state.backend.type"),
     (
@@ -380,43 +182,13 @@ const OLDER: &[(&str, &str)] = &[
         "execution.checkpointing.write-buffer-size",
     ),
     (
-        "execution.checkpointing.alignment-timeout",
-        "execution.checkpointing.aligned-checkpoint-timeout",
-    ),
-    (
-        "execution.checkpointing.unaligned",
-        "execution.checkpointing.unaligned.enabled",
-    ),
-    (
-        "execution.checkpointing.externalized-checkpoint-retention.mode",
-        "execution.checkpointing.externalized-checkpoint-retention",
-    ),
-    (
         "execution.checkpointing.checkpoints-after-tasks-finish.enabled",
         "execution.checkpointing.checkpoints-after-tasks-finish",
-    ),
-    ("execution.savepoint.path", "execution.state-recovery.path"),
-    (
-        "execution.savepoint-restore-mode",
-        "execution.state-recovery.claim-mode",
-    ),
-    (
-        "execution.savepoint.ignore-unclaimed-state",
-        "execution.state-recovery.ignore-unclaimed-state",
-    ),
-    (
-        "jobmanager.adaptive-scheduler.resource-stabilization-timeout",
-        "jobmanager.adaptive-scheduler.submission.resource-stabilization-timeout",
     ),
     (
         "jobmanager.adaptive-scheduler.resource-wait-timeout",
         "jobmanager.adaptive-scheduler.submission.resource-wait-timeout",
     ),
-    (
-        "jobmanager.adaptive-scheduler.scaling-interval.min",
-        "jobmanager.adaptive-scheduler.executing.cooldown-after-rescaling",
-    ),
-    ("restart-strategy", "restart-strategy.type"),
     (
         "pipeline.operator-chaining",
         "pipeline.operator-chaining.enabled",
@@ -426,7 +198,8 @@ const OLDER: &[(&str, &str)] = &[
 /// The supported settings, without Flink's tuning options and deprecated names. For completion.
 pub fn setting_keys() -> impl Iterator<Item = &'static str> {
     let supported = KEYS.iter().filter(|(_, kind)| !matches!(kind, Unbuilt));
-    supported.map(|(key, _)| *key)
+    let declared = settings::all().map(|setting| setting.key);
+    declared.chain(supported.map(|(key, _)| *key))
 }
 
 /// Says that a key is unknown and suggests the nearest one. `None` for a known key.
@@ -447,8 +220,13 @@ pub fn misspelled_key(key: &str) -> Option<SqlError> {
 }
 
 fn nearest_key(key: &str) -> Option<&'static str> {
-    let known = KEYS.iter().chain(tuning::KEYS).map(|(known, _)| *known);
-    nearest(key, known.chain(OLDER.iter().map(|(older, _)| *older)))
+    let declared = settings::all().map(|setting| setting.key);
+    let accepted = KEYS.iter().chain(tuning::KEYS).map(|(known, _)| *known);
+    let older = settings::all()
+        .flat_map(|setting| setting.older_keys)
+        .copied();
+    let older = older.chain(OLDER.iter().map(|(older, _)| *older));
+    nearest(key, declared.chain(accepted).chain(older))
 }
 
 /// The current name of a known key, which may be given by an older name.
@@ -468,6 +246,9 @@ pub(super) fn find(key: &str) -> Result<&str> {
 
 fn entry(key: &str) -> Result<(&str, Kind)> {
     let key = key.trim();
+    if let Some(setting) = settings::find(key) {
+        return Ok((setting.key, setting.kind));
+    }
     let newer = OLDER
         .iter()
         .find(|(older, _)| *older == key)
@@ -497,7 +278,7 @@ pub(super) fn check<'k>(key: &'k str, value: &str) -> Result<(&'k str, String)> 
         return Err(error.hint("secrets are resolved only in the options of tables"));
     }
     let value = older_value(known, value);
-    match kind.check(value) {
+    match check_value(kind, value) {
         Ok(value) => Ok((known, value)),
         Err(Refusal::Wrong(wanted)) => Err(SqlError::new(format!(
             "invalid value '{}' for option '{}': expected {wanted}",
@@ -512,25 +293,36 @@ pub(super) fn check<'k>(key: &'k str, value: &str) -> Result<(&'k str, String)> 
     }
 }
 
+fn check_value(kind: Kind, value: &str) -> std::result::Result<String, Refusal> {
+    if matches!(kind, Kind::TimeZone) && !weir_expr::is_time_zone(value.trim()) {
+        let wanted = "a time zone such as 'UTC', 'Europe/Berlin' or 'GMT+08:00'";
+        return Err(Refusal::Wrong(wanted.to_owned()));
+    }
+    kind.check(value)
+}
+
 /// Whether a setting of a Flink installation can be ignored: Weir does not support it, and it
 /// cannot change the result of a query.
 pub(crate) fn is_ignorable(key: &str, value: &str) -> bool {
     let Ok((key, kind)) = entry(key) else {
         return false;
     };
-    let affects_results = key.starts_with("table.") || key == "execution.runtime-mode";
+    let affects_results = key.starts_with("table.") || key == settings::RUNTIME_MODE.key;
     let checked = kind.check(older_value(key, value));
     matches!(kind, Kind::Jars) || (!affects_results && matches!(checked, Err(Refusal::Unsupported)))
 }
 
 /// Other spellings that Flink takes.
 fn older_value<'a>(key: &str, value: &'a str) -> &'a str {
-    match (key, value.trim().to_ascii_lowercase().as_str()) {
-        ("restart-strategy.type", "off" | "disable") => "none",
-        ("restart-strategy.type", "exponentialdelay") => "exponential-delay",
-        ("restart-strategy.type", "fixeddelay") => "fixed-delay",
-        ("restart-strategy.type", "failurerate") => "failure-rate",
-        ("table.local-time-zone", "gmt" | "etc/utc" | "z" | "utc+00:00" | "+00:00" | "default") => {
+    let is_strategy = key == settings::RESTART_STRATEGY.key;
+    match value.trim().to_ascii_lowercase().as_str() {
+        "off" | "disable" if is_strategy => "none",
+        "exponentialdelay" if is_strategy => "exponential-delay",
+        "fixeddelay" if is_strategy => "fixed-delay",
+        "failurerate" if is_strategy => "failure-rate",
+        "gmt" | "etc/utc" | "z" | "utc+00:00" | "+00:00" | "default"
+            if key == settings::TIME_ZONE.key =>
+        {
             "UTC"
         }
         _ => value,

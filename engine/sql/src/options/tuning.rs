@@ -1,6 +1,6 @@
 //! Flink's settings of how it works inside. They change no result, and Weir has its own ways: they are taken, so that a script runs as it is.
 
-use super::values::Kind;
+use weir_common::settings::Kind;
 
 use Kind::{AtLeast, Duration, Flag, Memory, OneOf, Text};
 
@@ -31,8 +31,6 @@ pub(super) const KEYS: &[(&str, Kind)] = &[
     ("pipeline.force-kryo", Flag),
     ("pipeline.force-kryo-avro", Flag),
     ("pipeline.generic-types", Flag),
-    // For functions in Java.
-    ("pipeline.global-job-parameters", Text),
     (
         "pipeline.operator-chaining.chain-operators-with-different-max-parallelism",
         Flag,

@@ -2,6 +2,7 @@
 
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
+use weir_common::settings::DEAD_LETTER_TABLE;
 use weir_dataflow::row_problems::DeadLetter;
 use weir_dataflow::schema::encode_schema;
 use weir_dataflow::types::LogicalType;
@@ -19,13 +20,10 @@ use crate::error::{Result, SqlError};
 use crate::iceberg;
 use crate::options::SessionOptions;
 
-/// The setting that names the table.
-pub const DEAD_LETTER_TABLE: &str = "table.exec.dead-letter-table";
-
 /// The sink of the session's dead-letter table, if it has one.
 pub(super) fn sink(catalog: &Catalog, options: &SessionOptions) -> Result<Option<v1::Sink>> {
     let name = options
-        .get(DEAD_LETTER_TABLE)
+        .get(DEAD_LETTER_TABLE.key)
         .filter(|name| !name.is_empty());
     let sink = name
         .map(|name| sink_of(&resolve(catalog, name)?, &ClassPath::new(catalog, options)))

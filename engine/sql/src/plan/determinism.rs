@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
+use weir_common::settings::NON_DETERMINISTIC_UPDATES;
 use weir_proto::v1::JoinKind;
 
 use super::rel::{Join, JoinShape, Rel, RelOp, RelRef, Scan, collect_inputs, input_ref};
@@ -11,8 +12,6 @@ use super::sink::SinkPlan;
 use super::{keys, text, walk};
 use crate::error::{Result, SqlError};
 use crate::options::SessionOptions;
-
-const STRATEGY: &str = "table.optimizer.non-deterministic-update.strategy";
 
 /// A value that can differ between a row and its retraction.
 pub(super) struct Finding {
@@ -107,7 +106,7 @@ pub(super) fn resolved(
     plan: impl Fn(&RelRef) -> Result<SinkPlan>,
 ) -> Result<SinkPlan> {
     let mut sink = plan(query)?;
-    if options.get(STRATEGY) != Some("TRY_RESOLVE") {
+    if options.get(NON_DETERMINISTIC_UPDATES.key) != Some("TRY_RESOLVE") {
         return Ok(sink);
     }
     if findings(&sink)
@@ -127,7 +126,7 @@ pub(super) fn resolved(
         ""
     };
     Err(SqlError::new(format!(
-        "'{STRATEGY}' = 'TRY_RESOLVE' cannot resolve this query: {}{requirement}",
+        "'{NON_DETERMINISTIC_UPDATES}' = 'TRY_RESOLVE' cannot resolve this query: {}{requirement}",
         finding.advice
     ))
     .hint("or set the option to 'IGNORE' to run the query anyway"))

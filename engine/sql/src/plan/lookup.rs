@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use sqlparser::ast::Select;
+use weir_common::settings::{LOOKUP_CAPACITY, LOOKUP_TIMEOUT};
 use weir_proto::v1::{self, operator::Kind};
 
 use super::lower::{Input, Lowering, Node, exchange};
@@ -14,11 +15,6 @@ use super::{encode, guard, text};
 use crate::error::{Result, SqlError};
 use crate::options::{SessionOptions, parse_duration_ms};
 use crate::parse::hints;
-
-/// What an unanswered request may take if nothing is set.
-const TIMEOUT_MS: u64 = 180_000;
-/// Requests under way if nothing is set.
-const CAPACITY: u32 = 100;
 
 /// Of one join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,14 +36,10 @@ pub(super) struct Lookups {
 
 impl Lookups {
     pub fn new(options: &SessionOptions) -> Self {
-        let capacity = options.get("table.exec.async-lookup.buffer-capacity");
-        let capacity = capacity.and_then(|capacity| capacity.parse().ok());
         Self {
             session: Settings {
-                capacity: capacity.unwrap_or(CAPACITY),
-                timeout_ms: options
-                    .millis("table.exec.async-lookup.timeout")
-                    .unwrap_or(TIMEOUT_MS),
+                capacity: options.value(&LOOKUP_CAPACITY),
+                timeout_ms: options.millis(&LOOKUP_TIMEOUT),
                 miss_attempts: 0,
                 miss_delay_ms: 0,
                 shuffle: false,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion_expr::Expr;
+use weir_common::settings::{REQUIRE_ON_CONFLICT, UPSERT_MATERIALIZE};
 use weir_connectors_api::Accepts;
 use weir_dataflow::agg::LAST_ROW;
 
@@ -26,7 +27,7 @@ pub(super) fn settle(
 ) -> Result<()> {
     let by_key = plan.is_keyed();
     let is_unique = keys::is_unique_on(&plan.rel, &plan.primary_key);
-    let wanted = options.get("table.exec.sink.upsert-materialize");
+    let wanted = options.get(UPSERT_MATERIALIZE.key);
     let kept = match on_conflict {
         Some(_) if plan.accepts == Accepts::InsertOnly => {
             return Err(SqlError::new(format!(
@@ -48,7 +49,7 @@ pub(super) fn settle(
         None if by_key
             && !is_unique
             && wanted != Some("NONE")
-            && options.flag("table.exec.sink.require-on-conflict", false) =>
+            && options.value(&REQUIRE_ON_CONFLICT) =>
         {
             return Err(SqlError::new(format!(
                 "the upsert key of the query differs from the PRIMARY KEY of '{}', so several \

@@ -91,12 +91,15 @@ use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use sqlparser::ast;
+use weir_common::settings::{
+    AGG_PHASE_STRATEGY, IDLE_TIMEOUT, KEYED_SHUFFLE, LEGACY_BATCH_OVER, MINI_BATCH, MULTI_JOIN,
+    NOT_NULL_ENFORCER, TYPE_LENGTH_ENFORCER, WATERMARK_INTERVAL,
+};
 use weir_connectors_api::latency::source_wait;
 use weir_dataflow::types::LogicalField;
 use weir_proto::v1::sink::NestedEnforcer;
 use weir_proto::v1::{self, JobGraph};
 
-pub(crate) use self::dead_letters::DEAD_LETTER_TABLE;
 use self::lower::{KeyedShuffle, Lowering, Settings};
 pub(crate) use self::merged::plan_merged;
 pub(crate) use self::python::{is_built_in_function, with_environment};
@@ -315,7 +318,7 @@ fn optimized(options: &SessionOptions, rel: &RelRef) -> Result<RelRef> {
     if !options.is_batch() {
         return optimize::optimize(&empty_input::rewrite(rel)?);
     }
-    let rel = batch::rewrite(rel, options.flag("table.exec.legacy-batch-over", false))?;
+    let rel = batch::rewrite(rel, options.value(&LEGACY_BATCH_OVER))?;
     Ok(order_by::final_rows(optimize::optimize(&rel)?))
 }
 
@@ -330,7 +333,7 @@ fn collected(options: &SessionOptions, query: &RelRef) -> Result<SinkPlan> {
 fn sinks(catalog: &Catalog, options: &SessionOptions, inserts: &[Insert]) -> Result<Vec<SinkPlan>> {
     let nested = nested_enforcer::of(options);
     if nested == NestedEnforcer::RowsAndCollections
-        && options.get("table.exec.sink.type-length-enforcer") == Some("TRIM_PAD")
+        && options.get(TYPE_LENGTH_ENFORCER.key) == Some("TRIM_PAD")
     {
         return Err(SqlError::new("Trimming and/or padding is not supported if constraint checking is enabled on types nested in collections")
             .hint("set 'table.exec.sink.nested-constraint-enforcer' to ROWS, or 'table.exec.sink.type-length-enforcer' to ERROR"));
@@ -382,34 +385,33 @@ fn lower(
 }
 
 fn settings(options: &SessionOptions, has_dead_letter_table: bool) -> Settings {
-    let phases = options.get("table.optimizer.agg-phase-strategy");
+    let phases = options.get(AGG_PHASE_STRATEGY.key);
     Settings {
         // As in Flink, a batch job forgets nothing before its end.
         state_ttl_ms: match options.is_batch() {
             true => 0,
             false => options.state_ttl_ms(),
         },
-        idle_timeout_ms: options.idle_timeout_ms(),
-        drop_null_rows: options.get("table.exec.sink.not-null-enforcer") == Some("DROP"),
-        length_enforcer: match options.get("table.exec.sink.type-length-enforcer") {
+        idle_timeout_ms: options.millis(&IDLE_TIMEOUT),
+        drop_null_rows: options.get(NOT_NULL_ENFORCER.key) == Some("DROP"),
+        length_enforcer: match options.get(TYPE_LENGTH_ENFORCER.key) {
             Some("TRIM_PAD") => v1::sink::LengthEnforcer::TrimPad,
             Some("ERROR") => v1::sink::LengthEnforcer::Error,
             _ => v1::sink::LengthEnforcer::Ignore,
         },
         nested_enforcer: nested_enforcer::of(options),
-        watermark_interval_ms: options.watermark_interval_ms(),
+        watermark_interval_ms: options.millis(&WATERMARK_INTERVAL),
         batch: options.is_batch(),
-        mini_batch: options.flag("table.exec.mini-batch.enabled", false),
+        mini_batch: options.value(&MINI_BATCH),
         firing: window_firing::Firing::of(options),
-        multi_join: options.flag("table.optimizer.multi-join.enabled", false),
-        keyed_shuffle: match options.get("table.exec.sink.keyed-shuffle") {
+        multi_join: options.value(&MULTI_JOIN),
+        keyed_shuffle: match options.get(KEYED_SHUFFLE.key) {
             Some("NONE") => KeyedShuffle::None,
             Some("FORCE") => KeyedShuffle::Force,
             _ => KeyedShuffle::Auto,
         },
         has_dead_letter_table,
-        two_phase: options.flag("table.exec.mini-batch.enabled", false)
-            && phases != Some("ONE_PHASE"),
+        two_phase: options.value(&MINI_BATCH) && phases != Some("ONE_PHASE"),
     }
 }
 

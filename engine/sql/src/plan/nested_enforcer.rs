@@ -1,6 +1,7 @@
 //! 'table.exec.sink.nested-constraint-enforcer': NOT NULL inside of rows and collections is looked at by sinks alone. Arrow has no NULL in what is
 //! NOT NULL, so up to there the types have room for them.
 
+use weir_common::settings::NESTED_CONSTRAINT_ENFORCER;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::sink::NestedEnforcer;
 
@@ -9,7 +10,7 @@ use crate::options::SessionOptions;
 
 /// How far sinks look.
 pub(super) fn of(options: &SessionOptions) -> NestedEnforcer {
-    match options.get("table.exec.sink.nested-constraint-enforcer") {
+    match options.get(NESTED_CONSTRAINT_ENFORCER.key) {
         Some("ROWS") => NestedEnforcer::Rows,
         Some("ROWS_AND_COLLECTIONS") => NestedEnforcer::RowsAndCollections,
         _ => NestedEnforcer::Ignore,

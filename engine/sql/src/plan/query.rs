@@ -9,6 +9,7 @@ use datafusion_expr::Expr;
 use sqlparser::ast::{
     self, Distinct, GroupByExpr, Query, Select, SetExpr, SetOperator, SetQuantifier,
 };
+use weir_common::settings::CDC_EVENTS_DUPLICATE;
 use weir_dataflow::types::LogicalField;
 use weir_proto::v1::sink::NestedEnforcer;
 
@@ -65,7 +66,7 @@ impl<'a> Planner<'a> {
     pub fn new(catalog: &'a Catalog, options: &SessionOptions) -> Self {
         Self {
             catalog,
-            changes_repeat: options.flag("table.exec.source.cdc-events-duplicate", false),
+            changes_repeat: options.value(&CDC_EVENTS_DUPLICATE),
             nested_enforcer: nested_enforcer::of(options),
             batch: options.is_batch(),
             firing: super::window_firing::Firing::of(options),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use datafusion_common::ScalarValue;
 use datafusion_expr::Expr;
+use weir_common::settings::UPSERT_MATERIALIZE;
 use weir_connectors_api::Accepts;
 use weir_dataflow::types::{LogicalField, LogicalType};
 use weir_proto::v1::Jar;
@@ -93,7 +94,7 @@ pub(super) fn plan(
     let rel = super::optimized(options, &rel)?;
     // Materialization turns insertions into updates.
     let is_forced = matches!(insert.on_conflict, Some(OnConflict::Nothing))
-        || options.get("table.exec.sink.upsert-materialize") == Some("FORCE");
+        || options.get(UPSERT_MATERIALIZE.key) == Some("FORCE");
     let has_updates = rel.updating || (is_forced && !key.is_empty());
     let class_path = ClassPath::new(catalog, options);
     let jar = class_path

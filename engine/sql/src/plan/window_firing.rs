@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use weir_common::settings::{
+    ALLOWED_LATENESS, EARLY_FIRE, EARLY_FIRE_DELAY, LATE_FIRE, LATE_FIRE_DELAY,
+};
 use weir_proto::v1::{self, WindowKind};
 
 use super::optimize::with_inputs;
@@ -24,12 +27,12 @@ impl Firing {
         if options.is_batch() {
             return Self::default();
         }
-        let lateness_ms = options.millis("table.exec.emit.allow-lateness");
+        let lateness_ms = options.optional_millis(&ALLOWED_LATENESS);
         Self {
-            early: options.flag("table.exec.emit.early-fire.enabled", false),
-            early_delay_ms: options.millis("table.exec.emit.early-fire.delay"),
-            late: options.flag("table.exec.emit.late-fire.enabled", false),
-            late_delay_ms: options.millis("table.exec.emit.late-fire.delay"),
+            early: options.value(&EARLY_FIRE),
+            early_delay_ms: options.optional_millis(&EARLY_FIRE_DELAY),
+            late: options.value(&LATE_FIRE),
+            late_delay_ms: options.optional_millis(&LATE_FIRE_DELAY),
             allowed_lateness_ms: lateness_ms.unwrap_or_else(|| options.state_ttl_ms()),
         }
     }

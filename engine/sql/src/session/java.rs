@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use weir_common::settings::PLANNER;
 use weir_proto::v1::JobGraph;
 
 use super::Session;
 use crate::catalog::{Function, FunctionKey};
 use crate::error::{Result, SqlError};
-use crate::java::{JavaResolver, PLANNER, requires_native};
+use crate::java::{JavaResolver, requires_native};
 use crate::{budget, jars};
 
 impl Session {
@@ -51,7 +52,7 @@ impl Session {
     /// Warnings for jars that may have been meant to replace something built in.
     pub(super) fn unused_jars(&self, graph: &JobGraph) -> Vec<String> {
         let functions = self.catalog.functions();
-        let is_deliberate = self.options.get(PLANNER).is_some_and(requires_native);
+        let is_deliberate = self.options.get(PLANNER.key).is_some_and(requires_native);
         if is_deliberate || graph.java.is_some() || functions.has_java() {
             return Vec::new();
         }
@@ -69,7 +70,7 @@ impl Session {
 }
 
 pub(super) fn check_planner(key: &str, value: &str) -> Result<()> {
-    if key == PLANNER && value.trim().eq_ignore_ascii_case("flink") {
+    if key == PLANNER.key && value.trim().eq_ignore_ascii_case("flink") {
         return Err(SqlError::new("Flink's planner is supported only in scripts").hint(
             "put the statements in a file, and run it with `weir sql`, `weir run` or `weir app deploy`",
         ));

@@ -5,8 +5,9 @@ use tonic::Status;
 use weir_application::reconcile::{
     Command, Deploy, RecordExt, Refusal, check_no_backfill, check_version_annotations,
 };
-use weir_application::spec::{self, PARALLELISM_SETTING, SpecExt};
+use weir_application::spec::{self, SpecExt};
 use weir_common::problem::{Action, ErrorCode};
+use weir_common::settings::PARALLELISM;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 use weir_proto::v1::deploy_application_response::Change;
@@ -372,7 +373,7 @@ pub async fn rescale(
     let latest = record.target_version().cloned().unwrap_or_default();
     let mut spec = latest.spec.unwrap_or_default();
     spec.parallelism = parallelism;
-    spec.settings.remove(PARALLELISM_SETTING);
+    spec.settings.remove(PARALLELISM.key);
     let request = v1::DeployApplicationRequest {
         no_start: true,
         expected_version: latest.number,

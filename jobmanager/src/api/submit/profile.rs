@@ -3,9 +3,9 @@
 use tonic::Status;
 use weir_access::Principal;
 use weir_application::reconcile::layout;
+use weir_common::settings::PROFILE;
 use weir_common::storage_layout::{JOB_CHECKPOINTS, JOB_SAVEPOINTS};
 use weir_proto::v1;
-use weir_session::jobs::PROFILE_SETTING;
 
 use super::program::{default_checkpoint_directory, default_savepoint_directory};
 use crate::cluster::leadership::Leadership;
@@ -19,9 +19,9 @@ pub fn assign<'a>(
 ) -> Result<Profile<'a>, Status> {
     // The same script runs on a cluster and locally.
     if leader.is_embedded {
-        graph.options.remove(PROFILE_SETTING);
+        graph.options.remove(PROFILE.key);
     }
-    let named = graph.options.get(PROFILE_SETTING);
+    let named = graph.options.get(PROFILE.key);
     let profile = Profile::named(leader, named.map_or("", String::as_str))?;
     profile.check_caller(caller)?;
     graph.profile.clone_from(&profile.name);

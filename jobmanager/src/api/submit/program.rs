@@ -1,10 +1,10 @@
 //! The parts of a submission that only Flink programs need.
 
 use tonic::Status;
+use weir_common::settings::{CHECKPOINT_DIRECTORY, PLANNER, SAVEPOINT_DIRECTORY};
 use weir_job::hosted;
 use weir_proto::v1;
-use weir_sql::java::{HostedScript, PLANNER, requires_native};
-use weir_sql::options::current_key;
+use weir_sql::java::{HostedScript, requires_native};
 
 use super::{Recovery, unreadable};
 use crate::application::storage;
@@ -16,7 +16,7 @@ const CHECKPOINTS: &str = weir_common::storage_layout::JOB_CHECKPOINTS;
 /// Programs written for a managed service leave these directories to the cluster.
 pub fn fill_directories(leader: &Leadership, graph: &mut v1::JobGraph) -> Result<(), Status> {
     // A table program that has chosen Weir's planner.
-    let planner = graph.options.get(PLANNER);
+    let planner = graph.options.get(PLANNER.key);
     let is_native_program = planner.is_some_and(|planner| requires_native(planner));
     // A mixed job has an interval by default.
     let checkpoint = graph.checkpoint.as_ref();
@@ -36,7 +36,9 @@ pub fn fill_directories(leader: &Leadership, graph: &mut v1::JobGraph) -> Result
 }
 
 pub fn default_checkpoint_directory(leader: &Leadership) -> Result<String, Status> {
-    let configured = job_default(leader, "execution.checkpointing.dir");
+    let configured = CHECKPOINT_DIRECTORY
+        .get(&leader.config.job_defaults)
+        .unwrap_or_default();
     if configured.is_empty() {
         return Ok(format!("{}/{CHECKPOINTS}", storage::root(leader)?));
     }
@@ -45,13 +47,9 @@ pub fn default_checkpoint_directory(leader: &Leadership) -> Result<String, Statu
 
 /// Can be empty.
 pub fn default_savepoint_directory(leader: &Leadership) -> String {
-    job_default(leader, "execution.checkpointing.savepoint-dir")
-}
-
-fn job_default(leader: &Leadership, wanted: &str) -> String {
-    let mut defaults = leader.config.job_defaults.iter();
-    let found = defaults.find(|(key, _)| current_key(key) == Some(wanted));
-    found.map(|(_, value)| value.clone()).unwrap_or_default()
+    SAVEPOINT_DIRECTORY
+        .get(&leader.config.job_defaults)
+        .unwrap_or_default()
 }
 
 /// If Flink wrote the snapshot, makes a hosted job start from it and returns true. Whether its state

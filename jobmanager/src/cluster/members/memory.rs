@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use weir_common::job_memory::{Need, Offer};
-use weir_common::worker_settings::MEMORY;
+use weir_common::settings::MEMORY_PER_SLOT;
 
 use super::{Booking, Members, Tenant};
 
@@ -14,14 +14,14 @@ pub enum MemoryShortage {
         "the job can never fit: a slot needs {needed_mib} MiB of memory, but a task manager has at \
          most {capacity_mib} MiB for jobs; lower the application's 'memory' (the setting \
          '{setting}') or raise the task managers' memory limit",
-        setting = MEMORY
+        setting = MEMORY_PER_SLOT.key
     )]
     TooLarge { needed_mib: u64, capacity_mib: u64 },
     #[error(
         "there is memory for {fitting} of the job's {slots} slots: a slot needs {needed_mib} MiB, \
          and at most {free_mib} MiB are free on a task manager; add task managers, stop other \
          jobs, or lower the application's 'memory' (the setting '{setting}')",
-        setting = MEMORY
+        setting = MEMORY_PER_SLOT.key
     )]
     Taken {
         slots: usize,

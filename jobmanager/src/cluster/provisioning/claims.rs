@@ -1,6 +1,7 @@
 //! Derives the needs of jobs from the log.
 
 use weir_common::job_memory::Need;
+use weir_common::settings::SCHEDULER_MODE;
 use weir_proto::v1;
 
 use crate::application;
@@ -71,7 +72,7 @@ fn claim_of(record: &v1::JobRecord, is_dedicated: bool) -> Option<Claim> {
             claim.slots = widest(|vertex| vertex.fixed_parallelism);
         }
         // Reactive mode has no parallelism of its own to provision for.
-        claim.is_greedy = graph.options.contains_key("scheduler-mode");
+        claim.is_greedy = graph.options.contains_key(SCHEDULER_MODE.key);
         if !claim.is_greedy {
             claim.optional_slots = (adaptive.upper_bound as usize).saturating_sub(claim.slots);
         }

@@ -13,6 +13,7 @@ mod scheduling;
 mod stopping;
 mod suspending;
 
+use weir_common::settings::RUNTIME_MODE;
 use weir_connectors_api::OVERWRITE_OPTION;
 use weir_job::hosted::is_batch;
 use weir_job::rescale::{Rescale, is_same};
@@ -36,7 +37,7 @@ pub struct BatchDrain;
 
 /// Refuses jobs whose output is only right after all of their input.
 pub fn check_drainable(graph: &v1::JobGraph) -> Result<(), BatchDrain> {
-    let mode = graph.options.get("execution.runtime-mode");
+    let mode = graph.options.get(RUNTIME_MODE.key);
     let is_native_batch =
         graph.hosted.is_none() && mode.is_some_and(|mode| mode.eq_ignore_ascii_case("batch"));
     // A compiled plan can overwrite a table whatever the mode of the session that runs it.

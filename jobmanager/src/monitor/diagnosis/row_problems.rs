@@ -7,14 +7,12 @@ mod wording;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use weir_common::settings::TOLERATED_SHARE;
 use weir_proto::v1;
 use weir_proto::v1::row_problem::{Kind, Severity};
-use weir_sql::options::TOLERATED_SHARE;
 
 use super::id;
 
-/// Most streams have a few late or bad rows. Above this share of the input, they are a fault.
-const DEFAULT_TOLERATED_SHARE: f64 = 0.01;
 /// On a slow stream, a single row exceeds that share for a while. Below this rate, the totals must exceed it too.
 const SIGNIFICANT_RATE: f64 = 0.5;
 /// No time zone explains an event time that is this far ahead of the clock.
@@ -26,9 +24,8 @@ pub fn take_row_problems(
     job: &mut v1::GetJobResponse,
     graph: Option<&v1::JobGraph>,
 ) -> Vec<v1::RowProblem> {
-    let tolerated_share = graph
-        .and_then(|graph| graph.options.get(TOLERATED_SHARE)?.parse::<f64>().ok())
-        .unwrap_or(DEFAULT_TOLERATED_SHARE);
+    let no_options = BTreeMap::new();
+    let tolerated_share = TOLERATED_SHARE.get(graph.map_or(&no_options, |graph| &graph.options));
     let mut groups: BTreeMap<_, Vec<v1::RowProblem>> = BTreeMap::new();
     for activity in &mut job.activity {
         let vertex_id = id(activity).vertex;

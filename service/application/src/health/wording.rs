@@ -1,5 +1,6 @@
 //! Causes and next steps in words, for the health of applications and the diagnosis of jobs.
 
+use weir_common::settings::{IDLE_TIMEOUT, UNALIGNED_CHECKPOINTS};
 use weir_proto::v1;
 use weir_proto::v1::{bottleneck, watermark_hold};
 
@@ -118,7 +119,7 @@ pub fn checkpoint_remedy(job: &v1::GetJobResponse, deployment: Deployment<'_>) -
         Some(slow) => format!(
             "checkpoints may be queued behind the rows for '{}'; remove that bottleneck, or {}",
             slow.operator,
-            deployment.set("execution.checkpointing.unaligned.enabled", "true")
+            deployment.set(UNALIGNED_CHECKPOINTS.key, "true")
         ),
         None => format!(
             "check that {storage} is reachable, writable and not full, and that the sinks' systems \
@@ -133,7 +134,7 @@ pub fn stall(
     hold: &v1::WatermarkHold,
     deployment: Deployment<'_>,
 ) -> (String, String) {
-    let idle_timeout = deployment.set("table.exec.source.idle-timeout", "1 min");
+    let idle_timeout = deployment.set(IDLE_TIMEOUT.key, "1 min");
     let idle_timeout = format!("to ignore input that has no rows, {idle_timeout}");
     let is_silent = hold.split_silent_ms.saturating_mul(2) >= hold.stalled_ms;
     let (holder, next_step) = match hold.cause() {

@@ -1,5 +1,6 @@
 //! Chooses the version that a rollback returns to.
 
+use weir_common::settings::PARALLELISM;
 use weir_proto::v1;
 
 use super::draft::Draft;
@@ -55,7 +56,7 @@ pub fn undo_choice_of_state(state: &mut v1::ApplicationState) {
 fn has_same_code(left: &v1::ApplicationVersion, right: &v1::ApplicationVersion) -> bool {
     let inputs = |version: &v1::ApplicationVersion| {
         let mut spec = version.spec.clone().unwrap_or_default();
-        spec.settings.remove(crate::spec::PARALLELISM_SETTING);
+        spec.settings.remove(PARALLELISM.key);
         (
             spec.properties,
             spec.settings,

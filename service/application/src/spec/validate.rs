@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use weir_common::limits::PARALLELISM_MAX;
+use weir_common::settings::{CHECKPOINT_INTERVAL, CHECKPOINT_MIN_PAUSE, PARALLELISM};
 use weir_proto::v1;
 
 use super::{Schedule, SpecError, SpecExt};
@@ -11,12 +12,6 @@ use super::{Schedule, SpecError, SpecExt};
 /// Longest name of an application or a property group.
 pub const NAME_MAX: usize = 128;
 const SNAPSHOT_NAME_MAX: usize = 256;
-/// The setting that the field `parallelism` stands for.
-pub const PARALLELISM_SETTING: &str = "parallelism.default";
-/// The setting that the field `checkpoints.interval` stands for.
-pub const CHECKPOINT_INTERVAL_SETTING: &str = "execution.checkpointing.interval";
-/// The setting that the field `checkpoints.min_pause` stands for.
-pub const MIN_PAUSE_SETTING: &str = "execution.checkpointing.min-pause";
 
 /// Every version's spec is in the replicated log.
 const SPEC_BYTES_MAX: usize = 256 << 10;
@@ -158,14 +153,14 @@ fn check_backups(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
 fn check_settings(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
     let has_interval = spec.checkpoint_interval().is_some();
     for (setting, field, is_set) in [
-        (PARALLELISM_SETTING, "parallelism", spec.parallelism != 0),
+        (PARALLELISM.key, "parallelism", spec.parallelism != 0),
         (
-            CHECKPOINT_INTERVAL_SETTING,
+            CHECKPOINT_INTERVAL.key,
             "checkpoints.interval",
             has_interval,
         ),
         (
-            MIN_PAUSE_SETTING,
+            CHECKPOINT_MIN_PAUSE.key,
             "checkpoints.min_pause",
             spec.checkpoint_min_pause().is_some(),
         ),

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use weir_common::settings::{JVM_OPTIONS, LOG_LEVEL, MEMORY_PER_SLOT};
 use weir_common::units::parse_bytes;
-use weir_common::worker_settings::{JVM_OPTIONS, LOG_LEVEL, MEMORY, log_level};
+use weir_common::worker_settings::log_level;
 use weir_proto::v1;
 
 use super::SpecError;
@@ -14,9 +15,9 @@ const MEMORY_MIN_BYTES: u64 = 64 << 20;
 /// The name, setting and value of those that are set.
 fn fields(spec: &v1::ApplicationSpec) -> impl Iterator<Item = (&'static str, &'static str, &str)> {
     let all = [
-        ("memory", MEMORY, spec.memory.as_str()),
-        ("jvm_options", JVM_OPTIONS, spec.jvm_options.as_str()),
-        ("log_level", LOG_LEVEL, spec.log_level.as_str()),
+        ("memory", MEMORY_PER_SLOT.key, spec.memory.as_str()),
+        ("jvm_options", JVM_OPTIONS.key, spec.jvm_options.as_str()),
+        ("log_level", LOG_LEVEL.key, spec.log_level.as_str()),
     ];
     all.into_iter().filter(|(_, _, value)| !value.is_empty())
 }
@@ -34,14 +35,14 @@ pub(super) fn check(spec: &v1::ApplicationSpec) -> Result<(), SpecError> {
             let message = format!("the field '{field}' sets the same; remove one of them");
             return Err(SpecError::new(&["settings", setting], message));
         }
-        let expected = match setting {
-            MEMORY if parse_bytes(value).unwrap_or(0) < MEMORY_MIN_BYTES => {
+        let expected = match field {
+            "memory" if parse_bytes(value).unwrap_or(0) < MEMORY_MIN_BYTES => {
                 "a whole number with a unit, at least 64mb, such as 1536mb or 2gb"
             }
-            JVM_OPTIONS if !value.trim_start_matches([' ', '"', '\'']).starts_with('-') => {
+            "jvm_options" if !value.trim_start_matches([' ', '"', '\'']).starts_with('-') => {
                 "JVM options such as -Xss4m"
             }
-            LOG_LEVEL if log_level(value).is_none() => "DEBUG, INFO, WARN or ERROR",
+            "log_level" if log_level(value).is_none() => "DEBUG, INFO, WARN or ERROR",
             _ => continue,
         };
         return Err(SpecError::new(

@@ -12,6 +12,7 @@ use tonic::Status;
 use weir_access::Role;
 use weir_common::config::{Config, ProfileGrant};
 use weir_common::local_paths::LocalPaths;
+use weir_common::settings::PROFILE;
 use weir_connectors_api::ConnectorRegistry;
 use weir_sql::budget::Cancellation;
 use weir_sql::{Session, SessionDefaults, SharedCatalog, Spanned};
@@ -21,7 +22,6 @@ use super::error::StatementError;
 use super::java::{JavaProvider, Online};
 use crate::catalog::CatalogCopy;
 use crate::executor::{self, Planned};
-use crate::jobs::PROFILE_SETTING;
 
 const THREADS: usize = 4;
 
@@ -130,7 +130,7 @@ impl Planning {
 
     /// Lets the session's next statement read jars and ask a JVM, with the user's rights.
     pub fn connect_java(&self, session: &mut Session) {
-        let profile = session.options().get(PROFILE_SETTING).unwrap_or_default();
+        let profile = session.options().get(PROFILE.key).unwrap_or_default();
         let provider = Arc::clone(&self.planner.java);
         let online = Online::new(provider, self.caller.clone(), profile);
         session.use_java(Arc::new(online));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use tonic::Status;
+use weir_common::settings::TIME_ZONE;
 use weir_dataflow::schema::decode_schema;
 use weir_expr::Zone;
 use weir_proto::v1::{self, operator::Kind};
@@ -31,7 +32,7 @@ impl SampleBuilder {
             _ => &operator.output_schema,
         });
         let schema = schema.map_err(|error| Status::internal(error.to_string()))?;
-        let zone = graph.options.get("table.local-time-zone");
+        let zone = graph.options.get(TIME_ZONE.key);
         let zone = zone.and_then(|name| Zone::parse(name)).unwrap_or(Zone::Utc);
         let layout = Layout::new(schema.fields(), zone)?;
         // Both sides of a join can have a column of the same name.

@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use weir_common::config::{Config, S3Config};
 use weir_common::job_memory::Need;
-use weir_common::units::parse_duration_ms;
 use weir_dataflow::{Error, OpenContext, Operator, Result};
 use weir_operators::python::{
     BoundCall, Calls, PythonAggregate, PythonOperator, SourceCalls, Worker,
@@ -17,15 +16,14 @@ use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 use weir_proto::v1::python_function::Code;
 
+use super::protocol;
 use super::supervisor::Launch;
 use super::worker::WorkerProcess;
-use super::{limit, protocol};
 use crate::deploy::open::Site;
 use crate::java::{self, JavaOptions};
 use crate::python::{self, PythonOptions};
 use crate::user_code::Grant;
 
-const DEFAULT_TIMEOUT_MS: u64 = 5 * 60_000;
 /// Import errors should fail the deployment. A slower worker finishes loading while the job runs.
 const START_WAIT: Duration = Duration::from_secs(5);
 /// A successor's worker should be ready when it takes over. Cancellation waits for this.
@@ -168,19 +166,14 @@ fn start_worker(
         "context": describe_context(context),
     });
     let names = calls.iter().map(|call| call.function.name.as_str());
-    let timeout_ms = limit(
-        &context.job_options,
-        program.language.timeout_setting(),
-        parse_duration_ms,
-        DEFAULT_TIMEOUT_MS,
-    )?;
+    let timeout = program.language.timeout_setting().get(&context.job_options);
     let launch = Launch {
         operator: context.info.clone(),
         program,
         grant: host.site.and_then(grant),
         setup: setup.to_string().into_bytes(),
         functions: names.collect::<Vec<_>>().join(", "),
-        timeout: timeout_ms.map(Duration::from_millis),
+        timeout: Some(timeout).filter(|timeout| !timeout.is_zero()),
     };
     let wait = match host.site.and_then(|site| site.predecessors.as_ref()) {
         Some(_) => HANDOVER_WAIT,

@@ -1,11 +1,14 @@
 //! What differs between the workers of two languages.
 
-use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::io;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
+use weir_common::settings::{
+    JAVA_WORKER_HEAP, JAVA_WORKER_TIMEOUT, PYTHON_WORKER_MEMORY, PYTHON_WORKER_TIMEOUT, Setting,
+};
 use weir_dataflow::{Error, Result};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,17 +26,17 @@ impl Language {
         }
     }
 
-    pub fn timeout_setting(self) -> &'static str {
+    pub fn timeout_setting(self) -> Setting<Duration> {
         match self {
-            Self::Python => "python.worker.timeout",
-            Self::Java => "java.worker.timeout",
+            Self::Python => PYTHON_WORKER_TIMEOUT,
+            Self::Java => JAVA_WORKER_TIMEOUT,
         }
     }
 
     pub fn memory_setting(self) -> &'static str {
         match self {
-            Self::Python => "python.worker.memory-limit",
-            Self::Java => "java.worker.heap-size",
+            Self::Python => PYTHON_WORKER_MEMORY.key,
+            Self::Java => JAVA_WORKER_HEAP.key,
         }
     }
 
@@ -74,16 +77,4 @@ pub trait Diagnosis: Send {
 
     /// `tail` is the end of the worker's standard error.
     fn exited(&self, functions: &str, code: i32, tail: &str) -> Option<Error>;
-}
-
-/// A job's setting, or `None` if it is 0.
-pub fn limit<Invalid: Display>(
-    options: &BTreeMap<String, String>,
-    key: &str,
-    parse: fn(&str) -> std::result::Result<u64, Invalid>,
-    default: u64,
-) -> Result<Option<u64>> {
-    let value = options.get(key).map_or(Ok(default), |text| parse(text));
-    let value = value.map_err(|error| Error::Config(format!("invalid '{key}': {error}")))?;
-    Ok((value > 0).then_some(value))
 }

@@ -9,5 +9,5 @@ mod supervisor;
 mod worker;
 
 pub use host::{FunctionHost, FunctionOptions};
-pub use language::{Diagnosis, Language, Program, limit};
+pub use language::{Diagnosis, Language, Program};
 pub use output::Output;

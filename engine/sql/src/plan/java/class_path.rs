@@ -7,6 +7,9 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use weir_common::settings::{
+    IDLE_TIMEOUT, LEGACY_CASTS, RUNTIME_MODE, TIME_ZONE, WATERMARK_INTERVAL,
+};
 use weir_proto::v1::java_answer::Result as Outcome;
 use weir_proto::v1::{self, java_question::Subject};
 
@@ -20,13 +23,12 @@ use crate::options::{SessionOptions, is_of_iceberg};
 const GRAPH_VERSION: u32 = 3;
 /// The cost of a new question, in steps of the planning budget.
 const STEPS_PER_QUESTION: usize = 1000;
-const TIME_ZONE: &str = "table.local-time-zone";
 /// What Flink needs to compute a table's watermark.
 const CONNECTOR_SETTINGS: [&str; 4] = [
-    TIME_ZONE,
-    "pipeline.auto-watermark-interval",
-    "table.exec.legacy-cast-behaviour",
-    "table.exec.source.idle-timeout",
+    TIME_ZONE.key,
+    WATERMARK_INTERVAL.key,
+    LEGACY_CASTS.key,
+    IDLE_TIMEOUT.key,
 ];
 
 thread_local! {
@@ -63,14 +65,14 @@ pub(in crate::plan) struct ClassPath {
 impl ClassPath {
     pub fn new(catalog: &Catalog, options: &SessionOptions) -> Self {
         // Flink's default is the zone of the JVM.
-        let mut settings = BTreeMap::from([(TIME_ZONE.to_owned(), "UTC".to_owned())]);
+        let mut settings = BTreeMap::from([(TIME_ZONE.key.to_owned(), "UTC".to_owned())]);
         for (key, value) in options.iter() {
             if CONNECTOR_SETTINGS.contains(&key) || is_of_iceberg(key) {
                 settings.insert(key.to_owned(), value.to_owned());
             }
         }
         if options.is_batch() {
-            settings.insert("execution.runtime-mode".to_owned(), "batch".to_owned());
+            settings.insert(RUNTIME_MODE.key.to_owned(), "batch".to_owned());
         }
         Self {
             resolver: catalog.functions().java_resolver.clone(),

@@ -1,3 +1,5 @@
+use weir_common::settings::TOLERATED_SHARE;
+
 use super::*;
 
 fn judged(problem: &v1::RowProblem, reporters: u32) -> Vec<v1::RowProblem> {
@@ -93,7 +95,7 @@ fn a_job_sets_its_tolerated_share() {
         (Kind::Nulled, 9000.0, "1", Severity::Minor),
     ] {
         let graph = v1::JobGraph {
-            options: [(TOLERATED_SHARE.to_owned(), share.to_owned())].into(),
+            options: [(TOLERATED_SHARE.key.to_owned(), share.to_owned())].into(),
             ..Default::default()
         };
         let reported = v1::RowProblem {
@@ -103,7 +105,7 @@ fn a_job_sets_its_tolerated_share() {
         let found = &judged_in(Some(&graph), &reported, 1)[0];
         assert_eq!(found.severity(), expected, "{share}: {found:?}");
         assert_eq!(
-            found.next_step.contains(TOLERATED_SHARE),
+            found.next_step.contains(TOLERATED_SHARE.key),
             expected == Severity::Serious
         );
     }

@@ -1,9 +1,9 @@
 //! A row problem in words. Viewers, logs and Kubernetes events get these, so they omit the example.
 
 use weir_common::calendar;
+use weir_common::settings::TOLERATED_SHARE;
 use weir_proto::v1;
 use weir_proto::v1::row_problem::{Kind, Severity};
-use weir_sql::options::TOLERATED_SHARE;
 
 pub fn cause(problem: &v1::RowProblem) -> String {
     let (count, column) = (problem.count, &problem.column);

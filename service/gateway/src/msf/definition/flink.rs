@@ -1,6 +1,7 @@
 //! `FlinkApplicationConfiguration`: checkpoints, parallelism and monitoring.
 
 use serde_json::{Value, json};
+use weir_common::settings::{CHECKPOINT_INTERVAL, CHECKPOINT_MIN_PAUSE, PARALLELISM};
 use weir_common::units::parse_duration_ms;
 use weir_proto::v1;
 
@@ -20,9 +21,6 @@ const DEFAULT_CHECKPOINTS: v1::CheckpointsSpec = v1::CheckpointsSpec {
 const KPUS_MAX: u32 = 64;
 
 // A spec may have these settings in place of its fields, but not in addition.
-const INTERVAL_SETTING: &str = "execution.checkpointing.interval";
-const MIN_PAUSE_SETTING: &str = "execution.checkpointing.min-pause";
-const PARALLELISM_SETTING: &str = "parallelism.default";
 
 impl Definition {
     pub(super) fn set_flink(&mut self, given: FlinkConfiguration) -> Result<(), Error> {
@@ -48,8 +46,8 @@ impl Definition {
     pub(super) fn reset_checkpoints(&mut self) {
         self.stored.checkpoint_type = ConfigurationType::Default;
         self.spec.checkpoints = Some(DEFAULT_CHECKPOINTS);
-        self.spec.settings.remove(INTERVAL_SETTING);
-        self.spec.settings.remove(MIN_PAUSE_SETTING);
+        self.spec.settings.remove(CHECKPOINT_INTERVAL.key);
+        self.spec.settings.remove(CHECKPOINT_MIN_PAUSE.key);
     }
 
     fn set_checkpoints(&mut self, given: &Checkpoints) -> Result<(), Error> {
@@ -69,11 +67,11 @@ impl Definition {
         checkpoints.enabled = given.checkpointing_enabled.or(checkpoints.enabled);
         if let Some(interval) = interval {
             checkpoints.interval_ms = interval.0;
-            self.spec.settings.remove(INTERVAL_SETTING);
+            self.spec.settings.remove(CHECKPOINT_INTERVAL.key);
         }
         if let Some(pause) = pause {
             checkpoints.min_pause_ms = Some(pause.0);
-            self.spec.settings.remove(MIN_PAUSE_SETTING);
+            self.spec.settings.remove(CHECKPOINT_MIN_PAUSE.key);
         }
         Ok(())
     }
@@ -139,7 +137,7 @@ impl Definition {
     fn scale(&mut self, parallelism: u32, automatically: bool) {
         let derived_max = autoscaling_max(self.parallelism());
         self.spec.parallelism = parallelism;
-        self.spec.settings.remove(PARALLELISM_SETTING);
+        self.spec.settings.remove(PARALLELISM.key);
         let autoscaling = self.spec.autoscaling.get_or_insert_default();
         autoscaling.enabled = automatically;
         autoscaling.min = parallelism;
@@ -193,9 +191,9 @@ impl Definition {
             "CheckpointConfigurationDescription": {
                 "ConfigurationType": self.checkpoint_type(),
                 "CheckpointingEnabled": checkpoints.enabled.unwrap_or(true),
-                "CheckpointInterval": interval.or_else(|| setting(INTERVAL_SETTING)),
+                "CheckpointInterval": interval.or_else(|| setting(CHECKPOINT_INTERVAL.key)),
                 "MinPauseBetweenCheckpoints":
-                    checkpoints.min_pause_ms.or_else(|| setting(MIN_PAUSE_SETTING)),
+                    checkpoints.min_pause_ms.or_else(|| setting(CHECKPOINT_MIN_PAUSE.key)),
             },
             "MonitoringConfigurationDescription": self.monitoring(),
             "ParallelismConfigurationDescription": {

@@ -1,11 +1,11 @@
 //! What values a setting takes.
 
-use weir_common::limits::PARALLELISM_MAX;
-use weir_common::units::{parse_bytes, parse_duration_ms};
+use crate::limits::PARALLELISM_MAX;
+use crate::units::{parse_bytes, parse_duration_ms};
 
 /// The kind of a setting's value.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Kind {
+pub enum Kind {
     /// Any text.
     Text,
     /// 'true' or 'false', in any case.
@@ -30,7 +30,7 @@ pub(super) enum Kind {
     Jars,
     /// A key of Flink's, whatever the value, that is not built.
     Unbuilt,
-    /// A time zone: 'UTC', 'Asia/Shanghai', 'GMT+08:00'.
+    /// A time zone: 'UTC', 'Asia/Shanghai', 'GMT+08:00'. The SQL session checks it, because it has the zones.
     TimeZone,
     /// A number of bytes, at most this many: '32 mb', which is kept as '33554432'.
     Memory(u64),
@@ -38,7 +38,7 @@ pub(super) enum Kind {
 
 /// Why a value is refused.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Refusal {
+pub enum Refusal {
     /// It is not of the kind: what is.
     Wrong(String),
     /// Flink takes it, Weir does not.
@@ -47,7 +47,7 @@ pub(super) enum Refusal {
 
 impl Kind {
     /// The value in its plain form.
-    pub(super) fn check(self, value: &str) -> Result<String, Refusal> {
+    pub fn check(self, value: &str) -> Result<String, Refusal> {
         let wrong = |wanted: &str| Err(Refusal::Wrong(wanted.to_owned()));
         let value = value.trim();
         let valid = match self {
@@ -89,11 +89,7 @@ impl Kind {
                 }
                 return one_of(value, built);
             }
-            Self::TimeZone => match weir_expr::is_time_zone(value) {
-                true => true,
-                false => return wrong("a time zone such as 'UTC', 'Europe/Berlin' or 'GMT+08:00'"),
-            },
-            Self::Jars => true,
+            Self::Jars | Self::TimeZone => true,
             Self::Unbuilt => return Err(Refusal::Unsupported),
             Self::Memory(most) => match parse_bytes(value).map_err(Refusal::Wrong)? {
                 bytes if bytes > most => return wrong(&format!("at most {} kb", most >> 10)),
