@@ -31,6 +31,23 @@ impl crate::v1::JobGraph {
         self.edges.iter().filter(|edge| !edge.dead_letters)
     }
 
+    /// Each with the name of its operator.
+    pub fn sources(&self) -> impl Iterator<Item = (&str, &Source)> {
+        let operators = self.vertices.iter().flat_map(|vertex| &vertex.chain);
+        operators.filter_map(|operator| match &operator.kind {
+            Some(Kind::Source(source)) => Some((operator.name.as_str(), source)),
+            _ => None,
+        })
+    }
+
+    pub fn sinks(&self) -> impl Iterator<Item = &crate::v1::Sink> {
+        let operators = self.vertices.iter().flat_map(|vertex| &vertex.chain);
+        operators.filter_map(|operator| match &operator.kind {
+            Some(Kind::Sink(sink)) => Some(sink),
+            _ => None,
+        })
+    }
+
     /// Whether it runs a Flink program, jars or Python functions.
     pub fn has_user_code(&self) -> bool {
         let operators = self.vertices.iter().flat_map(|vertex| &vertex.chain);

@@ -1,9 +1,10 @@
-//! The dependencies between crates follow ARCHITECTURE.md.
+//! The dependencies between crates follow ARCHITECTURE.md, and those between modules follow their crate's README.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use regex::Regex;
 use serde::Deserialize;
 use weir_tests::hosted::{repository, succeed};
 
@@ -13,6 +14,14 @@ const CORE: [&str; 4] = [
     "weir-session",
     "weir-jobmanager",
     "weir-taskmanager",
+];
+
+/// Their READMEs list their top-level modules in order.
+const LAYERED: [&str; 4] = [
+    "engine/job",
+    "engine/layout",
+    "engine/edits",
+    "service/planning",
 ];
 
 #[derive(Deserialize)]
@@ -88,10 +97,12 @@ impl Package {
     }
 }
 
-/// The first cells of the table of crates in a page.
-fn crate_cells(page: &str) -> Vec<String> {
+/// The first cells of the table in a page that has this first heading.
+fn first_cells(page: &str, heading: &str) -> Vec<String> {
     let text = std::fs::read_to_string(repository().join(page)).unwrap();
-    let table = text.lines().skip_while(|row| !row.starts_with("| Crate |"));
+    let table = text
+        .lines()
+        .skip_while(|row| !row.starts_with(&format!("| {heading} |")));
     let rows = table.skip(2).take_while(|row| row.starts_with('|'));
     rows.map(|row| row.split('|').nth(1).unwrap().trim().to_owned())
         .collect()
@@ -104,9 +115,9 @@ fn code_spans(cell: &str) -> impl Iterator<Item = &str> {
 /// The directories of the crates, in their documented order.
 fn documented_order() -> Vec<String> {
     let mut order = Vec::new();
-    for cell in crate_cells("ARCHITECTURE.md") {
+    for cell in first_cells("ARCHITECTURE.md", "Crate") {
         if cell.contains("Other crates in `connectors`") {
-            let cells = crate_cells("connectors/README.md");
+            let cells = first_cells("connectors/README.md", "Crate");
             let names = cells.iter().flat_map(|cell| code_spans(cell));
             let others = names.filter(|name| *name != "api");
             order.extend(others.map(|name| format!("connectors/{name}")));
@@ -154,6 +165,86 @@ fn a_crate_depends_only_on_crates_above_it() {
         violations.is_empty(),
         "see ARCHITECTURE.md: {violations:#?}"
     );
+}
+
+/// A module's code, without comments and tests. In its top file, `super` is written as `crate`.
+fn module_code(path: &Path, depth: usize) -> String {
+    let text = std::fs::read_to_string(path.with_extension("rs")).unwrap();
+    let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let lines = code
+        .lines()
+        .filter(|line| !line.trim_start().starts_with("//"));
+    let mut code = Vec::from_iter(lines)
+        .join("\n")
+        .replace(&"super::".repeat(depth), "crate::");
+    for child in declared_modules(&code) {
+        code += &module_code(&path.join(child), depth + 1);
+    }
+    code
+}
+
+fn declared_modules(code: &str) -> Vec<String> {
+    let declaration = Regex::new(r"(?m)^(?:pub\S* )?mod (\w+);").unwrap();
+    let names = declaration
+        .captures_iter(code)
+        .map(|found| found[1].to_owned());
+    names.filter(|name| name != "tests").collect()
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character: char| !character.is_alphanumeric() && character != '_')
+}
+
+/// The other top-level modules that the code names, directly or through an export of `lib.rs`.
+fn used_modules<'a>(code: &str, lib: &str, modules: &'a [String]) -> BTreeSet<&'a str> {
+    let exports = Regex::new(r"pub use (\w+)::([^;]+);").unwrap();
+    let owner = |name: &str| {
+        let exporter = exports
+            .captures_iter(lib)
+            .find(|export| words(&export[2]).any(|word| word == name));
+        let find = |name: &str| modules.iter().find(|module| *module == name);
+        find(name).or_else(|| find(&exporter?[1]))
+    };
+    let paths = Regex::new(r"\bcrate::(\{[^;]*\}|\w+)").unwrap();
+    let names = paths
+        .captures_iter(code)
+        .flat_map(|path| words(path.get(1).unwrap().as_str()));
+    names
+        .filter(|name| !name.is_empty())
+        .filter_map(owner)
+        .map(String::as_str)
+        .collect()
+}
+
+#[test]
+fn a_module_depends_only_on_modules_above_it() {
+    for directory in LAYERED {
+        let source = repository().join(directory).join("src");
+        let lib = std::fs::read_to_string(source.join("lib.rs")).unwrap();
+        let modules = declared_modules(&lib);
+        let dependencies = modules.iter().map(|module| {
+            let used = used_modules(&module_code(&source.join(module), 1), &lib, &modules);
+            (module.as_str(), Vec::from_iter(used))
+        });
+        let readme = format!("{directory}/README.md");
+        let cells = first_cells(&readme, "Module");
+        let order = Vec::from_iter(
+            cells
+                .iter()
+                .flat_map(|cell| code_spans(cell))
+                .map(str::to_owned),
+        );
+        let violations = violations(&order, &dependencies.collect());
+        assert!(violations.is_empty(), "see {readme}: {violations:#?}");
+    }
+}
+
+#[test]
+fn a_use_of_a_module_is_found_in_every_spelling() {
+    let lib = "mod a;\npub mod b;\nmod c;\nmod unused;\npub use c::{Exported, Other};";
+    let modules = declared_modules(lib);
+    let code = "use crate::{Exported, a::Item};\nfn f() { crate::b::g(); }";
+    assert_eq!(used_modules(code, lib, &modules), ["a", "b", "c"].into());
 }
 
 #[test]

@@ -12,6 +12,7 @@ use weir_common::settings::{
     PYTHON_REQUIREMENTS,
 };
 use weir_common::text;
+use weir_planning::properties;
 use weir_proto::v1;
 use weir_sql::options::current_key;
 
@@ -264,13 +265,6 @@ impl Definition {
         };
         reported(text, error.clone().into())
     }
-}
-
-pub fn properties(spec: &v1::ApplicationSpec) -> weir_sql::Properties {
-    let groups = spec.properties.iter();
-    groups
-        .map(|(name, group)| (name.clone(), group.values.clone()))
-        .collect()
 }
 
 /// The values of `--property` flags. `None` if there is none.

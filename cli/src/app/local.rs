@@ -5,36 +5,35 @@ pub mod run;
 mod sample;
 pub mod test;
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use weir_application::spec::{
-    CHECKPOINT_INTERVAL_SETTING, DEFAULT_CHECKPOINT_INTERVAL, PARALLELISM_SETTING, SpecExt,
-    program_kind,
-};
+use async_trait::async_trait;
+use weir_application::spec::program_kind;
 use weir_common::config::Config;
+use weir_common::problem::{ErrorCode, Problem};
+use weir_common::settings::RESTORE_PATH;
 use weir_connectors::CONNECTORS;
+use weir_planning::context::{PlannerTask, SqlPlanner};
+use weir_planning::local::{Local, LocalScript};
+use weir_planning::properties;
 use weir_proto::v1;
 use weir_session::Cluster;
 use weir_session::preview::Preview;
-use weir_sql::{Environment, Properties, SessionDefaults};
+use weir_sql::Environment;
 
 use super::args::Overrides;
-use super::definition::{Definition, properties};
+use super::definition::Definition;
 use super::notebook::Conversion;
 use crate::embedded::EmbeddedCluster;
 use crate::java::Resolver;
-use crate::settings;
 use crate::sql::hosted::{Hosted, Script, Venue};
-
-type Planner<T> = fn(&str, SessionDefaults, &Properties, Environment) -> weir_sql::Result<T>;
 
 struct LocalApplication {
     definition: Definition,
     spec: v1::ApplicationSpec,
-    java: Arc<Resolver>,
+    planner: LocalPlanner,
 }
 
 /// An application's job, without its side effects.
@@ -66,7 +65,7 @@ impl LocalApplication {
         Ok(Self {
             definition,
             spec,
-            java,
+            planner: LocalPlanner { java },
         })
     }
 
@@ -74,26 +73,18 @@ impl LocalApplication {
         program_kind(&self.spec.code).is_some()
     }
 
-    /// The field `settings`, and the fields that stand for settings.
-    fn settings(&self) -> BTreeMap<String, String> {
-        let mut settings = self.spec.settings.clone();
-        if let Some(parallelism) = self.spec.initial_parallelism() {
-            settings.insert(PARALLELISM_SETTING.to_owned(), parallelism.to_string());
+    fn planning<'a>(&'a self, config: &'a Config) -> Local<'a> {
+        Local {
+            spec: &self.spec,
+            config,
+            connectors: CONNECTORS,
+            storage: &config.s3,
         }
-        let interval_ms = if self.spec.takes_periodic_checkpoints() {
-            self.spec
-                .checkpoint_interval()
-                .map(|interval| interval.as_millis())
-        } else {
-            Some(0)
-        };
-        settings.extend(interval_ms.map(|millis| {
-            (
-                CHECKPOINT_INTERVAL_SETTING.to_owned(),
-                format!("{millis} ms"),
-            )
-        }));
-        settings
+    }
+
+    /// Says where in the user's files the mistake is.
+    fn explain(&self, error: weir_planning::Error) -> anyhow::Error {
+        self.definition.explain(Problem::from(error).into())
     }
 
     /// `None` if the script is native.
@@ -103,46 +94,58 @@ impl LocalApplication {
         savepoint: Option<&str>,
     ) -> anyhow::Result<Option<Hosted>> {
         let script = String::from_utf8(self.definition.code()?)?;
-        let mut options = self.settings();
-        options.extend(
-            savepoint.map(|path| ("execution.state-recovery.path".to_owned(), path.to_owned())),
-        );
+        let mut options = self
+            .planning(config)
+            .program_settings()
+            .map_err(|error| self.explain(error))?;
+        options.extend(savepoint.map(|path| (RESTORE_PATH.to_string(), path.to_owned())));
         let (files, properties) = (self.definition.files(), properties(&self.spec));
         let files: Vec<&Path> = files.iter().map(AsRef::as_ref).collect();
         let script = Script::new(&script, &files, options, Some(&properties));
-        let found = script.hosted(Venue::Local(config), Some(&self.java)).await;
+        let found = script
+            .hosted(Venue::Local(config), Some(&self.planner.java))
+            .await;
         found.map_err(|error| self.definition.explain(error))
     }
 
-    fn plan<T>(&self, config: &Config, planner: Planner<T>) -> anyhow::Result<T> {
-        let own = self.settings();
-        // Merging would drop a misspelled key.
-        weir_sql::SessionOptions::with_defaults(&own).context("invalid 'settings'")?;
-        let built_in = [
-            ("pipeline.name".to_owned(), self.spec.name.clone()),
-            (
-                CHECKPOINT_INTERVAL_SETTING.to_owned(),
-                format!("{} ms", DEFAULT_CHECKPOINT_INTERVAL.as_millis()),
-            ),
-        ];
-        let mut inherited = settings::merged(built_in, config.job_defaults.clone());
-        // These name the state of another job.
-        inherited.retain(|key, _| !key.starts_with("execution.state-recovery."));
-        let defaults = SessionDefaults {
-            options: settings::merged(inherited, own),
-            ..SessionDefaults::new(CONNECTORS)
-        };
-        let environment = Environment {
+    fn script(&self, config: &Config) -> anyhow::Result<LocalScript<'_>> {
+        Ok(LocalScript {
+            text: String::from_utf8(self.definition.code()?)?,
             python: self
                 .definition
                 .python(config, &self.spec)?
                 .unwrap_or_default(),
+            planner: &self.planner,
+        })
+    }
+}
+
+/// Plans in this process, without a shared catalog or limits on paths.
+struct LocalPlanner {
+    java: Arc<Resolver>,
+}
+
+#[async_trait]
+impl SqlPlanner for LocalPlanner {
+    async fn run(&self, _profile: &str, task: PlannerTask) -> weir_planning::Result<()> {
+        let environment = Environment {
             java: Some(self.java.clone()),
             ..Environment::default()
         };
-        let script = String::from_utf8(self.definition.code()?)?;
-        let graph = planner(&script, defaults, &properties(&self.spec), environment);
-        graph.map_err(|error| self.definition.explain(error.into()))
+        task(environment).map_err(|error| weir_planning::Error::Failed(error.into()))
+    }
+
+    async fn provide_jars(
+        &self,
+        environment: &mut v1::JavaEnvironment,
+    ) -> weir_planning::Result<()> {
+        let provided = self.java.provide(environment).await;
+        provided.map_err(|error| {
+            weir_planning::Error::Failed(Problem::new(
+                ErrorCode::FailedPrecondition,
+                format!("{error:#}"),
+            ))
+        })
     }
 }
 
@@ -163,25 +166,21 @@ async fn plan_preview(
             "{path}: tests and previews are not supported, because {warning}; use `weir run --local`"
         );
     }
-    let planned = application.plan(config, weir_sql::plan_application_or_query)?;
+    let planned = application
+        .planning(config)
+        .plan_for_trial(&application.script(config)?)
+        .await;
+    let planned = planned.map_err(|error| application.explain(error))?;
     let mut graph = planned.graph;
-    // A restore could claim the savepoint, and delete it.
-    ensure!(
-        !graph.options.contains_key("execution.state-recovery.path"),
-        "tests and previews start without state; remove 'execution.state-recovery.path'"
-    );
     weir_trial::check_names(&graph)?;
     super::text::warn(&std::mem::take(&mut graph.warnings));
-    if let Some(environment) = &mut graph.java {
-        application.java.provide(environment).await?;
-    }
     let mut preview = Preview::of(graph, CONNECTORS)?;
     for sink in &mut preview.sinks {
         sink.updating &= !planned.is_append_only_query;
     }
     Ok(LocalPreview {
         plan: preview,
-        _java: application.java,
+        _java: application.planner.java,
     })
 }
 

@@ -6,11 +6,12 @@ use indicatif::HumanBytes;
 use weir_application::spec::SpecError;
 use weir_application::spec::program_kind;
 use weir_common::problem::{ErrorCode, Problem};
+use weir_planning::properties;
 use weir_proto::v1;
 use weir_sql::java::script_jars;
 
 use super::api::Api;
-use super::definition::{Definition, properties};
+use super::definition::Definition;
 use super::progress::Progress;
 use super::text;
 use crate::java;

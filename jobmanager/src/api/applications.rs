@@ -1,15 +1,11 @@
 //! ApplicationService. It checks each request, then passes it to the application's driver.
 
 mod backfill;
-mod connections;
 mod deploy;
-mod other_writers;
-mod preconditions;
 mod read;
 mod repair;
 mod resume;
 mod snapshots;
-mod start_positions;
 mod transfer;
 mod trial;
 
@@ -21,10 +17,12 @@ use weir_access::Principal;
 use weir_application::reconcile::{self, Command, RecordExt as _, Refusal, VersionExt as _};
 use weir_application::spec;
 use weir_application::spec::SpecError;
+use weir_planning::storage::load_plan;
 use weir_proto::v1;
 use weir_proto::v1::application_service_server::ApplicationService;
 
 use super::request_id;
+use crate::application::storage::StorageError;
 use crate::application::{self, check_snapshot_name, refused};
 use crate::cluster::leader::Leader;
 use crate::cluster::leadership::Leadership;
@@ -89,7 +87,9 @@ impl Call {
         else {
             return Ok(());
         };
-        let graph = application::storage::load_plan(&self.leader.s3, &record, version).await?;
+        let graph = load_plan(&self.leader.s3, &record, version)
+            .await
+            .map_err(StorageError::from)?;
         check_drainable(&graph).map_err(|refusal| Status::failed_precondition(refusal.to_string()))
     }
 

@@ -1,20 +1,18 @@
 //! The I/O of a backfill: reads the application's positions, and gives the replay job its rounds.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
 use prost::Message as _;
-use weir_application::reconcile::{self, Outcome, RecordExt as _, Round};
-use weir_common::ids::is_replay;
+use weir_application::reconcile::{Outcome, RecordExt as _, Round};
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
-use weir_common::problem::{ErrorCode, Problem};
-use weir_edits::backfill::{Backfill, Request};
 use weir_job::rescale::Rescale;
 use weir_job::validate;
+use weir_planning::backfill::{plan, previous_version, was_interrupted};
 use weir_proto::v1;
 
 use super::effects::Setback;
+use super::planning::context;
 use super::prepare;
 use super::storage::StorageError;
 use crate::cluster::leadership::Leadership;
@@ -46,86 +44,6 @@ pub fn follows_interruption(
         .any(|progress| progress.backfill.is_some());
     let graph = job.and_then(|job| job.graph.as_ref());
     is_backfilling && graph.is_some_and(|graph| was_interrupted(leader, record, graph))
-}
-
-fn was_interrupted(
-    leader: &Leadership,
-    record: &v1::ApplicationRecord,
-    graph: &v1::JobGraph,
-) -> bool {
-    let view = leader.raft.view().read();
-    let own = view.jobs().filter(|job| {
-        job.application == record.name
-            && job.submitted_ms >= record.state().created_ms
-            && job.end_number > 0
-    });
-    let writers = own.filter(|job| {
-        !is_replay(&job.application, &job.name) || job.state() == v1::JobState::Finished
-    });
-    let mut ended: Vec<&v1::JobRecord> = writers.map(AsRef::as_ref).collect();
-    ended.sort_by_key(|job| Reverse(job.end_number));
-    reconcile::was_interrupted(ended, graph)
-}
-
-/// The version that has written the latest state, and with it the sinks.
-pub fn previous_version(
-    record: &v1::ApplicationRecord,
-) -> Result<&v1::ApplicationVersion, Problem> {
-    let state = record.state();
-    let resume = state.resume.as_ref().filter(|_| !state.job_active);
-    if resume.is_some_and(|point| point.event_time_reset.is_some()) {
-        let message =
-            "a backfill would discard the pending reset of event time; start the application first";
-        return Err(Problem::new(ErrorCode::WrongStatus, message));
-    }
-    let number = if state.job_active {
-        Some(state.version)
-    } else {
-        state.resume.as_ref().map(|point| point.version)
-    };
-    let is_replaced = state
-        .pending_restore
-        .as_ref()
-        .is_some_and(|restore| !super::planning::compatibility::is_latest(restore));
-    let version = number
-        .filter(|_| !is_replaced)
-        .and_then(|number| record.version(number));
-    version.ok_or_else(|| {
-        let message = "a backfill needs the plan that has written the application's state; start the application first";
-        Problem::new(ErrorCode::WrongStatus, message)
-    })
-}
-
-/// Checks a backfill from one plan of the application to another.
-pub fn plan<'a>(
-    leader: &Leadership,
-    record: &v1::ApplicationRecord,
-    (previous, new): (&'a v1::JobGraph, &'a v1::JobGraph),
-    earlier: &'a [v1::JobGraph],
-    options: v1::Backfill,
-) -> Result<Backfill<'a>, Problem> {
-    let state = record.state();
-    // A cut-over has waited for the job to recover.
-    let is_cut_over = state
-        .queue
-        .first()
-        .is_some_and(|progress| progress.backfill.is_some() && progress.restarts_job);
-    let is_interrupted = if is_cut_over || state.ending() == v1::application_state::Ending::Finished
-    {
-        let job = leader.raft.view().read().job(&state.job_id);
-        job.is_none_or(|job| job.state() != v1::JobState::Finished)
-    } else {
-        was_interrupted(leader, record, previous)
-    };
-    Ok(Backfill::plan(Request {
-        previous,
-        new,
-        earlier,
-        options,
-        contents: state.sink_contents(),
-        was_interrupted: !state.job_active && is_interrupted,
-        connectors: leader.connectors,
-    })?)
 }
 
 /// The reconciler abandons this when the job has begun the round, or after the step timeout.
@@ -187,8 +105,14 @@ async fn graph(
         Rescale::whole(round.parallelism).apply(&mut previous);
     }
     let manifest = newest_checkpoint(leader, record).await?;
-    let backfill =
-        plan(leader, record, (&previous, &new), &[], round.options).map_err(Setback::Final)?;
+    let backfill = plan(
+        context(leader, Some(record)),
+        record,
+        (&previous, &new),
+        &[],
+        round.options,
+    )
+    .map_err(Setback::Final)?;
     let graph = backfill
         .graph(round.number, round.is_last, &manifest)
         .map_err(|error| Setback::Final(error.into()))?;

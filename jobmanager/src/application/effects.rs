@@ -11,7 +11,7 @@ use weir_common::backoff::Backoff;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_job::rescale::Rescale;
 
-use super::planning::site::plan_stored;
+use super::planning::plan_stored;
 use super::storage::{self, StorageError};
 use super::{Link, backfill, copy, prepare};
 use crate::backup::borrowers;

@@ -1,7 +1,6 @@
 //! Runs applications: one task per application calls the pure reconciler and carries out its
 //! decisions. Everything here is rebuilt from the log by the next leader.
 
-mod allowances;
 pub mod autoscaling;
 pub mod backfill;
 pub mod canonical;
@@ -24,10 +23,11 @@ use tokio::sync::{Notify, watch};
 use weir_application::reconcile::RecordExt as _;
 use weir_proto::v1;
 
-pub use allowances::inherit_allowances;
 pub use prepare::origin_sha256;
-pub use refusal::{RequestError, check_snapshot_name, refusal_status, refused, with_reason};
-pub use requests::{Artifacts, isolate, new_directory_id, request, submit};
+pub use refusal::{
+    RequestError, check_snapshot_name, planning_error, planning_status, refusal_status, refused,
+};
+pub use requests::{isolate, new_directory_id, request, submit};
 
 use crate::cluster::leadership::Leadership;
 use crate::cluster::members::Tenant;

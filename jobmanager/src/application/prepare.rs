@@ -6,12 +6,16 @@ use weir_application::reconcile::{Outcome, REPAIR_GRAPH_VERSION, RecordExt as _,
 use weir_connectors_api::ConnectorRegistry;
 use weir_job::hosted;
 use weir_job::rescale::Rescale;
+use weir_planning::resume::inherit_allowances;
+use weir_planning::state::State;
+use weir_planning::storage::load_plan;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
 
 use super::effects::Setback;
-use super::planning::compatibility::Incompatible;
-use super::storage::{self, StorageError};
+use super::planning::context;
+use super::planning_status;
+use super::storage::StorageError;
 use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
 use crate::raft::meta::version::{CLUSTER_VERSION_3, required_by_graph};
@@ -42,7 +46,15 @@ pub(super) async fn job(
     let profile = Profile::recorded(leader, profile)?.limited_by(version);
     let mut graph = graph(leader, &record, number, parallelism, &profile.name).await?;
     profile.check_graph(&graph).await?;
-    super::inherit_allowances(leader, &record, number, restore, &mut graph).await?;
+    inherit_allowances(
+        context(leader, Some(&record)),
+        &record,
+        version,
+        restore,
+        &mut graph,
+    )
+    .await
+    .map_err(planning_status)?;
     let restored = check_state(leader, name, &mut graph, restore).await?;
     let require = |version| leader.raft.view().read().require_version(version);
     require(required_by_graph(&graph)).map_err(|error| Setback::failed(error.to_string()))?;
@@ -71,7 +83,9 @@ pub(super) async fn graph(
     profile: &str,
 ) -> Result<v1::JobGraph, Setback> {
     let version = record.version(number).ok_or_else(|| no_version(number))?;
-    let mut graph = storage::load_plan(&leader.s3, record, version).await?;
+    let mut graph = load_plan(&leader.s3, record, version)
+        .await
+        .map_err(StorageError::from)?;
     if parallelism != version.parallelism {
         graph = Rescale::whole(parallelism)
             .applied(&graph)
@@ -172,22 +186,22 @@ async fn check_state(
             });
         }
     };
-    weir_edits::adopt(graph, &located.manifest);
-    let edit = weir_edits::judge(
-        graph,
+    let state = State::of_manifest(
         located.manifest.clone(),
-        point.allow_non_restored_state,
+        point.path.clone(),
         leader.connectors,
     );
-    edit.map(|edit| edit.record_in(graph)).map_err(|misfit| {
-        let record = read(leader, name).0;
-        let operation = record.as_ref().and_then(|record| record.active_operation());
-        let is_start = operation.is_some_and(|operation| operation.kind() == Kind::Start);
-        let reasons = Incompatible(misfit).explain(if is_start { "start" } else { "deploy" });
-        Setback::Final(
-            reasons.wrapped(|reasons| format!("cannot start from {}:\n{reasons}", point.path)),
-        )
-    })?;
+    state
+        .restore_into(graph, point.allow_non_restored_state)
+        .map_err(|incompatible| {
+            let record = read(leader, name).0;
+            let operation = record.as_ref().and_then(|record| record.active_operation());
+            let is_start = operation.is_some_and(|operation| operation.kind() == Kind::Start);
+            let reasons = incompatible.explain(if is_start { "start" } else { "deploy" });
+            Setback::Final(
+                reasons.wrapped(|reasons| format!("cannot start from {}:\n{reasons}", point.path)),
+            )
+        })?;
     Ok(Some(located.manifest))
 }
 

@@ -1,10 +1,11 @@
 //! Copies a version's files to where the task managers of its profile can read them. The originals stay out of their reach.
 
 use weir_application::reconcile::{RecordExt as _, layout};
+use weir_planning::files::StoredFiles;
 use weir_proto::v1;
 use weir_snapshot::{Listed, Store};
 
-use super::storage::{StorageError, StoredFiles};
+use super::storage::{StorageError, copy_files};
 use crate::cluster::leadership::Leadership;
 use crate::job::artifacts;
 
@@ -37,7 +38,7 @@ pub(super) async fn provide(
             .any(|copy| copy.path == file.sha256 && age_ms(copy) < FRESH_MS)
     });
     let missing = StoredFiles::new(&record.directory_of(version), missing);
-    missing.copy_to(&leader.s3, &url).await?;
+    copy_files(&leader.s3, &missing, &url).await?;
     let has_backfill = state
         .queue
         .iter()

@@ -3,8 +3,8 @@
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 use weir_application::reconcile::Refusal;
-use weir_application::spec;
 use weir_common::problem::{ErrorCode, Problem, REFUSAL_KEY};
+use weir_planning::Error as PlanningError;
 
 use super::storage::StorageError;
 use crate::error::propose_status;
@@ -78,16 +78,30 @@ pub fn refusal_status(problem: Problem) -> Status {
     naming(problem.into(), reason)
 }
 
-/// Names the cause of a refusal, unless it has one already. The planner's more specific code stays in the details.
-pub fn with_reason(status: Status, reason: ErrorCode) -> Status {
-    if status.metadata().contains_key(REFUSAL_KEY) {
-        return status;
+pub fn planning_status(error: PlanningError) -> Status {
+    match error {
+        PlanningError::InvalidSpec(error) => refusal_status(error.into()),
+        // The planner's more specific code stays in the details.
+        PlanningError::InvalidCode(problem) => naming(problem.into(), ErrorCode::InvalidCode),
+        PlanningError::Refused(refusal) => refused(refusal),
+        PlanningError::Rejected(problem) => refusal_status(problem),
+        PlanningError::Storage(error) => StorageError::from(error).into(),
+        PlanningError::CorruptBundle { .. } => Status::data_loss(error.to_string()),
+        PlanningError::Failed(problem) => problem.into(),
     }
-    let mut problem = Problem::from(status);
-    if !problem.code.is_sql() {
-        problem.code = reason;
+}
+
+/// The inverse of [`planning_status`], for the failures of I/O that planning has asked for.
+pub fn planning_error(status: impl Into<Status>) -> PlanningError {
+    let status = status.into();
+    let problem = Problem::from(&status);
+    match status.metadata().get(REFUSAL_KEY) {
+        Some(reason) if reason == ErrorCode::InvalidCode.name() => {
+            PlanningError::InvalidCode(problem)
+        }
+        Some(_) => PlanningError::Rejected(problem),
+        None => PlanningError::Failed(problem),
     }
-    naming(problem.into(), reason)
 }
 
 fn naming(mut status: Status, reason: ErrorCode) -> Status {
@@ -101,6 +115,5 @@ pub fn refused(refusal: Refusal) -> Status {
 }
 
 pub fn check_snapshot_name(name: &str) -> Result<(), Status> {
-    let checked = spec::check_snapshot_name(name);
-    checked.map_err(|error| refused(Refusal::Invalid(format!("snapshot: {error}"))))
+    weir_planning::state::check_snapshot_name(name).map_err(planning_status)
 }

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use weir_access::Principal;
 use weir_application::reconcile::{self, Accepted, Command, RecordExt as _, Refusal, Request};
 use weir_application::spec::check_name;
+use weir_planning::files::Artifacts;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command as MetaCommand;
 
 use super::RequestError;
-use super::storage::{self, StorageError, StoredFiles};
+use super::storage;
 use crate::backup::guard::{self, Check};
 use crate::backup::{BackupError, borrowers};
 use crate::cluster::leadership::Leadership;
@@ -20,25 +20,6 @@ use crate::raft::meta::version::CLUSTER_VERSION_2;
 
 /// How often a request is retried when the record changes under it.
 const CONFLICTS_MAX: u32 = 50;
-
-/// The files of a version: its code, its plan and the artifacts that the plan refers to.
-#[derive(Default)]
-pub struct Artifacts {
-    pub files: Vec<Bytes>,
-    pub stored: StoredFiles,
-}
-
-impl Artifacts {
-    pub fn merge(&mut self, other: Self) {
-        self.files.extend(other.files);
-        self.stored.merge(other.stored);
-    }
-
-    pub async fn store(&self, leader: &Leadership, url: &str) -> Result<(), StorageError> {
-        storage::store_files(&leader.s3, url, &self.files).await?;
-        self.stored.copy_to(&leader.s3, url).await
-    }
-}
 
 /// The operation that fulfills a request. `None` if there is nothing to do.
 type Answer = Result<Option<v1::ApplicationOperation>, RequestError>;
@@ -92,7 +73,7 @@ pub async fn submit(
             let url = record.directory_of(version);
             if stored.as_ref() != Some(&url) {
                 check_owner(leader, &record).await?;
-                artifacts.store(leader, &url).await?;
+                storage::store_artifacts(&leader.s3, artifacts, &url).await?;
                 stored = Some(url);
             }
         }

@@ -2,18 +2,15 @@
 //!
 //! See [`weir_application::reconcile::layout`] for the directories.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use prost::Message as _;
 use tonic::Status;
-use weir_application::reconcile::RecordExt as _;
 use weir_common::config::{Config, S3Config};
 use weir_common::settings::CHECKPOINT_DIRECTORY;
 use weir_job::artifacts::sha256;
-use weir_proto::v1;
+use weir_planning::files::{Artifacts, StoredFiles};
 use weir_snapshot::{SnapshotError, Store};
 
 use crate::cluster::leadership::Leadership;
@@ -41,7 +38,7 @@ impl StorageError {
         match self {
             Self::NotConfigured => false,
             Self::NotWritable(error) | Self::Store(error) => {
-                !error.is_damage() && !matches!(error, SnapshotError::Url { .. })
+                weir_planning::storage::is_transient(error)
             }
         }
     }
@@ -108,43 +105,23 @@ fn is_one_machine(leader: &Leadership) -> bool {
     }
 }
 
-/// Files that directories have under their hashes.
-#[derive(Debug, Clone, Default)]
-pub struct StoredFiles {
-    directory_by_hash: BTreeMap<String, String>,
+/// Gives a version's directory its files.
+pub async fn store_artifacts(
+    s3: &S3Config,
+    artifacts: &Artifacts,
+    url: &str,
+) -> Result<(), StorageError> {
+    store_files(s3, url, &artifacts.files).await?;
+    copy_files(s3, &artifacts.stored, url).await
 }
 
-impl StoredFiles {
-    pub fn new<'a>(directory: &str, files: impl Iterator<Item = &'a v1::Artifact>) -> Self {
-        let entries = files.map(|file| (file.sha256.clone(), directory.to_owned()));
-        Self {
-            directory_by_hash: entries.collect(),
-        }
+pub async fn copy_files(s3: &S3Config, files: &StoredFiles, url: &str) -> Result<(), StorageError> {
+    for (hash, directory) in files.iter().filter(|(_, directory)| *directory != url) {
+        let (source, target) = (Store::open(directory, s3)?, Store::open(url, s3)?);
+        let copied = source.copy_to(hash, &target).await;
+        copied.map_err(StorageError::NotWritable)?;
     }
-
-    pub fn add(&mut self, directory: &str, file: &v1::Artifact) {
-        self.directory_by_hash
-            .insert(file.sha256.clone(), directory.to_owned());
-    }
-
-    pub fn merge(&mut self, other: Self) {
-        self.directory_by_hash.extend(other.directory_by_hash);
-    }
-
-    pub fn directory_of(&self, file: &v1::Artifact) -> Option<&str> {
-        self.directory_by_hash.get(&file.sha256).map(String::as_str)
-    }
-
-    pub async fn copy_to(&self, s3: &S3Config, url: &str) -> Result<(), StorageError> {
-        for (hash, directory) in &self.directory_by_hash {
-            if directory != url {
-                let (source, target) = (Store::open(directory, s3)?, Store::open(url, s3)?);
-                let copied = source.copy_to(hash, &target).await;
-                copied.map_err(StorageError::NotWritable)?;
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 /// Stores files in a directory under their hashes.
@@ -164,37 +141,6 @@ pub async fn store_files(s3: &S3Config, url: &str, files: &[Bytes]) -> Result<()
     };
     let written = written.unwrap_or_else(|_| Err(timed_out()));
     written.map_err(StorageError::NotWritable)
-}
-
-/// The graph as it was planned, before the parallelism and the directories are applied.
-pub async fn load_plan(
-    s3: &S3Config,
-    record: &v1::ApplicationRecord,
-    version: &v1::ApplicationVersion,
-) -> Result<v1::JobGraph, StorageError> {
-    let store = Store::open(&record.directory_of(version), s3)?;
-    let content = load(&store, &version.plan_sha256).await?;
-    let graph = v1::JobGraph::decode(content).map_err(|error| SnapshotError::Damaged {
-        url: store.url_of(&version.plan_sha256),
-        reason: error.to_string(),
-    });
-    Ok(graph?)
-}
-
-/// A file of a version, verified against its hash.
-pub async fn load_file(s3: &S3Config, directory: &str, hash: &str) -> Result<Bytes, StorageError> {
-    Ok(load(&Store::open(directory, s3)?, hash).await?)
-}
-
-async fn load(store: &Store, hash: &str) -> Result<Bytes, SnapshotError> {
-    let content = store.get(hash).await?;
-    match sha256(&content) == hash {
-        true => Ok(content),
-        false => Err(SnapshotError::Damaged {
-            url: store.url_of(hash),
-            reason: "its content does not match its SHA-256".to_owned(),
-        }),
-    }
 }
 
 /// Deletes a directory with all its content. An absent one is no error.

@@ -5,12 +5,12 @@ use std::time::Duration;
 use tonic::Status;
 use weir_application::reconcile::{RecordExt as _, layout};
 use weir_common::problem::{Action, ErrorCode, Problem};
+use weir_planning::state::is_latest;
 use weir_proto::v1;
 
 use super::content::BackupExt as _;
 use super::scan::{Found, Scan, Unreadable, scan};
 use super::{BackupError, guard, lease};
-use crate::application::planning::compatibility::is_latest;
 use crate::application::refusal_status;
 use crate::application::storage::{self, StorageError};
 use crate::cluster::leadership::Leadership;

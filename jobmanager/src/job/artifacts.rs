@@ -11,9 +11,10 @@ use tonic::Status;
 use weir_access::Principal;
 use weir_job::artifacts::{INLINE_BYTES, detach, of_python, verify};
 use weir_job::hosted;
+use weir_planning::files::StoredFiles;
 use weir_proto::v1;
 
-use crate::application::storage::{self, StoredFiles};
+use crate::application::storage;
 use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
 use crate::job::programs::Uploads;
@@ -95,7 +96,7 @@ async fn store_uploads(
     uploads.take_all(artifacts).await?;
     let location = format!("{}/{DIRECTORY}/{job_id}", profile.storage()?);
     delete_after_job(leader, job_id.to_owned(), location.clone());
-    files.copy_to(&leader.s3, &location).await?;
+    storage::copy_files(&leader.s3, &files, &location).await?;
     Ok(location)
 }
 

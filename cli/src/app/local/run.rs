@@ -1,7 +1,6 @@
 //! `weir run --local` for an application file, or for code with properties.
 
 use anyhow::Context;
-use serde_json::{Value, json};
 use weir_common::config::Config;
 use weir_proto::v1;
 use weir_session::Cluster;
@@ -31,12 +30,14 @@ pub async fn run(config: &Config, command: RunCommand) -> anyhow::Result<()> {
     }
     let flags = settings::parse(&crate::run::local_settings(&command)?)?;
     application.spec.settings.extend(flags);
-    let mut graph = application.plan(config, weir_sql::plan_application)?;
-    // As in the service, the script does not choose where an application keeps its checkpoints.
-    graph.checkpoint.get_or_insert_default().directory.clear();
+    let planned = application
+        .planning(config)
+        .plan(&application.script(config)?)
+        .await;
+    let graph = planned.map_err(|error| application.explain(error))?;
     let interrupts = Interrupts::catch()?;
     let (embedded, mut client) = start_cluster(config, &graph).await?;
-    client.jars = Some(application.java.clone());
+    client.jars = Some(application.planner.java.clone());
     let meters = embedded.keep_meters();
     let result = run_job(client, graph, interrupts).await;
     embedded.shutdown().await;
@@ -66,7 +67,6 @@ async fn as_program(
     application: &LocalApplication,
     savepoint: Option<&str>,
 ) -> anyhow::Result<Option<LocalProgram>> {
-    let spec = &application.spec;
     let mut local = if application.is_program() {
         let code = application.definition.local_code();
         program::load(
@@ -79,16 +79,9 @@ async fn as_program(
     } else {
         return Ok(None);
     };
-    let groups = spec.properties.iter();
-    let groups =
-        groups.map(|(name, group)| json!({ "PropertyGroupId": name, "PropertyMap": group.values }));
-    local.program = v1::Program {
-        main_class: spec.main_class.clone(),
-        arguments: spec.arguments.clone(),
-        flink_version: spec.flink_version.clone(),
-        properties_json: groups.collect::<Value>().to_string(),
-        settings: application.settings(),
-        ..local.program
-    };
+    local.program = application
+        .planning(config)
+        .program(local.program)
+        .map_err(|error| application.explain(error))?;
     Ok(Some(local))
 }

@@ -6,14 +6,16 @@ use weir_application::reconcile::{RecordExt, Refusal};
 use weir_common::config::Role;
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_common::{secrets, text};
+use weir_planning::storage::load_file;
+use weir_planning::{code_kind, describe_code};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Status as OperationStatus;
 use weir_proto::v1::pending_checkpoint::Phase;
 
 use super::refused;
 use crate::api::job_status;
-use crate::application::planning::source;
-use crate::application::storage;
+use crate::application::planning_status;
+use crate::application::storage::StorageError;
 use crate::cluster::leadership::Leadership;
 use crate::job::visibility::check_application;
 use crate::monitor::applications::{Cursor, read_log, summarize};
@@ -52,7 +54,7 @@ fn summary(leader: &Leadership, record: &v1::ApplicationRecord) -> v1::Applicati
         annotations: state.annotations.clone(),
         restore: state.requested_restore.clone(),
         description: spec.map(|it| it.description.clone()).unwrap_or_default(),
-        code_kind: version.map(source::kind_of).unwrap_or_default().into(),
+        code_kind: version.map(code_kind).unwrap_or_default().into(),
         ..summarize(leader, record)
     }
 }
@@ -101,8 +103,9 @@ pub async fn code(
     let version = record.version(number);
     let version = version.ok_or_else(|| refused(Refusal::NoVersion(number)))?;
     let directory = record.directory_of(version);
-    let code = source::describe(leader, &directory, version)
-        .await?
+    let code = describe_code(&leader.s3, &directory, version)
+        .await
+        .map_err(planning_status)?
         .unwrap_or_default();
     let mut response = v1::GetCodeResponse {
         kind: code.kind,
@@ -114,7 +117,9 @@ pub async fn code(
         .as_ref()
         .filter(|_| code.kind() == v1::program::Kind::Sql)
     {
-        let content = storage::load_file(&leader.s3, &directory, &file.sha256).await?;
+        let content = load_file(&leader.s3, &directory, &file.sha256)
+            .await
+            .map_err(StorageError::from)?;
         response.sql = match String::from_utf8(content.to_vec()) {
             Ok(script) => script,
             Err(_) => text::decode(&content).map_err(|it| Status::data_loss(it.to_string()))?,

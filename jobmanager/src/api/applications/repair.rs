@@ -5,12 +5,13 @@ use std::fmt::Display;
 
 use tonic::Status;
 use weir_application::reconcile::{Command, RecordExt as _, Refusal, VersionExt as _};
+use weir_planning::storage::load_plan;
 use weir_proto::v1;
 use weir_proto::v1::repair::{Kind as Repair, ResetEventTime};
 
-use super::start_positions::sources;
 use super::{Call, refused};
-use crate::application::{origin_sha256, storage};
+use crate::application::origin_sha256;
+use crate::application::storage::StorageError;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 
 pub async fn reset_event_time(
@@ -18,7 +19,7 @@ pub async fn reset_event_time(
     request: &v1::ResetEventTimeRequest,
 ) -> Result<v1::ResetEventTimeResponse, Status> {
     let plan = native_plan(call, "resetting event time").await?;
-    if sources(&plan).all(|(_, source)| source.watermark.is_none()) {
+    if plan.sources().all(|(_, source)| source.watermark.is_none()) {
         return Err(invalid(format!(
             "application '{}' has no event time, because it uses no watermark",
             call.name
@@ -59,9 +60,13 @@ pub async fn skip_record(
             .check_skipped_record(source, &position);
         checked.map_err(|error| Refusal::Invalid(error.to_string()))
     };
-    let checks = sources(&plan).map(|(_, source)| (source.table.as_str(), check(source)));
+    let checks = plan
+        .sources()
+        .map(|(_, source)| (source.table.as_str(), check(source)));
     let table = choose_table(checks.collect(), &request.table).map_err(refused)?;
-    let chosen = sources(&plan).find(|(_, source)| source.table == table && check(source).is_ok());
+    let chosen = plan
+        .sources()
+        .find(|(_, source)| source.table == table && check(source).is_ok());
     let record = v1::SkippedRecord {
         origin_sha256: chosen
             .map(|(_, source)| origin_sha256(source, call.leader.connectors))
@@ -92,7 +97,9 @@ async fn native_plan(call: &Call, action: &str) -> Result<v1::JobGraph, Status> 
         .target_version()
         .filter(|version| version.is_planned());
     let version = version.ok_or_else(|| refused(Refusal::NotRunning(name.clone())))?;
-    let plan = storage::load_plan(&call.leader.s3, &record, version).await?;
+    let plan = load_plan(&call.leader.s3, &record, version)
+        .await
+        .map_err(StorageError::from)?;
     if plan.hosted.is_some() {
         return Err(invalid(format!(
             "{action} is not supported for Flink programs, and application '{name}' runs on Flink's operators"

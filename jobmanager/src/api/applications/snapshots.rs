@@ -9,12 +9,13 @@ use weir_access::Principal;
 use weir_application::reconcile::{
     Accepted, Command, MetadataChange, RecordExt as _, Refusal, layout,
 };
+use weir_planning::state::check_restore;
 use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 
 use super::{Call, check_snapshot_name, refused};
 use crate::application;
-use crate::application::planning::compatibility::check_restore;
+use crate::application::planning_status;
 use crate::backup::borrowers;
 use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
@@ -217,7 +218,7 @@ pub async fn resolve(
     let profile = Profile::named(&call.leader, profile)?;
     let mut restore = restore.unwrap_or_default();
     restore.resolved_path.clear();
-    check_restore(&restore)?;
+    check_restore(&restore).map_err(planning_status)?;
     match restore.kind() {
         v1::restore::Kind::Savepoint => {
             profile.check_snapshot(&restore.source).await?;

@@ -7,11 +7,11 @@ use weir_access::Principal;
 use weir_application::reconcile::RecordExt;
 use weir_application::spec;
 use weir_common::ids::JobId;
+use weir_planning::trial::plan_for_tests;
 use weir_proto::v1;
 
-use crate::application::planning::candidate::invalid;
-use crate::application::planning::site::Site;
-use crate::application::planning::source::Source;
+use crate::application::planning::Workspace;
+use crate::application::planning_status;
 use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
 use crate::job::programs::{self, Uploads};
@@ -29,8 +29,8 @@ pub async fn infer_table(
     }
     let record = leader.raft.view().read().application(&request.name);
     let spec = spec_of(record.as_deref(), &request.name, &request.profile);
-    let site = site_of(leader, caller, record.as_deref(), &spec)?;
-    programs::infer_table(site.task_managers(&spec), request).await
+    let workspace = workspace_of(leader, caller, record.as_deref(), &spec)?;
+    programs::infer_table(workspace.task_managers(), request).await
 }
 
 pub async fn test_script(
@@ -50,21 +50,15 @@ pub async fn test_script(
     let record = leader.raft.view().read().application(&request.name);
     let mut spec = spec_of(record.as_deref(), &request.name, &request.profile);
     spec.properties = request.properties;
-    let site = site_of(leader, caller, record.as_deref(), &spec)?;
-    let latest = site.record.and_then(RecordExt::target_version);
-    let mut code = v1::DeployApplicationRequest {
-        code: request.sql.into_bytes(),
-        code_kind: v1::program::Kind::Sql.into(),
-        python_from_version: latest.map_or(0, |version| version.number),
-        ..Default::default()
-    };
-    let mut source = Source::of_request(&site, &spec, &mut code).await?;
-    source.inspect_python(&site, &spec).await?;
+    let workspace = workspace_of(leader, caller, record.as_deref(), &spec)?;
+    let graph = plan_for_tests(workspace.candidate(), request.sql)
+        .await
+        .map_err(planning_status)?;
     let tests = v1::PlannedTests {
-        graph: Some(site.plan_for_tests(&spec, &source).await?),
+        graph: Some(graph),
         tests: request.tests,
     };
-    programs::run_tests(site.task_managers(&spec), tests).await
+    programs::run_tests(workspace.task_managers(), tests).await
 }
 
 /// That of the application's latest version, if there is one.
@@ -90,21 +84,21 @@ fn spec_of(
 }
 
 /// The caller needs the rights to deploy `spec`.
-fn site_of<'a>(
+fn workspace_of<'a>(
     leader: &'a Arc<Leadership>,
     caller: &Principal,
     record: Option<&'a v1::ApplicationRecord>,
-    spec: &v1::ApplicationSpec,
-) -> Result<Site<'a>, Status> {
+    spec: &'a v1::ApplicationSpec,
+) -> Result<Workspace<'a>, Status> {
     record.map_or(Ok(()), |record| check_application(caller, record))?;
-    spec::validate(spec).map_err(invalid)?;
+    spec::validate(spec).map_err(|error| planning_status(error.into()))?;
     let profile = Profile::named(leader, &spec.profile)?;
     profile.check_caller(caller)?;
-    Ok(Site {
+    Ok(Workspace {
         leader,
         profile,
         record,
         uploads: Uploads::of(leader, caller).map_err(Status::from),
-        reruns_main: false,
+        spec,
     })
 }

@@ -4,20 +4,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use tokio::sync::{Mutex, Semaphore};
 use tonic::Status;
 use weir_access::Principal;
 use weir_common::config::ProfileGrant;
 use weir_common::ids::JobId;
+use weir_planning::context::{PlannerTask, RecordingPlanner, SqlPlanner};
+use weir_planning::files::{StoredFiles, s3_path};
 use weir_proto::v1;
 use weir_sql::Environment;
 use weir_sql::java::{JavaResolver, question_key};
 
+use super::object::{self, Object};
 use super::planning::{Planner, inspect_java};
 use super::relay::{self, Request};
 use super::uploads::Uploads;
-use crate::application::planning::transfer::{self, Object};
-use crate::application::storage::StoredFiles;
+use crate::application::planning_error;
+use crate::application::storage::copy_files;
 use crate::cluster::leadership::Leadership;
 use crate::cluster::members::Tenant;
 use crate::job::planning::plan_in_background;
@@ -94,22 +98,6 @@ impl<'a> Java<'a> {
         )
     }
 
-    /// What it takes to plan the script again without a JVM, and where its jars are.
-    pub fn into_bundle(self) -> (v1::JavaBundle, StoredFiles) {
-        let is_supported = self.check_cluster_version().is_ok();
-        let Known {
-            mut bundle, files, ..
-        } = self.known.into_inner();
-        // The cause of a mistake, such as a missing secret, can go away.
-        bundle.answers.retain(|_, answer| {
-            !matches!(answer.result, Some(v1::java_answer::Result::Mistake(_)))
-        });
-        if !is_supported || (bundle.jars.is_empty() && bundle.answers.is_empty()) {
-            bundle = v1::JavaBundle::default();
-        }
-        (bundle, files)
-    }
-
     /// [`plan_in_background`] with a resolver. Its first failure ends the planning, so an outage cannot change a plan.
     pub async fn plan<T: Send + 'static>(
         &self,
@@ -149,7 +137,7 @@ impl<'a> Java<'a> {
             return Ok(jar.clone());
         }
         let profile = self.profile()?;
-        if transfer::s3_path(path).is_none() {
+        if s3_path(path).is_none() {
             let reason = format!(
                 "the script needs the jar '{path}', which was not sent with it; name the jar by an s3:// URL"
             );
@@ -157,7 +145,7 @@ impl<'a> Java<'a> {
                 Requester::Caller { .. } => Status::invalid_argument(format!(
                     "{reason}, or submit it with `weir run SCRIPT`"
                 )),
-                Requester::Application { .. } => transfer::invalid(format!(
+                Requester::Application { .. } => object::invalid(format!(
                     "{reason}, or deploy a local script with `weir app deploy`"
                 )),
             });
@@ -248,7 +236,7 @@ impl<'a> Java<'a> {
             if !known.staged.contains(&jar.sha256) {
                 let directory = known.files.directory_of(jar).unwrap_or(uploads.url());
                 let file = StoredFiles::new(directory, std::iter::once(&*jar));
-                file.copy_to(&self.leader.s3, &environment.location).await?;
+                copy_files(&self.leader.s3, &file, &environment.location).await?;
                 known.staged.insert(jar.sha256.clone());
             }
         }
@@ -289,6 +277,39 @@ impl<'a> Java<'a> {
         supported.map_err(|error| {
             Status::failed_precondition(format!("cannot use Java code in native SQL: {error}"))
         })
+    }
+}
+
+#[async_trait]
+impl SqlPlanner for Java<'_> {
+    async fn run(&self, profile: &str, task: PlannerTask) -> weir_planning::Result<()> {
+        self.plan(&ProfileGrant::single(profile), task)
+            .await
+            .map_err(planning_error)
+    }
+
+    async fn provide_jars(
+        &self,
+        environment: &mut v1::JavaEnvironment,
+    ) -> weir_planning::Result<()> {
+        self.provide(environment).await.map_err(planning_error)
+    }
+}
+
+impl RecordingPlanner for Java<'_> {
+    fn into_bundle(self: Box<Self>) -> (v1::JavaBundle, StoredFiles) {
+        let is_supported = self.check_cluster_version().is_ok();
+        let Known {
+            mut bundle, files, ..
+        } = self.known.into_inner();
+        // The cause of a mistake, such as a missing secret, can go away.
+        bundle.answers.retain(|_, answer| {
+            !matches!(answer.result, Some(v1::java_answer::Result::Mistake(_)))
+        });
+        if !is_supported || (bundle.jars.is_empty() && bundle.answers.is_empty()) {
+            bundle = v1::JavaBundle::default();
+        }
+        (bundle, files)
     }
 }
 

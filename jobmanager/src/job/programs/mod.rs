@@ -2,12 +2,14 @@
 //! manager, and the results of finished jobs.
 
 mod java;
+mod object;
 mod planning;
 mod relay;
 mod results;
 mod uploads;
 
 pub use java::{Java, Requester, java_resolver};
+pub use object::Object;
 pub use planning::{Planner, check_connections, infer_table, inspect, plan, run_tests};
 pub use results::Results;
 pub use uploads::{Uploads, delete_expired};

@@ -1,0 +1,260 @@
+//! Gives `weir-planning` the cluster's state, its storage and its task managers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tonic::Status;
+use weir_application::reconcile::{PlannedVersion, RecordExt as _, Refusal};
+use weir_application::spec::SpecExt as _;
+use weir_job::hosted;
+use weir_planning::Result;
+use weir_planning::context::{Candidate, Cluster, Context, Download, Inspector, RecordingPlanner};
+use weir_planning::files::StoredFiles;
+use weir_proto::v1;
+
+use super::storage::{copy_files, store_artifacts};
+use super::{RequestError, planning_error, planning_status, refused};
+use crate::cluster::leadership::Leadership;
+use crate::cluster::members::Tenant;
+use crate::cluster::provisioning;
+use crate::job::profile::Profile;
+use crate::job::programs::{self, Java, Object, Planner, Requester, Uploads};
+use crate::raft::meta::version::CLUSTER_VERSION_3;
+
+/// Includes the start of a task manager.
+const CONNECTION_CHECK_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// `record` is `None` for a new application.
+pub fn context<'a>(
+    leader: &'a Leadership,
+    record: Option<&'a v1::ApplicationRecord>,
+) -> Context<'a> {
+    Context {
+        record,
+        config: &leader.config,
+        connectors: leader.connectors,
+        storage: &leader.s3,
+        cluster: leader,
+    }
+}
+
+#[async_trait]
+impl Cluster for Leadership {
+    fn now_ms(&self) -> i64 {
+        self.clock.now_ms()
+    }
+
+    fn job(&self, id: &str) -> Option<Arc<v1::JobRecord>> {
+        self.raft.view().read().job(id)
+    }
+
+    fn jobs(&self) -> Vec<Arc<v1::JobRecord>> {
+        self.raft.view().read().jobs().cloned().collect()
+    }
+
+    fn require_version_3(&self) -> Result<()> {
+        let supported = self.raft.view().read().require_version(CLUSTER_VERSION_3);
+        supported.map_err(|error| planning_error(RequestError::from(error)))
+    }
+
+    fn check_isolation(&self, spec: &v1::ApplicationSpec) -> Result<()> {
+        if !spec.is_dedicated() {
+            return Ok(());
+        }
+        let tenant = Tenant {
+            owner: &spec.name,
+            profile: self.config.profiles.effective(&spec.profile),
+            is_dedicated: true,
+        };
+        provisioning::check_dedicated(self, tenant).map_err(|error| {
+            planning_error(Status::failed_precondition(format!("isolation: {error}")))
+        })
+    }
+
+    async fn check_graph(
+        &self,
+        version: &v1::ApplicationVersion,
+        graph: &v1::JobGraph,
+    ) -> Result<()> {
+        let profile = Profile::of_version(self, version).map_err(planning_error)?;
+        profile.check_graph(graph).await.map_err(planning_error)
+    }
+}
+
+/// A spec that is planned with the storage and the task managers of its profile.
+pub struct Workspace<'a> {
+    pub leader: &'a Arc<Leadership>,
+    pub record: Option<&'a v1::ApplicationRecord>,
+    pub spec: &'a v1::ApplicationSpec,
+    pub profile: Profile<'a>,
+    /// A native script without jars does not need them.
+    pub uploads: std::result::Result<Uploads, Status>,
+}
+
+impl Workspace<'_> {
+    pub fn candidate(&self) -> Candidate<'_> {
+        Candidate {
+            context: context(self.leader, self.record),
+            spec: self.spec,
+            uploads: self,
+            inspector: self,
+        }
+    }
+
+    /// Those that would run the application's job.
+    pub fn task_managers(&self) -> Planner<'_> {
+        let is_isolated = self.record.is_some_and(|record| record.state().dedicated);
+        Planner {
+            leader: self.leader,
+            tenant: Tenant {
+                owner: &self.spec.name,
+                profile: &self.profile.name,
+                is_dedicated: self.spec.is_dedicated() || is_isolated,
+            },
+        }
+    }
+
+    fn uploads(&self) -> Result<&Uploads> {
+        self.uploads
+            .as_ref()
+            .map_err(|status| planning_error(status.clone()))
+    }
+
+    async fn open<'u>(&self, url: &'u str, version: &str) -> Result<Object<'u>> {
+        Object::open(self.leader, &self.profile, url, version)
+            .await
+            .map_err(planning_error)
+    }
+}
+
+#[async_trait]
+impl weir_planning::context::Uploads for Workspace<'_> {
+    fn directory(&self) -> Result<&str> {
+        Ok(self.uploads()?.url())
+    }
+
+    async fn download(&self, url: &str, version: &str, max_bytes: u64) -> Result<Download> {
+        let object = self.open(url, version).await?;
+        if object.size_bytes > max_bytes {
+            return Ok(Download::TooLarge {
+                bytes: object.size_bytes,
+            });
+        }
+        object
+            .content()
+            .await
+            .map(Download::Content)
+            .map_err(planning_error)
+    }
+
+    async fn add_object(&self, url: &str, version: &str) -> Result<(v1::Artifact, String)> {
+        let uploads = self.uploads()?;
+        self.open(url, version)
+            .await?
+            .upload(uploads)
+            .await
+            .map_err(planning_error)
+    }
+
+    async fn add(&self, artifacts: Vec<&mut v1::Artifact>) -> Result<()> {
+        self.uploads()?
+            .take_all(artifacts)
+            .await
+            .map_err(planning_error)
+    }
+
+    async fn add_stored(&self, files: &StoredFiles) -> Result<()> {
+        copy_files(&self.leader.s3, files, self.uploads()?.url())
+            .await
+            .map_err(planning_error)
+    }
+}
+
+#[async_trait]
+impl Inspector for Workspace<'_> {
+    fn planner(&self, java: v1::JavaBundle, files: StoredFiles) -> Box<dyn RecordingPlanner + '_> {
+        let requester = Requester::Application {
+            tenant: self.task_managers().tenant,
+            uploads: &self.uploads,
+        };
+        Box::new(Java::new(self.leader, requester, java, files))
+    }
+
+    async fn inspect_python(&self, sources: v1::PythonSources) -> Result<v1::PythonBundle> {
+        self.profile.check_user_code().map_err(planning_error)?;
+        programs::inspect(self.task_managers(), sources)
+            .await
+            .map_err(planning_error)
+    }
+
+    async fn run_main(&self, mut program: v1::Program) -> Result<(v1::JobGraph, String)> {
+        self.profile.check_user_code().map_err(planning_error)?;
+        let own = self.uploads()?;
+        let shared = own
+            .for_task_managers(&self.profile)
+            .map_err(planning_error)?;
+        let code = StoredFiles::new(own.url(), program.code.iter().chain(&program.jars));
+        copy_files(&self.leader.s3, &code, shared.url())
+            .await
+            .map_err(planning_error)?;
+        shared.url().clone_into(&mut program.location);
+        let mut graph = programs::plan(self.task_managers(), program)
+            .await
+            .map_err(planning_error)?;
+        let mut produced = Vec::new();
+        if let Some(job) = &mut graph.hosted {
+            produced.extend(hosted::artifacts_mut(job));
+        }
+        if let Some(java) = &mut graph.java {
+            produced.extend(&mut java.jars);
+        }
+        shared.take_all(produced).await.map_err(planning_error)?;
+        Ok((graph, shared.url().to_owned()))
+    }
+
+    async fn check_connections(
+        &self,
+        tables: Vec<v1::TableUse>,
+    ) -> Result<Vec<v1::TableConnection>> {
+        let checking = programs::check_connections(self.task_managers(), tables);
+        let checked = tokio::time::timeout(CONNECTION_CHECK_TIMEOUT, checking).await;
+        checked
+            .unwrap_or_else(|_| {
+                Err(Status::deadline_exceeded(
+                    "no task manager has answered in time",
+                ))
+            })
+            .map_err(planning_error)
+    }
+}
+
+/// Plans a stored version, and stores the result. Safe to repeat: files are named by their hashes.
+pub(super) async fn plan_stored(
+    leader: &Arc<Leadership>,
+    name: &str,
+    number: u64,
+    restore: &v1::Restore,
+) -> std::result::Result<PlannedVersion, Status> {
+    let record = leader.raft.view().read().application(name);
+    let found = record
+        .as_deref()
+        .and_then(|record| Some((record, record.version(number)?)));
+    let (record, version) = found.ok_or_else(|| refused(Refusal::NoVersion(number)))?;
+    let directory = record.directory_of(version);
+    let workspace = Workspace {
+        leader,
+        record: Some(record),
+        spec: &version.spec.clone().unwrap_or_default(),
+        profile: Profile::of_version(leader, version)?,
+        uploads: Ok(Uploads::in_version(leader, &directory)?),
+    };
+    let planned = weir_planning::resume::plan_stored(workspace.candidate(), number, restore)
+        .await
+        .map_err(planning_status)?;
+    for warning in &planned.warnings {
+        tracing::warn!(application = name, "version {number}: {warning}");
+    }
+    store_artifacts(&leader.s3, &planned.artifacts, &directory).await?;
+    Ok(planned.summary)
+}

@@ -1,0 +1,118 @@
+//! Reads code from S3.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _};
+use md5::Md5;
+use sha2::{Digest as _, Sha256};
+use tonic::Status;
+use weir_planning::files::{file_name, s3_path};
+use weir_proto::v1;
+use weir_snapshot::{SnapshotError, Store};
+
+use super::Uploads;
+use crate::application::{planning_error, planning_status};
+use crate::cluster::leadership::Leadership;
+use crate::job::profile::Profile;
+
+/// For a script, or an object's size.
+const READ_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// An object of S3 that exists.
+pub struct Object<'a> {
+    url: &'a str,
+    directory: Store,
+    pub size_bytes: u64,
+}
+
+impl<'a> Object<'a> {
+    /// An empty `version_id` means the latest version.
+    pub async fn open(
+        leader: &Leadership,
+        profile: &Profile<'_>,
+        url: &'a str,
+        version_id: &str,
+    ) -> Result<Self, Status> {
+        let Some(path) = s3_path(url) else {
+            return Err(invalid(
+                "the code is empty; a client must send its content unless it is at an s3:// URL",
+            ));
+        };
+        let allowed = profile.check_code_location(url);
+        allowed.map_err(|status| planning_status(planning_error(status).caused_by_code()))?;
+        let parts = path.rsplit_once('/').filter(|(_, file)| !file.is_empty());
+        let Some((directory, file)) = parts else {
+            return Err(invalid(format!(
+                "'{url}' names no object; expected s3://BUCKET/KEY"
+            )));
+        };
+        let directory =
+            Store::open(&format!("s3://{directory}"), &leader.s3).map_err(unreadable)?;
+        let directory = directory.at_version(version_id);
+        let Some(object) = in_time(url, directory.head(file)).await? else {
+            return Err(invalid(match version_id {
+                "" => format!("{url} does not exist"),
+                _ => format!("version '{version_id}' of {url} does not exist"),
+            }));
+        };
+        Ok(Self {
+            url,
+            directory,
+            size_bytes: object.size_bytes,
+        })
+    }
+
+    pub async fn content(&self) -> Result<Bytes, Status> {
+        in_time(self.url, self.directory.get(file_name(self.url))).await
+    }
+
+    /// Also returns the MD5. Reads the object twice, because its SHA-256 becomes its name.
+    pub async fn upload(&self, uploads: &Uploads) -> Result<(v1::Artifact, String), Status> {
+        Uploads::check_size(self.url, self.size_bytes)?;
+        let name = file_name(self.url);
+        let read = || self.directory.read_from(name, 0);
+        let (mut sha256, mut md5) = (Sha256::new(), <Md5 as md5::Digest>::new());
+        let mut chunks = read().await.map_err(unreadable)?;
+        while let Some(chunk) = chunks.try_next().await.map_err(unreadable)? {
+            sha256.update(&chunk);
+            md5::Digest::update(&mut md5, &chunk);
+        }
+        let artifact = v1::Artifact {
+            name: name.to_owned(),
+            sha256: hex::encode(sha256.finalize()),
+            size_bytes: self.size_bytes,
+            content: Vec::new(),
+        };
+        let chunks = read().await.map_err(unreadable)?;
+        let chunks = chunks.map_err(unreadable).boxed();
+        uploads.receive(&artifact, chunks).await?;
+        Ok((artifact, hex::encode(md5::Digest::finalize(md5))))
+    }
+}
+
+async fn in_time<T>(
+    url: &str,
+    read: impl Future<Output = Result<T, SnapshotError>>,
+) -> Result<T, Status> {
+    match tokio::time::timeout(READ_TIMEOUT, read).await {
+        Ok(read) => read.map_err(unreadable),
+        Err(_) => Err(Status::unavailable(format!(
+            "code: cannot read {url}: timed out after {} s",
+            READ_TIMEOUT.as_secs()
+        ))),
+    }
+}
+
+fn unreadable(error: SnapshotError) -> Status {
+    match error {
+        SnapshotError::Store { .. } | SnapshotError::Timeout { .. } => {
+            Status::unavailable(format!("code: {error}"))
+        }
+        _ => invalid(error),
+    }
+}
+
+pub fn invalid(reason: impl std::fmt::Display) -> Status {
+    planning_status(weir_planning::Error::of_code(reason))
+}

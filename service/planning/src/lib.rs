@@ -1,0 +1,34 @@
+//! Plans the versions of applications, and checks them against their state. Every way to deploy, start, roll back, test or
+//! run an application goes through this crate.
+//!
+//! All I/O is behind the traits of [`context`] and [`storage`]. Must not depend on: gRPC, Raft, or a particular connector.
+
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::panic))]
+
+pub mod backfill;
+mod connections;
+pub mod context;
+pub mod deploy;
+mod error;
+pub mod files;
+pub mod local;
+mod plan;
+mod program;
+pub mod resume;
+mod script;
+mod settings;
+mod source;
+pub mod state;
+pub mod storage;
+#[cfg(test)]
+mod tests;
+pub mod trial;
+mod version;
+mod warnings;
+
+pub use error::{Error, Result};
+pub use plan::{Start, plan};
+pub use script::properties;
+pub use source::{Source, code_kind, describe_code};
+pub use state::check;
+pub use version::{Planned, Previous};

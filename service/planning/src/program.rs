@@ -1,0 +1,169 @@
+//! Plans a version whose code is a Flink program.
+//!
+//! Plans of two runs of main() cannot be compared, so its inputs are: while they stay the same, a
+//! deployment reuses the latest version's plan.
+
+use weir_application::reconcile::{RecordExt as _, VersionExt as _};
+use weir_common::problem::ErrorCode;
+use weir_common::settings::{PARALLELISM, PLANNER};
+use weir_job::artifacts;
+use weir_proto::v1;
+use weir_sql::java::requires_native;
+
+use crate::context::Candidate;
+use crate::error::{Error, Result};
+use crate::files::{Artifacts, StoredFiles};
+use crate::script::settings_of;
+use crate::settings::program::{ProgramSettings, remove_restore_options};
+use crate::state::State;
+use crate::version::{Planned, Previous};
+
+/// The option of a plan with the parallelism that main() was given. Flink's chains, and so its generated operator IDs, depend on it.
+const PLANNED_PARALLELISM: &str = "parallelism.planned";
+
+/// A program with all inputs of its plan.
+pub struct Program<'a> {
+    pub candidate: Candidate<'a>,
+    /// Has only `code`, `kind` and `jars`. The files are among the uploads.
+    pub code: &'a v1::Program,
+    pub restore: &'a v1::Restore,
+    pub state: Option<&'a State>,
+    /// main() runs even if its inputs are those of the previous version.
+    pub reruns_main: bool,
+}
+
+impl Program<'_> {
+    pub async fn plan(&self, previous: Option<&Previous<'_>>) -> Result<Planned> {
+        let newest = match previous {
+            Some(_) => None,
+            None => self.newest_plan().await?,
+        };
+        let earlier = previous.or(newest.as_ref()).map(|earlier| &earlier.plan);
+        let key_groups = self.state.and_then(State::key_groups);
+        let settings =
+            ProgramSettings::new(settings_of(self.candidate, key_groups), self.code, earlier)?;
+        let same = previous.filter(|previous| self.has_same_inputs(&settings, previous));
+        let reused = same.filter(|_| !self.reruns_main);
+        let (graph, directory) = match reused {
+            Some(reused) => (
+                reused.plan.clone(),
+                reused.record.directory_of(reused.version),
+            ),
+            None => self.run_main(&settings, same).await?,
+        };
+        let mut plan = match reused {
+            _ if graph.hosted.is_some() => settings.complete(graph, same.is_some())?,
+            Some(reused) => settings
+                .of_native()
+                .rescale(graph, reused.version.parallelism)?,
+            None => settings.complete_native(graph)?,
+        };
+        let code = self.code.code.iter().chain(&self.code.jars);
+        let produced = artifacts::needed(&mut plan.graph);
+        let artifacts = Artifacts {
+            files: Vec::new(),
+            stored: StoredFiles::new(&directory, code.chain(&produced)),
+        };
+        Ok(Planned {
+            program_sha256: settings.digest(),
+            same_plan_as: reused.map(|reused| reused.version.number),
+            ..Planned::new(plan, artifacts)?
+        })
+    }
+
+    /// Whether the previous plan is one of the same program, and suits the state and the parallelism.
+    fn has_same_inputs(&self, settings: &ProgramSettings<'_>, previous: &Previous<'_>) -> bool {
+        let Previous { version, plan, .. } = previous;
+        // Only main() can check a savepoint of Flink against the job.
+        let imports = self.restore.kind() == v1::restore::Kind::Savepoint
+            && self.state.and_then(State::flink_savepoint).is_some();
+        if imports || !settings.can_reuse(version, plan) {
+            return false;
+        }
+        let has_hosted_state = self.state.is_some_and(State::is_hosted);
+        if plan.hosted.is_some() {
+            return has_hosted_state || !requires_native(&PLANNER.get(&plan.options));
+        }
+        let key_groups = self.state.and_then(State::key_groups);
+        !has_hosted_state
+            && key_groups.is_none_or(|count| count == plan.max_parallelism)
+            && settings
+                .of_native()
+                .rescale(plan.clone(), version.parallelism)
+                .is_ok()
+    }
+
+    /// The previous version can be one that is not planned yet.
+    async fn newest_plan(&self) -> Result<Option<Previous<'_>>> {
+        let context = self.candidate.context;
+        let versions = context
+            .record
+            .into_iter()
+            .flat_map(|record| &record.versions);
+        let planned = versions.filter(|version| version.is_planned());
+        Previous::load(context, planned.max_by_key(|version| version.number)).await
+    }
+
+    /// The graph, and the directory that has its artifacts. `same` had the same inputs.
+    async fn run_main(
+        &self,
+        settings: &ProgramSettings<'_>,
+        same: Option<&Previous<'_>>,
+    ) -> Result<(v1::JobGraph, String)> {
+        let mut program = settings.program();
+        program.native = Some(v1::NativePlanning {
+            has_hosted_state: self.state.is_some_and(State::is_hosted),
+            has_native_state: self.state.is_some_and(|state| !state.is_hosted()),
+            defaults: settings.native_defaults(),
+        });
+        if let Some(same) = same.filter(|same| same.plan.hosted.is_some()) {
+            program.settings.insert(
+                PARALLELISM.to_string(),
+                self.planned_parallelism(same).await?,
+            );
+        }
+        if let Some(state) = self.state
+            && let Some(path) = state.flink_savepoint()
+        {
+            path.clone_into(&mut program.flink_savepoint);
+            program.allow_non_restored_state =
+                self.restore.allow_non_restored_state || state.may_drop;
+        }
+        let (mut graph, directory) = self.candidate.inspector.run_main(program.clone()).await?;
+        remove_restore_options(&mut graph, &program)?;
+        if graph.python.is_some() || graph.replay.is_some() {
+            return Err(Error::failed(
+                ErrorCode::Internal,
+                "main() has produced a job that no program can build",
+            ));
+        }
+        if graph.hosted.is_some() {
+            let given = program.settings.remove(PARALLELISM.key);
+            graph
+                .options
+                .extend(given.map(|value| (PLANNED_PARALLELISM.to_owned(), value)));
+        }
+        Ok((graph, directory))
+    }
+
+    async fn planned_parallelism(&self, previous: &Previous<'_>) -> Result<String> {
+        if let Some(recorded) = previous.plan.options.get(PLANNED_PARALLELISM) {
+            return Ok(recorded.clone());
+        }
+        // Release 0.1.0 did not record it. It is that of the first version with the same result of main().
+        let result = |plan: &v1::JobGraph| plan.hosted.as_ref().and_then(|job| job.plan.clone());
+        let mut earlier = Vec::from_iter(&previous.record.versions);
+        earlier.retain(|version| {
+            version.number < previous.version.number
+                && version.program_sha256 == previous.version.program_sha256
+        });
+        earlier.sort_by_key(|version| version.number);
+        for version in earlier {
+            let loaded = Previous::load(self.candidate.context, Some(version)).await?;
+            if loaded.is_some_and(|loaded| result(&loaded.plan) == result(&previous.plan)) {
+                return Ok(version.parallelism.to_string());
+            }
+        }
+        Ok(previous.version.parallelism.to_string())
+    }
+}

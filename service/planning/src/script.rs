@@ -1,0 +1,129 @@
+//! Plans a SQL script with Weir's planner.
+
+use weir_job::artifacts;
+use weir_proto::v1;
+use weir_sql::java::{HostedScript, needs_flink};
+use weir_sql::{Environment, PlannedScript, Properties, SessionDefaults};
+
+use crate::context::{Candidate, SqlPlanner, run_planner};
+use crate::error::Result;
+use crate::files::Artifacts;
+use crate::settings::{Code, Plan, Settings, Target};
+
+/// A script with all inputs of its plan.
+#[derive(Clone, Copy)]
+pub struct Script<'a> {
+    pub text: &'a str,
+    pub python: &'a v1::PythonBundle,
+    pub planner: &'a dyn SqlPlanner,
+    pub settings: Settings<'a>,
+}
+
+type Planner<T> = fn(&str, SessionDefaults, &Properties, Environment) -> weir_sql::Result<T>;
+
+impl Script<'_> {
+    pub async fn plan(self) -> Result<Plan> {
+        let graph = self.plan_with(weir_sql::plan_application).await?;
+        Ok(self.settings.complete(graph)?)
+    }
+
+    /// The plan as a version stores it: without the content of its files.
+    pub async fn plan_detached(self) -> Result<(Plan, Artifacts)> {
+        let mut plan = self.plan().await?;
+        let mut files = artifacts::detach(&mut plan.graph)?;
+        files.push(self.text.to_owned().into());
+        Ok((
+            plan,
+            Artifacts {
+                files,
+                ..Artifacts::default()
+            },
+        ))
+    }
+
+    /// For tests and previews, whose script may end with a query.
+    pub async fn plan_for_trial(self) -> Result<PlannedScript> {
+        let mut planned = self.plan_with(weir_sql::plan_application_or_query).await?;
+        artifacts::verify(&mut planned.graph)?;
+        if let Some(environment) = &mut planned.graph.java {
+            self.planner.provide_jars(environment).await?;
+        }
+        Ok(planned)
+    }
+
+    /// `None` if Weir's planner handles the script.
+    pub async fn hosting(self, has_hosted_state: bool) -> Result<Option<HostedScript>> {
+        let (text, python) = (self.text.to_owned(), self.python.clone());
+        let (defaults, properties) = (
+            unchecked_defaults(self.settings),
+            properties(self.settings.spec),
+        );
+        let detect = move |environment| {
+            let environment = Environment {
+                python,
+                has_hosted_state,
+                ..environment
+            };
+            needs_flink(&text, &defaults, Some(&properties), &environment)
+        };
+        run_planner(self.planner, &self.settings.spec.profile, detect).await
+    }
+
+    pub fn with_parallelism(mut self, parallelism: u32) -> Self {
+        self.settings.parallelism = parallelism;
+        self
+    }
+
+    async fn plan_with<T: Send + 'static>(self, planner: Planner<T>) -> Result<T> {
+        let defaults = SessionDefaults {
+            connectors: self.settings.connectors,
+            default_parallelism: 0,
+            options: self.settings.resolve(Code::Script)?,
+        };
+        let (text, python) = (self.text.to_owned(), self.python.clone());
+        let properties = properties(self.settings.spec);
+        let plan = move |environment| {
+            planner(
+                &text,
+                defaults,
+                &properties,
+                Environment {
+                    python,
+                    ..environment
+                },
+            )
+        };
+        run_planner(self.planner, &self.settings.spec.profile, plan).await
+    }
+}
+
+/// `key_groups` are those of the state to restore.
+pub fn settings_of(candidate: Candidate<'_>, key_groups: Option<u32>) -> Settings<'_> {
+    Settings {
+        target: Target::Service,
+        connectors: candidate.context.connectors,
+        spec: candidate.spec,
+        job_defaults: &candidate.context.config.job_defaults,
+        key_groups,
+        parallelism: candidate.spec.parallelism,
+    }
+}
+
+/// For examining a script that may turn out to be hosted, so that its settings cannot be validated yet.
+pub fn unchecked_defaults(settings: Settings<'_>) -> SessionDefaults {
+    let mut options = settings.job_defaults.clone();
+    options.extend(settings.spec.settings.clone());
+    SessionDefaults {
+        connectors: settings.connectors,
+        default_parallelism: 0,
+        options,
+    }
+}
+
+/// The runtime properties that a script can refer to.
+pub fn properties(spec: &v1::ApplicationSpec) -> Properties {
+    let groups = spec.properties.iter();
+    groups
+        .map(|(name, group)| (name.clone(), group.values.clone()))
+        .collect()
+}

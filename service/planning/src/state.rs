@@ -1,0 +1,326 @@
+//! The state that a job starts from, and whether a plan can take it over.
+
+mod find;
+
+use weir_application::reconcile::Refusal;
+use weir_common::problem::{Action, ErrorCode, Problem};
+use weir_common::settings::IGNORE_UNCLAIMED_STATE;
+use weir_connectors_api::ConnectorRegistry;
+use weir_edits::{Edit, Fate, Verdict};
+use weir_proto::v1;
+use weir_proto::v1::operator::Kind as OperatorKind;
+use weir_proto::v1::restore::Kind;
+use weir_snapshot::ManifestError;
+use weir_sql::guarantee::exactly_once_sinks;
+use weir_sql::java::stay_hosted;
+
+use crate::error::{Error, Result};
+
+pub struct State {
+    content: Content,
+    connectors: ConnectorRegistry,
+    /// Such as "snapshot 'monday'".
+    pub origin: String,
+    /// An earlier request has allowed the current version to drop parts of it.
+    pub may_drop: bool,
+}
+
+enum Content {
+    Weir(Box<v1::Manifest>),
+    /// Only a JVM can read it.
+    FlinkSavepoint {
+        path: String,
+    },
+}
+
+/// Why a plan cannot start from a state: one line per operator.
+#[derive(Debug)]
+pub struct Incompatible(pub(crate) Problem);
+
+/// Checks a plan against a state, without touching the running job. Returns the verdict for a SQL job.
+pub fn check(
+    graph: &v1::JobGraph,
+    state: &State,
+    restore: &v1::Restore,
+) -> std::result::Result<Option<v1::EditVerdict>, Incompatible> {
+    let may_drop = state.may_drop || restore.allow_non_restored_state;
+    let mut verdict = state.judge(&mut graph.clone(), may_drop)?.verdict;
+    if let Some(verdict) = verdict
+        .as_mut()
+        .filter(|_| restore.kind() == Kind::Snapshot)
+    {
+        verdict.set_kind(v1::edit_verdict::Kind::FromNowOn);
+        let separator = if verdict.summary.is_empty() { "" } else { "; " };
+        verdict.summary +=
+            &format!("{separator}the sinks keep any rows that were written after the snapshot");
+    }
+    Ok(verdict)
+}
+
+impl State {
+    pub fn of_manifest(
+        manifest: v1::Manifest,
+        origin: String,
+        connectors: ConnectorRegistry,
+    ) -> Self {
+        Self {
+            content: Content::Weir(Box::new(manifest)),
+            connectors,
+            origin,
+            may_drop: false,
+        }
+    }
+
+    /// The state that a savepoint of the job would have. Every operator that can have state
+    /// counts as having some, because it may get some before the job stops.
+    pub(crate) fn of_job(
+        graph: &v1::JobGraph,
+        version: u64,
+        connectors: ConnectorRegistry,
+    ) -> Result<Self> {
+        let descriptions = weir_edits::describe(graph, connectors).map_err(|error| {
+            Error::failed(
+                ErrorCode::Internal,
+                format!("cannot describe version {version}: {error}"),
+            )
+        })?;
+        let transactional = exactly_once_sinks(graph, connectors);
+        let has_state = |operator: &&v1::Operator| match &operator.kind {
+            Some(OperatorKind::Source(_)) => true,
+            Some(OperatorKind::Hosted(hosted)) => hosted.keyed || hosted.source,
+            Some(OperatorKind::Sink(sink)) => transactional.contains(&sink.table.as_str()),
+            _ => weir_layout::describe::find(&descriptions, &operator.uid)
+                .is_some_and(|description| !description.tables.is_empty()),
+        };
+        let operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+        let manifest = v1::Manifest {
+            job_name: graph.name.clone(),
+            job_id: format!("version {version}"),
+            max_parallelism: graph.max_parallelism,
+            flink_version: graph
+                .hosted
+                .iter()
+                .map(|job| job.flink_version.as_str())
+                .collect(),
+            operators: operators.filter(has_state).map(placeholder_state).collect(),
+            descriptions,
+            ..Default::default()
+        };
+        Ok(Self::of_manifest(
+            manifest,
+            format!("the state of version {version}"),
+            connectors,
+        ))
+    }
+
+    /// Like [`check`], and adapts the graph of the job that is about to restore the state.
+    pub fn restore_into(
+        &self,
+        graph: &mut v1::JobGraph,
+        may_drop: bool,
+    ) -> std::result::Result<(), Incompatible> {
+        self.judge(graph, may_drop)?.record_in(graph);
+        Ok(())
+    }
+
+    fn judge(
+        &self,
+        graph: &mut v1::JobGraph,
+        may_drop: bool,
+    ) -> std::result::Result<Edit, Incompatible> {
+        let Some(manifest) = self.manifest() else {
+            // Its operators are checked in the JVM.
+            if weir_job::JobKind::of(graph) == weir_job::JobKind::Hosted {
+                return Ok(Edit::default());
+            }
+            return Err(Incompatible(Problem::new(
+                ErrorCode::IncompatibleState,
+                ManifestError::Flink.to_string(),
+            )));
+        };
+        weir_edits::adopt(graph, manifest);
+        weir_edits::judge(graph, manifest.clone(), may_drop, self.connectors).map_err(|problem| {
+            let needs_hosting = self.is_hosted() && graph.hosted.is_none();
+            Incompatible(if needs_hosting {
+                problem.with_remedy(stay_hosted())
+            } else {
+                problem
+            })
+        })
+    }
+
+    /// `None` for a savepoint of Flink.
+    pub fn manifest(&self) -> Option<&v1::Manifest> {
+        match &self.content {
+            Content::Weir(manifest) => Some(manifest),
+            Content::FlinkSavepoint { .. } => None,
+        }
+    }
+
+    /// The path, if Flink wrote the state.
+    pub(crate) fn flink_savepoint(&self) -> Option<&str> {
+        match &self.content {
+            Content::Weir(_) => None,
+            Content::FlinkSavepoint { path } => Some(path),
+        }
+    }
+
+    /// Whether Flink's operators wrote it.
+    pub(crate) fn is_hosted(&self) -> bool {
+        self.manifest().is_none_or(weir_layout::hosted::is_hosted)
+    }
+
+    pub(crate) fn key_groups(&self) -> Option<u32> {
+        Some(self.manifest()?.max_parallelism).filter(|count| *count > 0)
+    }
+
+    /// Whether it makes sense to advise a backfill for the change to this plan.
+    pub(crate) fn allows_backfill(&self, graph: &v1::JobGraph) -> bool {
+        self.manifest()
+            .is_some_and(|manifest| !weir_edits::involves_hosted_operators(graph, manifest))
+    }
+
+    /// The effects of starting without this state.
+    pub(crate) fn discarded(&self) -> Vec<v1::StateEffect> {
+        let nothing = v1::JobGraph::default();
+        let mut effects = effects(&nothing, Some(self), self.connectors).unwrap_or_default();
+        for effect in &mut effects {
+            "the job starts without state".clone_into(&mut effect.reason);
+        }
+        effects
+    }
+
+    /// One line for each source or stateful operator that would start from nothing.
+    pub(crate) fn missing(&self, graph: &v1::JobGraph) -> Vec<String> {
+        let is_sink = |uid: &str| {
+            let mut operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+            operators.any(|operator| {
+                operator.uid == uid && matches!(operator.kind, Some(OperatorKind::Sink(_)))
+            })
+        };
+        let fates = self
+            .manifest()
+            .and_then(|manifest| weir_edits::fates(graph, manifest, self.connectors).ok());
+        let empty = fates
+            .into_iter()
+            .flatten()
+            .filter(|fate| fate.verdict == Verdict::Rebuild && !is_sink(&fate.operator_uid));
+        empty
+            .map(|fate| format!("{}: {}", fate.operator_name, fate.reason))
+            .collect()
+    }
+}
+
+fn placeholder_state(operator: &v1::Operator) -> v1::OperatorSnapshot {
+    let hosted = match &operator.kind {
+        Some(OperatorKind::Hosted(hosted)) => Some(hosted),
+        _ => None,
+    };
+    v1::OperatorSnapshot {
+        operator_uid: operator.uid.clone(),
+        operator_name: operator.name.clone(),
+        keyed: hosted
+            .is_none_or(|hosted| hosted.keyed)
+            .then(|| v1::KeyedState {
+                files: vec![v1::FileRef::default()],
+                ..Default::default()
+            }),
+        hosted_state: hosted.map(|_| v1::FileRef::default()),
+        ..Default::default()
+    }
+}
+
+impl Incompatible {
+    /// An indented line for each operator, then the remedy that `weir app COMMAND` offers.
+    pub fn explain(self, command: &str) -> Problem {
+        let (purpose, action, flag) = if self.0.offers(Action::DropState) {
+            (
+                "to drop this state",
+                Action::DropState,
+                "--allow-non-restored-state",
+            )
+        } else {
+            (
+                "to start without any state",
+                Action::SkipState,
+                "--no-state",
+            )
+        };
+        let remedy = action.worded(format!("run `weir app {command} {flag}`"));
+        let reasons = self.reasons();
+        let problem = reasons.wrapped(|reasons| format!("{reasons}\n{purpose}, {remedy}"));
+        problem.marking(remedy)
+    }
+
+    /// An indented line for each operator, with remedies for an application file.
+    pub fn reasons(self) -> Problem {
+        let problem = self.0.reworded(|remedy| match remedy.action {
+            Action::DropState => Some(String::new()),
+            Action::AllowChange => {
+                Some(format!("add `{}: true` under `settings:`", remedy.subject))
+            }
+            _ => None,
+        });
+        problem.wrapped(|reasons| format!("  {}", reasons.replace('\n', "\n  ")))
+    }
+}
+
+/// What becomes of each operator's state.
+pub(crate) fn effects(
+    graph: &v1::JobGraph,
+    state: Option<&State>,
+    connectors: ConnectorRegistry,
+) -> Result<Vec<v1::StateEffect>> {
+    let empty = v1::Manifest::default();
+    let Some(manifest) = state.map_or(Some(&empty), State::manifest) else {
+        let effect = graph.hosted.as_ref().map(|_| v1::StateEffect {
+            operator: "all operators".to_owned(),
+            action: "migrate".to_owned(),
+            reason: "Flink's savepoint is imported by operator ID".to_owned(),
+        });
+        return Ok(Vec::from_iter(effect));
+    };
+    let effect = |fate: Fate| v1::StateEffect {
+        operator: fate.operator_name,
+        action: match fate.verdict {
+            Verdict::Keep => "keep",
+            Verdict::Migrate => "migrate",
+            Verdict::Drop => "drop",
+            Verdict::Rebuild => "rebuild",
+        }
+        .to_owned(),
+        reason: fate.reason,
+    };
+    let fates = weir_edits::fates(graph, manifest, connectors)
+        .map_err(|reason| Error::failed(ErrorCode::Internal, reason))?;
+    Ok(fates.into_iter().map(effect).collect())
+}
+
+/// Adds what the plan's own settings allow.
+pub(crate) fn with_settings(mut restore: v1::Restore, graph: &v1::JobGraph) -> v1::Restore {
+    restore.allow_non_restored_state |= IGNORE_UNCLAIMED_STATE.get(&graph.options);
+    restore
+}
+
+/// Whether it asks for the application's own newest state.
+pub fn is_latest(restore: &v1::Restore) -> bool {
+    matches!(restore.kind(), Kind::Unspecified | Kind::Latest)
+}
+
+pub fn check_restore(restore: &v1::Restore) -> Result<()> {
+    let problem = match (Kind::try_from(restore.kind), restore.source.is_empty()) {
+        (Err(_), _) => "restore.kind: unknown value",
+        (Ok(Kind::Snapshot | Kind::StandaloneSnapshot), _) => {
+            return check_snapshot_name(&restore.source);
+        }
+        (Ok(Kind::Savepoint), true) => "restore.source: the savepoint's path is missing",
+        (Ok(Kind::Savepoint), false) | (Ok(_), true) => return Ok(()),
+        (Ok(_), false) => "restore.source: requires KIND_SNAPSHOT or KIND_SAVEPOINT",
+    };
+    Err(Error::failed(ErrorCode::Invalid, problem))
+}
+
+pub fn check_snapshot_name(name: &str) -> Result<()> {
+    let checked = weir_application::spec::check_snapshot_name(name);
+    Ok(checked.map_err(|error| Refusal::Invalid(format!("snapshot: {error}")))?)
+}

@@ -1,0 +1,116 @@
+//! What a deployment does that its author may not expect.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use weir_connectors_api::ConnectorRegistry;
+use weir_edits::shared_destination;
+use weir_proto::v1;
+
+const START_OPTIONS: [&str; 3] = ["scan.startup.", "scan.stream.initpos", "source.init."];
+
+/// Changed start positions that restored state overrides. `effects` are those of deploying `new`.
+pub fn ignored_start_positions(
+    old: &v1::JobGraph,
+    new: &v1::JobGraph,
+    effects: &[v1::StateEffect],
+) -> BTreeSet<String> {
+    let is_restored = |operator: &str| {
+        effects.iter().any(|effect| {
+            effect.operator == operator && matches!(effect.action.as_str(), "keep" | "migrate")
+        })
+    };
+    let has_changed = |source: &v1::Source| {
+        old.sources()
+            .any(|(_, former)| former.table == source.table)
+            && !old
+                .sources()
+                .any(|(_, former)| former.table == source.table && start(former).eq(start(source)))
+    };
+    new.sources()
+        .filter(|(operator, source)| is_restored(operator) && has_changed(source))
+        .map(|(_, source)| {
+            format!(
+                "table '{}': the new start position is ignored, because the source continues from its restored position; \
+                 start without state to apply it, or use `weir app skip-record` to pass a bad record",
+                source.table
+            )
+        })
+        .collect()
+}
+
+fn start(source: &v1::Source) -> impl Iterator<Item = (&String, &String)> {
+    let options = source.options.iter();
+    options.filter(|(key, _)| START_OPTIONS.iter().any(|prefix| key.starts_with(prefix)))
+}
+
+/// The other jobs that write to the graph's destinations.
+pub fn other_writers(
+    graph: &v1::JobGraph,
+    others: &[Arc<v1::JobRecord>],
+    connectors: ConnectorRegistry,
+) -> BTreeSet<String> {
+    let warning = |sink: &v1::Sink, job: &v1::JobRecord| {
+        // A job that has ended has no graph.
+        let destination = job
+            .graph
+            .as_ref()?
+            .sinks()
+            .find_map(|other| shared_destination(sink, other, connectors))?;
+        let writer = if job.application.is_empty() {
+            format!("job {} ('{}')", job.job_id, job.name)
+        } else {
+            format!("application '{}'", job.application)
+        };
+        Some(format!(
+            "table '{}': {writer} also writes to {destination}; stop it if both produce the same rows",
+            sink.table
+        ))
+    };
+    others
+        .iter()
+        .flat_map(|job| graph.sinks().filter_map(|sink| warning(sink, job)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn graph(key: &str, value: &str) -> v1::JobGraph {
+        let source = v1::Source {
+            options: [(key.to_owned(), value.to_owned())].into(),
+            ..Default::default()
+        };
+        let operator = v1::Operator {
+            kind: Some(v1::operator::Kind::Source(source)),
+            ..Default::default()
+        };
+        let vertex = v1::Vertex {
+            chain: vec![operator],
+            ..Default::default()
+        };
+        v1::JobGraph {
+            vertices: vec![vertex],
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn only_a_changed_start_of_a_restored_source_is_reported() {
+        for (key, value, action, count) in [
+            ("scan.startup.specific-offsets", "new", "keep", 1),
+            ("source.init.position", "new", "keep", 1),
+            ("scan.startup.mode", "old", "keep", 0),
+            ("scan.startup.mode", "new", "rebuild", 0),
+            ("scan.watermark.idle-timeout", "new", "keep", 0),
+        ] {
+            let effect = v1::StateEffect {
+                action: action.to_owned(),
+                ..Default::default()
+            };
+            let found = ignored_start_positions(&graph(key, "old"), &graph(key, value), &[effect]);
+            assert_eq!(found.len(), count, "{key} {value} {action}");
+        }
+    }
+}
