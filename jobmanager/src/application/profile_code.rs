@@ -1,13 +1,13 @@
 //! Copies a version's files to where the task managers of its profile can read them. The originals stay out of their reach.
 
 use weir_application::reconcile::{RecordExt as _, layout};
+use weir_job::artifacts;
 use weir_planning::files::StoredFiles;
 use weir_proto::v1;
 use weir_snapshot::{Listed, Store};
 
 use super::storage::{StorageError, copy_files};
 use crate::cluster::leadership::Leadership;
-use crate::job::artifacts;
 
 /// A copy is written again after this time, and can be deleted after twice this time. A deposed
 /// leader thus cannot delete one that a job has just been given.

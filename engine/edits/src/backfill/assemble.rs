@@ -51,8 +51,8 @@ pub fn graph(
             .map(|vertex| vertex.id)
             .collect(),
     );
-    let replayed =
-        Plan::new(request.previous)?.upstream(routes.iter().flat_map(Route::replayed_vertices));
+    let replayed = Plan::new(request.previous, request.connectors)?
+        .upstream(routes.iter().flat_map(Route::replayed_vertices));
     let previous = builder.add(request.previous, &replayed);
     for operator in builder
         .vertices

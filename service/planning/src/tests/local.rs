@@ -10,9 +10,9 @@ use crate::local::{Local, LocalScript};
 use crate::settings::remove_directories;
 
 fn spec(fields: &str) -> v1::ApplicationSpec {
-    ApplicationFile::parse(&format!("name: orders\ncode: orders.sql\n{fields}"))
+    ApplicationFile::from_yaml(&format!("name: orders\ncode: orders.sql\n{fields}"))
         .unwrap()
-        .spec()
+        .to_spec()
         .unwrap()
 }
 
@@ -51,7 +51,8 @@ fn as_local(
 
 #[tokio::test]
 async fn the_job_is_the_same_locally_and_in_the_service() {
-    let cases: [(&str, &str, &[(&str, &str)]); 14] = [
+    // The fields, the first statements of the script, and the cluster's `job_defaults`.
+    let cases: [(_, _, &[(&str, &str)]); 14] = [
         ("", "", &[]),
         ("parallelism: 3", "", &[]),
         ("parallelism: 3", "SET 'parallelism.default' = '2';", &[]),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use weir_common::settings::{
     JAVA_WORKER_HEAP, JAVA_WORKER_TIMEOUT, PYTHON_WORKER_MEMORY, PYTHON_WORKER_TIMEOUT, Setting,
 };
-use weir_dataflow::{Error, Result};
+use weir_dataflow::Error;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Language {
