@@ -31,7 +31,8 @@ prepare_rust() { # prepare_rust short|full
   local log=$WEIR_CACHE/install.log
   "${interruptible[@]}" $phase "test: install services" tests/services/install.sh "$1" "$weir" >"$log" 2>&1 &
   $phase "build: tests" tools/cargo.sh nextest run "${targets[@]}" --no-run
-  [ -z "${WEIR_TIMINGS:-}" ] || tools/cargo.sh build --locked --workspace --example cpu-time
+  # For the example `cpu-time`. Selecting it alone would compile some dependencies again.
+  [ -z "${WEIR_TIMINGS:-}" ] || tools/cargo.sh build --locked --workspace --all-targets
   wait $! || { cat "$log" >&2 && exit 1; }
   # Otherwise the fsync calls of the first tests wait for gigabytes of build output.
   sync
