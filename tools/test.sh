@@ -56,7 +56,7 @@ python() { suite Python tools/python-test.sh ${WEIR_TIMINGS:+"--junit-xml=$WEIR_
 
 full() { # full [TEXT...]
   . tools/test-rotation.sh
-  local shard=${SHARD:-1/1} rotation=${ROTATION:-} selection eviction_part
+  local shard=${SHARD:-1/1} rotation=${ROTATION:-} selection eviction_part upgrades
   if [[ ! $shard =~ ^([1-9][0-9]*)/([1-9][0-9]*)$ ]] || ((BASH_REMATCH[1] > BASH_REMATCH[2])); then
     refuse "SHARD is '$shard': expected I/N with I from 1 to N, such as 2/8"
   fi
@@ -81,7 +81,8 @@ full() { # full [TEXT...]
   fi
   echo "to repeat this run: $repeat"
   # Intersects the two sets: nextest would unite two filters.
-  if grep -qxFf <(long_tests -E "$UPGRADES") <<<"$(long_tests "${selection[@]}")"; then
+  upgrades=$(long_tests -E "$UPGRADES")
+  if grep -qxF -e "$upgrades" <<<"$(long_tests "${selection[@]}")"; then
     for commit in 3ef1433 90df8c1; do $phase "build: release $commit" tools/build-release.sh $commit; done
   fi
   rust Rust --profile full --run-ignored all "${selection[@]}"
