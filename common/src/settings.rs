@@ -14,7 +14,7 @@ mod user_code;
 
 pub use checkpoints::*;
 pub use client::*;
-pub use declaration::{Declaration, DefaultValue, Setting, Value};
+pub use declaration::{Declaration, DefaultValue, InvalidValue, Setting, Value};
 pub use job::*;
 pub use kind::{Kind, Refusal};
 pub use queries::*;

@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 use crate::settings::{JVM_OPTIONS, LOG_LEVEL, MEMORY_PER_SLOT};
 use crate::units::parse_bytes;
 
-// Flink's `taskmanager.memory.*` and `env.java.opts.*` describe its own processes, and scripts that carry them must keep running.
-
 /// What a job asks of the processes that run its code.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WorkerSettings {

@@ -4,7 +4,7 @@ use anyhow::Context;
 use weir_common::config::Config;
 use weir_common::settings::RESTORE_PATH;
 
-use super::settings::{self};
+use super::settings;
 use super::{LocalProgram, RunOptions, Target, load, run};
 use crate::args::{OutputFormat, RunCommand, key_values};
 use crate::client::connect;

@@ -58,6 +58,24 @@ impl<T: Value> Setting<T> {
         set.or_else(default)
             .unwrap_or_else(|| unreachable!("the default of '{self}' does not have its type"))
     }
+
+    /// Like [`Self::get`], for a limit that must not fall back to its default. A client can submit a graph with any options.
+    pub fn try_get(&self, options: &BTreeMap<String, String>) -> Result<T, InvalidValue> {
+        match self.text(options) {
+            Some(text) => T::parse(text.trim()).ok_or_else(|| InvalidValue {
+                key: self.key,
+                text: text.to_owned(),
+            }),
+            None => Ok(self.get(options)),
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("invalid '{key}': '{text}'")]
+pub struct InvalidValue {
+    key: &'static str,
+    text: String,
 }
 
 impl<T> Deref for Setting<T> {

@@ -1,4 +1,6 @@
 //! Python and Java.
+//!
+//! Flink's `taskmanager.memory.*` and `env.java.opts.*` describe its own processes, so workers have other keys.
 
 use std::time::Duration;
 

@@ -63,6 +63,11 @@ pub trait ConnectorFactory: Sync {
         Location::new(None, options)
     }
 
+    /// Whether a record in this format has no field names, so that the order of the columns decides what they read.
+    fn reads_by_position(&self, format: &str) -> bool {
+        is_positional(format)
+    }
+
     /// What PARTITIONED BY means for its tables.
     fn partitioning(&self) -> Partitioning {
         Partitioning::Unsupported
@@ -83,6 +88,10 @@ pub trait ConnectorFactory: Sync {
     fn warnings(&self, _options: &Options) -> Vec<String> {
         Vec::new()
     }
+}
+
+pub(crate) fn is_positional(format: &str) -> bool {
+    matches!(format, "csv" | "avro")
 }
 
 /// Reads tables.

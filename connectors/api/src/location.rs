@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use crate::factory::Options;
-use crate::overwrite::paths_overlap;
 
+const BROKERS: &str = "properties.bootstrap.servers";
 /// Options by which connectors name a server.
 const ADDRESS_OPTIONS: [&str; 10] = [
-    "properties.bootstrap.servers",
+    BROKERS,
     "url",
     "aws.endpoint",
     "aws.region",
@@ -81,19 +81,12 @@ impl Location {
     pub fn all_names(&self) -> impl Iterator<Item = &String> {
         self.names.iter().chain(&self.target)
     }
+}
 
-    /// Whether the options alone show that some data belongs to both.
-    pub fn shares_data(&self, other: &Self) -> bool {
-        match (&self.path, &other.path) {
-            (Some(own), Some(theirs)) => paths_overlap(own, theirs),
-            _ => {
-                self.addresses == other.addresses
-                    && self
-                        .all_names()
-                        .any(|name| other.all_names().any(|theirs| name == theirs))
-            }
-        }
-    }
+/// Whether two tables of a connector may be on one server. Brokers have many names, so those are not compared.
+pub(crate) fn may_share_server(left: &Options, right: &Options) -> bool {
+    let mut compared = ADDRESS_OPTIONS.into_iter().filter(|key| *key != BROKERS);
+    compared.all(|key| left.get(key) == right.get(key))
 }
 
 /// The items of an option's value, which semicolons separate.

@@ -17,12 +17,14 @@ use crate::description::{SinkDescription, SourceDescription};
 use crate::established::Established;
 use crate::factory::{
     ConnectorFactory, Formats, LookupFactory, Options, Partitioning, SinkFactory, SourceFactory,
+    is_positional,
 };
 use crate::jar;
 use crate::job_access::{self, Direction, JobAccess, for_validation};
-use crate::location::Location;
+use crate::location::{Location, may_share_server};
 use crate::lookup::{self, LookupContext};
 use crate::options::{OptionReader, nearest, quoted};
+use crate::overwrite::paths_overlap;
 use crate::replay::Replayable;
 use crate::secrets::{self, SecretOption};
 use crate::throttle::{self, Throttle};
@@ -326,6 +328,26 @@ impl ConnectorRegistry {
             Some(factory) => factory.location(options),
             None => jar::location(connector, options),
         }
+    }
+
+    /// Whether some data may belong to both of a connector's tables, judging by their options.
+    pub fn shares_data(self, connector: &str, left: &Options, right: &Options) -> bool {
+        let [own, other] = [left, right].map(|options| self.location(connector, options));
+        if let Some((own, other)) = own.path.as_ref().zip(other.path.as_ref()) {
+            return paths_overlap(own, other);
+        }
+        may_share_server(left, right)
+            && own
+                .all_names()
+                .any(|name| other.all_names().any(|theirs| name == theirs))
+    }
+
+    /// See [`ConnectorFactory::reads_by_position`].
+    pub fn reads_by_position(self, connector: &str, format: &str) -> bool {
+        self.find(connector).map_or_else(
+            || is_positional(format),
+            |factory| factory.reads_by_position(format),
+        )
     }
 
     /// Whether the columns of PARTITIONED BY are stored outside the records.

@@ -23,6 +23,11 @@ impl ConnectorFactory for FileSystem {
         "filesystem"
     }
 
+    fn reads_by_position(&self, format: &str) -> bool {
+        // An Avro file brings its own schema.
+        format == "csv"
+    }
+
     fn location(&self, options: &Options) -> Location {
         Location::of_directory(options)
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Schema};
 use weir_common::key_group::hash_key;
 use weir_dataflow::schema::decode_schema;
+use weir_job::released::text::{decimal_type, field_position};
 use weir_proto::v1;
 use weir_proto::v1::expression_node::literal::Value;
 use weir_proto::v1::expression_node::{Binary, Case, Kind, Literal, Unary};
@@ -432,14 +433,7 @@ fn function_call(function: &str, operands: Vec<Definition>) -> Definition {
 
 /// The source type is left out, so that a column can be widened.
 fn cast(value: &Definition, from: &str, to: &Definition, zone: &[Definition]) -> Definition {
-    fn decimal(name: &str) -> Option<(u8, u8)> {
-        let (precision, scale) = name
-            .strip_prefix("'DECIMAL(")?
-            .strip_suffix(")'")?
-            .split_once(", ")?;
-        Some((precision.parse().ok()?, scale.parse().ok()?))
-    }
-    let digits = decimal(from).zip(decimal(to.text()));
+    let digits = decimal_type(from).zip(decimal_type(to.text()));
     if digits
         .is_some_and(|((from, from_scale), (to, to_scale))| from <= to && from_scale == to_scale)
     {
@@ -462,12 +456,7 @@ fn cast(value: &Definition, from: &str, to: &Definition, zone: &[Definition]) ->
 }
 
 fn field_of<'a>(row: &'a Definition, name: &str) -> Option<&'a Definition> {
-    let position: usize = name
-        .strip_prefix("'EXPR$")?
-        .strip_suffix('\'')?
-        .parse()
-        .ok()?;
-    row.fields()?.get(position)
+    row.fields()?.get(field_position(name)?)
 }
 
 /// Combines the operands from left to right, so a flattened chain equals a nested one.

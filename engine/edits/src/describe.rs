@@ -34,6 +34,9 @@ pub fn describe(
             &mut description.definition,
         ) {
             (Some(Kind::Source(source)), _) => {
+                description
+                    .definitions
+                    .extend(identity::decoding::entries(source, connectors));
                 description.origins = connectors
                     .location(&source.connector, &source.options)
                     .names;
@@ -47,7 +50,7 @@ pub fn describe(
     Ok(descriptions)
 }
 
-/// Like [`describe`], but without the locations of tables, which a migration does not need.
+/// Like [`describe`], but without the locations and the formats of tables, which a migration does not need.
 ///
 /// # Errors
 /// If the graph is malformed.

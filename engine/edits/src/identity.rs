@@ -325,7 +325,7 @@ fn options_digest(source: &v1::Source) -> String {
 /// `OperatorDescription.definitions`, of which Weir 0.1.0 compares those with a [`label`].
 pub(crate) fn by_label(stage: &Stage<'_>) -> BTreeMap<String, String> {
     let mut found = match &stage.kind {
-        Kind::Source(source) => decoding::entries(source),
+        Kind::Source(_) => BTreeMap::new(),
         _ => arithmetic::entries(stage),
     };
     found.extend(crate::functions::entries(stage));

@@ -14,9 +14,6 @@ use weir_proto::v1::window_aggregate::Phase;
 use crate::definition::{Definition, Past, call, named, of_expression};
 use crate::fingerprint::fingerprint;
 
-/// The start of the step of a lookup join that keeps every row.
-pub(crate) const LEFT_LOOKUP: &str = "LEFT LOOKUP";
-
 /// Whether snapshots describe the operator: it is a source or a sink, or has keyed state.
 pub(crate) fn is_described(kind: &Kind) -> bool {
     let is_stateless = matches!(

@@ -20,7 +20,7 @@ const NAME_BYTES_MAX: usize = 4096;
 pub type Refusal = String;
 
 /// Refuses what cannot be run.
-pub fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
+pub(crate) fn graph(graph: &v1::JobGraph) -> Result<(), Refusal> {
     if graph.format_version > JOB_GRAPH_VERSION {
         return Err(format!(
             "the job graph has format {}, but this job manager supports formats up to \

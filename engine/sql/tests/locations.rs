@@ -144,3 +144,31 @@ fn tables_have_their_full_names() {
     assert_eq!(of("paimon", &options), ["path '/lake/t'"]);
     assert_eq!(of("firehose", &[("delivery-stream", "s")]), [""; 0]);
 }
+
+#[test]
+fn data_is_shared_unless_the_options_show_otherwise() {
+    let shares = |connector: &str, keys: [&str; 2], left: [&str; 2], right: [&str; 2]| {
+        let [left, right] = [left, right]
+            .map(|values| sink(connector, &[(keys[0], values[0]), (keys[1], values[1])]).options);
+        CONNECTORS.shares_data(connector, &left, &right)
+    };
+    let kafka = ["topic", "properties.bootstrap.servers"];
+    assert!(shares(
+        "kafka",
+        kafka,
+        ["t", "a:9092,b:9092"],
+        ["t;u", "localhost:9092"]
+    ));
+    assert!(!shares("kafka", kafka, ["t", "a:9092"], ["u", "a:9092"]));
+    let (jdbc, raw) = (
+        ["table-name", "url"],
+        ["t", "jdbc:postgresql://db/shop?currentSchema=raw"],
+    );
+    assert!(shares("jdbc", jdbc, raw, raw));
+    assert!(!shares(
+        "jdbc",
+        jdbc,
+        raw,
+        ["t", "jdbc:postgresql://db/shop?currentSchema=clean"]
+    ));
+}

@@ -36,6 +36,10 @@ impl ConnectorFactory for Ledger {
         )
     }
 
+    fn reads_by_position(&self, format: &str) -> bool {
+        format == "corrections"
+    }
+
     fn source(&self) -> Option<&dyn SourceFactory> {
         Some(self)
     }
@@ -173,4 +177,19 @@ fn books_may_be_added_and_removed_but_not_all_replaced() {
     assert!(refusal.message.contains("now reads book 'c'"), "{refusal}");
     let moved = edit("'out'", "'other'").unwrap().summary;
     assert!(moved.contains("is at another location"), "{moved}");
+}
+
+#[test]
+fn swapped_columns_matter_only_in_a_positional_format() {
+    let is_exact = |format: &str| {
+        let script = COPY
+            .replace("corrections", format)
+            .replace("SELECT *", "SELECT id, amount");
+        let swapped = script.replace(
+            "entries (id INT, amount INT)",
+            "entries (amount INT, id INT)",
+        );
+        judge(&plan(&script), &plan(&swapped)).is_ok_and(|verdict| verdict.kind() == Kind::Exact)
+    };
+    assert!(is_exact("plain") && !is_exact("corrections"));
 }

@@ -18,7 +18,7 @@ use weir_common::settings::{
 };
 use weir_edits::judge;
 use weir_job::rescale::Rescale;
-use weir_job::{hosted, validate};
+use weir_job::{Job, hosted};
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::submit_job_request::Program;
@@ -67,7 +67,10 @@ pub async fn submit(
         }
         program::fill_directories(leader, graph)?;
         let profile = profile::assign(leader, caller, graph)?;
-        validate::graph(graph).map_err(Status::invalid_argument)?;
+        let job = Job::try_from(std::mem::take(graph));
+        *graph = job
+            .map_err(|error| Status::invalid_argument(error.to_string()))?
+            .into_graph();
         check_cluster_version(leader, graph)?;
         profile.check_graph(graph).await?;
         if let Some(checkpoint) = &mut graph.checkpoint {

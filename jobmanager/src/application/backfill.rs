@@ -6,8 +6,8 @@ use std::time::Duration;
 use prost::Message as _;
 use weir_application::reconcile::{Outcome, RecordExt as _, Round};
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
+use weir_job::Job;
 use weir_job::rescale::Rescale;
-use weir_job::validate;
 use weir_planning::backfill::{plan, previous_version, was_interrupted};
 use weir_proto::v1;
 
@@ -116,9 +116,10 @@ async fn graph(
     let graph = backfill
         .graph(round.number, round.is_last, &manifest)
         .map_err(|error| Setback::Final(error.into()))?;
-    validate::graph(&graph).map_err(|reason| {
+    let job = Job::try_from(graph).map_err(|reason| {
         Setback::failed(format!("cannot replay both versions in one job: {reason}"))
     })?;
+    let graph = job.into_graph();
     if graph.encoded_len() > GRAPH_BYTES_MAX {
         let limit_mib = GRAPH_BYTES_MAX >> 20;
         return Err(Setback::failed(format!(

@@ -5,6 +5,7 @@ pub(crate) mod kept;
 
 use weir_application::reconcile::Refusal;
 use weir_application::spec::SpecError;
+use weir_job::Job;
 use weir_job::properties::is_same_plan;
 use weir_job::rescale::Rescale;
 use weir_proto::v1;
@@ -91,6 +92,10 @@ async fn plan_native(script: Script<'_>, previous: Option<&Previous<'_>>) -> Res
         && differs_only_in_parallelism(script, &planned, previous).await
     {
         planned.same_plan_as = Some(previous.version.number);
+        // The reconciler compares hashes, and a plan of an earlier release has no properties.
+        if planned.parallelism == previous.version.parallelism {
+            planned.job = Job::try_from(previous.plan.clone())?;
+        }
     }
     Ok(planned)
 }

@@ -34,7 +34,7 @@ const MANAGED: [(&str, &str); 3] = [
     (CHECKPOINT_RETENTION.key, "RETAIN_ON_CANCELLATION"),
 ];
 /// Defaults for plain jobs that would keep an application from running or from keeping its state.
-const NOT_INHERITED: [&str; 9] = [
+const NOT_INHERITED: [&str; 7] = [
     PROFILE.key,
     JOB_NAME.key,
     RESTORE_PATH.key,
@@ -42,16 +42,16 @@ const NOT_INHERITED: [&str; 9] = [
     SCHEDULER.key,
     SCHEDULER_MODE.key,
     IGNORE_UNCLAIMED_STATE.key,
-    RESTART_STRATEGY.key,
-    ATTEMPTS_BEFORE_RESET.key,
 ];
+/// Defaults that would make the service give up on an application.
+const RESTART_LIMITS: [&str; 2] = [RESTART_STRATEGY.key, ATTEMPTS_BEFORE_RESET.key];
 
 /// Where an application runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
     Service,
     /// As a plain job of the user's process. Nothing manages its state, so it has no directories, and may have the settings that the
-    /// service refuses. The fields for workers do not apply, and a Flink program keeps the defaults of a plain job.
+    /// service refuses. It restarts like a plain job, and the fields for workers and the upper limit of autoscaling do not apply.
     Local,
 }
 
@@ -123,7 +123,9 @@ impl Settings<'_> {
         }
         let inherited = self.job_defaults.iter().filter_map(|(key, value)| {
             let key = current_key(key).unwrap_or(key);
-            let is_dropped = NOT_INHERITED.contains(&key) || turns_checkpoints_off(key, value);
+            let is_dropped = NOT_INHERITED.contains(&key)
+                || (self.target == Target::Service && RESTART_LIMITS.contains(&key))
+                || turns_checkpoints_off(key, value);
             (!is_dropped).then(|| (key.to_owned(), value.clone()))
         });
         let mut options = Options::from_iter(inherited);
@@ -138,7 +140,7 @@ impl Settings<'_> {
             }
             // As a plain job, a program with bounded sources would give up after a few restarts.
             Code::Program => {
-                drop(options.insert(RESTART_STRATEGY.to_string(), "exponential-delay".to_owned()))
+                options.insert(RESTART_STRATEGY.to_string(), "exponential-delay".to_owned());
             }
         }
         options
@@ -228,6 +230,7 @@ impl Settings<'_> {
     /// The parallelism of the job, given that which its code has chosen.
     fn parallelism_for(&self, planned: u32) -> u32 {
         match (self.parallelism, self.spec.autoscaling_policy()) {
+            (0, Some(policy)) if self.target == Target::Local => planned.max(policy.min),
             (0, Some(policy)) => planned.max(policy.min).min(policy.max),
             (0, None) => planned,
             (chosen, _) => chosen,

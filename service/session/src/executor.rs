@@ -9,7 +9,7 @@ use weir_sql::{JobStatement, PlannedQuery, Session, Spanned, SqlError, Statement
 
 use crate::catalog::CatalogCopy;
 use crate::cluster::{Cluster, SubmittedJob};
-use crate::jobs::{self};
+use crate::jobs;
 use crate::preview::{self, Preview};
 
 /// Why a statement could not be planned.

@@ -4,8 +4,7 @@ use std::io;
 
 use tempfile::{NamedTempFile, TempDir};
 use weir_common::job_memory::Need;
-use weir_common::settings::JAVA_WORKER_HEAP;
-use weir_common::settings::JVM_OPTIONS;
+use weir_common::settings::{JAVA_WORKER_HEAP, JVM_OPTIONS};
 use weir_common::worker_settings::WorkerSettings;
 use weir_dataflow::{Error, OpenContext, Result};
 use weir_flink::{LogProgress, Runtime};
@@ -72,7 +71,8 @@ fn environment(host: &FunctionHost<'_>, context: &OpenContext) -> Result<v1::Jav
 fn heap_bytes(graph: &v1::JobGraph, configured_bytes: u64) -> Result<u64> {
     let stated = Need::of(graph).stated_function_heap_bytes();
     let bytes = JAVA_WORKER_HEAP
-        .get(&graph.options)
+        .try_get(&graph.options)
+        .map_err(|error| Error::Config(error.to_string()))?
         .unwrap_or(configured_bytes.max(stated.unwrap_or(0)));
     let bytes = Some(bytes).filter(|bytes| *bytes >= MIN_HEAP_BYTES);
     bytes.ok_or_else(|| {

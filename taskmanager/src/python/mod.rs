@@ -43,7 +43,9 @@ pub fn program(
     let settings = WorkerSettings::of(&context.job_options);
     let mut command = interpreter.worker_command(local.requirements.as_deref())?;
     command.env(LOG_LEVEL_VARIABLE, settings.log_level.unwrap_or("INFO"));
-    let mut memory_bytes = PYTHON_WORKER_MEMORY.get(&context.job_options);
+    let mut memory_bytes = PYTHON_WORKER_MEMORY
+        .try_get(&context.job_options)
+        .map_err(|error| Error::Config(error.to_string()))?;
     if PYTHON_WORKER_MEMORY.text(&context.job_options).is_none() {
         memory_bytes = memory_bytes.max(settings.slot_bytes.unwrap_or(0));
     }

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, Field};
+use weir_connectors_api::ConnectorRegistry;
 use weir_layout::types::sql_type;
 use weir_proto::v1;
 
@@ -71,10 +72,8 @@ impl<'a> Format<'a> {
     }
 
     /// `fields` are in the order of the record.
-    fn record(&self, fields: &[&Field], entries: &mut Entries) {
-        // Only an Avro file brings its own schema.
-        let is_positional =
-            self.name == "csv" || (self.name == "avro" && self.source.connector != "filesystem");
+    fn record(&self, fields: &[&Field], connectors: ConnectorRegistry, entries: &mut Entries) {
+        let is_positional = connectors.reads_by_position(&self.source.connector, self.name);
         for (at, field) in fields.iter().enumerate() {
             let type_name = sql_type(field);
             let options = VALUE_OPTIONS
@@ -112,7 +111,7 @@ fn record_positions(key: String, at: usize, field: &Field, entries: &mut Entries
 }
 
 /// Entries of `OperatorDescription.definitions`.
-pub(crate) fn entries(source: &v1::Source) -> Entries {
+pub(crate) fn entries(source: &v1::Source, connectors: ConnectorRegistry) -> Entries {
     let mut entries = Entries::new();
     let value = Format::find(source, "").or_else(|| Format::find(source, "value."));
     let (Some(value), Ok(table)) = (value, decode(&source.table_schema)) else {
@@ -134,10 +133,10 @@ pub(crate) fn entries(source: &v1::Source) -> Entries {
                 .filter_map(|at| fields.get(*at as usize).copied())
                 .collect(),
         };
-        format.record(&keys, &mut entries);
+        format.record(&keys, connectors, &mut entries);
         fields.retain(|field| !keys.contains(field));
     }
-    value.record(&fields, &mut entries);
+    value.record(&fields, connectors, &mut entries);
     let selection = RECORD_OPTIONS
         .iter()
         .filter_map(|(name, default)| value.option(name, *default));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use weir_job::released::text::implies;
+use weir_job::released::text::{is_left_lookup, is_lookup};
 use weir_layout::compare::check_operator;
 use weir_layout::describe::find;
 use weir_layout::tables::PACKED_ROW;
@@ -19,7 +20,7 @@ use super::{Context, Findings, Objection};
 use crate::change::Change;
 use crate::definition::{Cause, Doubt, Past};
 use crate::identity::table_names;
-use crate::meaning::{LEFT_LOOKUP, keeps_no_rows};
+use crate::meaning::keeps_no_rows;
 use crate::stage::{Input, Stage};
 
 const STALE_ROWS: &str = "so rows that it has written would stay, even after their deletion";
@@ -162,11 +163,11 @@ impl Check<'_> {
                 || feed
                     .steps
                     .iter()
-                    .any(|step| !old.steps.contains(step) && !step.starts_with(LEFT_LOOKUP))
+                    .any(|step| !old.steps.contains(step) && !is_left_lookup(step))
                 || old
                     .steps
                     .iter()
-                    .any(|step| !feed.steps.contains(step) && !step.contains(" LOOKUP("));
+                    .any(|step| !feed.steps.contains(step) && !is_lookup(step));
             if feed.is_updating && is_narrower {
                 self.object(
                     format!(

@@ -104,6 +104,34 @@ pub fn aggregate_function(call: &str) -> Option<(&str, bool)> {
     Some((function, argument.starts_with("DISTINCT ")))
 }
 
+/// Whether a step on the way from a source is a lookup join.
+pub fn is_lookup(step: &str) -> bool {
+    step.contains(" LOOKUP(")
+}
+
+/// Whether it is one that drops no row.
+pub fn is_left_lookup(step: &str) -> bool {
+    step.starts_with("LEFT LOOKUP")
+}
+
+/// The precision and the scale of the literal `'DECIMAL(10, 2)'`.
+pub fn decimal_type(literal: &str) -> Option<(u8, u8)> {
+    let (precision, scale) = literal
+        .strip_prefix("'DECIMAL(")?
+        .strip_suffix(")'")?
+        .split_once(", ")?;
+    Some((precision.parse().ok()?, scale.parse().ok()?))
+}
+
+/// The position of an unnamed field, from the literal `'EXPR$0'`.
+pub fn field_position(literal: &str) -> Option<usize> {
+    literal
+        .strip_prefix("'EXPR$")?
+        .strip_suffix('\'')?
+        .parse()
+        .ok()
+}
+
 /// The fields of `ROW(a, b)`.
 pub fn row_fields(row: &str) -> Option<Vec<&str>> {
     Some(split(row.strip_prefix("ROW(")?.strip_suffix(')')?, ", "))

@@ -27,7 +27,7 @@ pub(super) fn settle(
 ) -> Result<()> {
     let by_key = plan.is_keyed();
     let is_unique = keys::is_unique_on(&plan.rel, &plan.primary_key);
-    let wanted = options.get(UPSERT_MATERIALIZE.key);
+    let wanted = options.value(&UPSERT_MATERIALIZE);
     let kept = match on_conflict {
         Some(_) if plan.accepts == Accepts::InsertOnly => {
             return Err(SqlError::new(format!(
@@ -46,11 +46,7 @@ pub(super) fn settle(
             )
             .hint("use ON CONFLICT DO DEDUPLICATE"));
         }
-        None if by_key
-            && !is_unique
-            && wanted != Some("NONE")
-            && options.value(&REQUIRE_ON_CONFLICT) =>
-        {
+        None if by_key && !is_unique && wanted != "NONE" && options.value(&REQUIRE_ON_CONFLICT) => {
             return Err(SqlError::new(format!(
                 "the upsert key of the query differs from the PRIMARY KEY of '{}', so several \
                  rows may have the same key",
@@ -59,8 +55,8 @@ pub(super) fn settle(
             .hint("add ON CONFLICT DO DEDUPLICATE after the query"));
         }
         Some(OnConflict::Nothing) if !is_unique => Some("FIRST_VALUE"),
-        _ if !by_key || wanted == Some("NONE") => None,
-        _ if wanted == Some("FORCE") || (plan.rel.updating && !is_unique) => Some(LAST_ROW),
+        _ if !by_key || wanted == "NONE" => None,
+        _ if wanted == "FORCE" || (plan.rel.updating && !is_unique) => Some(LAST_ROW),
         _ => None,
     };
     if let Some(function) = kept {

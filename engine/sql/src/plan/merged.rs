@@ -53,10 +53,9 @@ fn check_order(earlier: &[SinkPlan], plan: &SinkPlan, connectors: ConnectorRegis
     for scan in scans.filter(|scan| scan.bounded && !scan.looked_up) {
         crate::budget::spend(earlier.len())?;
         let connector = super::scan::connector(&scan.table)?;
-        let read = connectors.location(connector, &scan.table.options);
         let writes_it = |sink: &SinkPlan| {
             sink.connector == connector
-                && read.shares_data(&connectors.location(connector, &sink.options))
+                && connectors.shares_data(connector, &scan.table.options, &sink.options)
         };
         if earlier.iter().any(writes_it) {
             return Err(SqlError::new(format!(

@@ -333,7 +333,7 @@ fn collected(options: &SessionOptions, query: &RelRef) -> Result<SinkPlan> {
 fn sinks(catalog: &Catalog, options: &SessionOptions, inserts: &[Insert]) -> Result<Vec<SinkPlan>> {
     let nested = nested_enforcer::of(options);
     if nested == NestedEnforcer::RowsAndCollections
-        && options.get(TYPE_LENGTH_ENFORCER.key) == Some("TRIM_PAD")
+        && options.value(&TYPE_LENGTH_ENFORCER) == "TRIM_PAD"
     {
         return Err(SqlError::new("Trimming and/or padding is not supported if constraint checking is enabled on types nested in collections")
             .hint("set 'table.exec.sink.nested-constraint-enforcer' to ROWS, or 'table.exec.sink.type-length-enforcer' to ERROR"));
@@ -393,10 +393,10 @@ fn settings(options: &SessionOptions, has_dead_letter_table: bool) -> Settings {
             false => options.state_ttl_ms(),
         },
         idle_timeout_ms: options.millis(&IDLE_TIMEOUT),
-        drop_null_rows: options.get(NOT_NULL_ENFORCER.key) == Some("DROP"),
-        length_enforcer: match options.get(TYPE_LENGTH_ENFORCER.key) {
-            Some("TRIM_PAD") => v1::sink::LengthEnforcer::TrimPad,
-            Some("ERROR") => v1::sink::LengthEnforcer::Error,
+        drop_null_rows: options.value(&NOT_NULL_ENFORCER) == "DROP",
+        length_enforcer: match options.value(&TYPE_LENGTH_ENFORCER).as_str() {
+            "TRIM_PAD" => v1::sink::LengthEnforcer::TrimPad,
+            "ERROR" => v1::sink::LengthEnforcer::Error,
             _ => v1::sink::LengthEnforcer::Ignore,
         },
         nested_enforcer: nested_enforcer::of(options),
@@ -405,9 +405,9 @@ fn settings(options: &SessionOptions, has_dead_letter_table: bool) -> Settings {
         mini_batch: options.value(&MINI_BATCH),
         firing: window_firing::Firing::of(options),
         multi_join: options.value(&MULTI_JOIN),
-        keyed_shuffle: match options.get(KEYED_SHUFFLE.key) {
-            Some("NONE") => KeyedShuffle::None,
-            Some("FORCE") => KeyedShuffle::Force,
+        keyed_shuffle: match options.value(&KEYED_SHUFFLE).as_str() {
+            "NONE" => KeyedShuffle::None,
+            "FORCE" => KeyedShuffle::Force,
             _ => KeyedShuffle::Auto,
         },
         has_dead_letter_table,

@@ -10,9 +10,9 @@ use crate::options::SessionOptions;
 
 /// How far sinks look.
 pub(super) fn of(options: &SessionOptions) -> NestedEnforcer {
-    match options.get(NESTED_CONSTRAINT_ENFORCER.key) {
-        Some("ROWS") => NestedEnforcer::Rows,
-        Some("ROWS_AND_COLLECTIONS") => NestedEnforcer::RowsAndCollections,
+    match options.value(&NESTED_CONSTRAINT_ENFORCER).as_str() {
+        "ROWS" => NestedEnforcer::Rows,
+        "ROWS_AND_COLLECTIONS" => NestedEnforcer::RowsAndCollections,
         _ => NestedEnforcer::Ignore,
     }
 }

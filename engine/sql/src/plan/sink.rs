@@ -94,7 +94,7 @@ pub(super) fn plan(
     let rel = super::optimized(options, &rel)?;
     // Materialization turns insertions into updates.
     let is_forced = matches!(insert.on_conflict, Some(OnConflict::Nothing))
-        || options.get(UPSERT_MATERIALIZE.key) == Some("FORCE");
+        || options.value(&UPSERT_MATERIALIZE) == "FORCE";
     let has_updates = rel.updating || (is_forced && !key.is_empty());
     let class_path = ClassPath::new(catalog, options);
     let jar = class_path

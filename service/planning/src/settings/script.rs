@@ -39,6 +39,10 @@ impl Settings<'_> {
             warnings.extend(self.apply_worker_fields(&mut graph));
         }
         graph.checkpoint = Some(session.checkpoint());
+        // Without checkpoints, a restart would repeat all output.
+        if self.target == Target::Local && !self.spec.takes_periodic_checkpoints() {
+            graph.restart = Some(session.restart());
+        }
         hosted::normalize(&mut graph);
         warnings.extend(self.uncommitted_output(&graph));
         graph.options.remove(TABLE_PARALLELISM.key);

@@ -377,3 +377,39 @@ async fn a_dry_run_warns_of_failed_connections_and_other_writers() {
         "{warnings}"
     );
 }
+
+#[tokio::test]
+async fn an_unchanged_plan_of_an_earlier_release_keeps_its_hash() {
+    let mut service = Service::running(COUNT).await;
+    let mut released = service.plan().await;
+    weir_job::properties::remove(&mut released);
+    let encoded = prost::Message::encode_to_vec(&released);
+    let hash = weir_job::artifacts::sha256(&encoded);
+    service.files.lock().insert(hash.clone(), encoded.into());
+    service.record.as_mut().unwrap().versions[0]
+        .plan_sha256
+        .clone_from(&hash);
+    assert_eq!(
+        service
+            .check(request(COUNT))
+            .await
+            .unwrap()
+            .response
+            .change(),
+        Change::None
+    );
+    let described = edited(request(COUNT), |request| {
+        spec(request).description = "new".into()
+    });
+    assert_eq!(
+        service
+            .check(described)
+            .await
+            .unwrap()
+            .command
+            .version
+            .unwrap()
+            .plan_sha256,
+        hash
+    );
+}

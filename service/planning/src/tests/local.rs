@@ -1,6 +1,6 @@
 //! An application has the same job locally and in the service.
 
-use weir_application::spec::{ApplicationFile, worker_fields};
+use weir_application::spec::{ApplicationFile, SpecExt as _, worker_fields};
 use weir_common::settings::{CHECKPOINT_INTERVAL, RESTORE_PATH, STATE_TTL};
 use weir_proto::v1;
 
@@ -33,7 +33,7 @@ fn local_script(text: &str) -> LocalScript<'static> {
     }
 }
 
-/// All intended differences.
+/// The intended differences, besides those of `a_local_run_ignores_the_limits_of_the_service`.
 fn as_local(
     mut graph: v1::JobGraph,
     spec: &v1::ApplicationSpec,
@@ -45,7 +45,14 @@ fn as_local(
     for (key, _) in worker_fields(spec) {
         graph.options.remove(&key);
     }
-    // 3. Its graph carries the warnings.
+    // 3. Without checkpoints, it does not restart.
+    if !spec.takes_periodic_checkpoints() {
+        graph.restart = Some(v1::RestartStrategy {
+            multiplier: 1.0,
+            ..Default::default()
+        });
+    }
+    // 4. Its graph carries the warnings.
     v1::JobGraph { warnings, ..graph }
 }
 
@@ -94,7 +101,6 @@ async fn the_job_is_the_same_locally_and_in_the_service() {
             &[
                 ("pipeline.name", "other"),
                 (RESTORE_PATH.key, "s3://other/savepoint"),
-                ("restart-strategy.type", "none"),
             ],
         ),
         (
@@ -154,4 +160,20 @@ async fn only_a_local_run_restores_the_savepoint_in_its_settings() {
             .message
             .contains("start without state")
     );
+}
+
+#[tokio::test]
+async fn a_local_run_ignores_the_limits_of_the_service() {
+    let mut service = Service::default();
+    service
+        .config
+        .job_defaults
+        .insert("restart-strategy.type".to_owned(), "none".to_owned());
+    let spec = spec("autoscaling: {max: 4}\nsettings: {parallelism.default: 8}");
+    let graph = local(&service, &spec)
+        .plan(&local_script(&script(COUNT)))
+        .await
+        .unwrap();
+    assert_eq!(graph.restart.unwrap().max_attempts, 0);
+    assert!(graph.vertices.iter().any(|vertex| vertex.parallelism == 8));
 }

@@ -405,6 +405,17 @@ async fn backfills_that_cannot_begin() {
     ];
     let mut service = Service::running(COUNT).await;
     assert_all_refused(&service, cases).await;
+    let with_clock: Edit = |request| {
+        backfill(request);
+        request.code = script("SELECT a, UNIX_TIMESTAMP() FROM t").into();
+    };
+    assert_refused(
+        &service,
+        with_clock,
+        ErrorCode::InexactBackfill,
+        "UNIX_TIMESTAMP",
+    )
+    .await;
 
     service
         .propose(edited(request(COUNT), |request| {

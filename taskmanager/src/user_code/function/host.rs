@@ -166,7 +166,11 @@ fn start_worker(
         "context": describe_context(context),
     });
     let names = calls.iter().map(|call| call.function.name.as_str());
-    let timeout = program.language.timeout_setting().get(&context.job_options);
+    let timeout = program
+        .language
+        .timeout_setting()
+        .try_get(&context.job_options)
+        .map_err(|error| Error::Config(error.to_string()))?;
     let launch = Launch {
         operator: context.info.clone(),
         program,

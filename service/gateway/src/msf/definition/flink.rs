@@ -20,8 +20,6 @@ const DEFAULT_CHECKPOINTS: v1::CheckpointsSpec = v1::CheckpointsSpec {
 /// AWS's default quota for one application.
 const KPUS_MAX: u32 = 64;
 
-// A spec may have these settings in place of its fields, but not in addition.
-
 impl Definition {
     pub(super) fn set_flink(&mut self, given: FlinkConfiguration) -> Result<(), Error> {
         if let Some(checkpoints) = &given.checkpoint_configuration {
