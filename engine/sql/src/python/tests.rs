@@ -86,7 +86,7 @@ fn graph(session: &mut Session, script: &str) -> v1::JobGraph {
         StatementResult::Job(job) => job.graph,
         other => panic!("{script} gives {other:?}"),
     };
-    weir_job::validate::graph(&graph).unwrap();
+    weir_job::Job::try_from(graph.clone()).unwrap();
     graph
 }
 
@@ -297,19 +297,21 @@ fn a_submitted_script_is_planned_from_its_bundle() {
         .remove(0);
     let names: Vec<_> = functions_of(&graph).map(|it| it.name.as_str()).collect();
     assert_eq!(names, ["h", "f"]);
-    weir_job::validate::graph(&graph).unwrap();
+    weir_job::Job::try_from(graph.clone()).unwrap();
     let python = graph.python.as_mut().unwrap();
     assert_eq!((python.executable.as_str(), python.files.len()), ("py", 1));
     python.files[0].name = "../m.py".to_owned();
     assert!(
-        weir_job::validate::graph(&graph)
+        weir_job::Job::try_from(graph.clone())
             .unwrap_err()
+            .to_string()
             .contains("not a file name")
     );
     graph.python = None;
     assert!(
-        weir_job::validate::graph(&graph)
+        weir_job::Job::try_from(graph.clone())
             .unwrap_err()
+            .to_string()
             .contains("Python environment")
     );
 }

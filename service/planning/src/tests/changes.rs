@@ -11,7 +11,7 @@ use weir_proto::v1::edit_verdict::Kind as Verdict;
 use weir_proto::v1::restore::Kind;
 
 use super::service::Service;
-use super::{COUNT, DOUBLED, OTHER_KEY, edited, refusal, request, restore, script, spec};
+use super::{COUNT, DOUBLED, FILTERED, OTHER_KEY, edited, refusal, request, restore, script, spec};
 use crate::deploy::{has_drifted, repeat, rescale_request};
 
 type Edit = fn(&mut v1::DeployApplicationRequest);
@@ -231,7 +231,7 @@ async fn an_optional_backfill_runs_only_for_an_inexact_update() {
         allow_inexact: true,
         from_ms: None,
     };
-    for (query, is_needed) in [(COUNT, false), (DOUBLED, true), (OTHER_KEY, true)] {
+    for (query, is_needed) in [(COUNT, false), (FILTERED, true), (OTHER_KEY, true)] {
         let deployment = service
             .check(edited(request(query), |request| {
                 request.backfill = Some(options)

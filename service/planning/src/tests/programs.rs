@@ -148,7 +148,7 @@ async fn native_and_hosted_operators_never_share_state() {
     );
 
     let hosted = edited(request(COUNT), |request| {
-        request.code = format!("SET 'table.planner' = 'flink'; {}", script(COUNT)).into()
+        request.code = format!("SET 'table.exec.planner' = 'flink'; {}", script(COUNT)).into()
     });
     let problem = refusal(Service::running(COUNT).await.check(hosted.clone()).await);
     assert!(
@@ -172,7 +172,7 @@ async fn a_hosted_script_needs_its_local_jars() {
     let adding = |path: &str| {
         edited(request(COUNT), |request| {
             request.code = format!(
-                "SET 'table.planner' = 'flink'; ADD JAR '{path}'; {}",
+                "SET 'table.exec.planner' = 'flink'; ADD JAR '{path}'; {}",
                 script(COUNT)
             )
             .into()

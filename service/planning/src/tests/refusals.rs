@@ -476,7 +476,7 @@ async fn tests_accept_a_query_but_no_hosted_script() {
     );
     let hosted = plan_for_tests(
         service.candidate(&spec),
-        format!("SET 'table.planner' = 'flink'; {query}"),
+        format!("SET 'table.exec.planner' = 'flink'; {query}"),
     )
     .await;
     assert!(

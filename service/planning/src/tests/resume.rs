@@ -197,6 +197,7 @@ async fn a_deferred_version_gets_the_plan_of_a_checked_one() {
         ErrorCode::SqlSyntax
     );
     let without_code = edited(request(COUNT), |request| {
+        request.no_start = true;
         request.code.clear();
         spec(request).code.clear();
     });

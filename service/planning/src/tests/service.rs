@@ -148,6 +148,7 @@ impl Service {
         let state = self.state_mut();
         state.queue.clear();
         state.pending_restore = None;
+        state.set_sink_contents(v1::SinkContents::Complete);
         state.job_active = target.is_planned();
         (state.version, state.parallelism) = (target.number, target.parallelism);
         response
@@ -390,7 +391,7 @@ impl Inspector for Service {
                 "the jar has no class Missing",
             ));
         }
-        let mut graph = weir_job::testing::program(&[v1::Partitioning::Hash]);
+        let mut graph = weir_job::testing::program(&[v1::Partitioning::AllToAll]);
         let keyed = v1::HostedOperator {
             keyed: true,
             ..Default::default()

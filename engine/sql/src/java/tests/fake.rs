@@ -148,7 +148,7 @@ pub fn graph(session: &mut Session, script: &str) -> v1::JobGraph {
         Ok(StatementResult::Query(query)) => query.graph,
         other => panic!("{script} gives {other:?}"),
     };
-    weir_job::validate::graph(&graph).unwrap();
+    weir_job::Job::try_from(graph.clone()).unwrap();
     graph
 }
 
