@@ -148,7 +148,12 @@ pub fn graph(session: &mut Session, script: &str) -> v1::JobGraph {
         Ok(StatementResult::Query(query)) => query.graph,
         other => panic!("{script} gives {other:?}"),
     };
-    weir_job::Job::try_from(graph.clone()).unwrap();
+    // The job manager supplies the checkpoint directory.
+    weir_job::Job::try_from(v1::JobGraph {
+        checkpoint: None,
+        ..graph.clone()
+    })
+    .unwrap();
     graph
 }
 
