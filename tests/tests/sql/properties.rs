@@ -28,7 +28,8 @@ fn derived_and_recorded_properties_agree_on_all_cases() {
     cases.retain(|case| matches!(case.expected, Expected::Rows(_)));
     let (mut planned, mut differences) = (0, Vec::new());
     for case in &cases {
-        let graphs = graphs(&script_to_plan(case));
+        let jdbc = "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://localhost/cases'";
+        let graphs = graphs(&script_to_plan(case).replace("$JDBC", jdbc));
         planned += usize::from(!graphs.is_empty());
         for graph in &graphs {
             for vertex in &graph.vertices {
