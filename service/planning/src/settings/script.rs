@@ -5,7 +5,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use weir_application::spec::{SpecError, SpecExt as _, worker_fields};
+use weir_application::spec::{DEFAULT_CHECKPOINT_INTERVAL, SpecError, SpecExt as _, worker_fields};
 use weir_common::settings::{
     CHECKPOINT_INTERVAL, CHECKPOINT_MIN_PAUSE, PARALLELISM, TABLE_PARALLELISM,
 };
@@ -98,6 +98,9 @@ impl Settings<'_> {
                 "the field 'checkpoints.min_pause' takes precedence"
             } else if self.spec.takes_periodic_checkpoints() {
                 "the field 'checkpoints.interval' takes precedence"
+            } else if CHECKPOINT_INTERVAL.get(planned) == Some(DEFAULT_CHECKPOINT_INTERVAL) {
+                // The planner adds its default.
+                return None;
             } else {
                 "the field 'checkpoints.enabled' is false"
             };

@@ -177,3 +177,16 @@ async fn a_local_run_ignores_the_limits_of_the_service() {
     assert_eq!(graph.restart.unwrap().max_attempts, 0);
     assert!(graph.vertices.iter().any(|vertex| vertex.parallelism == 8));
 }
+
+#[tokio::test]
+async fn disabled_checkpoints_warn_only_of_an_interval_that_was_set() {
+    let (service, spec) = (Service::default(), spec("checkpoints: {enabled: false}"));
+    for (statement, count) in [
+        ("", 0),
+        ("SET 'execution.checkpointing.interval' = '3 s';", 1),
+    ] {
+        let script = local_script(&format!("{statement} {}", script(COUNT)));
+        let graph = local(&service, &spec).plan(&script).await.unwrap();
+        assert_eq!(graph.warnings.len(), count, "{:?}", graph.warnings);
+    }
+}
