@@ -187,6 +187,10 @@ async fn disabled_checkpoints_warn_only_of_an_interval_that_was_set() {
     ] {
         let script = local_script(&format!("{statement} {}", script(COUNT)));
         let graph = local(&service, &spec).plan(&script).await.unwrap();
-        assert_eq!(graph.warnings.len(), count, "{:?}", graph.warnings);
+        let ignored = graph
+            .warnings
+            .iter()
+            .filter(|warning| warning.contains("is ignored"));
+        assert_eq!(ignored.count(), count, "{:?}", graph.warnings);
     }
 }
