@@ -9,6 +9,7 @@ use weir_proto::v1::restore::Kind;
 use super::service::{FLINK_SAVEPOINT, NOW_MS, Service, UNREACHABLE};
 use super::{COUNT, DOUBLED, FILTERED, OTHER_KEY, edited, refusal, request, restore, script, spec};
 use crate::deploy::rescale_request;
+use crate::state::{State, check};
 use crate::trial::plan_for_tests;
 
 type Edit = fn(&mut v1::DeployApplicationRequest);
@@ -356,6 +357,23 @@ async fn state_that_is_missing_or_does_not_fit() {
     let problem = refusal(service.check(request(OTHER_KEY)).await);
     assert!(problem.message.contains("GroupAggregate"), "{problem}");
     assert!(problem.offers(Action::DropState) && problem.offers(Action::Backfill));
+}
+
+#[tokio::test]
+async fn advice_suits_an_application() {
+    let service = Service::running(COUNT).await;
+    let problem = refusal(service.check(request(FILTERED)).await);
+    assert!(!problem.message.contains("snapshot"), "{problem}");
+
+    let latest = v1::Restore::default();
+    let state = State::find(service.context(), &latest)
+        .await
+        .unwrap()
+        .unwrap();
+    let other = Service::running(OTHER_KEY).await.plan().await;
+    // A rollback offers its own flags.
+    let reasons = check(&other, &state, &latest).unwrap_err().reasons();
+    assert!(!reasons.message.contains("--allow"), "{reasons}");
 }
 
 #[tokio::test]
