@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::factory::Options;
 
-const BROKERS: &str = "properties.bootstrap.servers";
 /// Options by which connectors name a server.
 const ADDRESS_OPTIONS: [&str; 10] = [
-    BROKERS,
+    "properties.bootstrap.servers",
     "url",
     "aws.endpoint",
     "aws.region",
@@ -83,10 +82,12 @@ impl Location {
     }
 }
 
-/// Whether two tables of a connector may be on one server. Brokers have many names, so those are not compared.
+/// Whether two tables of a connector may be on one server. The other address options can differ for the same data.
 pub(crate) fn may_share_server(left: &Options, right: &Options) -> bool {
-    let mut compared = ADDRESS_OPTIONS.into_iter().filter(|key| *key != BROKERS);
-    compared.all(|key| left.get(key) == right.get(key))
+    let identifying = ["url", "uri", "warehouse", "aws.region", "aws.endpoint"];
+    identifying
+        .into_iter()
+        .all(|key| left.get(key) == right.get(key))
 }
 
 /// The items of an option's value, which semicolons separate.

@@ -160,6 +160,20 @@ fn data_is_shared_unless_the_options_show_otherwise() {
         ["t;u", "localhost:9092"]
     ));
     assert!(!shares("kafka", kafka, ["t", "a:9092"], ["u", "a:9092"]));
+    for key in ["s3.endpoint", "client.region", "glue.endpoint"] {
+        assert!(shares(
+            "iceberg",
+            ["catalog-table", key],
+            ["t", "a"],
+            ["t", "b"]
+        ));
+    }
+    assert!(!shares(
+        "iceberg",
+        ["catalog-table", "uri"],
+        ["t", "a"],
+        ["t", "b"]
+    ));
     let (jdbc, raw) = (
         ["table-name", "url"],
         ["t", "jdbc:postgresql://db/shop?currentSchema=raw"],
