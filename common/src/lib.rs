@@ -12,6 +12,7 @@ pub mod clock;
 pub mod config;
 pub mod failure;
 pub mod ids;
+pub mod impact;
 pub mod job_logs;
 pub mod job_memory;
 pub mod key_group;

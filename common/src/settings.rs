@@ -1,4 +1,4 @@
-//! The job settings that have an effect. Each is declared once, with its key, type, default and description.
+//! The job settings that have an effect. Each is declared once, with its key, type, default, impact and description.
 //!
 //! `docs/reference/settings.md` is tested against these declarations. The keys of Flink that Weir only accepts are listed by the SQL session.
 

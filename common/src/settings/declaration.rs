@@ -7,6 +7,7 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use super::kind::Kind;
+use crate::impact::Impact;
 use crate::units::{parse_bytes, parse_duration_ms};
 
 /// Everything about a setting but its Rust type.
@@ -17,6 +18,7 @@ pub struct Declaration {
     pub older_keys: &'static [&'static str],
     pub kind: Kind,
     pub default: DefaultValue,
+    pub impact: Impact,
     /// In Markdown, as the reference prints it.
     pub description: &'static str,
 }
@@ -151,6 +153,7 @@ macro_rules! settings {
         $(older: [$($older:literal),*],)?
         kind: $kind:expr,
         default: $default:expr,
+        impact: $impact:expr,
         description: $description:literal,
     })*) => {
         $(
@@ -162,6 +165,7 @@ macro_rules! settings {
                     older_keys: &[$($($older),*)?],
                     kind: $kind,
                     default: $default,
+                    impact: $impact,
                     description: $description,
                 },
                 value: std::marker::PhantomData,

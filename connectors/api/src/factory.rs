@@ -15,6 +15,7 @@ use crate::context::{SinkContext, SourceContext};
 use crate::description::{SinkDescription, SourceDescription};
 use crate::location::Location;
 use crate::lookup::{LookupContext, LookupOptions};
+use crate::option_class::OptionClass;
 use crate::options::OptionReader;
 use crate::replay::Replayable;
 use crate::secrets::SecretOption;
@@ -26,6 +27,9 @@ pub type Options = BTreeMap<String, String>;
 pub trait ConnectorFactory: Sync {
     /// The value of 'connector'.
     fn name(&self) -> &'static str;
+
+    /// The impact of each of its own options. An option without a class affects results in unknown ways.
+    fn option_classes(&self) -> Vec<OptionClass>;
 
     /// Whether error messages suggest it. False for connectors that only Weir's clients name.
     fn is_listed(&self) -> bool {
@@ -215,8 +219,22 @@ pub enum LocalPath {
 /// What the planner needs of the formats, which all connectors share.
 #[derive(Clone, Copy)]
 pub struct Formats {
+    /// The values of the option 'format'.
+    pub names: &'static [&'static str],
+    /// Without the name of the format and the prefix `key.` or `value.`.
+    pub options: &'static [OptionClass],
     /// The options whose values are masked in output.
     pub secrets: &'static [SecretOption],
     /// Replaces the names of schema files by their content, so that task managers do not need the files.
     pub embed_schemas: fn(&Options, &LocalPaths) -> Result<Options>,
+}
+
+impl Formats {
+    /// For connectors that use no format.
+    pub const NONE: Self = Self {
+        names: &[],
+        options: &[],
+        secrets: &[],
+        embed_schemas: |options, _| Ok(options.clone()),
+    };
 }

@@ -1,5 +1,6 @@
 //! What applies to a table whose connector is in a jar. The connector itself validates its options.
 
+use weir_common::impact::{Impact, Rule};
 use weir_common::local_paths::LocalPaths;
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
@@ -7,6 +8,7 @@ use weir_proto::v1;
 use crate::factory::{ConnectorFactory, LocalPath, Options};
 use crate::job_access::{Direction, check_unresolved, for_validation};
 use crate::location::Location;
+use crate::option_class::OptionClass;
 use crate::secrets::{SecretOption, is_sensitive};
 use crate::{throttle, watermark_options};
 
@@ -41,12 +43,46 @@ pub(crate) fn location(connector: &str, options: &Options) -> Location {
     }
 }
 
+/// Every option of a jar affects results. Most only tune the connector, so refusing them all would block ordinary edits.
+pub(crate) fn option_classes(connector: &str) -> Vec<OptionClass> {
+    const ANY: OptionClass = OptionClass::both(Impact::Results(Rule::FromNowOn), &["*"]);
+    const CDC: &[OptionClass] = &[
+        OptionClass::both(
+            Impact::NAME,
+            &["database-name", "schema-name", "table-name"],
+        ),
+        OptionClass::both(Impact::ADDRESS, &["hostname", "port", "slot.name"]),
+        OptionClass::read(Rule::StartPosition, &["scan.startup.*"]),
+        OptionClass::read(
+            Rule::Unproved,
+            &[
+                "changelog-mode=all",
+                "debezium.binary.handling.mode",
+                "debezium.decimal.handling.mode",
+                "debezium.skipped.operations",
+                "debezium.time.precision.mode",
+                "server-time-zone",
+            ],
+        ),
+    ];
+    let known = if matches!(connector, "mysql-cdc" | "postgres-cdc") {
+        CDC
+    } else {
+        &[]
+    };
+    [&[ANY], known].concat()
+}
+
 /// Stands for any jar's connector in the checks of paths.
 pub(crate) struct AnyJar;
 
 impl ConnectorFactory for AnyJar {
     fn name(&self) -> &'static str {
         "jar"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes(self.name())
     }
 
     fn local_paths(&self, key: &str, value: &str) -> Vec<LocalPath> {

@@ -23,6 +23,7 @@ use crate::jar;
 use crate::job_access::{self, Direction, JobAccess, for_validation};
 use crate::location::{Location, may_share_server};
 use crate::lookup::{self, LookupContext};
+use crate::option_class::{self, DeclaredOption};
 use crate::options::{OptionReader, nearest, quoted};
 use crate::overwrite::paths_overlap;
 use crate::replay::Replayable;
@@ -50,13 +51,7 @@ impl fmt::Debug for ConnectorRegistry {
 
 impl ConnectorRegistry {
     /// Has no connectors and no formats.
-    pub const EMPTY: Self = Self::new(
-        &[],
-        Formats {
-            secrets: &[],
-            embed_schemas: |options, _| Ok(options.clone()),
-        },
-    );
+    pub const EMPTY: Self = Self::new(&[], Formats::NONE);
 
     /// The names of the connectors must be distinct.
     pub const fn new(crates: &'static [Factories], formats: Formats) -> Self {
@@ -328,6 +323,21 @@ impl ConnectorRegistry {
             Some(factory) => factory.location(options),
             None => jar::location(connector, options),
         }
+    }
+
+    /// `None` if neither the connector nor a format declares the option. `is_jar` is for a connector that runs in the JVM.
+    pub fn declared_option(
+        self,
+        connector: &str,
+        is_jar: bool,
+        key: &str,
+    ) -> Option<DeclaredOption> {
+        let classes = match self.find(connector).filter(|_| !is_jar) {
+            Some(factory) => factory.option_classes(),
+            None if is_jar => jar::option_classes(connector),
+            None => Vec::new(),
+        };
+        option_class::find(&classes, self.formats, key)
     }
 
     /// Whether some data may belong to both of a connector's tables, judging by their options.

@@ -8,14 +8,14 @@ use weir_connectors_api::location::list;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectionCheck, ConnectorFactory, Factories, Location, LookupContext, LookupFactory,
-    LookupOptions, OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription,
-    SinkFactory, SourceContext, SourceDescription, SourceFactory,
+    LookupOptions, OptionClass, OptionReader, Options, Partitioning, SecretOption, SinkContext,
+    SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
 };
 use weir_connectors_support::aws;
 use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
-use crate::{dynamodb, firehose, kinesis, lambda};
+use crate::{dynamodb, firehose, kinesis, lambda, option_classes};
 
 /// The connectors of this crate.
 pub const FACTORIES: Factories = &[
@@ -33,6 +33,15 @@ struct DynamoDb;
 impl ConnectorFactory for DynamoDb {
     fn name(&self) -> &'static str {
         "dynamodb"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        [
+            aws::OPTION_CLASSES,
+            option_classes::REQUESTS,
+            option_classes::DYNAMODB,
+        ]
+        .concat()
     }
 
     fn location(&self, options: &Options) -> Location {
@@ -106,6 +115,15 @@ impl ConnectorFactory for Firehose {
         "firehose"
     }
 
+    fn option_classes(&self) -> Vec<OptionClass> {
+        [
+            aws::OPTION_CLASSES,
+            option_classes::REQUESTS,
+            option_classes::FIREHOSE,
+        ]
+        .concat()
+    }
+
     fn location(&self, options: &Options) -> Location {
         Location::of_target("delivery-stream", options)
     }
@@ -154,6 +172,15 @@ struct Kinesis {
 impl ConnectorFactory for Kinesis {
     fn name(&self) -> &'static str {
         self.name
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        [
+            aws::OPTION_CLASSES,
+            option_classes::REQUESTS,
+            option_classes::KINESIS,
+        ]
+        .concat()
     }
 
     fn location(&self, options: &Options) -> Location {
@@ -259,6 +286,15 @@ struct Lambda;
 impl ConnectorFactory for Lambda {
     fn name(&self) -> &'static str {
         "lambda"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        [
+            aws::OPTION_CLASSES,
+            option_classes::REQUESTS,
+            option_classes::LAMBDA,
+        ]
+        .concat()
     }
 
     fn location(&self, options: &Options) -> Location {

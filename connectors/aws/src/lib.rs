@@ -7,5 +7,6 @@ mod factory;
 mod firehose;
 mod kinesis;
 mod lambda;
+mod option_classes;
 
 pub use factory::FACTORIES;

@@ -6,13 +6,15 @@ use arrow::datatypes::Schema;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectorFactory, Factories, LocalPath, Location, LookupContext, LookupFactory, LookupOptions,
-    OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription, SinkFactory,
-    SourceContext, SourceDescription, SourceFactory,
+    OptionClass, OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription,
+    SinkFactory, SourceContext, SourceDescription, SourceFactory,
 };
 use weir_dataflow::{Error, LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
-use crate::{blackhole, collect, dataframe, datagen, http, nexmark, print, savepoint};
+use crate::{
+    blackhole, collect, dataframe, datagen, http, nexmark, option_classes, print, savepoint,
+};
 
 const FAKER: &str = "faker";
 
@@ -37,6 +39,10 @@ struct Blackhole;
 impl ConnectorFactory for Blackhole {
     fn name(&self) -> &'static str {
         "blackhole"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        Vec::new()
     }
 
     fn sink(&self) -> Option<&dyn SinkFactory> {
@@ -69,6 +75,10 @@ struct Collect;
 impl ConnectorFactory for Collect {
     fn name(&self) -> &'static str {
         "collect"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::COLLECT.to_vec()
     }
 
     fn sink(&self) -> Option<&dyn SinkFactory> {
@@ -105,6 +115,10 @@ struct DataFrame;
 impl ConnectorFactory for DataFrame {
     fn name(&self) -> &'static str {
         "dataframe"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::DATAFRAME.to_vec()
     }
 
     fn source(&self) -> Option<&dyn SourceFactory> {
@@ -147,6 +161,10 @@ struct Generator {
 impl ConnectorFactory for Generator {
     fn name(&self) -> &'static str {
         self.name
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::GENERATOR.to_vec()
     }
 
     fn source(&self) -> Option<&dyn SourceFactory> {
@@ -215,6 +233,10 @@ impl ConnectorFactory for Http {
         self.name
     }
 
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::HTTP.to_vec()
+    }
+
     fn lookup(&self) -> Option<&dyn LookupFactory> {
         Some(self)
     }
@@ -260,6 +282,10 @@ impl ConnectorFactory for Nexmark {
         "nexmark"
     }
 
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::NEXMARK.to_vec()
+    }
+
     fn source(&self) -> Option<&dyn SourceFactory> {
         Some(self)
     }
@@ -296,6 +322,10 @@ impl ConnectorFactory for Print {
         "print"
     }
 
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::PRINT.to_vec()
+    }
+
     fn sink(&self) -> Option<&dyn SinkFactory> {
         Some(self)
     }
@@ -326,6 +356,10 @@ struct Savepoint;
 impl ConnectorFactory for Savepoint {
     fn name(&self) -> &'static str {
         "savepoint"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        option_classes::SAVEPOINT.to_vec()
     }
 
     fn location(&self, options: &Options) -> Location {

@@ -9,6 +9,7 @@ mod datagen;
 mod factory;
 mod http;
 mod nexmark;
+mod option_classes;
 mod print;
 mod replay;
 mod savepoint;

@@ -6,12 +6,14 @@ use arrow::datatypes::Schema;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectionCheck, ConnectorFactory, Factories, Location, LookupContext, LookupFactory,
-    LookupOptions, OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription,
-    SinkFactory, SourceContext, SourceDescription, SourceFactory,
+    LookupOptions, OptionClass, OptionReader, Options, Partitioning, SecretOption, SinkContext,
+    SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
 };
 use weir_connectors_support::aws;
 use weir_dataflow::{LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
+
+use crate::option_classes::OPTION_CLASSES;
 
 /// The connectors of this crate.
 pub const FACTORIES: Factories = &[&FileSystem];
@@ -21,6 +23,10 @@ struct FileSystem;
 impl ConnectorFactory for FileSystem {
     fn name(&self) -> &'static str {
         "filesystem"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        [aws::OPTION_CLASSES, OPTION_CLASSES].concat()
     }
 
     fn reads_by_position(&self, format: &str) -> bool {

@@ -14,6 +14,7 @@ mod content;
 mod factory;
 mod location;
 mod open_parts;
+mod option_classes;
 mod options;
 mod overwrite;
 mod own_output;

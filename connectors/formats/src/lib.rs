@@ -19,6 +19,7 @@ pub mod json;
 mod layout;
 mod maps;
 mod nulled;
+mod option_classes;
 pub mod parse;
 pub mod print;
 mod problems;
@@ -47,6 +48,8 @@ use weir_dataflow::{Batch, Error, Result, RowKind};
 
 /// What the registry needs of the formats.
 pub const FORMATS: Formats = Formats {
+    names: registry::KNOWN,
+    options: option_classes::OPTION_CLASSES,
     secrets: confluent::SECRETS,
     embed_schemas: protobuf::with_embedded_schemas,
 };

@@ -19,7 +19,7 @@ use super::protobuf::ProtobufOptions;
 use super::raw::{RawDecoder, RawEncoder, RawOptions};
 use super::{Decoder, Encoder, Registry};
 
-const KNOWN: &[&str] = &[
+pub(crate) const KNOWN: &[&str] = &[
     "avro",
     "avro-confluent",
     "avro-glue",

@@ -3,15 +3,17 @@
 use arrow::datatypes::Schema;
 use weir_connectors_api::{
     Accepts, CheckContext, ConnectionCheck, ConnectorFactory, Established, Factories, LocalPath,
-    Location, OptionReader, Options, Partitioning, SecretOption, SinkContext, SinkDescription,
-    SinkFactory,
+    Location, OptionClass, OptionReader, Options, Partitioning, SecretOption, SinkContext,
+    SinkDescription, SinkFactory,
 };
+use weir_connectors_support::aws;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::{Error, Result, SinkWriter};
 use weir_proto::v1;
 
 use crate::declaration::Declaration;
 use crate::layout::Layout;
+use crate::option_classes::OPTION_CLASSES;
 use crate::sink::IcebergWriter;
 use crate::storage::Files;
 use crate::{CONNECTOR, catalog, options, target};
@@ -24,6 +26,10 @@ struct Iceberg;
 impl ConnectorFactory for Iceberg {
     fn name(&self) -> &'static str {
         CONNECTOR
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        [aws::OPTION_CLASSES, OPTION_CLASSES].concat()
     }
 
     fn location(&self, options: &Options) -> Location {

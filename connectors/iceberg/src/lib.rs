@@ -13,6 +13,7 @@ mod layout;
 mod ledger;
 mod notes;
 mod open_files;
+mod option_classes;
 mod options;
 mod partition;
 mod pinned;

@@ -6,11 +6,13 @@ use arrow::datatypes::Schema;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectionCheck, ConnectorFactory, Factories, LocalPath, Location, LookupContext,
-    LookupFactory, LookupOptions, OptionReader, Options, SecretOption, SinkContext,
+    LookupFactory, LookupOptions, OptionClass, OptionReader, Options, SecretOption, SinkContext,
     SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
 };
 use weir_dataflow::{LookupTable, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
+
+use crate::option_classes::OPTION_CLASSES;
 
 /// The connectors of this crate.
 pub const FACTORIES: Factories = &[&Jdbc];
@@ -20,6 +22,10 @@ struct Jdbc;
 impl ConnectorFactory for Jdbc {
     fn name(&self) -> &'static str {
         "jdbc"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        OPTION_CLASSES.to_vec()
     }
 
     fn location(&self, options: &Options) -> Location {

@@ -10,6 +10,7 @@ mod database;
 mod factory;
 mod lookup;
 mod mysql;
+mod option_classes;
 mod options;
 mod postgres;
 mod postgres_connect;

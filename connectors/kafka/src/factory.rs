@@ -7,14 +7,15 @@ use bytes::Bytes;
 use weir_connectors_api::location::list;
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
-    ConnectionCheck, ConnectorFactory, Factories, LocalPath, Location, OptionReader, Options,
-    SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext, SourceDescription,
-    SourceFactory,
+    ConnectionCheck, ConnectorFactory, Factories, LocalPath, Location, OptionClass, OptionReader,
+    Options, SecretOption, SinkContext, SinkDescription, SinkFactory, SourceContext,
+    SourceDescription, SourceFactory,
 };
 use weir_connectors_support::aws;
 use weir_dataflow::{Result, SinkWriter, SourceReader};
 use weir_proto::v1;
 
+use crate::option_classes::OPTION_CLASSES;
 use crate::source::KafkaSource;
 use crate::{
     SECRETS, describe_sink, describe_source, fetch_policy, properties, record, security, sink,
@@ -35,6 +36,10 @@ struct Kafka {
 impl ConnectorFactory for Kafka {
     fn name(&self) -> &'static str {
         self.name
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        OPTION_CLASSES.to_vec()
     }
 
     fn location(&self, options: &Options) -> Location {

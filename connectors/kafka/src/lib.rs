@@ -22,6 +22,7 @@ mod flink_start;
 mod lag;
 mod metadata;
 mod offsets;
+mod option_classes;
 mod options;
 mod outbox;
 mod partitioner;

@@ -17,6 +17,10 @@ pub const TIMERS_LIST: &str = "timers";
 /// A list with the highest watermark that each subtask of a keyed operator has received, as 8 big-endian bytes.
 pub const EVENT_TIME_LIST: &str = "event-time";
 
+/// The list of a window aggregation with early or late firing. Each subtask has its allowed lateness, the time up to which
+/// it had removed windows when that was last raised, and its watermark, as 8 big-endian bytes each.
+pub const LATENESS_LIST: &str = "lateness";
+
 /// The list of a source that has one item per split.
 pub const SPLITS_LIST: &str = "splits";
 
@@ -28,7 +32,8 @@ pub const COMMITTABLES_LIST: &str = "committables";
 
 /// Whether a list has state that results depend on, and not only notes for a backfill.
 pub fn holds_state(list: &weir_proto::v1::OperatorState) -> bool {
-    !list.items.is_empty() && ![EVENT_TIME_LIST, FIRST_SPLITS_LIST].contains(&list.name.as_str())
+    !list.items.is_empty()
+        && ![EVENT_TIME_LIST, FIRST_SPLITS_LIST, LATENESS_LIST].contains(&list.name.as_str())
 }
 
 /// The highest watermark among the items of an [`EVENT_TIME_LIST`].

@@ -10,7 +10,7 @@ use weir_common::settings::{
 use weir_layout::wording::contrasted;
 use weir_proto::v1;
 
-use crate::definition::Doubt;
+use crate::definition::{Cause, Doubt};
 use crate::fingerprint::differs;
 
 /// The advice in a refusal that `allow_non_restored_state` would lift.
@@ -47,6 +47,8 @@ pub(crate) enum Change {
         is: String,
     },
     Values(Doubt),
+    /// A sink without a key has other columns.
+    Columns,
     /// The code of this user-defined function, which is an aggregate or has an updating input.
     Function(String),
 }
@@ -56,8 +58,12 @@ impl Change {
     pub fn setting(&self) -> &'static Setting<bool> {
         match self {
             Self::Filter => &ALLOW_CHANGED_FILTERS,
-            Self::Source { .. } => &ALLOW_CHANGED_SOURCES,
-            Self::Expression { .. } | Self::Argument { .. } | Self::Values(_) => {
+            Self::Source { .. }
+            | Self::Values(Doubt {
+                cause: Cause::Location,
+                ..
+            }) => &ALLOW_CHANGED_SOURCES,
+            Self::Expression { .. } | Self::Argument { .. } | Self::Values(_) | Self::Columns => {
                 &ALLOW_CHANGED_EXPRESSIONS
             }
             Self::Function(_) => &ALLOW_CHANGED_FUNCTIONS,
@@ -72,6 +78,13 @@ impl Change {
             Self::Expression { .. } | Self::Argument { .. } => {
                 "if the stored values are still valid, to keep them"
             }
+            Self::Columns => {
+                "if its readers match rows by the remaining columns, to keep writing to it"
+            }
+            Self::Values(Doubt {
+                cause: Cause::Location,
+                ..
+            }) => "if the same data has only moved, to keep the state",
             Self::Values(_) => "if earlier rows have the same values as before, to keep the state",
             Self::Function(_) => "if it returns the same results as before, to keep the state",
         };
@@ -89,6 +102,7 @@ impl fmt::Display for Change {
                 write!(f, "column {column} was {was} and is now {is}")
             }
             Self::Argument { was, is } => write!(f, "accumulator '{was}' is now '{is}'"),
+            Self::Columns => f.write_str("its columns have changed"),
             Self::Values(doubt) => f.write_str(&doubt.reason),
             Self::Function(name) => write!(
                 f,

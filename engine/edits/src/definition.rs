@@ -55,10 +55,14 @@ pub(crate) struct Doubt {
 /// In ascending order of severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Cause {
+    /// Needs no permission: earlier rows are still retracted correctly.
+    Coverage,
     /// Needs no permission: it affects only results that were wrong before the edit.
     Overflow,
     Rounding,
     Decoding,
+    /// A table has other data.
+    Location,
     /// The column probably holds something else, as after an edit of its expression.
     Redefinition,
 }
@@ -69,6 +73,11 @@ impl Doubt {
             reason: reason.into(),
             cause: Cause::Decoding,
         }
+    }
+
+    /// Whether the retraction of an earlier row can differ from that row.
+    pub fn affects_retractions(&self) -> bool {
+        self.cause != Cause::Coverage
     }
 }
 

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
-use weir_layout::describe::describe_operator;
+use weir_layout::describe::{describe_operator, find};
 use weir_layout::tables::Placed;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use crate::flow::Flow;
 use crate::identity;
+use crate::parameters::Recorder;
 
 /// Describes every operator of a graph that can have state, in the graph's order.
 ///
@@ -20,7 +21,7 @@ pub fn describe(
     graph: &v1::JobGraph,
     connectors: ConnectorRegistry,
 ) -> Result<Vec<v1::OperatorDescription>> {
-    let mut descriptions = describe_state(graph)?;
+    let mut descriptions = describe_stages(graph, Some(&Recorder::new(graph, connectors)?))?;
     if graph.replay.is_some() {
         return Ok(descriptions);
     }
@@ -50,11 +51,18 @@ pub fn describe(
     Ok(descriptions)
 }
 
-/// Like [`describe`], but without the locations and the formats of tables, which a migration does not need.
+/// Like [`describe`], but without the parameters and the locations and formats of tables, which a migration does not need.
 ///
 /// # Errors
 /// If the graph is malformed.
 pub fn describe_state(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescription>> {
+    describe_stages(graph, None)
+}
+
+fn describe_stages(
+    graph: &v1::JobGraph,
+    recorder: Option<&Recorder>,
+) -> Result<Vec<v1::OperatorDescription>> {
     if graph.hosted.is_some() {
         return Ok(crate::hosted::describe(graph));
     }
@@ -79,7 +87,11 @@ pub fn describe_state(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescriptio
             description.definitions = identity::by_label(stage);
             // The expressions of version 1 are opaque.
             if graph.format_version >= 2 {
-                description.definition = Some(identity::definition(stage, &flow)?);
+                let mut definition = identity::definition(stage, &flow)?;
+                if let Some(recorder) = recorder {
+                    recorder.record(stage, &flow, &mut definition)?;
+                }
+                description.definition = Some(definition);
             }
             by_index.insert(stage.index, description);
         }
@@ -89,4 +101,35 @@ pub fn describe_state(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescriptio
     crate::functions::record(graph, &mut descriptions);
     descriptions.extend(crate::hosted::describe(graph));
     Ok(descriptions)
+}
+
+/// Adds the parameters that a snapshot of Weir 0.2.0 lacks. `writer` is the plan of the job that took it.
+///
+/// # Errors
+/// If the graph is malformed.
+pub fn add_parameters(
+    manifest: &mut v1::Manifest,
+    writer: &v1::JobGraph,
+    connectors: ConnectorRegistry,
+) -> Result<()> {
+    let complete = describe(writer, connectors)?;
+    for description in &mut manifest.descriptions {
+        let known =
+            find(&complete, &description.operator_uid).and_then(|known| known.definition.as_ref());
+        if let (Some(definition), Some(known)) = (&mut description.definition, known)
+            && definition.parameters.is_none()
+        {
+            definition.clone_from(known);
+        }
+    }
+    Ok(())
+}
+
+/// Whether [`add_parameters`] has anything to add.
+pub fn lacks_parameters(manifest: &v1::Manifest) -> bool {
+    let mut definitions = manifest
+        .descriptions
+        .iter()
+        .flat_map(|description| &description.definition);
+    definitions.any(|definition| definition.parameters.is_none())
 }

@@ -113,6 +113,28 @@ pub fn judge(
     assigned.map(|(_, edit)| edit).map_err(problem)
 }
 
+/// Whether the edit would be exact if no setting, table option or other parameter had changed.
+pub fn differs_only_in_parameters(
+    graph: &v1::JobGraph,
+    mut manifest: v1::Manifest,
+    connectors: ConnectorRegistry,
+) -> bool {
+    for definition in manifest
+        .descriptions
+        .iter_mut()
+        .flat_map(|description| &mut description.definition)
+    {
+        (definition.parameters, definition.user_code_parameters) = (None, None);
+        for feed in &mut definition.feeds {
+            (feed.parameters, feed.step_parameters) = (None, Vec::new());
+        }
+    }
+    let verdict = judge(graph, manifest, false, connectors)
+        .ok()
+        .and_then(|edit| edit.verdict);
+    verdict.is_some_and(|verdict| verdict.kind() == VerdictKind::Exact)
+}
+
 fn problem(refusal: Refusal) -> Problem {
     let problem = Problem::new(ErrorCode::IncompatibleState, refusal);
     let remedies = allowances().chain([Action::DropState.worded(WAY_TO_DROP)]);

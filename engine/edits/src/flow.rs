@@ -25,6 +25,7 @@ struct Node<'a> {
     operator: &'a v1::Operator,
     kind: &'a Kind,
     is_updating: bool,
+    reads_clock: bool,
     links: Vec<Link<'a>>,
     consumers: Vec<usize>,
     /// The number of stages on the longest path that ends here.
@@ -77,6 +78,7 @@ impl<'a> Flow<'a> {
                     operator,
                     kind,
                     is_updating: properties.is_updating(),
+                    reads_clock: properties.reads_clock,
                     links,
                     consumers: Vec::new(),
                     level: before.unwrap_or(0) + usize::from(is_described(kind)),
@@ -99,15 +101,30 @@ impl<'a> Flow<'a> {
         }
     }
 
+    /// Whether an operator emits updates or deletions.
+    pub fn is_updating(&self, index: usize) -> bool {
+        self.nodes[index].is_updating
+    }
+
+    /// Whether an expression in or after an operator uses the time or the watermark.
+    pub fn reaches_clock(&self, index: usize) -> bool {
+        self.reached(index)
+            .any(|index| self.nodes[index].reads_clock)
+    }
+
     /// An operator and all that its rows reach.
     pub fn downstream(&self, index: usize) -> impl Iterator<Item = &'a v1::Operator> {
+        self.reached(index).map(|index| self.operator(index))
+    }
+
+    fn reached(&self, index: usize) -> impl Iterator<Item = usize> {
         let (mut seen, mut pending) = (BTreeSet::new(), vec![index]);
         while let Some(next) = pending.pop() {
             if seen.insert(next) {
                 pending.extend(&self.nodes[next].consumers);
             }
         }
-        seen.into_iter().map(|index| self.operator(index))
+        seen.into_iter()
     }
 
     /// The SQL tables of the sinks that an operator's rows reach.
@@ -144,7 +161,7 @@ impl<'a> Flow<'a> {
             for index in others {
                 let node = &self.nodes[index];
                 let input = inputs(node, &outputs)?.pop().unwrap_or_else(Stream::empty);
-                outputs.insert(index, passed(node, input)?);
+                outputs.insert(index, passed(index, node, input)?);
             }
         }
         Ok(())
@@ -271,7 +288,9 @@ fn emitted(stage: &Stage<'_>, is_updating: bool) -> Result<Stream> {
         filters: Vec::new(),
         steps: Vec::new(),
         step_definitions: Vec::new(),
-        doubt: stage.doubt.clone(),
+        doubts: stage.doubts.clone(),
+        step_operators: Vec::new(),
+        other_operators: Vec::new(),
         columns: columns.clone(),
         is_updating,
     };
@@ -284,7 +303,7 @@ fn emitted(stage: &Stage<'_>, is_updating: bool) -> Result<Stream> {
 }
 
 /// The output of an operator without state.
-fn passed(node: &Node<'_>, mut stream: Stream) -> Result<Stream> {
+fn passed(index: usize, node: &Node<'_>, mut stream: Stream) -> Result<Stream> {
     if let Some(keys) = local_keys(node.kind) {
         stream.local_keys = Some(keys.to_vec());
         return Ok(stream);
@@ -310,6 +329,9 @@ fn passed(node: &Node<'_>, mut stream: Stream) -> Result<Stream> {
         if let Some(step) = meaning::step(node.kind, &feed.columns) {
             feed.steps.push(step.text().to_owned());
             feed.step_definitions.push(step);
+            feed.step_operators.push(index);
+        } else {
+            feed.other_operators.push(index);
         }
         feed.columns = output(&feed.columns);
         // The others pass on each branch of a UNION ALL as it is.

@@ -36,7 +36,7 @@ fn key(function: &str) -> String {
 }
 
 /// The functions that have computed or selected what is in a stage's state, or in a sink that revises its rows.
-fn held(stage: &Stage<'_>) -> Fingerprints {
+pub(crate) fn held(stage: &Stage<'_>) -> Fingerprints {
     let holds_results = match &stage.kind {
         Kind::Source(_) => false,
         Kind::Sink(sink) => {

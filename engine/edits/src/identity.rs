@@ -109,6 +109,7 @@ pub(crate) fn definition(stage: &Stage<'_>, flow: &Flow<'_>) -> Result<v1::Opera
             .iter()
             .map(|column| column.text().to_owned())
             .collect(),
+        ..Default::default()
     });
     let mut definition = v1::OperatorDefinition {
         subject: template.subject,

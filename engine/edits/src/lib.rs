@@ -20,11 +20,15 @@ mod identity;
 mod location;
 mod matching;
 mod meaning;
+mod parameters;
 mod stage;
 
-pub use describe::{describe, describe_state};
+pub use describe::{add_parameters, describe, describe_state, lacks_parameters};
 pub use fate::{Fate, Verdict};
 pub use fates::fates;
-pub use fit::{Edit, REPLAY_UID_PREFIX, fit, involves_hosted_operators, judge};
+pub use fit::{
+    Edit, REPLAY_UID_PREFIX, differs_only_in_parameters, fit, involves_hosted_operators, judge,
+};
 pub use hosted::adopt;
 pub use location::{shared_destination, source_origin};
+pub use parameters::field_impact;

@@ -5,15 +5,18 @@
 
 mod arguments;
 mod columns;
+mod differences;
 mod doubts;
 mod feeds;
 mod jars;
+mod late_rows;
 mod legacy;
 mod lineage;
 mod pairing;
 mod rename;
 mod replacement;
 mod sink;
+mod source;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,15 +24,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use weir_dataflow::Result;
 use weir_layout::compare::{Refusal, check_operator};
 use weir_layout::describe::find;
-use weir_layout::types::{changes_values, sql_type};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
 use crate::change::Change;
 use crate::definition::Doubt;
 use crate::flow::Flow;
-use crate::identity::decoding::Comparison;
-use crate::meaning::read_columns;
 use crate::stage::Stage;
 use pairing::Pair;
 
@@ -108,6 +108,8 @@ struct Findings {
     limitations: Vec<String>,
     migrates: bool,
     added_accumulators: BTreeMap<String, u32>,
+    /// Why other rows may be late from here on.
+    late_rows: BTreeSet<String>,
 }
 
 /// A comparison in progress.
@@ -124,6 +126,8 @@ struct Context<'a> {
     continuing: BTreeSet<usize>,
     /// Stages that get input again which the old job has read.
     rereading: BTreeSet<usize>,
+    /// The [`Findings::late_rows`] that no operator up to a stage has reported.
+    late_rows: BTreeMap<usize, BTreeSet<String>>,
     matching: Matching,
 }
 
@@ -144,6 +148,7 @@ impl Matching {
             paired: BTreeSet::new(),
             continuing: BTreeSet::new(),
             rereading: BTreeSet::new(),
+            late_rows: BTreeMap::new(),
             matching: Self::default(),
         };
         flow.walk(|stages| {
@@ -262,6 +267,17 @@ impl<'a> Context<'a> {
         find(self.wanted, &stage.operator.uid).ok_or_else(missing)
     }
 
+    /// How messages name an operator between two stages.
+    fn step_name(&self, index: usize) -> String {
+        let operator = self.flow.operator(index);
+        match &operator.kind {
+            Some(Kind::LookupJoin(v1::LookupJoin {
+                table: Some(table), ..
+            })) => format!("lookup table '{}'", table.table),
+            _ => format!("'{}'", operator.name),
+        }
+    }
+
     /// Records what becomes of a stage, and tells later stages what its columns hold.
     fn settle(&mut self, stage: &mut Stage<'_>, pair: Option<Pair<'a>>) -> Result<()> {
         let new = self.description(stage)?;
@@ -271,7 +287,7 @@ impl<'a> Context<'a> {
             if let Some(old) = pair.old {
                 doubts::mark(stage, old, new);
                 findings = match &stage.kind {
-                    Kind::Source(_) => source(stage, old, new),
+                    Kind::Source(_) => source::compare(self, stage, old, new),
                     Kind::Sink(_) => sink::compare(self, stage, old, new),
                     _ => state::compare(self, stage, &pair, new)?,
                 };
@@ -301,6 +317,8 @@ impl<'a> Context<'a> {
             let cause = self.cause(stage, new);
             findings = self.without_state(stage, &cause);
         }
+        let old_uid = self.predecessors.get(&stage.index).copied();
+        late_rows::follow(self, stage, old_uid.filter(|_| takes_state), &mut findings);
         if takes_state
             || stage
                 .feeds()
@@ -439,49 +457,5 @@ impl<'a> Context<'a> {
             }
         }
         findings
-    }
-}
-
-/// The columns of a source keep their definitions if its table is renamed.
-fn source(
-    stage: &mut Stage<'_>,
-    old: &v1::OperatorDescription,
-    new: &v1::OperatorDescription,
-) -> Findings {
-    if let (Some(definition), Some(read)) = (&old.definition, stage.inputs.first_mut()) {
-        read.columns = read_columns(&definition.table, &read.schema);
-        let before = definition
-            .inputs
-            .iter()
-            .flat_map(|input| input.names.iter().zip(&input.types));
-        let before: BTreeMap<&String, &String> = before.collect();
-        let decoding = Comparison::new(&definition.table, &old.definitions, &new.definitions);
-        stage.doubt = decoding.records();
-        for (column, field) in read.columns.iter_mut().zip(&read.fields) {
-            column.doubt = before.get(field.name()).and_then(|was| {
-                decoding.column(
-                    field.name(),
-                    field.data_type().is_integer() && **was != sql_type(field),
-                )
-            });
-            column.is_refined = before
-                .get(field.name())
-                .is_some_and(|was| changes_values(was, &sql_type(field)));
-        }
-    }
-    let has_moved = !old
-        .origins
-        .iter()
-        .any(|origin| new.origins.contains(origin));
-    let removed = old
-        .origins
-        .iter()
-        .filter(|origin| !has_moved && !new.origins.contains(origin));
-    Findings {
-        incompatible: check_operator(old, new).err(),
-        limitations: removed
-            .map(|origin| format!("the results keep the rows that came from {origin}"))
-            .collect(),
-        ..Findings::default()
     }
 }

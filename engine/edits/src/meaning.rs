@@ -72,7 +72,7 @@ pub(crate) fn read_columns(table: &str, schema: &Schema) -> Vec<Definition> {
         .collect()
 }
 
-fn source_columns(source: &v1::Source, read: &[Definition]) -> Vec<Definition> {
+pub(crate) fn source_columns(source: &v1::Source, read: &[Definition]) -> Vec<Definition> {
     if source.projection.is_empty() {
         read.to_vec()
     } else {

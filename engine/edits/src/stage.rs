@@ -24,7 +24,7 @@ pub(crate) struct Stage<'a> {
     /// What the state holds of each call of an aggregation. May be shorter than the calls.
     pub calls: Vec<Past>,
     /// Why it may emit other rows for earlier input.
-    pub doubt: Option<Doubt>,
+    pub doubts: Vec<Doubt>,
 }
 
 pub(crate) struct Input {
@@ -49,7 +49,11 @@ pub(crate) struct Feed {
     pub steps: Vec<String>,
     pub step_definitions: Vec<Definition>,
     /// Why it may pass other rows, although its filters and steps are the same.
-    pub doubt: Option<Doubt>,
+    pub doubts: Vec<Doubt>,
+    /// The operator of each step, by its position in the flow.
+    pub step_operators: Vec<usize>,
+    /// The other operators on the path.
+    pub other_operators: Vec<usize>,
     pub columns: Vec<Definition>,
     pub is_updating: bool,
 }
@@ -225,7 +229,7 @@ impl<'a> Stage<'a> {
             kind,
             inputs,
             calls: Vec::new(),
-            doubt: None,
+            doubts: Vec::new(),
         })
     }
 

@@ -2,11 +2,13 @@
 #![allow(clippy::unwrap_used)]
 
 use arrow::datatypes::Schema;
+use weir_common::impact::Impact;
 use weir_common::problem::Problem;
 use weir_connectors_api::location::list;
 use weir_connectors_api::{
-    Accepts, ConnectorFactory, ConnectorRegistry, Formats, Location, OptionReader, Options,
-    SinkContext, SinkDescription, SinkFactory, SourceContext, SourceDescription, SourceFactory,
+    Accepts, ConnectorFactory, ConnectorRegistry, Formats, Location, OptionClass, OptionReader,
+    Options, SinkContext, SinkDescription, SinkFactory, SourceContext, SourceDescription,
+    SourceFactory,
 };
 use weir_dataflow::{Error, Result, SinkWriter, SourceReader};
 use weir_proto::v1;
@@ -16,17 +18,18 @@ use weir_sql::SessionDefaults;
 /// Reads and writes books. The format 'corrections' is a changelog.
 struct Ledger;
 
-const CONNECTORS: ConnectorRegistry = ConnectorRegistry::new(
-    &[&[&Ledger]],
-    Formats {
-        secrets: &[],
-        embed_schemas: |options, _| Ok(options.clone()),
-    },
-);
+const CONNECTORS: ConnectorRegistry = ConnectorRegistry::new(&[&[&Ledger]], Formats::NONE);
 
 impl ConnectorFactory for Ledger {
     fn name(&self) -> &'static str {
         "ledger"
+    }
+
+    fn option_classes(&self) -> Vec<OptionClass> {
+        vec![
+            OptionClass::both(Impact::NAME, &["books"]),
+            OptionClass::operational(&["timeout"]),
+        ]
     }
 
     fn location(&self, options: &Options) -> Location {
@@ -192,4 +195,25 @@ fn swapped_columns_matter_only_in_a_positional_format() {
         judge(&plan(&script), &plan(&swapped)).is_ok_and(|verdict| verdict.kind() == Kind::Exact)
     };
     assert!(is_exact("plain") && !is_exact("corrections"));
+}
+
+#[test]
+fn an_option_without_a_class_affects_results() {
+    let with = |script: &str, key: &str| {
+        let edited = script.replace(
+            "'books' = 'a;b'",
+            &format!("'books' = 'a;b', '{key}' = '1'"),
+        );
+        judge(&plan(script), &plan(&edited))
+    };
+    assert_eq!(with(COPY, "timeout").unwrap().kind(), Kind::Exact);
+    let refusal = with(COPY, "rounding").unwrap_err().message;
+    assert!(
+        refusal.contains("option 'rounding' of table 'entries' has changed"),
+        "{refusal}"
+    );
+    let sums = COPY
+        .replace("corrections", "plain")
+        .replace("* FROM entries", "id, SUM(amount) FROM entries GROUP BY id");
+    assert_eq!(with(&sums, "rounding").unwrap().kind(), Kind::FromNowOn);
 }

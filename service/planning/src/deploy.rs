@@ -243,13 +243,21 @@ impl<'a> Draft<'a> {
                     "cannot be combined with a change of the profile; deploy one after the other",
                 ));
             }
-            let approved =
-                backfill::approve(context, record, graph, options, self.request.no_start).await?;
-            self.response.warnings.extend(approved.warnings);
-            self.response.verdict = Some(approved.verdict);
-            self.response.backfill = Some(approved.plan);
-            self.backfill = Some(approved.options);
-            return Ok(());
+            match backfill::approve(context, record, graph, options, self.request.no_start).await {
+                Ok(approved) => {
+                    self.response.warnings.extend(approved.warnings);
+                    self.response.verdict = Some(approved.verdict);
+                    self.response.backfill = Some(approved.plan);
+                    self.backfill = Some(approved.options);
+                    return Ok(());
+                }
+                // A job with a TTL, for example, could otherwise never change it.
+                Err(Error::Rejected(_))
+                    if options.only_if_needed
+                        && verdict.is_ok()
+                        && state.differs_only_in_parameters(graph) => {}
+                Err(error) => return Err(error),
+            }
         }
         self.response.verdict = verdict.map_err(|reasons| {
             let (origin, remedy) = (&state.origin, backfill::remedy());
@@ -283,6 +291,7 @@ impl<'a> Draft<'a> {
                 &previous.plan,
                 graph,
                 &response.effects,
+                context.connectors,
             ));
         }
         if self.restore.kind() == v1::restore::Kind::None {

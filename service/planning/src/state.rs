@@ -78,12 +78,8 @@ impl State {
         version: u64,
         connectors: ConnectorRegistry,
     ) -> Result<Self> {
-        let descriptions = weir_edits::describe(graph, connectors).map_err(|error| {
-            Error::failed(
-                ErrorCode::Internal,
-                format!("cannot describe version {version}: {error}"),
-            )
-        })?;
+        let descriptions = weir_edits::describe(graph, connectors)
+            .map_err(|error| undescribed(version, &error))?;
         let transactional = exactly_once_sinks(graph, connectors);
         let has_state = |operator: &&v1::Operator| match &operator.kind {
             Some(OperatorKind::Source(_)) => true,
@@ -180,6 +176,13 @@ impl State {
             .is_some_and(|manifest| !weir_edits::involves_hosted_operators(graph, manifest))
     }
 
+    /// Whether the plan has the same query, and differs at most in settings and table options.
+    pub(crate) fn differs_only_in_parameters(&self, graph: &v1::JobGraph) -> bool {
+        self.manifest().is_some_and(|manifest| {
+            weir_edits::differs_only_in_parameters(graph, manifest.clone(), self.connectors)
+        })
+    }
+
     /// The effects of starting without this state.
     pub(crate) fn discarded(&self) -> Vec<v1::StateEffect> {
         let nothing = v1::JobGraph::default();
@@ -209,6 +212,13 @@ impl State {
             .map(|fate| format!("{}: {}", fate.operator_name, fate.reason))
             .collect()
     }
+}
+
+fn undescribed(version: u64, error: &impl std::fmt::Display) -> Error {
+    Error::failed(
+        ErrorCode::Internal,
+        format!("cannot describe version {version}: {error}"),
+    )
 }
 
 fn placeholder_state(operator: &v1::Operator) -> v1::OperatorSnapshot {

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use weir_common::impact::Rule;
 use weir_connectors_api::ConnectorRegistry;
 use weir_edits::shared_destination;
 use weir_proto::v1;
-
-const START_OPTIONS: [&str; 3] = ["scan.startup.", "scan.stream.initpos", "source.init."];
 
 /// Changed start positions that restored state overrides. `effects` are those of deploying `new`.
 pub fn ignored_start_positions(
     old: &v1::JobGraph,
     new: &v1::JobGraph,
     effects: &[v1::StateEffect],
+    connectors: ConnectorRegistry,
 ) -> BTreeSet<String> {
     let is_restored = |operator: &str| {
         effects.iter().any(|effect| {
@@ -23,9 +23,10 @@ pub fn ignored_start_positions(
     let has_changed = |source: &v1::Source| {
         old.sources()
             .any(|(_, former)| former.table == source.table)
-            && !old
-                .sources()
-                .any(|(_, former)| former.table == source.table && start(former).eq(start(source)))
+            && !old.sources().any(|(_, former)| {
+                former.table == source.table
+                    && start(former, connectors).eq(start(source, connectors))
+            })
     };
     new.sources()
         .filter(|(operator, source)| is_restored(operator) && has_changed(source))
@@ -39,9 +40,14 @@ pub fn ignored_start_positions(
         .collect()
 }
 
-fn start(source: &v1::Source) -> impl Iterator<Item = (&String, &String)> {
-    let options = source.options.iter();
-    options.filter(|(key, _)| START_OPTIONS.iter().any(|prefix| key.starts_with(prefix)))
+fn start(
+    source: &v1::Source,
+    connectors: ConnectorRegistry,
+) -> impl Iterator<Item = (&String, &String)> {
+    source.options.iter().filter(move |(key, _)| {
+        let declared = connectors.declared_option(&source.connector, source.jar.is_some(), key);
+        declared.is_some_and(|declared| declared.read.rule() == Some(Rule::StartPosition))
+    })
 }
 
 /// The other jobs that write to the graph's destinations.
@@ -79,6 +85,8 @@ mod tests {
 
     fn graph(key: &str, value: &str) -> v1::JobGraph {
         let source = v1::Source {
+            connector: "mysql-cdc".to_owned(),
+            jar: Some(Box::default()),
             options: [(key.to_owned(), value.to_owned())].into(),
             ..Default::default()
         };
@@ -100,7 +108,6 @@ mod tests {
     fn only_a_changed_start_of_a_restored_source_is_reported() {
         for (key, value, action, count) in [
             ("scan.startup.specific-offsets", "new", "keep", 1),
-            ("source.init.position", "new", "keep", 1),
             ("scan.startup.mode", "old", "keep", 0),
             ("scan.startup.mode", "new", "rebuild", 0),
             ("scan.watermark.idle-timeout", "new", "keep", 0),
@@ -109,7 +116,12 @@ mod tests {
                 action: action.to_owned(),
                 ..Default::default()
             };
-            let found = ignored_start_positions(&graph(key, "old"), &graph(key, value), &[effect]);
+            let found = ignored_start_positions(
+                &graph(key, "old"),
+                &graph(key, value),
+                &[effect],
+                ConnectorRegistry::EMPTY,
+            );
             assert_eq!(found.len(), count, "{key} {value} {action}");
         }
     }

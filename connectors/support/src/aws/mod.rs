@@ -10,6 +10,7 @@ mod credentials;
 mod endpoint;
 mod failure;
 mod glue;
+mod option_classes;
 mod options;
 mod profile;
 mod signer;
@@ -18,6 +19,7 @@ pub use ask::{ask, ask_if_allowed};
 pub use credentials::Credentials;
 pub use failure::{Class, Failure};
 pub use glue::Glue;
+pub use option_classes::OPTION_CLASSES;
 pub use options::{AwsOptions, max_concurrency, read_timeout};
 pub use signer::Signer;
 

@@ -16,6 +16,7 @@ use crate::backfill::exactness::{
 use crate::backfill::plan::{Node, Plan, Vertices};
 use crate::backfill::{Findings, Request};
 use crate::location::Table;
+use crate::parameters::is_text_format;
 
 /// One INSERT.
 #[derive(Clone)]
@@ -115,7 +116,7 @@ impl<'a> Writer<'a> {
         }
         let is_text = format
             .get("key.format")
-            .is_none_or(|name| matches!(name.as_str(), "json" | "csv"));
+            .is_none_or(|name| is_text_format(name));
         let continues =
             |((old_name, old), (name, new)): (&(&str, &DataType), &(&str, &DataType))| {
                 old_name == name && (old == new || (is_text && widens(old, new)))

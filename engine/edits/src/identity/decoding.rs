@@ -18,7 +18,7 @@ const SELECTION: &str = "selected records";
 const LENIENT: &str = "ignores parse errors";
 
 /// The format options that change decoded values: the name, the default, and a part of the SQL types that it affects.
-/// None of them is a credential.
+/// None of them is a credential. Snapshots store them, so the list is fixed; a change of another option affects all columns.
 const VALUE_OPTIONS: &[(&str, Option<&str>, &str)] = &[
     ("array-element-delimiter", Some(";"), "<"),
     ("charset", Some("UTF-8"), ""),
@@ -59,6 +59,13 @@ impl<'a> Format<'a> {
             prefix,
             name,
         })
+    }
+
+    /// The name of one of its options, without the prefixes.
+    fn own_name<'k>(&self, key: &'k str) -> Option<&'k str> {
+        key.strip_prefix(self.prefix)?
+            .strip_prefix(self.name)?
+            .strip_prefix('.')
     }
 
     /// `None` if the option has its default.
@@ -110,18 +117,40 @@ fn record_positions(key: String, at: usize, field: &Field, entries: &mut Entries
     entries.insert(key, (at + 1).to_string());
 }
 
+/// The format of the values, and that of the keys if columns are read from them.
+fn formats(source: &v1::Source) -> (Option<Format<'_>>, Option<Format<'_>>) {
+    let included = source.options.get("value.fields-include");
+    let reads_keys =
+        included.is_some_and(|included| included.trim().eq_ignore_ascii_case("EXCEPT_KEY"));
+    let value = Format::find(source, "").or_else(|| Format::find(source, "value."));
+    (value, Format::find(source, "key.").filter(|_| reads_keys))
+}
+
+/// Whether the [`entries`] have this option, and so tell which columns a change of it affects.
+pub(crate) fn covers(source: &v1::Source, key: &str) -> bool {
+    let (value, record_key) = formats(source);
+    let selects_records = value
+        .as_ref()
+        .and_then(|format| format.own_name(key))
+        .is_some_and(|name| RECORD_OPTIONS.iter().any(|(known, _)| *known == name));
+    selects_records
+        || value.iter().chain(&record_key).any(|format| {
+            key.strip_prefix(format.prefix) == Some("format")
+                || format
+                    .own_name(key)
+                    .is_some_and(|name| VALUE_OPTIONS.iter().any(|(known, ..)| *known == name))
+        })
+}
+
 /// Entries of `OperatorDescription.definitions`.
 pub(crate) fn entries(source: &v1::Source, connectors: ConnectorRegistry) -> Entries {
     let mut entries = Entries::new();
-    let value = Format::find(source, "").or_else(|| Format::find(source, "value."));
-    let (Some(value), Ok(table)) = (value, decode(&source.table_schema)) else {
+    let ((Some(value), record_key), Ok(table)) = (formats(source), decode(&source.table_schema))
+    else {
         return entries;
     };
     let mut fields: Vec<&Field> = table.fields().iter().map(AsRef::as_ref).collect();
-    let included = source.options.get("value.fields-include");
-    if included.is_some_and(|included| included.trim().eq_ignore_ascii_case("EXCEPT_KEY"))
-        && let Some(format) = Format::find(source, "key.")
-    {
+    if let Some(format) = record_key {
         let keys: Vec<&Field> = match source.options.get("key.fields") {
             Some(names) => names
                 .split(';')

@@ -27,7 +27,7 @@ pub(super) fn mark(
             cause.map(|cause| retyped(value, cause)),
         )
     };
-    stage.doubt = join_condition(stage).as_ref().and_then(doubt);
+    stage.doubts = Vec::from_iter(join_condition(stage).as_ref().and_then(doubt));
     // A snapshot of Weir 0.1.0 has only the types of what is stored.
     let widened = if old.definition.is_none() {
         widened_columns(old, new)
@@ -36,7 +36,8 @@ pub(super) fn mark(
     };
     for input in &mut stage.inputs {
         for feed in &mut input.feeds {
-            feed.doubt = feed.selectors().map(doubt).fold(feed.doubt.clone(), worse);
+            let worst = feed.selectors().map(doubt).fold(None, worse);
+            feed.doubts.extend(worst);
             for (column, branch) in input.columns.iter_mut().zip(&feed.columns) {
                 column.doubt = worse(column.doubt.take(), doubt(branch));
             }

@@ -16,7 +16,7 @@ use super::doubts::OVERFLOW_REMAINS;
 use super::feeds::FeedPairs;
 use super::lineage::has_same_filters;
 use super::replacement::changed_sink_key;
-use super::{Context, Findings, Objection};
+use super::{Context, Findings, Objection, differences};
 use crate::change::Change;
 use crate::definition::{Cause, Doubt, Past};
 use crate::identity::table_names;
@@ -34,7 +34,7 @@ struct Check<'c> {
 
 pub(super) fn compare<'a>(
     context: &mut Context<'a>,
-    stage: &Stage<'_>,
+    stage: &mut Stage<'_>,
     old: &'a v1::OperatorDescription,
     new: &v1::OperatorDescription,
 ) -> Findings {
@@ -42,14 +42,22 @@ pub(super) fn compare<'a>(
         incompatible: check_operator(old, new).err(),
         ..Findings::default()
     };
-    let (Kind::Sink(sink), [input]) = (&stage.kind, stage.inputs.as_slice()) else {
-        return findings;
-    };
-    let materializer = obsolete_materializer(context, stage, sink, input, old);
+    let materializer = obsolete_materializer(context, stage, old);
     context
         .matching
         .obsolete
         .extend(materializer.map(|old| old.operator_uid.clone()));
+    let old_feeds = old
+        .definition
+        .as_ref()
+        .map(|was| past_materializer(&was.feeds, materializer))
+        .unwrap_or_default();
+    let feeds = FeedPairs::new(context, stage, &old_feeds, false);
+    differences::mark_feeds(stage, &feeds, new, |index| context.step_name(index));
+    let stage = &*stage;
+    let (Kind::Sink(sink), [input]) = (&stage.kind, stage.inputs.as_slice()) else {
+        return findings;
+    };
     let mut check = Check {
         sink,
         input,
@@ -65,8 +73,7 @@ pub(super) fn compare<'a>(
             }
         }
         (Some(was), _) if context.has_definitions() => {
-            let feeds = past_materializer(&was.feeds, materializer);
-            let feeds = FeedPairs::new(context, stage, &feeds, false);
+            check.parameters(old, new);
             check.feeds(context, stage, &feeds);
             check.columns(stage, was, &feeds);
         }
@@ -111,6 +118,7 @@ impl Check<'_> {
             "keeps its rows until they change, although {}",
             doubt.reason
         ));
+        let decides_rows = decides_rows && doubt.affects_retractions();
         if decides_rows && doubt.cause == Cause::Overflow {
             self.findings.limitations.push(OVERFLOW_REMAINS.to_owned());
         } else if decides_rows {
@@ -121,6 +129,35 @@ impl Check<'_> {
                 doubt.clone(),
                 consequence,
             ));
+        }
+    }
+
+    fn parameters(&mut self, old: &v1::OperatorDescription, new: &v1::OperatorDescription) {
+        for difference in differences::of_operator(old, new) {
+            if difference.identifies_data() {
+                let reason = &difference.reason;
+                self.limit(&format!(
+                    "may be at another location, which receives only new changes, because {reason}"
+                ));
+            } else {
+                self.doubt(&difference.doubt(), self.is_updating);
+            }
+        }
+    }
+
+    /// Without a key, readers find the row that a deletion removes by all of its columns.
+    fn whole_rows(&mut self, before: &v1::operator_definition::Input) {
+        let names = BTreeSet::from_iter(self.input.fields.iter().map(|field| field.name()));
+        if self.is_updating
+            && self.sink.primary_key.is_empty()
+            && names != BTreeSet::from_iter(&before.names)
+        {
+            let reason = format!(
+                "{}, and without a PRIMARY KEY a deletion would not match the row that was written",
+                Change::Columns
+            );
+            self.object(reason, Some(Change::Columns));
+            self.limit("keeps its earlier rows with the previous columns");
         }
     }
 
@@ -150,7 +187,7 @@ impl Check<'_> {
                 }
                 continue;
             };
-            if let Some(doubt) = feed.doubt.as_ref().filter(|_| !feed.has_refined_filter()) {
+            for doubt in feed.doubts.iter().filter(|_| !feed.has_refined_filter()) {
                 self.doubt(doubt, feed.is_updating);
             }
             let conditions = feed.conditions();
@@ -207,6 +244,7 @@ impl Check<'_> {
         if feeds.is_empty() {
             return;
         }
+        self.whole_rows(before);
         let (input, origins) = (self.input, origins(0, self.input, before, &feeds));
         let key = self.sink.primary_key.iter().map(|column| {
             let origin = origins
@@ -249,9 +287,8 @@ impl Check<'_> {
         }
         for ((origin, field), column) in origins.iter().zip(&input.fields).zip(&input.columns) {
             let name = field.name();
-            // The values of two columns may have changed places.
-            let has_moved = origin.place.is_some_and(|from| before.names[from] != *name)
-                && before.names.contains(name);
+            // The written rows have the values under their previous name.
+            let has_moved = origin.place.is_some_and(|from| before.names[from] != *name);
             match &origin.relation {
                 Relation::Same(_) if !has_moved && !column.is_refined => continue,
                 Relation::Changed(was)
@@ -327,10 +364,11 @@ fn past_materializer(
 fn obsolete_materializer<'a>(
     context: &Context<'a>,
     stage: &Stage<'_>,
-    sink: &v1::Sink,
-    input: &Input,
     old_sink: &v1::OperatorDescription,
 ) -> Option<&'a v1::OperatorDescription> {
+    let (Kind::Sink(sink), [input]) = (&stage.kind, stage.inputs.as_slice()) else {
+        return None;
+    };
     let is_grouped = |from: usize| {
         matches!(
             &context.flow.operator(from).kind,

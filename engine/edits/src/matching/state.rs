@@ -13,9 +13,10 @@ use weir_proto::v1::{self, JoinKind};
 
 use super::columns::Relation;
 use super::doubts::OVERFLOW_REMAINS;
+use super::late_rows::waits_for_time;
 use super::pairing::Pair;
 use super::rename::{rename_packed, renamed};
-use super::{Context, Findings, Objection, arguments};
+use super::{Context, Findings, Objection, arguments, differences};
 use crate::change::Change;
 use crate::change::WAY_TO_DROP;
 use crate::definition::{Cause, Doubt, Past};
@@ -58,6 +59,7 @@ pub(super) fn compare(
     ) {
         rename_packed(&mut old, input, origins)?;
     }
+    differences::mark_feeds(stage, &pair.feeds, new, |index| context.step_name(index));
     let mut check = Check {
         stage,
         findings: Findings::default(),
@@ -70,6 +72,7 @@ pub(super) fn compare(
     }
     check.feeds(context, pair);
     check.doubted_rows(pair);
+    check.parameters(context, &old, new);
     check.accumulators(&old, new)?;
     check.added_accumulators(pair, &old, new)?;
     if !context.has_definitions() {
@@ -117,6 +120,7 @@ impl Check<'_, '_> {
             "'{name}' keeps its results for earlier rows, although {}",
             doubt.reason
         ));
+        let breaks_retractions = breaks_retractions && doubt.affects_retractions();
         if breaks_retractions && doubt.cause == Cause::Overflow {
             self.limit(OVERFLOW_REMAINS.to_owned());
         } else if breaks_retractions || doubt.cause == Cause::Redefinition {
@@ -134,12 +138,38 @@ impl Check<'_, '_> {
     fn doubted_rows(&mut self, pair: &Pair<'_>) {
         let continued = pair.feeds.of(self.stage).filter(|(.., old)| old.is_some());
         let mut doubts: Vec<(Doubt, bool)> = continued
-            .filter_map(|(_, feed, _)| Some((feed.doubt.clone()?, feed.is_updating)))
+            .flat_map(|(_, feed, _)| {
+                feed.doubts
+                    .iter()
+                    .map(|doubt| (doubt.clone(), feed.is_updating))
+            })
             .collect();
         let is_updating = self.stage.feeds().any(|(_, feed)| feed.is_updating);
-        doubts.extend(self.stage.doubt.take().map(|doubt| (doubt, is_updating)));
+        doubts.extend(
+            self.stage
+                .doubts
+                .drain(..)
+                .map(|doubt| (doubt, is_updating)),
+        );
         for (doubt, is_updating) in doubts {
             self.doubt(doubt, is_updating);
+        }
+    }
+
+    fn parameters(
+        &mut self,
+        context: &Context<'_>,
+        old: &v1::OperatorDescription,
+        new: &v1::OperatorDescription,
+    ) {
+        let retracts = context.flow.is_updating(self.stage.index)
+            || self.stage.feeds().any(|(_, feed)| feed.is_updating);
+        for difference in differences::of_operator(old, new) {
+            if difference.rule == v1::parameters::Rule::Watermark {
+                self.findings.late_rows.insert(difference.reason);
+            } else {
+                self.doubt(difference.doubt(), retracts);
+            }
         }
     }
 
@@ -554,14 +584,6 @@ fn calls(kind: &Kind) -> Vec<v1::AggregateCall> {
         }
         _ => Vec::new(),
     }
-}
-
-/// Whether it drops rows that are older than its watermark.
-fn waits_for_time(kind: &Kind) -> bool {
-    !matches!(
-        kind,
-        Kind::GroupAggregate(_) | Kind::Join(_) | Kind::MultiJoin(_) | Kind::Rank(_)
-    )
 }
 
 fn retraction(stage: &Stage<'_>, input: usize) -> Retraction {

@@ -15,6 +15,7 @@ use weir_layout::tables::{self, Declare, Groups};
 use weir_proto::v1;
 
 use super::emit::{Emitter, output_types};
+use super::lateness::Lateness;
 use super::slicing::Slicing;
 use super::{millis, slices};
 use crate::accumulator::{AggregatePlan, results};
@@ -29,7 +30,7 @@ use crate::window::{Span, is_complete};
 pub struct Firing {
     window: v1::WindowSpec,
     firing: v1::WindowFiring,
-    lateness_ms: i64,
+    lateness: Lateness,
     slicing: Slicing,
     windows: WindowTable,
     delayed: BTreeMap<Span, Delayed>,
@@ -66,14 +67,15 @@ impl KeyedOperator for Firing {
         let plan = Arc::new(AggregatePlan::new(groups.aggregates, outputs)?);
         let grouped: Vec<usize> = (0..spec.key_columns.len() + spec.aggregates.len()).collect();
         let firing = spec.firing.unwrap_or_default();
+        let emitter = Emitter::new(spec, &groups.key, context)?;
         Ok(Self {
             window: spec.window.unwrap_or_default(),
             firing,
-            lateness_ms: i64::try_from(firing.allowed_lateness_ms).unwrap_or(i64::MAX),
+            lateness: Lateness::restore(firing.allowed_lateness_ms, &emitter.clock, context)?,
             slicing: Slicing::new(&spec.window.unwrap_or_default())?,
             windows: WindowTable::new(plan, spec, context)?,
             delayed: BTreeMap::new(),
-            emitter: Emitter::new(spec, &groups.key, context)?,
+            emitter,
             grouped: context.output_schema.project(&grouped)?.into(),
             keys: BatchKeys::default(),
             late: LateRows::new(&context.info),
@@ -139,20 +141,14 @@ impl KeyedOperator for Firing {
         self.fire_delayed(|_, _| true, context)
     }
 
-    fn snapshot(&mut self, _: &mut OperatorStates, context: &mut Context<'_>) -> Result<()> {
+    fn snapshot(&mut self, states: &mut OperatorStates, context: &mut Context<'_>) -> Result<()> {
+        self.lateness
+            .put(self.windows.progress.furthest_ms(), states);
         self.fire_delayed(|_, _| true, context)
     }
 }
 
 impl Firing {
-    /// Windows that are complete at the returned time no longer accept rows at `watermark_ms`.
-    fn expiry(&self, watermark_ms: i64) -> i64 {
-        match watermark_ms {
-            i64::MAX => i64::MAX,
-            _ => watermark_ms.saturating_sub(self.lateness_ms),
-        }
-    }
-
     /// The rows of each window that still accepts them. Rows that no window accepts are counted as late.
     fn assign(&self, batch: &Batch, now_ms: i64) -> Result<BTreeMap<Span, Vec<u32>>> {
         let progress = &self.windows.progress;
@@ -171,7 +167,7 @@ impl Firing {
         let mut late = Vec::new();
         for (row, (time, hash)) in (0u32..).zip(times.iter().zip(hashes)) {
             let slice = self.slicing.slice_of(*time);
-            let expiry_ms = self.expiry(progress.of_hash(hash));
+            let expiry_ms = self.lateness.expiry(progress.of_hash(hash));
             let mut next = self.slicing.next_window(slice, expiry_ms);
             if next.is_none() && self.slicing.next_window(slice, i64::MIN).is_some() {
                 late.push(row as usize);
@@ -265,7 +261,10 @@ impl Firing {
 
     /// Fires the windows that end by the local time `time_ms`, and drops those whose allowed lateness has passed.
     fn advance(&mut self, time_ms: i64, context: &mut Context<'_>) -> Result<()> {
-        let (before_ms, expiry_ms) = (self.windows.progress.watermark_ms(), self.expiry(time_ms));
+        let (before_ms, expiry_ms) = (
+            self.windows.progress.watermark_ms(),
+            self.lateness.expiry(time_ms),
+        );
         let ends = |window: Span, _: &Delayed| match is_complete(window.end, before_ms) {
             true => is_complete(window.end, expiry_ms),
             false => is_complete(window.end, time_ms),

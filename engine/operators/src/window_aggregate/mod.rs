@@ -5,6 +5,7 @@
 pub(crate) mod emit;
 mod firing;
 mod late;
+mod lateness;
 mod slices;
 mod slicing;
 

@@ -64,7 +64,7 @@ impl Edit {
     pub fn is_exact(self) -> bool {
         matches!(
             self,
-            RenameAliases | ReorderTableColumns | ReorderSinkColumns | ChangeTtl | EnableMiniBatch
+            RenameAliases | ReorderTableColumns | ReorderSinkColumns | EnableMiniBatch
         )
     }
 

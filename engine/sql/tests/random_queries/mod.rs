@@ -6,6 +6,7 @@
 
 mod backfill_plans;
 mod backfills;
+mod declared;
 mod edit;
 mod edits;
 mod expr;

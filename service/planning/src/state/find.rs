@@ -7,7 +7,7 @@ use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
 use weir_snapshot::{ManifestError, SnapshotError};
 
-use super::{Content, State, check_restore, is_latest};
+use super::{Content, State, check_restore, is_latest, undescribed};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::storage::Storage;
@@ -80,7 +80,18 @@ impl State {
             (_, 0) => format!("savepoint {}", point.path),
             (_, version) => format!("the state of version {version}"),
         };
-        Ok(Some(Self::at_point(context, &point, origin).await?))
+        let mut state = Self::at_point(context, &point, origin).await?;
+        if let Content::Weir(manifest) = &mut state.content
+            && weir_edits::lacks_parameters(manifest)
+            && let Some(writer) = record
+                .version(point.version)
+                .filter(|writer| writer.is_planned())
+        {
+            let plan = context.load_plan(record, writer).await?;
+            weir_edits::add_parameters(manifest, &plan, context.connectors)
+                .map_err(|error| undescribed(writer.number, &error))?;
+        }
+        Ok(Some(state))
     }
 
     async fn at_point(

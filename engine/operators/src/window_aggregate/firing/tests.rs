@@ -90,3 +90,29 @@ fn delayed_rows_fire_by_the_clock_at_a_snapshot_and_at_the_end_of_the_window() {
         assert_eq!(cluster.rows(), ["-U 1 7", "+U 1 15"]);
     });
 }
+
+#[test]
+fn a_removed_window_stays_closed_when_the_lateness_is_raised() {
+    let firing = v1::WindowFiring {
+        allowed_lateness_ms: 1000,
+        ..Default::default()
+    };
+    run(firing, |cluster| {
+        push(cluster, 1, 30);
+        push(cluster, 11, 5);
+        cluster.watermark(20_000);
+        assert_eq!(cluster.rows(), ["+I 1 30", "+I 1 5"]);
+        if let Kind::WindowAggregate(spec) = &mut cluster.fixture.kind {
+            spec.firing.get_or_insert_default().allowed_lateness_ms = 60_000;
+        }
+        for (parallelism, total) in [(2, 5), (1, 6)] {
+            cluster.restart(parallelism);
+            cluster.watermark(30_000);
+            assert!(push(cluster, 2, 1).is_empty());
+            assert_eq!(
+                push(cluster, 12, 1),
+                [format!("-U 1 {total}"), format!("+U 1 {}", total + 1)]
+            );
+        }
+    });
+}

@@ -1,0 +1,73 @@
+//! The impact of each option on a job that continues from state.
+
+use weir_common::impact::{Impact, Rule};
+use weir_connectors_api::OptionClass;
+
+/// Of the asynchronous sink.
+pub(crate) const REQUESTS: &[OptionClass] = &[
+    OptionClass::write(Rule::Tolerance, &["sink.refused-records=fail"]),
+    OptionClass::operational(&[
+        "sink.batch.max-size",
+        "sink.dead-letter-path",
+        "sink.fail-on-error",
+        "sink.flush-buffer.*",
+        "sink.http-client.*",
+        "sink.requests.*",
+    ]),
+];
+
+pub(crate) const DYNAMODB: &[OptionClass] = &[
+    OptionClass::both(Impact::NAME, &["table-name"]),
+    OptionClass::write(Rule::FromNowOn, &["sink.ignore-nulls=false"]),
+];
+
+pub(crate) const FIREHOSE: &[OptionClass] = &[
+    OptionClass::both(Impact::Identity(Rule::Unproved), &["delivery-stream"]),
+    OptionClass::write(Rule::FromNowOn, &["sink.record-delimiter"]),
+];
+
+pub(crate) const LAMBDA: &[OptionClass] = &[
+    OptionClass::both(
+        Impact::Identity(Rule::Unproved),
+        &["function-name", "qualifier=$LATEST"],
+    ),
+    OptionClass::write(Rule::Tolerance, &["function-error.max-attempts"]),
+    OptionClass::operational(&["invocation-type", "key.fields"]),
+];
+
+pub(crate) const KINESIS: &[OptionClass] = &[
+    OptionClass::both(Impact::NAME, &["stream", "stream.arn"]),
+    OptionClass::both(
+        Impact::ADDRESS,
+        &[
+            "sink.producer.kinesis-endpoint",
+            "sink.producer.kinesis-port",
+        ],
+    ),
+    OptionClass::read(
+        Rule::StartPosition,
+        &["scan.stream.initpos*", "source.init.*"],
+    ),
+    // The changes of a key keep their order only within a shard.
+    OptionClass::write(
+        Rule::Unproved,
+        &["sink.partitioner", "sink.partitioner-field-delimiter=|"],
+    ),
+    OptionClass::operational(&[
+        "sink.aggregation.*",
+        "sink.producer.*",
+        "sink.record.max-size",
+        "source.efo.*",
+        "source.reader.*",
+        "source.shard*",
+    ]),
+    // Those of Flink's legacy connector.
+    OptionClass::operational(&[
+        "scan.list.shards.*",
+        "scan.shard*",
+        "scan.stream.*",
+        "scan.watermark.lookahead.millis",
+        "scan.watermark.sync.*",
+        "shard.consumer.*",
+    ]),
+];

@@ -1,0 +1,83 @@
+//! Follows edits that change which rows are late to the operators that have already passed these rows' times.
+
+use arrow::temporal_conversions::timestamp_ms_to_datetime;
+use weir_dataflow::state::{EVENT_TIME_LIST, LATENESS_LIST, event_time};
+use weir_proto::v1;
+use weir_proto::v1::operator::Kind;
+
+use super::{Context, Findings, Objection};
+use crate::stage::Stage;
+
+/// Whether an operator drops rows that are older than its watermark.
+pub(super) fn waits_for_time(kind: &Kind) -> bool {
+    !matches!(
+        kind,
+        Kind::Source(_)
+            | Kind::Sink(_)
+            | Kind::ChangelogNormalize(_)
+            | Kind::GroupAggregate(_)
+            | Kind::Join(_)
+            | Kind::MultiJoin(_)
+            | Kind::Rank(_)
+    )
+}
+
+/// `old_uid` is that of the operator whose state the stage takes.
+pub(super) fn follow(
+    context: &mut Context<'_>,
+    stage: &Stage<'_>,
+    old_uid: Option<&str>,
+    findings: &mut Findings,
+) {
+    let mut reasons = std::mem::take(&mut findings.late_rows);
+    if let Some(uid) = old_uid.filter(|_| !reasons.is_empty())
+        && cannot_change_lateness(stage, parts(context.manifest, uid))
+    {
+        findings.objections.push(Objection {
+            operator: stage.operator.name.clone(),
+            reason: "its allowed lateness has changed, and the state of Weir 0.2.0 does not say which windows were removed, unless the unchanged job runs first".to_owned(),
+            change: None,
+        });
+    }
+    let inherited = stage
+        .feeds()
+        .filter_map(|(_, feed)| context.late_rows.get(&feed.from));
+    reasons.extend(inherited.flatten().cloned());
+    let Some(uid) = old_uid.filter(|_| waits_for_time(&stage.kind)) else {
+        context.late_rows.insert(stage.index, reasons);
+        return;
+    };
+    let lists = parts(context.manifest, uid)
+        .flat_map(|part| &part.states)
+        .filter(|list| list.name == EVENT_TIME_LIST);
+    let time = event_time(lists.flat_map(|list| &list.items)).and_then(timestamp_ms_to_datetime);
+    let time = time.map_or_else(
+        || "its watermark at the switch".to_owned(),
+        |time| format!("event time {time}"),
+    );
+    let name = &stage.operator.name;
+    findings.limitations.extend(reasons.iter().map(|reason| {
+        format!("the results of '{name}' are exact only after {time}, because {reason}")
+    }));
+}
+
+fn parts<'a>(
+    manifest: &'a v1::Manifest,
+    uid: &'a str,
+) -> impl Iterator<Item = &'a v1::OperatorSnapshot> {
+    manifest
+        .operators
+        .iter()
+        .filter(move |part| part.operator_uid == uid)
+}
+
+/// State that is derived from a running job's plan has no lists at all.
+fn cannot_change_lateness<'a>(
+    stage: &Stage<'_>,
+    mut parts: impl Iterator<Item = &'a v1::OperatorSnapshot>,
+) -> bool {
+    matches!(&stage.kind, Kind::WindowAggregate(spec) if spec.firing.is_some())
+        && parts.any(|part| {
+            !part.states.is_empty() && part.states.iter().all(|list| list.name != LATENESS_LIST)
+        })
+}

@@ -1,0 +1,209 @@
+//! The impact of each field of a job graph.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use weir_common::impact::Impact::{self, Operational, Results};
+use weir_common::impact::Rule;
+
+const NAME: Impact = Impact::NAME;
+const ADDRESS: Impact = Impact::ADDRESS;
+const UNKNOWN: Impact = Impact::UNKNOWN;
+const COMPARED: Impact = Results(Rule::Compared);
+const INTERNAL: Impact = Results(Rule::Internal);
+const FROM_NOW_ON: Impact = Results(Rule::FromNowOn);
+const TOLERANCE: Impact = Results(Rule::Tolerance);
+const RETENTION: Impact = Results(Rule::Retention);
+const WATERMARK: Impact = Results(Rule::Watermark);
+const USER_CODE: Impact = Results(Rule::UserCode);
+
+/// A message, an impact, and the fields that have it. An operational or internal field covers all fields within it.
+///
+/// Use `COMPARED` only for what depends on the positions or aliases of columns, and add it to the operator's definition.
+#[rustfmt::skip]
+const FIELDS: &[(&str, Impact, &str)] = &[
+    ("JobGraph", Operational, "name checkpoint restart adaptive warnings profile"),
+    ("JobGraph", NAME, "max_parallelism"),
+    ("JobGraph", COMPARED, "vertices edges options python java"),
+    ("JobGraph", INTERNAL, "format_version bounded hosted replay event_time_reset"),
+    ("PythonEnvironment", USER_CODE, "files requirements packages executable python_version"),
+    ("PythonEnvironment", Operational, "location"),
+    ("JavaEnvironment", USER_CODE, "flink_version jars connectors"),
+    ("JavaEnvironment", Operational, "location restored_checkpoint_id"),
+    ("Artifact", USER_CODE, "name sha256"),
+    ("Artifact", Operational, "size_bytes content"),
+    ("Vertex", Operational, "name parallelism own_parallelism"),
+    ("Vertex", COMPARED, "chain"),
+    ("Vertex", INTERNAL, "id fixed_parallelism max_parallelism flink_id"),
+    ("Edge", COMPARED, "source_vertex target_vertex target_input"),
+    ("Edge", INTERNAL, "id partitioning key_columns schema append_only source_output dead_letters"),
+    ("Operator", Operational, "name"),
+    ("Operator", INTERNAL, "uid lineage unfiltered_lineage every_change added_accumulators dead_letters properties hosted sink_gate conform"),
+    ("Operator", COMPARED, "output_schema source calc window_assign window_aggregate group_aggregate window_join sink join interval_join temporal_join lookup_join"),
+    ("Operator", COMPARED, "multi_join unnest changelog_conversion over_aggregate deduplicate rank match_recognize window_rank sort changelog_normalize"),
+    ("Operator", COMPARED, "python_calc python_correlate"),
+    ("Expr", Operational, "text"),
+    ("Expr", COMPARED, "physical expression"),
+    ("NamedExpr", Operational, "name"),
+    ("NamedExpr", COMPARED, "expr"),
+    ("Expression", COMPARED, "nodes types"),
+    ("ExpressionNode", COMPARED, "operands column literal unary binary case in_list cast call"),
+    ("ExpressionNode.Column", Operational, "name"),
+    ("ExpressionNode.Column", COMPARED, "index"),
+    ("ExpressionNode.Literal", COMPARED, "type boolean integer float_bits decimal text binary arrow"),
+    ("ExpressionNode.Case", COMPARED, "has_value has_else"),
+    ("ExpressionNode.InList", COMPARED, "negated"),
+    ("ExpressionNode.Cast", INTERNAL, "type"),
+    ("ExpressionNode.Call", COMPARED, "function"),
+    ("ExpressionNode.Call", INTERNAL, "type nullable"),
+    ("Source", NAME, "table connector"),
+    ("Source", COMPARED, "options read_schema projection filter watermark table_schema primary_key python_steps jar"),
+    ("Source", INTERNAL, "skipped_records"),
+    ("WatermarkSpec", COMPARED, "time_column expr"),
+    ("WatermarkSpec", WATERMARK, "eager_interval_ms max_future_ms"),
+    ("WatermarkSpec", Operational, "idle_timeout_ms alignment"),
+    ("WatermarkSpec", INTERNAL, "every_step one_reader"),
+    ("Sink", NAME, "table connector"),
+    ("Sink", COMPARED, "options schema primary_key not_null jar"),
+    ("Sink", TOLERANCE, "drop_null_rows"),
+    ("Sink", FROM_NOW_ON, "length_enforcer nested_enforcer"),
+    ("Jar", COMPARED, "table"),
+    ("Jar", INTERNAL, "description uid"),
+    ("JarTable", ADDRESS, "path"),
+    ("JarTable", COMPARED, "elements options columns"),
+    ("JarTable", FROM_NOW_ON, "partitioned_by settings"),
+    ("JarTable", INTERNAL, "is_sink has_updates"),
+    ("Calc", COMPARED, "filter projection"),
+    ("WindowSpec", UNKNOWN, "kind size_ms slide_ms offset_ms processing_time"),
+    ("WindowSpec", COMPARED, "time_column"),
+    ("WindowAssign", COMPARED, "window"),
+    ("WindowAssign", UNKNOWN, "time_zone"),
+    ("AggregateCall", Operational, "name"),
+    ("AggregateCall", COMPARED, "function arguments distinct filter python"),
+    ("WindowAggregate", COMPARED, "window key_columns aggregates window_properties window_start_column window_end_column firing"),
+    ("WindowAggregate", UNKNOWN, "time_zone"),
+    ("WindowAggregate", INTERNAL, "phase input_retracts"),
+    ("WindowFiring", Operational, "early_delay_ms late_delay_ms"),
+    ("WindowFiring", WATERMARK, "allowed_lateness_ms"),
+    ("WindowFiring", INTERNAL, "emit_update_before"),
+    ("GroupAggregate", COMPARED, "key_columns aggregates"),
+    ("GroupAggregate", RETENTION, "state_ttl_ms"),
+    ("GroupAggregate", INTERNAL, "input_retracts emit_update_before phase row_key"),
+    ("OverAggregate", COMPARED, "partition_columns time_column calls order batch"),
+    ("OverAggregate", UNKNOWN, "processing_time rows preceding"),
+    ("OverAggregate", RETENTION, "state_ttl_ms"),
+    ("OverAggregate", INTERNAL, "input_retracts emit_update_before upsert_key"),
+    ("BatchWindow", COMPARED, "order"),
+    ("BatchWindow", FROM_NOW_ON, "rows start end scale"),
+    ("OverCall", COMPARED, "call offset"),
+    ("SortColumn", COMPARED, "column descending nulls_first"),
+    ("WindowJoin", UNKNOWN, "kind time_zone"),
+    ("WindowJoin", COMPARED, "left_keys right_keys left_window_start left_window_end right_window_start right_window_end condition null_safe"),
+    ("Join", UNKNOWN, "kind"),
+    ("Join", COMPARED, "left_keys right_keys null_safe condition"),
+    ("Join", RETENTION, "left_ttl_ms right_ttl_ms"),
+    ("Join", INTERNAL, "left_retracts right_retracts left_primary_key right_primary_key left_forwards_unknown right_forwards_unknown stores_null_keys"),
+    ("MultiJoin", COMPARED, "inputs null_safe condition"),
+    ("MultiJoin.Input", COMPARED, "keys"),
+    ("MultiJoin.Input", RETENTION, "ttl_ms"),
+    ("MultiJoin.Input", INTERNAL, "retracts primary_key forwards_unknown"),
+    ("IntervalJoin", COMPARED, "join left_time right_time"),
+    ("IntervalJoin", UNKNOWN, "lower_ms upper_ms processing_time"),
+    ("TemporalJoin", COMPARED, "join left_time right_time"),
+    ("TemporalJoin", UNKNOWN, "newest_only"),
+    ("LookupJoin", UNKNOWN, "kind"),
+    ("LookupJoin", COMPARED, "table left_keys table_keys condition"),
+    ("LookupJoin", Operational, "capacity timeout_ms"),
+    ("LookupJoin", FROM_NOW_ON, "miss_attempts miss_delay_ms"),
+    ("Deduplicate", COMPARED, "key_columns time_column"),
+    ("Deduplicate", UNKNOWN, "keep_last"),
+    ("Deduplicate", RETENTION, "state_ttl_ms"),
+    ("Deduplicate", INTERNAL, "emit_update_before"),
+    ("ChangelogNormalize", COMPARED, "key_columns"),
+    ("ChangelogNormalize", RETENTION, "state_ttl_ms"),
+    ("ChangelogNormalize", INTERNAL, "emit_update_before input_retracts"),
+    ("Rank", COMPARED, "partition_columns order end_column"),
+    ("Rank", UNKNOWN, "start end"),
+    ("Rank", RETENTION, "state_ttl_ms"),
+    ("Rank", INTERNAL, "output_rank input_retracts emit_update_before upsert_key"),
+    ("WindowRank", COMPARED, "partition_columns order"),
+    ("WindowRank", UNKNOWN, "start end time_zone last_of_equal"),
+    ("WindowRank", INTERNAL, "output_rank window_start_column window_end_column"),
+    ("Sort", COMPARED, "order"),
+    ("Sort", INTERNAL, "time_column"),
+    ("Unnest", COMPARED, "collection with_ordinality"),
+    ("Unnest", UNKNOWN, "outer multiset"),
+    ("ChangelogConversion", UNKNOWN, "from_codes"),
+    ("ChangelogConversion", COMPARED, "code_column codes"),
+    ("ChangelogConversion.Code", COMPARED, "code row_kind"),
+    ("MatchRecognize", COMPARED, "partition_columns time_column order pattern values value_schema measures"),
+    ("MatchRecognize", UNKNOWN, "processing_time skip skip_variable within_ms"),
+    ("MatchRecognize", INTERNAL, "holds_watermark"),
+    ("PatternVariable", COMPARED, "name condition"),
+    ("PatternVariable", UNKNOWN, "min max greedy"),
+    ("MatchValue", COMPARED, "variable pick offset function columns"),
+    ("PythonCalc", COMPARED, "calls"),
+    ("PythonCorrelate", COMPARED, "call"),
+    ("PythonCorrelate", UNKNOWN, "outer"),
+    ("PythonCall", COMPARED, "function arguments"),
+    ("PythonCall", INTERNAL, "condition"),
+    ("PythonFunction", COMPARED, "name import_path pickled kind argument_types result_type fingerprint"),
+    ("PythonFunction", INTERNAL, "pickled_artifact java min_arguments max_arguments non_deterministic"),
+];
+
+/// Takes the name of a message without its package, such as `MultiJoin.Input`. `None` if the field has no declaration.
+pub fn field_impact(message: &str, field: &str) -> Option<Impact> {
+    type ByField = HashMap<&'static str, Impact>;
+    static IMPACTS: LazyLock<HashMap<&str, ByField>> = LazyLock::new(|| {
+        let mut impacts: HashMap<&str, ByField> = HashMap::new();
+        for (message, impact, fields) in FIELDS {
+            let own = impacts.entry(message).or_default();
+            own.extend(fields.split(' ').map(|field| (field, *impact)));
+        }
+        impacts
+    });
+    IMPACTS.get(message)?.get(field).copied()
+}
+
+/// Whether the fields within a field of this impact have impacts of their own.
+pub(super) fn is_opened(impact: Impact) -> bool {
+    impact != Operational && impact != INTERNAL
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::super::reflection::{descriptor, short_name};
+    use super::*;
+
+    #[test]
+    fn every_field_of_a_job_graph_is_declared_once() {
+        let (mut pending, mut seen) = (vec![descriptor("JobGraph").unwrap()], BTreeSet::new());
+        while let Some(message) = pending.pop() {
+            for field in message.fields() {
+                let is_new = seen.insert(format!("{}.{}", short_name(&message), field.name()));
+                let is_open =
+                    field_impact(short_name(&message), field.name()).is_some_and(is_opened);
+                if is_new && is_open && !field.is_map() {
+                    pending.extend(field.kind().as_message().cloned());
+                }
+            }
+        }
+        let mut declared: Vec<String> = FIELDS
+            .iter()
+            .flat_map(|(message, _, fields)| {
+                fields
+                    .split(' ')
+                    .map(move |field| format!("{message}.{field}"))
+            })
+            .collect();
+        let missing = Vec::from_iter(seen.iter().filter(|field| !declared.contains(field)));
+        assert!(
+            missing.is_empty(),
+            "declare the impact of {missing:?} in FIELDS"
+        );
+        declared.sort();
+        assert_eq!(declared, Vec::from_iter(seen));
+    }
+}

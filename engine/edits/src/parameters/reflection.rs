@@ -1,0 +1,81 @@
+//! Finds the parameters among the fields of a message. A field that nobody has declared becomes one too.
+
+use std::sync::LazyLock;
+
+use prost::Message;
+use prost_reflect::{
+    DescriptorPool, DynamicMessage, MessageDescriptor, ReflectMessage as _, Value,
+};
+use weir_common::impact::Impact;
+use weir_dataflow::{Error, Result};
+
+use super::fields::{field_impact, is_opened};
+use super::recorded::{Recorded, digest, is_recorded};
+
+const PACKAGE: &str = "weir.v1.";
+
+pub(super) fn descriptor(message: &str) -> Result<MessageDescriptor> {
+    static POOL: LazyLock<Option<DescriptorPool>> =
+        LazyLock::new(|| DescriptorPool::decode(weir_proto::DESCRIPTORS).ok());
+    POOL.as_ref()
+        .and_then(|pool| pool.get_message_by_name(&format!("{PACKAGE}{message}")))
+        .ok_or_else(|| Error::Internal(format!("the message {message} has no descriptor")))
+}
+
+pub(super) fn short_name(message: &MessageDescriptor) -> &str {
+    message.full_name().trim_start_matches(PACKAGE)
+}
+
+/// `name` is the message's type.
+pub(super) fn record_fields(
+    name: &str,
+    message: &impl Message,
+    recorded: &mut Recorded,
+) -> Result<()> {
+    let mut root = DynamicMessage::new(descriptor(name)?);
+    root.transcode_from(message)
+        .map_err(|error| Error::Config(format!("the job graph is nested too deeply: {error}")))?;
+    let mut pending = vec![&root];
+    while let Some(message) = pending.pop() {
+        let descriptor = message.descriptor();
+        let owner = short_name(&descriptor);
+        for (field, value) in message.fields() {
+            let impact = field_impact(owner, field.name()).unwrap_or(Impact::UNKNOWN);
+            for item in value.as_list().unwrap_or(std::slice::from_ref(value)) {
+                match item {
+                    Value::Message(inner) if is_opened(impact) => pending.push(inner),
+                    _ if is_recorded(impact) => {
+                        recorded.add(format!("{owner}.{}", field.name()), impact, text(item))
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Snapshots store it, so it must not depend on a library's way of printing.
+fn text(value: &Value) -> String {
+    match value {
+        Value::Bool(value) => value.to_string(),
+        Value::I32(value) | Value::EnumNumber(value) => value.to_string(),
+        Value::I64(value) => value.to_string(),
+        Value::U32(value) => value.to_string(),
+        Value::U64(value) => value.to_string(),
+        Value::F32(value) => value.to_string(),
+        Value::F64(value) => value.to_string(),
+        Value::String(text) => digest(text),
+        Value::Bytes(bytes) => digest(bytes),
+        Value::Message(message) => digest(message.encode_to_vec()),
+        Value::List(items) => Vec::from_iter(items.iter().map(text)).join(","),
+        Value::Map(entries) => {
+            let entries = entries
+                .iter()
+                .map(|(key, value)| format!("{}={}", text(&key.clone().into()), text(value)));
+            let mut entries = Vec::from_iter(entries);
+            entries.sort();
+            digest(entries.join(","))
+        }
+    }
+}
