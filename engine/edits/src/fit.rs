@@ -31,8 +31,8 @@ const MIGRATING_GRAPH_VERSION: u32 = 3;
 pub struct Edit {
     /// `None` for a Flink program, whose state is opaque.
     pub verdict: Option<v1::EditVerdict>,
-    /// Whether state or a sink holds the results of a function's earlier code.
-    pub changes_functions: bool,
+    /// Whether state or a sink holds values that the job would now compute or decode differently.
+    pub changes_values: bool,
     migrates: bool,
     added_accumulators: BTreeMap<String, BTreeMap<String, u32>>,
 }
@@ -83,7 +83,7 @@ impl Edit {
                 summary: clauses.join("; "),
                 excludes_backfill,
             }),
-            changes_functions: matching.changes_functions,
+            changes_values: matching.changes_values,
             migrates: matching.migrates,
             added_accumulators: matching.added_accumulators.clone(),
         }

@@ -189,7 +189,7 @@ mod tests {
                 )
                 .unwrap();
                 let summary = edit.verdict.unwrap().summary;
-                assert_eq!(edit.changes_functions, summary == clause);
+                assert_eq!(edit.changes_values, summary == clause);
                 summary
             };
             assert_eq!(summary("old"), "", "{last:?}");

@@ -92,8 +92,8 @@ pub(crate) struct Matching {
     pub limitations: Vec<String>,
     /// Whether any entries are rewritten.
     pub migrates: bool,
-    /// See [`crate::Edit::changes_functions`].
-    pub changes_functions: bool,
+    /// See [`crate::Edit::changes_values`].
+    pub changes_values: bool,
     /// `Operator.added_accumulators` by the UID in the job.
     pub added_accumulators: BTreeMap<String, BTreeMap<String, u32>>,
 }
@@ -295,7 +295,7 @@ impl<'a> Context<'a> {
                     .changes
                     .extend(Change::of_origins_and_functions(old, new));
                 let functions = crate::functions::limitations(stage, old);
-                self.matching.changes_functions |= !functions.is_empty();
+                self.matching.changes_values |= !functions.is_empty() || doubts::reads_other_values(stage);
                 findings.limitations.extend(functions);
             }
             let changes = std::mem::take(&mut findings.changes).into_iter();

@@ -260,14 +260,14 @@ pub fn contents_after_edit(
         .descriptions
         .iter()
         .flat_map(|description| &description.origins);
-    // An edit that needs a permission or changes a function can leave keys that the new query would never produce.
+    // An edit that needs a permission or changes a function or a format can leave keys that the new query would never produce.
     let mut strict = graph.clone();
     strict
         .options
         .retain(|key, _| ALLOWANCES.iter().all(|setting| setting.key != key));
     match crate::fit::judge(&strict, manifest.clone(), false, connectors)
         .ok()
-        .filter(|edit| !edit.changes_functions)
+        .filter(|edit| !edit.changes_values)
         .and_then(|edit| edit.verdict)
     {
         Some(verdict) if verdict.kind() == VerdictKind::Exact => SinkContents::Complete,
