@@ -23,6 +23,8 @@ pub enum Rule {
     Internal,
     /// It applies from now on, and earlier rows are still retracted correctly.
     FromNowOn,
+    /// How a sink encodes its values. Like [`Self::FromNowOn`] if a primary key finds its rows, and otherwise unproved.
+    Encoding,
     /// A source that is restored ignores it.
     StartPosition,
     /// It lets a job continue after an error. Enabling the first one is harmless, because such an error would have failed the job.

@@ -4,13 +4,13 @@ use super::declaration::DefaultValue::{Unset, Value};
 use super::declaration::settings;
 use super::kind::Kind::{Flag, OneOf, Text};
 use crate::impact::Impact::{Operational, Results};
-use crate::impact::Rule::{Compared, Tolerance};
+use crate::impact::Rule::{Compared, FromNowOn, Tolerance};
 
 settings! {
     UPSERT_MATERIALIZE: String = "table.exec.sink.upsert-materialize" {
         kind: OneOf(&["AUTO", "FORCE", "NONE"]),
         default: Value("AUTO"),
-        impact: Results(Compared),
+        impact: Results(FromNowOn),
         description: "Keeps [rows with the same key](../sql/README.md#rows-with-the-same-key) in state when needed (`AUTO`), always \
             (`FORCE`) or never (`NONE`).",
     }

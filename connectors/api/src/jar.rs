@@ -16,13 +16,15 @@ use crate::{throttle, watermark_options};
 pub const INSTALLABLE_CONNECTORS: [&str; 4] = ["iceberg", "mysql-cdc", "paimon", "postgres-cdc"];
 
 /// Common secrets of connectors that cannot declare theirs, besides those that [`is_sensitive`] finds.
-pub(crate) const SECRETS: [SecretOption; 8] = [
+pub(crate) const SECRETS: [SecretOption; 10] = [
     SecretOption::Value("api.key"),
     SecretOption::Value("connection-string"),
     SecretOption::Value("passphrase"),
     SecretOption::Value("passwd"),
     SecretOption::Value("private-key"),
     SecretOption::Value("private.key"),
+    SecretOption::Value("private_key"),
+    SecretOption::Value("pwd"),
     SecretOption::Group {
         name: "azure.account.key.",
         except: &[],

@@ -60,14 +60,23 @@ pub struct DeclaredOption {
     pub default: Option<&'static str>,
 }
 
+impl DeclaredOption {
+    /// Stands for an option without a declaration.
+    pub const UNKNOWN: Self = Self {
+        read: Impact::UNKNOWN,
+        write: Impact::UNKNOWN,
+        default: None,
+    };
+}
+
 /// The options that the registry and the planner handle for all connectors.
 const COMMON: &[OptionClass] = &[
     OptionClass::both(Impact::NAME, &["connector"]),
-    OptionClass::both(Impact::UNKNOWN, &["format", "key.format"]),
+    OptionClass::both(Impact::UNKNOWN, &["key.format"]),
     OptionClass {
-        keys: &["value.format"],
+        keys: &["format", "value.format"],
         read: Impact::UNKNOWN,
-        write: Impact::Results(Rule::FromNowOn),
+        write: Impact::Results(Rule::Encoding),
     },
     OptionClass::read(Rule::Compared, &["scan.watermark.max-future"]),
     OptionClass::operational(&[
@@ -95,9 +104,8 @@ fn of_format(formats: Formats, key: &str) -> Option<DeclaredOption> {
     let (format, name) = unprefixed.split_once('.')?;
     let mut declared =
         best_match(formats.options.iter(), name).filter(|_| formats.names.contains(&format))?;
-    // Only the bytes of a record's key decide which row a deletion finds.
     if in_key.is_none() && declared.write == Impact::UNKNOWN {
-        declared.write = Impact::Results(Rule::FromNowOn);
+        declared.write = Impact::Results(Rule::Encoding);
     }
     Some(declared)
 }
@@ -157,12 +165,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_encoding_of_a_key_endangers_deletions() {
+    fn the_encoding_of_a_key_is_never_safe() {
         let impact = |key| find(&[], FORMATS, key).map(|declared| declared.write);
         assert_eq!(impact("key.json.style"), Some(Impact::UNKNOWN));
         assert_eq!(
             impact("value.json.style"),
-            Some(Impact::Results(Rule::FromNowOn))
+            Some(Impact::Results(Rule::Encoding))
         );
         assert_eq!(impact("yaml.style"), None);
         assert_eq!(

@@ -403,6 +403,11 @@ impl ConnectorRegistry {
         redacted.collect()
     }
 
+    /// An option's value in a form that stays the same when a credential is rotated. It is not fit for output.
+    pub fn without_credentials(self, connector: &str, key: &str, value: &str) -> String {
+        secrets::redact_credentials(&self.secrets(connector), key, value)
+    }
+
     /// The value of a setting, or of an option of any connector, with its secrets masked.
     pub fn redact_option(self, key: &str, value: &str) -> String {
         secrets::redact(&self.secrets(""), key, value)

@@ -73,6 +73,23 @@ pub(crate) fn redact_declared(declared: &[SecretOption], key: &str, value: &str)
     })
 }
 
+/// As [`redact`], but leaves the URL parameters and headers that are hidden only as a precaution, because they can select data.
+pub(crate) fn redact_credentials(declared: &[SecretOption], key: &str, value: &str) -> String {
+    let narrowed = declared.iter().filter_map(|secret| match *secret {
+        SecretOption::Url(name, _) => {
+            Some(SecretOption::Url(name, |name, _| may_be_credential(name)))
+        }
+        SecretOption::Group { .. } if !may_be_credential(key) => None,
+        other => Some(other),
+    });
+    redact(&Vec::from_iter(narrowed), key, value)
+}
+
+fn may_be_credential(name: &str) -> bool {
+    let words = ["auth", "cookie", "credential", "key", "pass", "pwd", "sig"];
+    is_sensitive(name) || words.iter().any(|word| name.to_lowercase().contains(word))
+}
+
 /// Whether a name contains one of the words by which Flink recognizes a secret.
 pub fn is_sensitive(name: &str) -> bool {
     let name = name.to_lowercase();

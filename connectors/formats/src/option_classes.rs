@@ -50,21 +50,24 @@ pub(crate) const OPTION_CLASSES: &[OptionClass] = &[
             "write-null-string-literal",
         ],
     ),
-    // A schema usually changes by getting a field.
+    // A schema usually changes by getting a field. Records name a registered schema by its ID, which then changes too.
     OptionClass::both(
         Impact::Results(Rule::FromNowOn),
-        &[
+        &["descriptor-set", "descriptor-set-file", "proto-file"],
+    ),
+    // The planner replaces it by the schemas that it finds.
+    OptionClass::both(Impact::Results(Rule::Compared), &["import-paths"]),
+    OptionClass {
+        keys: &[
             "avro.namespace",
             "avro.record-name",
-            "descriptor-set",
-            "descriptor-set-file",
-            "import-paths",
-            "proto-file",
             "schema",
             "schema-registry.schema",
             "schema.fetchFromRegistry=false",
         ],
-    ),
+        read: Impact::Results(Rule::FromNowOn),
+        write: Impact::UNKNOWN,
+    },
     OptionClass::both(
         Impact::ADDRESS,
         &[
@@ -76,7 +79,7 @@ pub(crate) const OPTION_CLASSES: &[OptionClass] = &[
         ],
     ),
     OptionClass::write(
-        Rule::FromNowOn,
+        Rule::Unproved,
         &[
             "registry.name",
             "schema-registry.subject",

@@ -38,6 +38,6 @@ pub(crate) const OPTION_CLASSES: &[OptionClass] = &[
     OptionClass {
         keys: &["value.fields-include=ALL"],
         read: Impact::UNKNOWN,
-        write: Impact::Results(Rule::FromNowOn),
+        write: Impact::Results(Rule::Encoding),
     },
 ];

@@ -21,7 +21,7 @@ pub fn describe(
     graph: &v1::JobGraph,
     connectors: ConnectorRegistry,
 ) -> Result<Vec<v1::OperatorDescription>> {
-    let mut descriptions = describe_stages(graph, Some(&Recorder::new(graph, connectors)?))?;
+    let mut descriptions = describe_stages(graph, Some(Recorder::new(graph, connectors)?))?;
     if graph.replay.is_some() {
         return Ok(descriptions);
     }
@@ -61,7 +61,7 @@ pub fn describe_state(graph: &v1::JobGraph) -> Result<Vec<v1::OperatorDescriptio
 
 fn describe_stages(
     graph: &v1::JobGraph,
-    recorder: Option<&Recorder>,
+    mut recorder: Option<Recorder>,
 ) -> Result<Vec<v1::OperatorDescription>> {
     if graph.hosted.is_some() {
         return Ok(crate::hosted::describe(graph));
@@ -88,7 +88,7 @@ fn describe_stages(
             // The expressions of version 1 are opaque.
             if graph.format_version >= 2 {
                 let mut definition = identity::definition(stage, &flow)?;
-                if let Some(recorder) = recorder {
+                if let Some(recorder) = &mut recorder {
                     recorder.record(stage, &flow, &mut definition)?;
                 }
                 description.definition = Some(definition);

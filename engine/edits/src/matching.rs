@@ -295,7 +295,8 @@ impl<'a> Context<'a> {
                     .changes
                     .extend(Change::of_origins_and_functions(old, new));
                 let functions = crate::functions::limitations(stage, old);
-                self.matching.changes_values |= !functions.is_empty() || doubts::reads_other_values(stage);
+                self.matching.changes_values |=
+                    !functions.is_empty() || doubts::reads_other_values(stage);
                 findings.limitations.extend(functions);
             }
             let changes = std::mem::take(&mut findings.changes).into_iter();

@@ -6,13 +6,14 @@
 mod fields;
 mod recorded;
 mod reflection;
+mod settings;
 mod tables;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
 use weir_common::impact::{Impact, Rule};
-use weir_common::settings::{self, DEAD_LETTER_TABLE, DefaultValue};
+use weir_common::settings::DEAD_LETTER_TABLE;
 use weir_connectors_api::ConnectorRegistry;
 use weir_dataflow::Result;
 use weir_layout::types::sql_type;
@@ -26,6 +27,7 @@ use crate::stage::Stage;
 pub use fields::field_impact;
 use recorded::{Recorded, digest};
 use reflection::record_fields;
+use settings::record_settings;
 pub(crate) use tables::is_text_format;
 
 /// Records the parameters of one job.
@@ -33,6 +35,8 @@ pub(crate) struct Recorder {
     job: Recorded,
     has_dead_letters: bool,
     connectors: ConnectorRegistry,
+    /// By position in the flow. An operator without state can be on many paths.
+    passed: BTreeMap<usize, v1::Parameters>,
 }
 
 impl Recorder {
@@ -44,30 +48,18 @@ impl Recorder {
             ..graph.clone()
         };
         record_fields("JobGraph", &outline, &mut job)?;
-        for (key, value) in &graph.options {
-            let declared = settings::find(key);
-            if matches!(declared.map(|setting| setting.default), Some(DefaultValue::Value(default)) if value.eq_ignore_ascii_case(default))
-            {
-                continue;
-            }
-            // Operators and built-in connectors read only declared settings.
-            let impact = declared.map_or(Impact::Results(Rule::UserCode), |setting| setting.impact);
-            job.add(
-                format!("setting '{key}'"),
-                impact,
-                digest(connectors.redact_option(key, value)),
-            );
-        }
+        record_settings(&graph.options, connectors, &mut job);
         Ok(Self {
             job,
             has_dead_letters: DEAD_LETTER_TABLE.get(&graph.options).is_some(),
             connectors,
+            passed: BTreeMap::new(),
         })
     }
 
     /// Completes the definition of a stage.
     pub fn record(
-        &self,
+        &mut self,
         stage: &Stage<'_>,
         flow: &Flow<'_>,
         definition: &mut v1::OperatorDefinition,
@@ -87,26 +79,40 @@ impl Recorder {
         definition.parameters = Some(own.into_all());
         let has_user_code = stage.operator.jar().is_some() || !held(stage).is_empty();
         definition.user_code_parameters = has_user_code.then(|| self.job.user_code.clone());
-        let parameters = |operators: &[usize]| -> Result<v1::Parameters> {
-            let mut recorded = Recorded::default();
-            for index in operators {
-                self.operator(flow.operator(*index), &mut recorded)?;
-            }
-            Ok(recorded.into_all())
-        };
         for ((_, feed), stored) in stage.feeds().zip(&mut definition.feeds) {
-            stored.step_parameters = feed
+            let steps = feed
                 .step_operators
                 .chunks(1)
-                .map(parameters)
-                .collect::<Result<_>>()?;
-            stored.parameters = Some(parameters(&feed.other_operators)?);
+                .map(|step| self.of_path(step, flow));
+            stored.step_parameters = steps.collect::<Result<_>>()?;
+            stored.parameters = Some(self.of_path(&feed.other_operators, flow)?);
         }
         Ok(())
     }
 
+    fn of_path(&mut self, operators: &[usize], flow: &Flow<'_>) -> Result<v1::Parameters> {
+        let mut all = v1::Parameters::default();
+        for index in operators {
+            if !self.passed.contains_key(index) {
+                let mut recorded = Recorded::default();
+                self.operator(flow.operator(*index), &mut recorded)?;
+                self.passed.insert(*index, recorded.into_all());
+            }
+            for (name, parameter) in &self.passed[index].by_name {
+                let entry = all.by_name.entry(name.clone());
+                entry
+                    .and_modify(|known| known.values.extend_from_slice(&parameter.values))
+                    .or_insert_with(|| parameter.clone());
+            }
+        }
+        Ok(all)
+    }
+
     fn operator(&self, operator: &v1::Operator, recorded: &mut Recorded) -> Result<()> {
         record_fields("Operator", operator, recorded)?;
+        if let Some(table) = operator.jar().and_then(|jar| jar.table.as_ref()) {
+            record_settings(&table.settings, self.connectors, recorded);
+        }
         let functions = operator.kind.iter().flat_map(Kind::python_functions);
         for function in functions.filter(|function| function.fingerprint.is_empty()) {
             let name = format!("the code of function '{}'", function.name);

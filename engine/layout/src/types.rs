@@ -46,23 +46,27 @@ pub fn casts(from: &DataType, to: &DataType) -> bool {
 
 /// Whether a record can give another value after its column's SQL type has changed like this, as 0.7 does as FLOAT and DOUBLE.
 pub fn changes_values(from: &str, to: &str) -> bool {
-    fn class(name: &str) -> &str {
-        match name.split_once('(').map_or(name, |(base, _)| base) {
-            "TINYINT" | "SMALLINT" | "INT" | "BIGINT" => "INTEGER",
-            "CHAR" | "VARCHAR" => "STRING",
-            "BINARY" | "VARBINARY" => "BYTES",
-            // Only the scale.
-            "DECIMAL" => name.rsplit(',').next().unwrap_or(name),
-            _ => name,
-        }
-    }
     if !from.contains("ROW<") {
-        return class(from) != class(to);
+        return value_class(from) != value_class(to);
     }
     // A source reads only the fields of a ROW that the query uses.
     let (from, to) = (leaves(from), leaves(to));
-    from.iter()
-        .any(|(path, was)| to.get(path).is_some_and(|is| class(was) != class(is)))
+    from.iter().any(|(path, was)| {
+        to.get(path)
+            .is_some_and(|is| value_class(was) != value_class(is))
+    })
+}
+
+/// The same for SQL types in which a record has the same value.
+pub fn value_class(name: &str) -> &str {
+    match name.split_once('(').map_or(name, |(base, _)| base) {
+        "TINYINT" | "SMALLINT" | "INT" | "BIGINT" => "INTEGER",
+        "CHAR" | "VARCHAR" => "STRING",
+        "BINARY" | "VARBINARY" => "BYTES",
+        // Only the scale.
+        "DECIMAL" => name.rsplit(',').next().unwrap_or(name),
+        _ => name,
+    }
 }
 
 /// The innermost types of a nested type's text, by the names of the fields that lead to them.

@@ -93,8 +93,17 @@ pub(super) fn of(
         Action::Finish => finish(leader, context, attempt),
         Action::Checkpoint(request) => {
             let (graph, commits) = (Arc::clone(&context.graph), context.is_transactional);
+            let descriptions = Arc::clone(&context.descriptions);
             Box::pin(async move {
-                let event = snapshots::carry_out(leader, attempt, graph, base, commits, request);
+                let event = snapshots::carry_out(
+                    leader,
+                    attempt,
+                    graph,
+                    descriptions,
+                    base,
+                    commits,
+                    request,
+                );
                 Ok(event.await?.map(|event| Input::Checkpoint(number, event)))
             })
         }

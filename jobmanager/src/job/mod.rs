@@ -74,6 +74,8 @@ pub struct Former {
     pub slots: Arc<Placement>,
 }
 
+type Descriptions = Arc<std::sync::OnceLock<Vec<v1::OperatorDescription>>>;
+
 /// What all states share.
 #[derive(Debug)]
 pub struct Context {
@@ -97,6 +99,8 @@ pub struct Context {
     pub verify: Verify,
     /// The job has exactly-once sinks.
     is_transactional: bool,
+    /// Filled by the first checkpoint. Neither a rescale nor the next round of a replay changes them.
+    descriptions: Descriptions,
     /// The attempt takes a checkpoint as soon as it runs; see [`Restore::needs_checkpoint`].
     ///
     /// [`Restore::needs_checkpoint`]: crate::checkpoint::storage::Restore::needs_checkpoint
@@ -266,6 +270,7 @@ impl Job {
             job_id: record.job_id.clone(),
             policy: RestartPolicy::of(&graph),
             is_transactional: weir_sql::guarantee::commits_output(&graph, connectors),
+            descriptions: Descriptions::default(),
             needs_checkpoint: record.checkpoints.last().is_none_or(|last| last.savepoint),
             graph,
             limits,

@@ -9,8 +9,8 @@ use weir_proto::v1::meta_command::Command;
 
 use super::calls::{Gone, answered};
 use super::commit::Commit;
-use super::io;
 use super::io::Attempt;
+use super::{Descriptions, io};
 use crate::backup::guard;
 use crate::checkpoint::coordinator::{Event, Request};
 use crate::checkpoint::storage;
@@ -18,10 +18,11 @@ use crate::cluster::leadership::Leadership;
 use crate::raft::meta::Outcome;
 
 /// Does one thing and gives what came of it.
-pub async fn carry_out(
+pub(super) async fn carry_out(
     leader: Arc<Leadership>,
     attempt: Attempt,
     graph: Arc<v1::JobGraph>,
+    descriptions: Descriptions,
     base: String,
     is_transactional: bool,
     request: Request,
@@ -81,17 +82,19 @@ pub async fn carry_out(
             operators,
         } => {
             // Without descriptions a snapshot can be restored, but not read.
-            let descriptions = weir_edits::describe(&graph, leader.connectors).unwrap_or_else(|error| {
+            let describe = || {
+                weir_edits::describe(&graph, leader.connectors).unwrap_or_else(|error| {
                 tracing::warn!(job = %fence.job_id, checkpoint = id, "failed to describe the state schema: {error}");
                 Vec::new()
-            });
+            })
+            };
             let commit_status = match is_transactional {
                 true => v1::CommitStatus::Unconfirmed,
                 false => v1::CommitStatus::Unspecified,
             };
             let manifest = v1::Manifest {
                 commit_status: commit_status.into(),
-                descriptions,
+                descriptions: descriptions.get_or_init(describe).clone(),
                 checkpoint_id: id,
                 kind: kind.into(),
                 operators,

@@ -55,7 +55,11 @@ pub(super) fn mark(
 
 /// Whether an earlier record may now reach the stage with other values.
 pub(super) fn reads_other_values(stage: &Stage<'_>) -> bool {
-    let mut doubts = stage.feeds().flat_map(|(_, feed)| feed.doubts.iter().chain(feed.columns.iter().flat_map(|column| &column.doubt)));
+    let mut doubts = stage.feeds().flat_map(|(_, feed)| {
+        feed.doubts
+            .iter()
+            .chain(feed.columns.iter().flat_map(|column| &column.doubt))
+    });
     doubts.any(|doubt| doubt.cause >= Cause::Decoding)
 }
 

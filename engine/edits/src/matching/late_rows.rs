@@ -2,6 +2,7 @@
 
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use weir_dataflow::state::{EVENT_TIME_LIST, LATENESS_LIST, event_time};
+use weir_layout::describe::find;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
 
@@ -30,12 +31,10 @@ pub(super) fn follow(
     findings: &mut Findings,
 ) {
     let mut reasons = std::mem::take(&mut findings.late_rows);
-    if let Some(uid) = old_uid.filter(|_| !reasons.is_empty())
-        && cannot_change_lateness(stage, parts(context.manifest, uid))
-    {
+    if old_uid.is_some_and(|uid| reopens_windows(context, stage, uid)) {
         findings.objections.push(Objection {
             operator: stage.operator.name.clone(),
-            reason: "its allowed lateness has changed, and the state of Weir 0.2.0 does not say which windows were removed, unless the unchanged job runs first".to_owned(),
+            reason: "its allowed lateness is higher, and the state of Weir 0.2.0 does not say which windows were removed, unless the unchanged job runs first".to_owned(),
             change: None,
         });
     }
@@ -71,13 +70,27 @@ fn parts<'a>(
         .filter(move |part| part.operator_uid == uid)
 }
 
-/// State that is derived from a running job's plan has no lists at all.
-fn cannot_change_lateness<'a>(
-    stage: &Stage<'_>,
-    mut parts: impl Iterator<Item = &'a v1::OperatorSnapshot>,
-) -> bool {
-    matches!(&stage.kind, Kind::WindowAggregate(spec) if spec.firing.is_some())
-        && parts.any(|part| {
+/// Whether the allowed lateness was raised, although the state does not say which windows were removed.
+fn reopens_windows(context: &Context<'_>, stage: &Stage<'_>, old_uid: &str) -> bool {
+    let Kind::WindowAggregate(v1::WindowAggregate {
+        firing: Some(firing),
+        ..
+    }) = &stage.kind
+    else {
+        return false;
+    };
+    let old = find(&context.manifest.descriptions, old_uid)
+        .and_then(|old| old.definition.as_ref()?.parameters.as_ref());
+    let is_raised = old.is_some_and(|old| {
+        let was = old
+            .by_name
+            .get("WindowFiring.allowed_lateness_ms")
+            .and_then(|was| was.values.first()?.parse().ok());
+        was.unwrap_or(0) < firing.allowed_lateness_ms
+    });
+    // State that is derived from a running job's plan has no lists at all.
+    is_raised
+        && parts(context.manifest, old_uid).any(|part| {
             !part.states.is_empty() && part.states.iter().all(|list| list.name != LATENESS_LIST)
         })
 }

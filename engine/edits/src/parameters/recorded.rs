@@ -55,7 +55,7 @@ fn stored_rule(impact: Impact) -> Option<StoredRule> {
     Some(match impact.rule()? {
         Rule::Compared | Rule::Internal | Rule::StartPosition => return None,
         Rule::Unproved if is_identity => StoredRule::Location,
-        Rule::Unproved => StoredRule::Unproved,
+        Rule::Unproved | Rule::Encoding => StoredRule::Unproved,
         Rule::FromNowOn if is_identity => StoredRule::Address,
         Rule::FromNowOn | Rule::UserCode => StoredRule::FromNowOn,
         Rule::Tolerance => StoredRule::Tolerance,

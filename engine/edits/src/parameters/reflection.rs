@@ -35,17 +35,32 @@ pub(super) fn record_fields(
     let mut root = DynamicMessage::new(descriptor(name)?);
     root.transcode_from(message)
         .map_err(|error| Error::Config(format!("the job graph is nested too deeply: {error}")))?;
-    let mut pending = vec![&root];
-    while let Some(message) = pending.pop() {
+    let mut pending = vec![(&root, 0)];
+    while let Some((message, position)) = pending.pop() {
         let descriptor = message.descriptor();
         let owner = short_name(&descriptor);
         for (field, value) in message.fields() {
             let impact = field_impact(owner, field.name()).unwrap_or(Impact::UNKNOWN);
-            for item in value.as_list().unwrap_or(std::slice::from_ref(value)) {
+            for (at, item) in value
+                .as_list()
+                .unwrap_or(std::slice::from_ref(value))
+                .iter()
+                .enumerate()
+            {
                 match item {
-                    Value::Message(inner) if is_opened(impact) => pending.push(inner),
+                    Value::Message(inner) if is_opened(impact) => pending.push((inner, at)),
                     _ if is_recorded(impact) => {
-                        recorded.add(format!("{owner}.{}", field.name()), impact, text(item))
+                        // The messages of a list leave out different fields.
+                        let place = if position == 0 {
+                            String::new()
+                        } else {
+                            format!("{position}:")
+                        };
+                        recorded.add(
+                            format!("{owner}.{}", field.name()),
+                            impact,
+                            place + &text(item),
+                        );
                     }
                     _ => {}
                 }

@@ -2,11 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use arrow::datatypes::{Field, Schema};
 use weir_common::impact::{Impact, Rule};
-use weir_connectors_api::ConnectorRegistry;
+use weir_connectors_api::columns::partition_place;
+use weir_connectors_api::{ConnectorRegistry, DeclaredOption};
 use weir_dataflow::Result;
-use weir_layout::types::sql_type;
+use weir_dataflow::types::METADATA_KEY;
+use weir_layout::types::{sql_type, value_class};
 use weir_proto::v1;
+use weir_proto::v1::sink::LengthEnforcer;
 
 use super::recorded::{Recorded, digest};
 use crate::definition::of_expression;
@@ -19,7 +23,6 @@ struct Table<'a> {
     connector: &'a str,
     options: &'a BTreeMap<String, String>,
     is_jar: bool,
-    is_sink: bool,
     connectors: ConnectorRegistry,
 }
 
@@ -29,38 +32,39 @@ impl<'a> Table<'a> {
             connector: &source.connector,
             options: &source.options,
             is_jar: source.jar.is_some(),
-            is_sink: false,
             connectors,
         }
     }
 
-    fn record_options(&self, is_covered: impl Fn(&str) -> bool, recorded: &mut Recorded) {
-        let masked = self.connectors.redact_options(self.options);
-        for (key, value) in masked.iter().filter(|(key, _)| !is_covered(key)) {
+    /// `impact` gives that of a declared option in this use of the table.
+    fn record_options(
+        &self,
+        impact: impl Fn(&str, DeclaredOption) -> Impact,
+        recorded: &mut Recorded,
+    ) {
+        for (key, value) in self.options {
             let declared = self
                 .connectors
-                .declared_option(self.connector, self.is_jar, key);
+                .declared_option(self.connector, self.is_jar, key)
+                .unwrap_or(DeclaredOption::UNKNOWN);
             if declared
-                .and_then(|declared| declared.default)
-                .is_some_and(|default| value.eq_ignore_ascii_case(default))
+                .default
+                .is_none_or(|default| !value.eq_ignore_ascii_case(default))
             {
-                continue;
+                // A jar's secrets are not those of the built-in connector with its name.
+                let connector = if self.is_jar { "" } else { self.connector };
+                let value = self.connectors.without_credentials(connector, key, value);
+                recorded.add(
+                    format!("option '{key}'"),
+                    impact(key, declared),
+                    digest(value),
+                );
             }
-            let impact = declared.map_or(Impact::UNKNOWN, |declared| {
-                if self.is_sink {
-                    declared.write
-                } else {
-                    declared.read
-                }
-            });
-            recorded.add(format!("option '{key}'"), impact, digest(value));
         }
     }
 
-    fn is_positional(&self) -> bool {
-        let mut formats = ["format", "value.format"]
-            .into_iter()
-            .filter_map(|key| self.options.get(key));
+    fn is_positional(&self, format_keys: &[&str]) -> bool {
+        let mut formats = format_keys.iter().filter_map(|key| self.options.get(*key));
         formats.any(|format| {
             self.connectors
                 .reads_by_position(self.connector, format.trim())
@@ -73,7 +77,14 @@ pub(super) fn source(
     connectors: ConnectorRegistry,
     recorded: &mut Recorded,
 ) -> Result<()> {
-    Table::read(source, connectors).record_options(|key| decoding::covers(source, key), recorded);
+    let impact = |key: &str, declared: DeclaredOption| {
+        if decoding::covers(source, key) {
+            Impact::Results(Rule::Compared)
+        } else {
+            declared.read
+        }
+    };
+    Table::read(source, connectors).record_options(impact, recorded);
     if let Some(watermark) = &source.watermark {
         // Without the table's name, which can change.
         let columns = source_columns(source, &read_columns("", &*decode(&source.read_schema)?));
@@ -98,7 +109,7 @@ pub(super) fn lookup(
     recorded: &mut Recorded,
 ) -> Result<()> {
     let table = Table::read(source, connectors);
-    table.record_options(|_| false, recorded);
+    table.record_options(|_, declared| declared.read, recorded);
     let location = connectors.location(&source.connector, &source.options);
     let names = Vec::from_iter(location.all_names().map(String::as_str)).join("\n");
     let value = digest(format!("{}\n{names}", source.connector));
@@ -113,10 +124,10 @@ pub(super) fn lookup(
         recorded.add_of_column(
             format!("the type of column '{name}'"),
             FROM_NOW_ON,
-            digest(sql_type(field)),
+            digest(value_class(&sql_type(field))),
         );
         if let Ok(position) = all.index_of(name)
-            && table.is_positional()
+            && table.is_positional(&["format"])
         {
             recorded.add_of_column(
                 format!("the position of column '{name}'"),
@@ -137,12 +148,15 @@ pub(super) fn sink(
         connector: &sink.connector,
         options: &sink.options,
         is_jar: sink.jar.is_some(),
-        is_sink: true,
         connectors,
     };
-    table.record_options(|_| false, recorded);
+    let impact = |_: &str, declared: DeclaredOption| match declared.write {
+        Impact::Results(Rule::Encoding) if !sink.primary_key.is_empty() => FROM_NOW_ON,
+        impact => impact,
+    };
+    table.record_options(impact, recorded);
     let schema = decode(&sink.schema)?;
-    if table.is_positional() {
+    if table.is_positional(&["format", "value.format"]) {
         let names = Vec::from_iter(schema.fields().iter().map(|field| field.name().as_str()));
         recorded.add(
             "Sink.column_order".to_owned(),
@@ -150,36 +164,89 @@ pub(super) fn sink(
             digest(names.join("\n")),
         );
     }
-    if let Some(format) = sink.options.get("key.format") {
-        let key = sink
-            .primary_key
+    if let Some(value) = record_key(&table, sink, &schema) {
+        recorded.add("Sink.record_key".to_owned(), Impact::UNKNOWN, value);
+    }
+    let partitions = BTreeMap::from_iter(
+        schema
+            .fields()
             .iter()
-            .filter_map(|column| schema.fields().get(*column as usize));
-        let columns = key.map(|field| {
-            let type_name = if is_text_format(format.trim()) {
-                String::new()
-            } else {
-                field.data_type().to_string()
-            };
-            format!("{} {type_name}", field.name())
-        });
+            .filter_map(|field| Some((partition_place(field)?, field.name()))),
+    );
+    for name in partitions.into_values() {
         recorded.add(
-            "Sink.record_key".to_owned(),
+            "Sink.partitioning".to_owned(),
             Impact::UNKNOWN,
-            digest(Vec::from_iter(columns).join("\n")),
+            digest(name),
         );
     }
-    if sink.drop_null_rows || sink.length_enforcer() == v1::sink::LengthEnforcer::TrimPad {
-        for (at, field) in (0..).zip(schema.fields()) {
-            let constraint = format!("{} {}", sql_type(field), sink.not_null.contains(&at));
-            recorded.add(
-                format!("the constraint of column '{}'", field.name()),
-                FROM_NOW_ON,
-                digest(constraint),
-            );
-        }
+    for (at, field) in (0..).zip(schema.fields()) {
+        sink_column(sink, at, field, recorded);
     }
     Ok(())
+}
+
+/// What the bytes of a record's key depend on, besides the values.
+fn record_key(table: &Table<'_>, sink: &v1::Sink, schema: &Schema) -> Option<String> {
+    let format = sink.options.get("key.format")?.trim();
+    let has_names = format != "raw" && !table.is_positional(&["key.format"]);
+    let key = sink
+        .primary_key
+        .iter()
+        .filter_map(|column| schema.fields().get(*column as usize));
+    let columns = key.map(|field| {
+        // The order of several columns shows only in their names.
+        let name = if has_names || sink.primary_key.len() > 1 {
+            field.name().as_str()
+        } else {
+            ""
+        };
+        let type_name = if is_text_format(format) {
+            String::new()
+        } else {
+            field.data_type().to_string()
+        };
+        format!("{name} {type_name}")
+    });
+    Some(digest(Vec::from_iter(columns).join("\n")))
+}
+
+fn sink_column(sink: &v1::Sink, at: u32, field: &Field, recorded: &mut Recorded) {
+    let (name, type_name) = (field.name(), sql_type(field));
+    if let Some(key) = field
+        .metadata()
+        .get(METADATA_KEY)
+        .filter(|_| partition_place(field).is_none())
+    {
+        recorded.add(
+            format!("the metadata key of column '{name}'"),
+            FROM_NOW_ON,
+            digest(key),
+        );
+    }
+    if sink.drop_null_rows {
+        let value = sink.not_null.contains(&at).to_string();
+        recorded.add_of_column(
+            format!("the NOT NULL constraint of column '{name}'"),
+            Impact::UNKNOWN,
+            value,
+        );
+    }
+    if sink.length_enforcer() == LengthEnforcer::TrimPad
+        && (type_name.contains("CHAR(") || type_name.contains("BINARY("))
+    {
+        let finds_rows = sink.primary_key.is_empty() || sink.primary_key.contains(&at);
+        let impact = if finds_rows {
+            Impact::UNKNOWN
+        } else {
+            FROM_NOW_ON
+        };
+        recorded.add(
+            format!("the enforced length of column '{name}'"),
+            impact,
+            digest(type_name),
+        );
+    }
 }
 
 /// Whether a number has the same bytes in a wider type.

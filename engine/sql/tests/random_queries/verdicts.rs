@@ -662,3 +662,73 @@ fn a_snapshot_has_no_secret() {
     });
     assert_eq!(first.descriptions, second.descriptions);
 }
+
+#[test]
+fn what_decides_whether_a_deletion_finds_its_row_needs_a_permission() {
+    let changes = "CREATE TABLE changes (code VARCHAR(3), total INT) PARTITIONED BY (code)
+        WITH ('connector' = 'kinesis', 'stream' = 's', 'aws.region' = 'us-east-1', 'format' = 'canal-json');
+        INSERT INTO changes SELECT code, SUM(amount) FROM sales GROUP BY code";
+    let rates = "CREATE TABLE rates (id INT, rate INT) WITH ('connector' = 'http', 'url' = 'http://rates/{id}?region=eu&sig=a', 'format' = 'json');
+        INSERT INTO keyed SELECT rate, COUNT(*) FROM (SELECT *, PROCTIME() AS pt FROM orders) o
+        JOIN rates FOR SYSTEM_TIME AS OF o.pt r ON o.seller = r.id GROUP BY rate";
+    check(
+        "refused",
+        &[
+            (
+                changes,
+                ("BY (code)", "BY (total)"),
+                "the partitioning of table 'changes'",
+            ),
+            (
+                changes,
+                (
+                    "'canal-json'",
+                    "'canal-json', 'canal-json.encode.ignore-null-fields' = 'true'",
+                ),
+                "ignore-null-fields",
+            ),
+            (
+                changes,
+                (
+                    "INSERT",
+                    "SET 'table.exec.sink.type-length-enforcer' = 'TRIM_PAD'; INSERT",
+                ),
+                "enforced length",
+            ),
+            (
+                rates,
+                ("region=eu", "region=us"),
+                "option 'url' of lookup table 'rates'",
+            ),
+        ],
+    );
+    check(
+        "exact",
+        &[
+            (rates, ("sig=a", "sig=b"), ""),
+            (
+                TOTALS,
+                (
+                    "INSERT",
+                    "SET 'table.exec.sink.not-null-enforcer' = 'DROP'; INSERT",
+                ),
+                "",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn a_time_to_live_belongs_to_its_input() {
+    let joined = "SET 'table.optimizer.multi-join.enabled' = 'true';
+        INSERT INTO keyed SELECT shop, SUM(x) FROM (SELECT /*+ STATE_TTL('r' = '1 h') */ s.shop, r.amount + v.seconds AS x
+        FROM sales s JOIN returns r ON s.shop = r.shop JOIN visits v ON s.shop = v.page) GROUP BY shop";
+    check(
+        "from now on",
+        &[(
+            joined,
+            ("('r' =", "('v' ="),
+            "expired state does not return",
+        )],
+    );
+}

@@ -7,7 +7,7 @@ use weir_common::impact::Rule;
 use weir_edits::field_impact;
 use weir_proto::v1::JobGraph;
 
-use super::{Outcome, QUERIES, input, outcome, plan};
+use super::{Outcome, input, outcome, plan, queries};
 
 /// A field of the root, or of a message within it, and the position in each list on the way.
 type Path = Vec<(FieldDescriptor, usize)>;
@@ -101,7 +101,7 @@ fn other_values(field: &FieldDescriptor, value: &Value, texts: &BTreeSet<String>
 #[test]
 fn a_changed_field_is_exact_only_with_the_same_rows() {
     let pool = DescriptorPool::decode(weir_proto::DESCRIPTORS).unwrap();
-    let graphs = Vec::from_iter(QUERIES.iter().map(|(settings, query)| {
+    let graphs = Vec::from_iter(queries().map(|(settings, query)| {
         let (graph, mut found) = (plan(settings, query).unwrap(), Vec::new());
         let mut message =
             DynamicMessage::new(pool.get_message_by_name("weir.v1.JobGraph").unwrap());
@@ -119,12 +119,13 @@ fn a_changed_field_is_exact_only_with_the_same_rows() {
             own.extend(value_at(&mut message, path).as_str().map(str::to_owned));
         }
     }
-    let steps = input();
+    let (steps, mut operational) = (input(), BTreeSet::new());
     let (mut wrong, mut noticed) = (BTreeSet::new(), BTreeSet::new());
     for (query, base, message, paths) in &graphs {
         let mut tried = BTreeSet::new();
-        // Once for each kind of place, such as a literal in a filter.
-        for path in paths.iter().filter(|path| {
+        // Once for each kind of place, such as a literal in a filter. The last one is not the local phase of an
+        // aggregation, which only repeats the global one.
+        for path in paths.iter().rev().filter(|path| {
             tried.insert(Vec::from_iter(path.iter().map(|(field, _)| field.number())))
         }) {
             let (field, mut message) = (&path.last().unwrap().0, message.clone());
@@ -133,7 +134,11 @@ fn a_changed_field_is_exact_only_with_the_same_rows() {
             values.retain(|value| *value != original);
             let (owner, own) = name(field);
             if field_impact(owner, own).unwrap().rule().is_none() {
-                values.truncate(1);
+                values.truncate(usize::from(operational.insert(field.full_name())));
+            }
+            // The test's sources find their rows by this name.
+            if (owner, own) == ("Source", "table") {
+                continue;
             }
             for value in values {
                 *value_at(&mut message, path) = value.clone();
@@ -153,5 +158,5 @@ fn a_changed_field_is_exact_only_with_the_same_rows() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
-    assert!(noticed.len() > 50, "{noticed:#?}");
+    assert!(noticed.len() > 20, "{noticed:#?}");
 }

@@ -34,7 +34,7 @@ const QUERIES: &[(&str, &str)] = &[
     ("", "SELECT k, 0, COUNT(DISTINCT CASE WHEN s = 'a' THEN ABS(v) + 1 ELSE v - 3 END) FROM u GROUP BY k"),
     (EXPIRING, "SELECT k, s, MAX(v) FROM e GROUP BY k, s"),
     ("", "SELECT a.k, b.k, COUNT(*) FROM c0 a LEFT JOIN c1 b ON a.v = b.v AND a.k < b.k GROUP BY a.k, b.k"),
-    ("SET 'table.optimizer.multi-join.enabled' = 'true';", "SELECT a.k, 0, SUM(a.v + b.v * u.v) FROM c0 a JOIN c1 b ON a.k = b.k JOIN u ON a.k = u.k GROUP BY a.k"),
+    ("SET 'table.optimizer.multi-join.enabled' = 'true';", "SELECT a.k, 0, SUM(a.v + b.v * c.v) FROM c0 a JOIN e b ON a.k = b.k JOIN e c ON a.k = c.k GROUP BY a.k"),
     ("", "SELECT k, n, v FROM (SELECT k, v, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v DESC) n FROM c0) WHERE n <= 2"),
     ("", "SELECT k, 0, v FROM (SELECT k, v, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) n FROM e) WHERE n = 1"),
     ("", "SELECT k, window_end, SUM(v) FROM WINDOWS GROUP BY k, window_start, window_end"),
@@ -43,7 +43,8 @@ const QUERIES: &[(&str, &str)] = &[
     ("", "SELECT window_end, n, v FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY window_start, window_end ORDER BY v) n FROM WINDOWS) WHERE n <= 2"),
     ("", "SELECT a.k, 0, SUM(a.v * b.v) FROM (SELECT * FROM WINDOWS) a JOIN (SELECT * FROM WINDOWS) b
           ON a.k = b.k AND a.v < b.v AND a.window_start = b.window_start AND a.window_end = b.window_end GROUP BY a.k"),
-    ("", "SELECT a.k, 0, SUM(b.v) FROM e a JOIN e b ON a.k = b.k AND a.ts BETWEEN b.ts AND b.ts + INTERVAL '2' SECOND GROUP BY a.k"),
+    ("", "SELECT a.k, 0, SUM(b.v) FROM e a JOIN e b ON a.k = b.k AND a.ts BETWEEN b.ts AND b.ts + INTERVAL '2' SECOND
+         WHERE a.s <> 'late' AND b.s <> 'late' GROUP BY a.k"),
     ("", "SELECT k, ts, SUM(v) OVER w + LAG(v, 1, 0) OVER (PARTITION BY k ORDER BY ts) FROM e
           WINDOW w AS (PARTITION BY k ORDER BY ts)"),
     ("", "SELECT k, ts, SUM(v) OVER (PARTITION BY k ORDER BY ts ROWS BETWEEN 2 PRECEDING AND CURRENT ROW) FROM e"),
@@ -51,6 +52,17 @@ const QUERIES: &[(&str, &str)] = &[
           PATTERN (A+ B) WITHIN INTERVAL '9' SECOND DEFINE A AS A.v < 3, B AS B.v >= 3)"),
     ("", "SELECT k, x, COUNT(*) FROM c0, UNNEST(ARRAY[v, k]) AS t (x) GROUP BY k, x"),
 ];
+
+/// All of them take minutes, so the short tier has some.
+fn queries() -> impl Iterator<Item = &'static (&'static str, &'static str)> {
+    QUERIES
+        .iter()
+        .step_by(if std::env::var_os("WEIR_TEST_FULL").is_some() {
+            1
+        } else {
+            9
+        })
+}
 
 fn plan(settings: &str, query: &str) -> Option<JobGraph> {
     let script = format!(
@@ -67,7 +79,7 @@ fn plan(settings: &str, query: &str) -> Option<JobGraph> {
     }
 }
 
-/// Some events are late, and the clock advances by a second with each step.
+/// Some events are late. They are marked, because the order of its inputs decides whether an interval join drops them.
 fn input() -> Vec<Step> {
     let mut random = SmallRng::seed_from_u64(1);
     let mut steps = tables::steps(
@@ -80,6 +92,7 @@ fn input() -> Vec<Step> {
         .filter(|step| step.table == EVENTS && step.life % 3 == 0)
     {
         let lateness_ms = i64::try_from(step.life % 5).unwrap() * 2000;
+        step.row[2] = Value::Text("late".to_owned());
         step.row[3] = Value::Int(step.row[3].int().unwrap() - lateness_ms);
     }
     steps
@@ -114,7 +127,7 @@ impl<'a> Run<'a> {
     fn read(&mut self, job: &mut Job, steps: std::ops::Range<usize>) -> weir_dataflow::Result<()> {
         for at in steps {
             let second = if self.is_backlog {
-                at.max(self.cut())
+                at.max(self.cut() - 1)
             } else {
                 at
             };

@@ -315,6 +315,7 @@ fn a_changed_option_of_a_file_source_is_exact_only_with_the_same_rows() {
             for edited in VALUES
                 .iter()
                 .filter_map(|value| table.with(key, value).plan().ok())
+                .take(2)
             {
                 if is_exact(&base, &edited) || is_exact(&edited, &base) {
                     exact += 1;

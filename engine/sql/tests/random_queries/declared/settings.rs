@@ -2,7 +2,7 @@
 
 use weir_common::settings::{self, Declaration, Kind};
 
-use super::{Outcome, QUERIES, input, outcome, plan};
+use super::{Outcome, QUERIES, input, outcome, plan, queries};
 
 fn values(setting: &Declaration) -> &'static [&'static str] {
     match setting.kind {
@@ -22,7 +22,7 @@ fn a_changed_setting_is_exact_only_with_the_same_rows() {
     let steps = input();
     let mut wrong = Vec::new();
     let mut exact = 0;
-    for (own, query) in QUERIES {
+    for (own, query) in queries() {
         let base = plan(own, query).unwrap();
         for setting in settings::all() {
             for value in values(setting) {
