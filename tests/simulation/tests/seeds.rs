@@ -42,12 +42,23 @@ fn simulate(arguments: &[&str]) -> String {
     log
 }
 
+/// The clock of this executable stands still outside a simulation, so `random_seeds` cannot tell when its time is up.
+fn uptime_seconds() -> f64 {
+    let text = std::fs::read_to_string("/proc/uptime").unwrap();
+    text.split(' ').next().unwrap().parse().unwrap()
+}
+
 fn the_invariants_hold() {
+    let seconds = std::env::var("WEIR_RANDOM_SECONDS").ok();
+    let deadline = seconds.map(|seconds| uptime_seconds() + seconds.parse::<f64>().unwrap());
     for seed in random_seeds(12) {
         assert_eq!(
             simulate(&["search", &seed.to_string(), "1"]),
             format!("1 runs from seed {seed} hold\n")
         );
+        if deadline.is_some_and(|deadline| uptime_seconds() >= deadline) {
+            break;
+        }
     }
 }
 
