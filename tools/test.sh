@@ -57,6 +57,7 @@ python() { suite Python tools/python-test.sh ${WEIR_TIMINGS:+"--junit-xml=$WEIR_
 full() { # full [TEXT...]
   . tools/test-rotation.sh
   local shard=${SHARD:-1/1} rotation=${ROTATION:-} selection eviction_part upgrades
+  local evicting='savepoints::|recovery::|compatibility::sql|unaligned::|availability::(rescale|handover)'
   if [[ ! $shard =~ ^([1-9][0-9]*)/([1-9][0-9]*)$ ]] || ((BASH_REMATCH[1] > BASH_REMATCH[2])); then
     refuse "SHARD is '$shard': expected I/N with I from 1 to N, such as 2/8"
   fi
@@ -72,6 +73,8 @@ full() { # full [TEXT...]
   if [ -n "${ALL:-}$*" ]; then
     # By hash, a test stays in its shard when others are added.
     selection=(--partition "hash:$shard" "$@") eviction_part=hash:$shard
+    # When every batch evicts, this test is too slow for a rotation.
+    evicting+='|sql::nexmark_res'
     repeat+="${ALL:+ ALL=1}${SHARD:+ SHARD=$SHARD}"
   else
     check_guarantees
@@ -88,7 +91,7 @@ full() { # full [TEXT...]
   rust Rust --profile full --run-ignored all "${selection[@]}"
   # The restore and rescale tests again, with a memory budget at which every batch evicts.
   WEIR_TEST_MEMORY_BYTES=1 rust "Rust with eviction" --profile full --run-ignored all --no-tests pass --partition "$eviction_part" "$@" -E \
-    'package(weir-tests) & test(/^(savepoints::|recovery::|compatibility::sql|unaligned::|availability::(rescale|handover)|sql::nexmark_res)/)'
+    "package(weir-tests) & test(/^($evicting)/)"
   [ $# = 0 ] || return 0
   browser --shard "$shard" --pass-with-no-tests
   python --shard "$shard"
