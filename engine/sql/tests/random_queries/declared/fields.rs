@@ -7,7 +7,7 @@ use weir_common::impact::Rule;
 use weir_edits::field_impact;
 use weir_proto::v1::JobGraph;
 
-use super::{Outcome, input, outcome, plan, queries};
+use super::{Outcome, QUERIES, input, outcome, plan, sample};
 
 /// A field of the root, or of a message within it, and the position in each list on the way.
 type Path = Vec<(FieldDescriptor, usize)>;
@@ -101,7 +101,7 @@ fn other_values(field: &FieldDescriptor, value: &Value, texts: &BTreeSet<String>
 #[test]
 fn a_changed_field_is_exact_only_with_the_same_rows() {
     let pool = DescriptorPool::decode(weir_proto::DESCRIPTORS).unwrap();
-    let graphs = Vec::from_iter(queries().map(|(settings, query)| {
+    let graphs = Vec::from_iter(sample(QUERIES, 9).map(|(settings, query)| {
         let (graph, mut found) = (plan(settings, query).unwrap(), Vec::new());
         let mut message =
             DynamicMessage::new(pool.get_message_by_name("weir.v1.JobGraph").unwrap());

@@ -53,15 +53,10 @@ const QUERIES: &[(&str, &str)] = &[
     ("", "SELECT k, x, COUNT(*) FROM c0, UNNEST(ARRAY[v, k]) AS t (x) GROUP BY k, x"),
 ];
 
-/// All of them take minutes, so the short tier has some.
-fn queries() -> impl Iterator<Item = &'static (&'static str, &'static str)> {
-    QUERIES
-        .iter()
-        .step_by(if std::env::var_os("WEIR_TEST_FULL").is_some() {
-            1
-        } else {
-            9
-        })
+/// All edits take minutes, so the short tier has every `step`th of these.
+fn sample<T>(items: impl IntoIterator<Item = T>, step: usize) -> impl Iterator<Item = T> {
+    let is_full = std::env::var_os("WEIR_TEST_FULL").is_some();
+    items.into_iter().step_by(if is_full { 1 } else { step })
 }
 
 fn plan(settings: &str, query: &str) -> Option<JobGraph> {

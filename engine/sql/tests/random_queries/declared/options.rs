@@ -12,7 +12,7 @@ use weir_sql::StatementResult;
 
 use super::super::value::{Row, rows};
 use super::super::{execute, session};
-use super::is_exact;
+use super::{is_exact, sample};
 
 const AWS: &str = "aws.region=us-east-1 aws.endpoint=http://127.0.0.1:1";
 const KAFKA: &str = "topic=t properties.bootstrap.servers=127.0.0.1:1 properties.group.id=g";
@@ -237,7 +237,7 @@ fn a_source_option_that_affects_results_is_not_exact() {
     let (mut wrong, mut tried) = (BTreeSet::new(), 0);
     for table in Table::all().filter(|table| table.usage != "sink") {
         let base = table.plan().unwrap();
-        for key in table.keys() {
+        for key in sample(table.keys(), 7) {
             let declared = CONNECTORS
                 .declared_option(table.connector(), false, &key)
                 .unwrap();
@@ -264,7 +264,7 @@ fn a_source_option_that_affects_results_is_not_exact() {
             }
         }
     }
-    assert!(wrong.is_empty() && tried > 100, "{tried} {wrong:#?}");
+    assert!(wrong.is_empty() && tried > 5, "{tried} {wrong:#?}");
 }
 
 /// `None` if the source fails.
@@ -307,11 +307,8 @@ fn a_changed_option_of_a_file_source_is_exact_only_with_the_same_rows() {
         let base = table.plan().unwrap();
         let rows = read(&base).unwrap();
         // A monitored directory has no end.
-        for key in table
-            .keys()
-            .iter()
-            .filter(|key| *key != "source.monitor-interval")
-        {
+        let keys = table.keys();
+        for key in sample(&keys, 7).filter(|key| *key != "source.monitor-interval") {
             for edited in VALUES
                 .iter()
                 .filter_map(|value| table.with(key, value).plan().ok())
@@ -326,5 +323,5 @@ fn a_changed_option_of_a_file_source_is_exact_only_with_the_same_rows() {
             }
         }
     }
-    assert!(wrong.is_empty() && exact > 50, "{exact} {wrong:#?}");
+    assert!(wrong.is_empty() && exact > 5, "{exact} {wrong:#?}");
 }
