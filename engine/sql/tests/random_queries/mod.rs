@@ -14,6 +14,7 @@ mod failure;
 mod job;
 mod keyed_sinks;
 mod model;
+mod parameter_verdicts;
 mod query;
 mod restore;
 mod sink;

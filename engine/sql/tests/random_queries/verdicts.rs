@@ -25,7 +25,7 @@ WITH ('connector' = 'upsert-kafka', 'topic' = 'wide', 'properties.bootstrap.serv
 CREATE TABLE log (k BIGINT) WITH ('connector' = 'filesystem', 'path' = '/log', 'format' = 'json');
 ";
 
-const TOTALS: &str = "INSERT INTO keyed SELECT shop, SUM(amount) FROM sales GROUP BY shop";
+pub const TOTALS: &str = "INSERT INTO keyed SELECT shop, SUM(amount) FROM sales GROUP BY shop";
 
 const COUNTS: &str = "INSERT INTO wide SELECT shop, COUNT(amount), CAST(NULL AS INT), CAST(NULL AS BIGINT) FROM sales GROUP BY shop";
 
@@ -61,7 +61,7 @@ fn verdict(insert: &str, edits: &[(&str, &str)]) -> String {
 }
 
 /// Each case is an INSERT, a replacement in the script, and a part of the verdict.
-fn check(kind: &str, cases: &[(&str, (&str, &str), &str)]) {
+pub fn check(kind: &str, cases: &[(&str, (&str, &str), &str)]) {
     let failure = |(insert, edit, part): &(&str, (&str, &str), &str)| {
         let found = verdict(insert, &[*edit]);
         let has_internal_name = ["EXPR$", "INPUT_", "$key"]
@@ -214,7 +214,7 @@ fn accumulators_of_different_edits_are_not_combined() {
 const ALLOW_EXPRESSIONS: &str =
     "SET 'execution.state-recovery.allow-changed-expressions' = 'true';";
 
-const BY_BUYER: &str = "INSERT INTO wide SELECT buyer, seller, 1, 2 FROM orders";
+pub const BY_BUYER: &str = "INSERT INTO wide SELECT buyer, seller, 1, 2 FROM orders";
 
 #[test]
 fn arithmetic_in_a_wider_type_may_give_other_values() {
@@ -477,258 +477,5 @@ fn retracted_values_that_are_rounded_differently_need_a_permission() {
     check(
         "refused",
         &[(insert, ("(10, 2)", "(12, 2)"), "allow-changed-expressions")],
-    );
-}
-
-const WINDOWS: &str = "INSERT INTO keyed SELECT shop, SUM(amount) FROM TUMBLE(TABLE sales, DESCRIPTOR(ts), INTERVAL '10' MINUTE) \
-                       GROUP BY shop, window_start, window_end";
-
-#[test]
-fn changed_parameters_are_named() {
-    let expiring = &format!("SET 'table.exec.state.ttl' = '1 h'; {TOTALS}");
-    let pages = "INSERT INTO keyed SELECT page, MAX(CHAR_LENGTH(note)) FROM visits GROUP BY page";
-    check(
-        "from now on",
-        &[
-            (
-                WINDOWS,
-                ("AS ts)", "AS ts - INTERVAL '1' HOUR)"),
-                "the watermark of table 'sales' has changed",
-            ),
-            (WINDOWS, ("'a;b'", "'a;b;c'"), "topic 'c' is new"),
-            (
-                pages,
-                ("'csv'", "'csv', 'source.charset' = 'ISO-8859-1'"),
-                "option 'source.charset' of table 'visits'",
-            ),
-            (
-                expiring,
-                ("'1 h'", "'2 h'"),
-                "expired state does not return",
-            ),
-            (TOTALS, ("'eu:1'", "'moved:1'"), "may refer to other data"),
-            (
-                TOTALS,
-                ("'out:1'", "'moved:1'"),
-                "may be at another location",
-            ),
-            (
-                TOTALS,
-                ("v DOUBLE", "total DOUBLE"),
-                "the new values of 'total'",
-            ),
-            (
-                TOTALS,
-                ("'value.format' = 'json'", "'value.format' = 'avro'"),
-                "option 'value.format'",
-            ),
-        ],
-    );
-    check(
-        "refused",
-        &[
-            (
-                TOTALS,
-                ("'key.format' = 'json'", "'key.format' = 'csv'"),
-                "option 'key.format'",
-            ),
-            (
-                BY_BUYER,
-                (
-                    "'debezium-json'",
-                    "'debezium-json', 'source.charset' = 'ISO-8859-1'",
-                ),
-                "allow-changed-expressions",
-            ),
-        ],
-    );
-}
-
-#[test]
-fn a_changed_watermark_names_the_time_from_which_results_are_exact() {
-    let script = format!("{TABLES}{WINDOWS};");
-    let mut snapshot = manifest(&plan(&script));
-    for part in &mut snapshot.operators {
-        part.states.push(weir_proto::v1::OperatorState {
-            name: weir_dataflow::state::EVENT_TIME_LIST.to_owned(),
-            items: vec![1_767_255_900_000_i64.to_be_bytes().to_vec().into()],
-            ..Default::default()
-        });
-    }
-    let edited = plan(&script.replace("AS ts)", "AS ts - INTERVAL '1' HOUR)"));
-    let summary = judge(&edited, snapshot, false, CONNECTORS)
-        .unwrap()
-        .verdict
-        .unwrap()
-        .summary;
-    assert!(
-        summary.contains("exact only after event time 2026-01-01 08:25:00"),
-        "{summary}"
-    );
-}
-
-#[test]
-fn a_lookup_table_is_identified_by_its_location() {
-    let regions = |source: &str, key: &str| {
-        format!(
-            "CREATE TABLE shops (shop INT, region INT) WITH ('connector' = 'filesystem', 'path' = '/old', 'format' = 'csv');
-             INSERT INTO keyed SELECT region, COUNT(*) FROM (SELECT *, PROCTIME() AS pt FROM {source}) s
-             JOIN shops FOR SYSTEM_TIME AS OF s.pt d ON s.{key} = d.shop GROUP BY region"
-        )
-    };
-    let (appended, updated) = (&regions("sales", "shop"), &regions("orders", "seller"));
-    let (moved, named) = (
-        ("/old", "/new"),
-        "the location of lookup table 'shops' has changed",
-    );
-    let allowed =
-        &format!("SET 'execution.state-recovery.allow-changed-sources' = 'true'; {updated}");
-    let swapped = ("shop INT, region INT", "region INT, shop INT");
-    check(
-        "from now on",
-        &[
-            (appended, moved, named),
-            (allowed, moved, named),
-            (appended, swapped, "the position of column"),
-        ],
-    );
-    check("refused", &[(updated, moved, "allow-changed-sources")]);
-    check(
-        "exact",
-        &[
-            (
-                updated,
-                ("'/old'", "'file:///old/', 'lookup.max-retries' = '9'"),
-                "",
-            ),
-            (updated, ("region INT", "region INT, more INT"), ""),
-        ],
-    );
-}
-
-#[test]
-fn a_changelog_without_a_key_keeps_its_columns() {
-    let totals = "CREATE TABLE changes (shop INT, total INT, n BIGINT) WITH ('connector' = 'filesystem', 'path' = '/c', 'format' = 'debezium-json');
-        INSERT INTO changes SELECT shop, SUM(amount), COUNT(*) FROM sales GROUP BY shop";
-    let (with, without) = (
-        format!("{TABLES}{totals};"),
-        format!(
-            "{TABLES}{};",
-            totals.replace(", n BIGINT", "").replace(", COUNT(*)", "")
-        ),
-    );
-    for (old, new) in [
-        (&with, &without),
-        (&without, &with),
-        (&with, &with.replace("n BIGINT", "renamed BIGINT")),
-    ] {
-        let refusal = judge(&plan(new), manifest(&plan(old)), false, CONNECTORS).unwrap_err();
-        assert!(
-            refusal.message.contains("its columns have changed"),
-            "{refusal}"
-        );
-    }
-}
-
-#[test]
-fn rows_that_became_dead_letters_do_not_return() {
-    let letters = "CREATE TABLE letters (reason STRING) WITH ('connector' = 'filesystem', 'path' = '/letters', 'format' = 'json');
-        SET 'table.exec.dead-letter-table' = 'letters';
-        INSERT INTO keyed SELECT shop, SUM(CAST(code AS INT)) FROM sales GROUP BY shop";
-    check(
-        "from now on",
-        &[(letters, ("CAST(", "TRY_CAST("), "the input that can fail")],
-    );
-    check(
-        "exact",
-        &[(
-            letters,
-            ("INSERT", "SET 'parallelism.default' = '3'; INSERT"),
-            "",
-        )],
-    );
-}
-
-#[test]
-fn a_snapshot_has_no_secret() {
-    let script = "CREATE TABLE rates (k BIGINT, v DOUBLE, PRIMARY KEY (k) NOT ENFORCED)
-        WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://db/shop?password=first', 'table-name' = 'rates', 'password' = 'first');
-        INSERT INTO rates SELECT shop, SUM(amount) FROM sales GROUP BY shop";
-    let [first, second] = ["first", "second"].map(|password| {
-        manifest(&plan(&format!(
-            "{TABLES}{};",
-            script.replace("first", password)
-        )))
-    });
-    assert_eq!(first.descriptions, second.descriptions);
-}
-
-#[test]
-fn what_decides_whether_a_deletion_finds_its_row_needs_a_permission() {
-    let changes = "CREATE TABLE changes (code VARCHAR(3), total INT) PARTITIONED BY (code)
-        WITH ('connector' = 'kinesis', 'stream' = 's', 'aws.region' = 'us-east-1', 'format' = 'canal-json');
-        INSERT INTO changes SELECT code, SUM(amount) FROM sales GROUP BY code";
-    let rates = "CREATE TABLE rates (id INT, rate INT) WITH ('connector' = 'http', 'url' = 'http://rates/{id}?region=eu&sig=a', 'format' = 'json');
-        INSERT INTO keyed SELECT rate, COUNT(*) FROM (SELECT *, PROCTIME() AS pt FROM orders) o
-        JOIN rates FOR SYSTEM_TIME AS OF o.pt r ON o.seller = r.id GROUP BY rate";
-    check(
-        "refused",
-        &[
-            (
-                changes,
-                ("BY (code)", "BY (total)"),
-                "the partitioning of table 'changes'",
-            ),
-            (
-                changes,
-                (
-                    "'canal-json'",
-                    "'canal-json', 'canal-json.encode.ignore-null-fields' = 'true'",
-                ),
-                "ignore-null-fields",
-            ),
-            (
-                changes,
-                (
-                    "INSERT",
-                    "SET 'table.exec.sink.type-length-enforcer' = 'TRIM_PAD'; INSERT",
-                ),
-                "enforced length",
-            ),
-            (
-                rates,
-                ("region=eu", "region=us"),
-                "option 'url' of lookup table 'rates'",
-            ),
-        ],
-    );
-    check(
-        "exact",
-        &[
-            (rates, ("sig=a", "sig=b"), ""),
-            (
-                TOTALS,
-                (
-                    "INSERT",
-                    "SET 'table.exec.sink.not-null-enforcer' = 'DROP'; INSERT",
-                ),
-                "",
-            ),
-        ],
-    );
-}
-
-#[test]
-fn a_time_to_live_belongs_to_its_input() {
-    let joined = "SET 'table.optimizer.multi-join.enabled' = 'true';
-        INSERT INTO keyed SELECT shop, SUM(x) FROM (SELECT /*+ STATE_TTL('r' = '1 h') */ s.shop, r.amount + v.seconds AS x
-        FROM sales s JOIN returns r ON s.shop = r.shop JOIN visits v ON s.shop = v.page) GROUP BY shop";
-    check(
-        "from now on",
-        &[(
-            joined,
-            ("('r' =", "('v' ="),
-            "expired state does not return",
-        )],
     );
 }
