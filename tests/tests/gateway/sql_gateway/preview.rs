@@ -110,7 +110,9 @@ fn a_preview_changes_neither_the_bucket_nor_the_consumer_group() {
     session.succeed("INSERT INTO files SELECT n, 'a' FROM numbers");
     let is_committed = || committed_offset(&brokers).filter(|offset| *offset == Offset::Offset(3));
     eventually("the offset is committed", TIMEOUT, is_committed).unwrap();
-    assert_ne!(objects(), 0);
+    // The consumer commits before the first checkpoint, and a listing can miss a checkpoint that is being replaced.
+    let is_written = || (objects() > 0).then_some(());
+    eventually("the bucket has an object", TIMEOUT, is_written).unwrap();
 }
 
 #[test]
