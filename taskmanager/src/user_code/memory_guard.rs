@@ -63,22 +63,33 @@ impl Guard {
         if let Some((_, used)) = self.last_kill.filter(|(at, _)| at.elapsed() < RELEASE_TIME) {
             threshold = used + margin / 2;
         }
-        let used = self.measure(account, private_bytes);
-        // The quick measurement counts a parent's memory again for each forked process.
-        if used > threshold && self.measure(account, proportional_bytes) > threshold {
-            kill_one_job(account);
-            self.last_kill = Some((Instant::now(), used));
+        let used = self.measure(account, || processes(account, private_bytes));
+        if used > threshold {
+            // The quick measurement counts a parent's memory again for each forked process. The victim
+            // is chosen from the same measurement, because a killed process may vanish before the next.
+            let exact = processes(account, proportional_bytes);
+            if self.measure(account, || &exact) > threshold {
+                kill_one_job(account, &exact);
+                // The victim has allocated until now, which must not count against the next one.
+                let remaining = self.measure(account, || processes(account, private_bytes));
+                self.last_kill = Some((Instant::now(), used.max(remaining)));
+            }
         }
         (threshold.saturating_sub(used) / BYTES_PER_MS).clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS)
     }
 
-    fn measure(&self, account: &Account, size: Size) -> u64 {
+    fn measure<List: AsRef<[Measured]>>(
+        &self,
+        account: &Account,
+        workers: impl FnOnce() -> List,
+    ) -> u64 {
         let has_workers = !account.ledger.lock().entries.is_empty();
         let (mut own, mut used) = (0, 0);
         if has_workers {
             own = private_bytes("self").unwrap_or(0);
             let added = || {
-                own + processes(account, size)
+                own + workers()
+                    .as_ref()
                     .iter()
                     .map(|process| process.bytes)
                     .sum::<u64>()
@@ -111,10 +122,9 @@ fn processes(account: &Account, size: Size) -> Vec<Measured> {
         .collect()
 }
 
-fn kill_one_job(account: &Account) {
-    let processes = processes(account, proportional_bytes);
+fn kill_one_job(account: &Account, processes: &[Measured]) {
     let mut ledger = account.ledger.lock();
-    let Some((job, overdraft)) = victim(&processes, &ledger.grants(), account.limit_bytes) else {
+    let Some((job, overdraft)) = victim(processes, &ledger.grants(), account.limit_bytes) else {
         return;
     };
     for entry in ledger.entries.values_mut().filter(|entry| entry.job == job) {
