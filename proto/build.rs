@@ -19,6 +19,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".weir.v1.JobGraph.replay")
         .boxed(".weir.v1.JobGraph.java")
         .boxed(".weir.v1.Source.jar")
+        .boxed(".weir.v1.Source.resumed_positions")
         .boxed(".weir.v1.Sink.jar")
         .bytes(".weir.v1.Expr.physical")
         .bytes(".weir.v1.RaftStepRequest")

@@ -7,6 +7,7 @@ mod cluster_version;
 mod control;
 mod definition;
 mod deploy;
+mod diff;
 mod inspect;
 mod local;
 mod notebook;
@@ -14,6 +15,7 @@ mod program;
 mod progress;
 mod recover;
 mod repair;
+mod rollback;
 mod snapshots;
 mod state;
 mod text;
@@ -31,6 +33,7 @@ pub use recover::{RecoverArgs, recover};
 pub async fn run(config: &Config, command: AppCommand) -> anyhow::Result<()> {
     match command {
         AppCommand::Deploy(args) => deploy::run(config, *args).await,
+        AppCommand::Diff(args) => diff::run(config, *args).await,
         AppCommand::Preview(args) => local::preview::run(config, args).await,
         AppCommand::Cancel(args) => backfill::cancel(config, args).await,
         AppCommand::Import(args) => notebook::import(config, args),
@@ -45,6 +48,7 @@ pub async fn run(config: &Config, command: AppCommand) -> anyhow::Result<()> {
         AppCommand::Stacks(args) => Subject::application(config, args)?.stacks().await,
         AppCommand::State(args) => state::run(config, args).await,
         AppCommand::History(args) => inspect::history(config, args).await,
+        AppCommand::Show(args) => inspect::show(config, args).await,
         AppCommand::Start(args) => control::start(config, args).await,
         AppCommand::Stop(args) => control::stop(config, args).await,
         AppCommand::Snapshot(args) => control::snapshot(config, args).await,
@@ -54,7 +58,7 @@ pub async fn run(config: &Config, command: AppCommand) -> anyhow::Result<()> {
         AppCommand::ExportSnapshot(args) => snapshots::export(config, args).await,
         AppCommand::Rescale(args) => control::rescale(config, args).await,
         AppCommand::Tag(args) => control::tag(config, args).await,
-        AppCommand::Rollback(args) => control::rollback(config, args).await,
+        AppCommand::Rollback(args) => rollback::run(config, args).await,
         AppCommand::ResetEventTime(args) => repair::reset_event_time(config, args).await,
         AppCommand::SkipRecord(args) => repair::skip_record(config, args).await,
         AppCommand::Delete(args) => control::delete(config, args).await,

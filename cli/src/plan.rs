@@ -49,13 +49,13 @@ pub async fn run(config: Config, command: PlanCommand) -> anyhow::Result<()> {
     let graphs =
         tokio::task::spawn_blocking(move || plan_script_in(&script, defaults, environment));
     let graphs = graphs.await.context("the planner failed")??;
-    let located = weir_snapshot::locate(&command.diff, &config.s3).await?;
+    let manifest = weir_snapshot::locate::manifest_with_status(&command.diff, &config.s3).await?;
     let (mut refusals, mut remedies) = (Vec::new(), Vec::new());
     for graph in &graphs {
-        let fates = fates(graph, &located.manifest, CONNECTORS).map_err(anyhow::Error::msg)?;
+        let fates = fates(graph, &manifest, CONNECTORS).map_err(anyhow::Error::msg)?;
         let allowed =
             command.allow_non_restored_state || IGNORE_UNCLAIMED_STATE.get(&graph.options);
-        let edit = judge(graph, located.manifest.clone(), allowed, CONNECTORS);
+        let edit = judge(graph, manifest.clone(), allowed, CONNECTORS);
         let verdict = edit.as_ref().ok().and_then(|edit| edit.verdict.as_ref());
         match command.format {
             OutputFormat::Text => {

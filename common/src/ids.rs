@@ -9,6 +9,9 @@ use weir_proto::v1;
 /// Ends the name of the job that replays the input for a backfill.
 pub const REPLAY_NAME_SUFFIX: &str = " (backfill)";
 
+/// Ends the names of the operators that a replay has of the previous version.
+pub const PREVIOUS_VERSION_SUFFIX: &str = " (previous version)";
+
 /// Whether a job is the replay of an application's backfill. No application's name has the suffix.
 pub fn is_replay(application: &str, job_name: &str) -> bool {
     !application.is_empty() && job_name.ends_with(REPLAY_NAME_SUFFIX)

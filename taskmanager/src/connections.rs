@@ -1,5 +1,6 @@
 //! Checks the connections of tables with the network, credentials and secrets that a job has here.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::StreamExt as _;
@@ -34,9 +35,21 @@ async fn check_table(node: &Node, table: v1::TableUse) -> v1::TableConnection {
         let joined = checking.await;
         joined.unwrap_or_else(|error| Err(Error::Internal(error.to_string())))
     });
-    let error = checked.await.err().map(|error| error.to_string());
+    let (error, is_fatal, identities) = match checked.await {
+        Ok(connection) => (
+            connection.doubt.unwrap_or_default(),
+            false,
+            connection.identities,
+        ),
+        Err(error) => (error.to_string(), true, BTreeMap::new()),
+    };
     v1::TableConnection {
         table: name,
-        error: redact(&error.unwrap_or_default()).into_owned(),
+        error: redact(&error).into_owned(),
+        is_fatal,
+        identities: identities
+            .iter()
+            .map(|(name, identity)| (redact(name).into_owned(), redact(identity).into_owned()))
+            .collect(),
     }
 }

@@ -41,6 +41,7 @@ mod presence;
 mod probe;
 mod python;
 mod register;
+mod sampling;
 mod server;
 mod service;
 mod slot;

@@ -252,7 +252,7 @@ impl Outputs {
         self.problems = problems.has_dead_letter_table().then(|| problems.clone());
     }
 
-    /// The previous version in a replay has no such edge, because it has written its letters already.
+    /// In a replay, a vertex whose rows reach no sink has no such edge.
     fn send_dead_letters(&mut self) -> Result<()> {
         let Some(problems) = &self.problems else {
             return Ok(());

@@ -53,6 +53,7 @@ impl Api {
         list_standalone_snapshots(ListStandaloneSnapshotsRequest) -> ListStandaloneSnapshotsResponse;
         list_applications(ListApplicationsRequest) -> ListApplicationsResponse;
         get_application(GetApplicationRequest) -> GetApplicationResponse;
+        get_code(GetCodeRequest) -> GetCodeResponse;
         get_history(GetHistoryRequest) -> GetHistoryResponse;
         get_operation(GetOperationRequest) -> GetOperationResponse;
         list_snapshots(ListSnapshotsRequest) -> ListSnapshotsResponse;

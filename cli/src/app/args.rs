@@ -18,6 +18,8 @@ use crate::program::ProgramArgs;
 pub enum AppCommand {
     /// Create or update an application, start it and wait until it runs.
     Deploy(Box<DeployArgs>),
+    /// Show how a deployment would change the code and the rows of each sink. Writes nothing.
+    Diff(Box<super::diff::DiffArgs>),
     /// Show what each sink would receive. Writes nothing and needs no service.
     Preview(super::local::preview::PreviewArgs),
     /// Cancel the backfill in progress. The current version keeps running.
@@ -43,6 +45,9 @@ pub enum AppCommand {
     State(super::state::StateArgs),
     /// List an application's versions and operations.
     History(NameArgs),
+    /// Print the code of a version.
+    #[command(disable_version_flag = true)]
+    Show(ShowArgs),
     /// Start an application, by default from its latest state.
     Start(StartArgs),
     /// Take a snapshot and stop an application.
@@ -185,9 +190,12 @@ pub struct DeployArgs {
     /// Check the new version and its connections, and print its effect on state, but change nothing.
     #[arg(long)]
     pub dry_run: bool,
-    /// Check the tables' connections, and fail without changing anything unless all pass.
+    /// Fail unless every connection check passes, also for a topic or directory that may appear later.
     #[arg(long)]
     pub require_connections: bool,
+    /// Deploy without connecting to the tables first.
+    #[arg(long, conflicts_with = "require_connections")]
+    pub skip_connection_checks: bool,
     /// Store the version, but do not start an application that is not running.
     #[arg(long)]
     pub no_start: bool,
@@ -254,6 +262,15 @@ pub struct LogsArgs {
     /// Begin with the last N lines. Default: all that are kept.
     #[arg(short = 'n', long, value_name = "N")]
     pub tail: Option<u32>,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct ShowArgs {
+    #[command(flatten)]
+    pub target: NameArgs,
+    /// The version. Default: the current one.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub version: Option<u64>,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -362,12 +379,17 @@ pub struct RollbackArgs {
     pub to: Option<u64>,
     /// If the current state does not fit that version, restore its last snapshot. The output
     /// written since then is repeated.
-    #[arg(long)]
+    #[arg(long, group = "state")]
     pub allow_repeated_output: bool,
     /// Start a Flink program with the plan from the last run of its main(), instead of running it
     /// again.
     #[arg(long)]
     pub stored_plan: bool,
+    #[command(flatten)]
+    pub replay: BackfillArgs,
+    /// Check the rollback and print its effect on state, but change nothing.
+    #[arg(long)]
+    pub dry_run: bool,
     #[command(flatten)]
     pub wait: WaitArgs,
 }
@@ -379,6 +401,9 @@ pub struct DeleteArgs {
     /// Leave the files of the snapshots in storage.
     #[arg(long)]
     pub keep_snapshots: bool,
+    /// Delete it even if its sinks have not committed the output of the last checkpoint.
+    #[arg(long)]
+    pub discard_uncommitted_output: bool,
     #[command(flatten)]
     pub wait: WaitArgs,
 }

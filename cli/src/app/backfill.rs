@@ -18,18 +18,22 @@ pub fn is_in_progress(operation: &v1::ApplicationOperation) -> bool {
     operation.backfill && operation.status() == Status::InProgress
 }
 
-/// The lines after a deployment's verdict: the plan of its backfill, or the offer of one.
-pub fn plan_or_hint(response: &v1::DeployApplicationResponse) -> Vec<String> {
-    let would_help = response
-        .verdict
-        .as_ref()
+/// The lines after a verdict: the plan of the backfill, or the offer of one. `verb` is such as "deploy".
+pub fn plan_or_hint(
+    verdict: Option<&v1::EditVerdict>,
+    plan: Option<&v1::BackfillPlan>,
+    verb: &str,
+) -> Vec<String> {
+    let would_help = verdict
         .is_some_and(|verdict| verdict.kind() == Kind::FromNowOn && !verdict.excludes_backfill);
     let mut lines = Vec::new();
-    if let Some(plan) = &response.backfill {
+    if let Some(plan) = plan {
         lines.push("Backfill: the new version replays the input, then takes over.".to_owned());
         lines.extend(plan.sinks.iter().map(|sentence| format!("  {sentence}")));
     } else if would_help {
-        lines.push("To cover the earlier rows too, deploy with --backfill.".to_owned());
+        lines.push(format!(
+            "To cover the earlier rows too, {verb} with --backfill."
+        ));
     }
     lines
 }
@@ -68,15 +72,12 @@ mod tests {
     fn a_backfill_is_offered_unless_the_verdict_rules_it_out() {
         for (excludes_backfill, hints) in [(false, 1), (true, 0)] {
             let kind = Kind::FromNowOn.into();
-            let response = v1::DeployApplicationResponse {
-                verdict: Some(v1::EditVerdict {
-                    kind,
-                    excludes_backfill,
-                    ..Default::default()
-                }),
+            let verdict = v1::EditVerdict {
+                kind,
+                excludes_backfill,
                 ..Default::default()
             };
-            assert_eq!(plan_or_hint(&response).len(), hints);
+            assert_eq!(plan_or_hint(Some(&verdict), None, "deploy").len(), hints);
         }
     }
 }

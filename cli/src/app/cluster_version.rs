@@ -1,4 +1,4 @@
-//! Refuses a deployment with a flag that a job manager of an earlier release would ignore.
+//! Refuses a request with a flag that a job manager of an earlier release would ignore.
 
 use anyhow::Context;
 use weir_jobmanager::meta::version::{CLUSTER_VERSION_3, VersionTooLow, reported};
@@ -6,12 +6,20 @@ use weir_proto::v1;
 
 use super::api::Api;
 
-/// The cluster version never falls, so the result also holds after a change of leader.
 pub async fn check(api: &Api, request: &v1::DeployApplicationRequest) -> anyhow::Result<()> {
     match flag_of_version_3(request) {
-        Some(flag) => require_version_3(flag, api.cluster.describe().await?.cluster_version),
+        Some(flag) => require(api, &format!("deploy with {flag}"), CLUSTER_VERSION_3).await,
         None => Ok(()),
     }
+}
+
+/// The cluster version never falls, so the result also holds after a change of leader.
+pub async fn require(api: &Api, action: &str, required: u32) -> anyhow::Result<()> {
+    compare(
+        action,
+        required,
+        api.cluster.describe().await?.cluster_version,
+    )
 }
 
 fn flag_of_version_3(request: &v1::DeployApplicationRequest) -> Option<&'static str> {
@@ -23,12 +31,12 @@ fn flag_of_version_3(request: &v1::DeployApplicationRequest) -> Option<&'static 
     .find_map(|(flag, is_set)| is_set.then_some(flag))
 }
 
-fn require_version_3(flag: &str, cluster_version: u32) -> anyhow::Result<()> {
-    let (required, current) = (CLUSTER_VERSION_3, reported(cluster_version));
+fn compare(action: &str, required: u32, cluster_version: u32) -> anyhow::Result<()> {
+    let current = reported(cluster_version);
     if current >= required {
         return Ok(());
     }
-    Err(VersionTooLow { required, current }).with_context(|| format!("cannot deploy with {flag}"))
+    Err(VersionTooLow { required, current }).with_context(|| format!("cannot {action}"))
 }
 
 #[cfg(test)]
@@ -42,10 +50,10 @@ mod tests {
         request.require_connections = true;
         let flag = flag_of_version_3(&request).unwrap();
         for version in [0, 2] {
-            let error = format!("{:#}", require_version_3(flag, version).unwrap_err());
+            let error = format!("{:#}", compare(flag, 3, version).unwrap_err());
             let expected = "--require-connections: this operation requires cluster version 3";
             assert!(error.contains(expected), "{error}");
         }
-        require_version_3(flag, 3).unwrap();
+        compare(flag, 3, 3).unwrap();
     }
 }

@@ -8,9 +8,7 @@ use weir_proto::v1;
 use weir_status::application as json;
 
 use super::api::{Api, request_id};
-use super::args::{
-    DeleteArgs, NameArgs, RescaleArgs, RollbackArgs, SnapshotArgs, StartArgs, StopArgs, TagArgs,
-};
+use super::args::{DeleteArgs, NameArgs, RescaleArgs, SnapshotArgs, StartArgs, StopArgs, TagArgs};
 use super::text;
 use super::wait::{Command, has_succeeded};
 use crate::args::OutputFormat;
@@ -47,28 +45,13 @@ pub async fn stop(config: &Config, args: StopArgs) -> anyhow::Result<()> {
     command.complete(response.operation).await
 }
 
-pub async fn rollback(config: &Config, args: RollbackArgs) -> anyhow::Result<()> {
-    let mut command = Command::new(config, args.target, args.wait)?;
-    let request = v1::RollbackApplicationRequest {
-        name: command.name.clone(),
-        request_id: request_id(),
-        to_version: args.to.unwrap_or(0),
-        allow_repeated_output: args.allow_repeated_output,
-        stored_plan: args.stored_plan,
-        ..Default::default()
-    };
-    let response = command.api.rollback_application(request).await?;
-    text::warn(&response.warnings);
-    crate::verdict::announce(response.verdict.as_ref());
-    command.complete(response.operation).await
-}
-
 pub async fn delete(config: &Config, args: DeleteArgs) -> anyhow::Result<()> {
     let mut command = Command::new(config, args.target, args.wait)?;
     let request = v1::DeleteApplicationRequest {
         name: command.name.clone(),
         request_id: request_id(),
         keep_snapshots: args.keep_snapshots,
+        discard_uncommitted_output: args.discard_uncommitted_output,
         precondition: None,
     };
     let response = command.api.delete_application(request).await?;

@@ -2,9 +2,10 @@
 
 use std::io::{Write, stdout};
 
+use serde_json::Value;
 use weir_application::spec::program_kind;
 use weir_common::config::Config;
-use weir_common::problem::ErrorCode;
+use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_common::settings::{ALLOWANCES, IGNORE_UNCLAIMED_STATE};
 use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
@@ -25,13 +26,49 @@ use crate::terminal::notice;
 const PLANNING: &str =
     "Planning the job. On first use, a task manager downloads Flink's runtime library.";
 
+/// The service's answer to a deployment.
+pub struct Submitted {
+    pub api: Api,
+    pub name: String,
+    pub response: v1::DeployApplicationResponse,
+    /// For the JSON output.
+    pub fields: Value,
+}
+
 pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
+    let Submitted {
+        api,
+        name,
+        response,
+        fields,
+    } = submit(config, &args, None).await?;
+    let format = args.cluster.format;
+    if args.dry_run {
+        match format {
+            OutputFormat::Text => writeln!(stdout(), "{}", text::dry_run(&name, &response))?,
+            OutputFormat::Json => writeln!(stdout(), "{fields}")?,
+        }
+        return check_connections(&response);
+    }
+    announce(&name, &response);
+    let mut command = Command::with_api(api, name, format, args.wait);
+    let operation = command.follow(response.operation).await?;
+    command.report(operation, fields).await
+}
+
+/// Prints the warnings. With `diff`, it is a dry run.
+pub async fn submit(
+    config: &Config,
+    args: &DeployArgs,
+    diff: Option<v1::DiffOptions>,
+) -> anyhow::Result<Submitted> {
+    let dry_run = args.dry_run || diff.is_some();
     let conversion = if args.execute {
         Conversion::Execute
     } else {
         Conversion::Read
     };
-    let mut definition = Definition::read(config, &args.file, args.overrides, conversion)?;
+    let mut definition = Definition::read(config, &args.file, args.overrides.clone(), conversion)?;
     match definition.notebook() {
         Some(notebook) => notebook.list_skipped(),
         None => anyhow::ensure!(
@@ -49,8 +86,10 @@ pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
     let name = spec.name.clone();
     let mut request = v1::DeployApplicationRequest {
         request_id: request_id(),
-        dry_run: args.dry_run,
+        dry_run,
+        diff,
         require_connections: args.require_connections,
+        skip_connection_checks: args.skip_connection_checks,
         restore: Some(args.restore.to_proto()?),
         backfill: args.replay.to_proto(),
         no_start: args.no_start,
@@ -71,23 +110,37 @@ pub async fn run(config: &Config, args: DeployArgs) -> anyhow::Result<()> {
     }
     let response = response.map_err(|error| definition.explain(error))?;
     text::warn(&response.warnings);
-    let fields = json::deployment(&name, &response, args.dry_run);
+    let fields = json::deployment(&name, &response, dry_run);
     let mut fields = crate::verdict::with_fields(fields, response.verdict.as_ref());
     if let Some(notebook) = definition.notebook() {
         fields["skipped"] = notebook.skipped().clone();
     }
-    let format = args.cluster.format;
-    if args.dry_run {
-        match format {
-            OutputFormat::Text => writeln!(stdout(), "{}", text::dry_run(&name, &response))?,
-            OutputFormat::Json => writeln!(stdout(), "{fields}")?,
-        }
-        return Ok(());
-    }
-    announce(&name, &response);
-    let mut command = Command::with_api(api, name, format, args.wait);
-    let operation = command.follow(response.operation).await?;
-    command.report(operation, fields).await
+    Ok(Submitted {
+        api,
+        name,
+        response,
+        fields,
+    })
+}
+
+/// A dry run fails if the deployment would.
+pub fn check_connections(response: &v1::DeployApplicationResponse) -> anyhow::Result<()> {
+    let fatal = response
+        .connections
+        .iter()
+        .filter(|connection| connection.is_fatal);
+    let details = String::from_iter(
+        fatal.map(|connection| format!("\n  table '{}': {}", connection.table, connection.error)),
+    );
+    let remedy = Action::SkipConnectionChecks.worded("pass --skip-connection-checks");
+    let message = format!(
+        "the connection check failed, so the deployment would be refused; to omit the check, {remedy}{details}"
+    );
+    anyhow::ensure!(
+        details.is_empty(),
+        Problem::new(ErrorCode::FailedPrecondition, message).marking(remedy)
+    );
+    Ok(())
 }
 
 async fn send(
@@ -200,7 +253,11 @@ fn announce(name: &str, response: &v1::DeployApplicationResponse) {
         Change::Update | Change::Unspecified => format!("Updating {name} to version {version}."),
     });
     crate::verdict::announce(response.verdict.as_ref());
-    for line in backfill::plan_or_hint(response) {
+    for line in backfill::plan_or_hint(
+        response.verdict.as_ref(),
+        response.backfill.as_ref(),
+        "deploy",
+    ) {
         notice(&text::wrapped(&line));
     }
     // Without any state, every operator begins empty, which is no news.

@@ -2,16 +2,16 @@
 
 use std::io::{self, Write, stdout};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use weir_common::config::Config;
 use weir_proto::v1;
 use weir_status::application as json;
 
 use super::api::{Api, LONG_POLL};
-use super::args::{LogsArgs, NameArgs};
+use super::args::{LogsArgs, NameArgs, ShowArgs};
 use super::{backfill, text};
 use crate::args::{ClusterCommand, OutputFormat};
-use crate::terminal::notice;
+use crate::terminal::{Stream, notice, printable};
 
 pub async fn list(config: &Config, cluster: ClusterCommand) -> anyhow::Result<()> {
     let mut api = Api::new(config, &cluster)?;
@@ -53,6 +53,51 @@ pub async fn history(config: &Config, args: NameArgs) -> anyhow::Result<()> {
             json::history(&args.name, &response, &progress)
         )?,
         OutputFormat::Text => writeln!(stdout(), "{}", text::history(&response, &progress))?,
+    }
+    Ok(())
+}
+
+pub async fn show(config: &Config, args: ShowArgs) -> anyhow::Result<()> {
+    let NameArgs { name, cluster } = args.target;
+    let mut api = Api::new(config, &cluster)?;
+    let version = match args.version {
+        Some(version) => version,
+        None => {
+            api.application(&name)
+                .await?
+                .version
+                .unwrap_or_default()
+                .number
+        }
+    };
+    let request = v1::GetCodeRequest {
+        name: name.clone(),
+        version,
+    };
+    let code = api.get_code(request).await?;
+    match code.kind() {
+        v1::program::Kind::Sql => {}
+        v1::program::Kind::Unspecified => anyhow::bail!("version {version} of {name} has no code"),
+        _ => anyhow::bail!(
+            "version {version} of {name} is a Flink program, which cannot be printed; `weir app history {name} --format json` has its location"
+        ),
+    }
+    if cluster.format == OutputFormat::Json {
+        let fields =
+            json!({ "name": name, "version": version, "sql": code.sql, "masked": code.masked });
+        return Ok(writeln!(stdout(), "{fields}")?);
+    }
+    // A file must get the code as it was deployed.
+    let sql = match Stream::Stdout.size() {
+        Some(_) => printable(&code.sql),
+        None => code.sql,
+    };
+    writeln!(stdout(), "{}", sql.trim_end_matches('\n'))?;
+    if code.masked {
+        notice("Secrets are masked, because you have the viewer role.");
+    }
+    if code.has_python {
+        notice("The version also has Python functions, which are not shown.");
     }
     Ok(())
 }

@@ -79,6 +79,8 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
         .tags
         .iter()
         .map(|(key, value)| format!("{key}={value}"));
+    // The health names the cause only of a restart loop, or of a failed job.
+    let last_failure = job.filter(|job| job.restarts > 0 && health.cause.is_empty());
     let mut fields = vec![
         ("description", spec.description.clone()),
         ("managed by", summary.owner.clone()),
@@ -92,6 +94,13 @@ pub fn status(response: &v1::GetApplicationResponse) -> String {
         ("parallelism", parallelism(&summary, &spec)),
         ("autoscaler", response.autoscaling.clone()),
         ("job", job.map(job_line).unwrap_or_default()),
+        (
+            "  last failure",
+            last_failure
+                .map(|job| without_stack_frames(&job.error))
+                .unwrap_or_default(),
+        ),
+        ("output", uncommitted_output(response).unwrap_or_default()),
     ];
     fields.extend(response.job.iter().flat_map(row_problems::fields));
     fields.extend(backups(response, &spec));
@@ -316,34 +325,72 @@ pub fn dry_run(name: &str, response: &v1::DeployApplicationResponse) -> String {
         Change::Policy => format!("version {version} would apply without a restart"),
         Change::Update | Change::Unspecified => format!("version {version} would replace the job"),
     };
-    let mut headline = format!("{name}: {change} (dry run)");
-    if let Some(verdict) = &response.verdict {
-        headline = format!(
-            "{headline}\n{}",
-            wrapped(&crate::verdict::sentence(verdict))
-        );
-    }
-    for line in backfill::plan_or_hint(response) {
-        headline = format!("{headline}\n{}", wrapped(&line));
-    }
+    let mut lines = backfill::plan_or_hint(
+        response.verdict.as_ref(),
+        response.backfill.as_ref(),
+        "deploy",
+    );
     let connected: Vec<&str> = (response.connections.iter())
         .filter(|connection| connection.error.is_empty())
         .map(|connection| connection.table.as_str())
         .collect();
     if !connected.is_empty() {
-        let line = format!("Connection check passed: {}", connected.join(", "));
-        headline = format!("{headline}\n{}", wrapped(&line));
+        lines.push(format!("Connection check passed: {}", connected.join(", ")));
     }
     // A backfill rebuilds the state of every operator.
-    if response.effects.is_empty() || response.backfill.is_some() {
-        return headline;
+    let effects = response
+        .backfill
+        .is_none()
+        .then_some(response.effects.as_slice());
+    outlook(
+        format!("{name}: {change} (dry run)"),
+        response.verdict.as_ref(),
+        &lines,
+        effects.unwrap_or_default(),
+    )
+}
+
+/// `plan` follows the verdict.
+pub fn rollback_dry_run(
+    name: &str,
+    response: &v1::RollbackApplicationResponse,
+    plan: &[String],
+) -> String {
+    let version = response
+        .operation
+        .as_ref()
+        .map_or(0, |operation| operation.to_version);
+    let headline = format!("{name}: would return to version {version} (dry run)");
+    outlook(headline, response.verdict.as_ref(), plan, &response.effects)
+}
+
+fn outlook(
+    headline: String,
+    verdict: Option<&v1::EditVerdict>,
+    lines: &[String],
+    effects: &[v1::StateEffect],
+) -> String {
+    let verdict = verdict.map(crate::verdict::sentence);
+    let details = verdict.iter().chain(lines).map(|line| wrapped(line));
+    let text = Vec::from_iter(std::iter::once(headline).chain(details)).join("\n");
+    if effects.is_empty() {
+        return text;
     }
     let mut table = table(&["STATE", "OPERATOR"]);
-    for effect in &response.effects {
+    for effect in effects {
         let details = format!("{}\n{}", effect.operator, effect.reason);
         table.add_row([effect.action.clone(), printable(details.trim_end())]);
     }
-    format!("{headline}\n\n{}", render(table, 1))
+    format!("{text}\n\n{}", render(table, 1))
+}
+
+/// What a stopped application still owes its sinks. `None` if that is nothing.
+pub fn uncommitted_output(response: &v1::GetApplicationResponse) -> Option<String> {
+    let name = &response.application.as_ref()?.name;
+    let tables = response.uncommitted_tables.join("', '");
+    (!tables.is_empty()).then(|| {
+        format!("the last checkpoint's output to '{tables}' may be uncommitted; `weir app start {name}` commits it")
+    })
 }
 
 pub fn log_line(line: &v1::LogLine) -> String {

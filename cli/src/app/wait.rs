@@ -157,6 +157,9 @@ impl Command {
             _ => String::new(),
         };
         let response = self.api.through_outage().application(name).await?;
+        if operation.kind() == Kind::Stop {
+            text::warn(text::uncommitted_output(&response).as_slice());
+        }
         let job = response.job.and_then(|it| it.job).unwrap_or_default();
         let is_new = has_succeeded(operation) && job.submitted_ms >= operation.started_ms;
         if is_new && job.state() == v1::JobState::Failed {

@@ -37,6 +37,10 @@ actions! {
     SkipState = "skip-state";
     /// Deploy with a backfill.
     Backfill = "backfill";
+    /// Roll back with a backfill.
+    RollBackWithBackfill = "roll-back-with-backfill";
+    /// Deploy without connection checks.
+    SkipConnectionChecks = "skip-connection-checks";
     /// Accept a backfill that is not exact.
     AcceptInexact = "accept-inexact";
     /// Cancel the backfill in progress.

@@ -1,5 +1,6 @@
 //! Checks a table's connection before a job uses it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -12,8 +13,31 @@ use crate::options::OptionReader;
 
 /// Connects, and looks for what the options name. Their secret references are resolved. Blocks.
 ///
-/// It must not read rows or change anything, because a running job may be using the table.
-pub type ConnectionCheck = fn(OptionReader<'_>, &CheckContext) -> Result<()>;
+/// It must not read rows or change anything, because a running job may be using the table. An error refuses a deployment, so
+/// whatever a job can get past belongs in [`Connection::doubt`].
+pub type ConnectionCheck = fn(OptionReader<'_>, &CheckContext) -> Result<Connection>;
+
+/// What a [`ConnectionCheck`] has found.
+#[derive(Debug, Default)]
+pub struct Connection {
+    /// See [`v1::TableConnection::identities`].
+    pub identities: BTreeMap<String, String>,
+    /// What is missing now, but need not keep a job from working.
+    pub doubt: Option<String>,
+}
+
+impl Connection {
+    /// Of a table with one name.
+    pub fn identified(identity: Option<String>) -> Self {
+        Self {
+            identities: identity
+                .into_iter()
+                .map(|identity| (String::new(), identity))
+                .collect(),
+            doubt: None,
+        }
+    }
+}
 
 /// For [`crate::ConnectorRegistry::check_connection`].
 pub struct CheckContext {
@@ -44,9 +68,9 @@ impl CheckContext {
     }
 
     /// Blocks until `call` has succeeded, failed or timed out.
-    pub fn wait<T>(&self, call: impl Future<Output = Result<T>>) -> Result<()> {
+    pub fn wait<T>(&self, call: impl Future<Output = Result<T>>) -> Result<Connection> {
         // A connection may need the runtime to close.
-        self.runtime
-            .block_on(async { Self::in_time(call).await.map(drop) })
+        let closed = async { Self::in_time(call).await.map(|_| Connection::default()) };
+        self.runtime.block_on(closed)
     }
 }

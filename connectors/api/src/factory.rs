@@ -138,6 +138,12 @@ pub trait SourceFactory {
         )))
     }
 
+    /// The positions of a snapshot that belong to one of the table's [`Location::names`]. `None` if they do not tell where
+    /// to continue. A connector whose tables can have several names must implement it.
+    fn positions_of(&self, _name: &str, positions: &[Bytes]) -> Option<Vec<Bytes>> {
+        Some(positions.to_vec())
+    }
+
     /// Where Flink's connector has to start in order to continue after the positions of a snapshot. Empty if it cannot.
     fn flink_starts(&self, _positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {
         Ok(Vec::new())
@@ -176,6 +182,11 @@ pub trait SinkFactory {
         spec: &v1::Sink,
         context: SinkContext,
     ) -> Result<Box<dyn SinkWriter>>;
+
+    /// False if the committables of its writers are only bookkeeping, so that no row is lost with them.
+    fn commits_rows(&self) -> bool {
+        true
+    }
 }
 
 /// Looks rows up by key.

@@ -28,7 +28,7 @@ mod throttle;
 mod unbuilt;
 mod watermark_options;
 
-pub use connection::{CheckContext, ConnectionCheck};
+pub use connection::{CheckContext, Connection, ConnectionCheck};
 pub use context::{JobLookup, JobManagers, SinkContext, SourceContext};
 pub use description::{Accepts, SinkDescription, SourceDescription};
 pub use established::Established;

@@ -90,6 +90,11 @@ pub(crate) fn may_share_server(left: &Options, right: &Options) -> bool {
         .all(|key| left.get(key) == right.get(key))
 }
 
+/// The item of [`Location::names`] for a Kafka topic.
+pub fn topic_name(topic: &str) -> String {
+    format!("topic '{topic}'")
+}
+
 /// The items of an option's value, which semicolons separate.
 pub fn list<'a>(options: &'a Options, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let items = options

@@ -171,6 +171,16 @@ impl ConnectorRegistry {
         })
     }
 
+    /// See [`SourceFactory::positions_of`].
+    pub fn positions_of(
+        self,
+        connector: &str,
+        name: &str,
+        positions: &[bytes::Bytes],
+    ) -> Option<Vec<bytes::Bytes>> {
+        self.source(connector).ok()?.positions_of(name, positions)
+    }
+
     /// See [`SourceFactory::flink_starts`]. Has at least one item.
     pub fn flink_starts(
         self,
@@ -205,6 +215,13 @@ impl ConnectorRegistry {
             self.describe_sink(&sink.connector, &sink.options, &schema, &sink.primary_key)
         });
         described.is_ok_and(|sink| sink.transactional)
+    }
+
+    /// See [`SinkFactory::commits_rows`].
+    pub fn commits_rows(self, connector: &str) -> bool {
+        self.sink(connector)
+            .ok()
+            .is_none_or(SinkFactory::commits_rows)
     }
 
     /// A writer for one subtask.
@@ -266,7 +283,7 @@ impl ConnectorRegistry {
     ///
     /// # Errors
     /// As [`Self::open_source`].
-    pub fn check_connection(self, context: &CheckContext) -> Result<()> {
+    pub fn check_connection(self, context: &CheckContext) -> Result<crate::Connection> {
         let CheckContext { table, access, .. } = context;
         let connector = &table.connector;
         let check = self.usable(connector, "checked", |factory| factory.connection_check())?;

@@ -18,10 +18,10 @@ impl SkippedRecords {
     pub fn find<Offset: FromStr>(
         &self,
         count: usize,
-        is_split: impl Fn(&str) -> bool,
+        is_split: impl Fn(&v1::RecordPosition) -> bool,
         is_at: impl Fn(usize, &Offset) -> bool,
     ) -> Vec<usize> {
-        let of_split = self.0.iter().filter(|position| is_split(&position.split));
+        let of_split = self.0.iter().filter(|position| is_split(position));
         let offsets: Vec<Offset> = of_split
             .filter_map(|position| position.offset.parse().ok())
             .collect();

@@ -256,6 +256,11 @@ impl SourceFactory for Kinesis {
         Replayable::Exactly
     }
 
+    fn positions_of(&self, name: &str, positions: &[Bytes]) -> Option<Vec<Bytes>> {
+        // See `stream_name`. The name of a stream has no quotes.
+        kinesis::items_of(name.split('\'').nth(1)?, positions)
+    }
+
     fn flink_starts(&self, positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {
         kinesis::flink_start::starts(positions)
     }
@@ -315,6 +320,10 @@ impl ConnectorFactory for Lambda {
 }
 
 impl SinkFactory for Lambda {
+    fn commits_rows(&self) -> bool {
+        false
+    }
+
     fn describe(
         &self,
         options: OptionReader<'_>,

@@ -97,21 +97,26 @@ impl Files {
 
     /// Fails unless the path is a file or a folder. Does not list the files.
     pub(super) fn check_exists(&self) -> Result<()> {
+        self.absence()?.map_or(Ok(()), Err)
+    }
+
+    /// The error of [`Self::check_exists`], if the store has answered that there is no such path.
+    pub(super) fn absence(&self) -> Result<Option<Error>> {
         if self.only.is_some() || matches!(self.object, Object::Empty) {
-            return Ok(());
+            return Ok(None);
         }
         let exists = self.runtime.block_on(self.store.folder_exists());
         let message = match (exists.map_err(external)?, &self.object) {
-            (true, _) => return Ok(()),
+            (true, _) => return Ok(None),
             (false, Object::Denied(reason)) => {
                 format!("no such directory: {}, and {reason}", self.store.url())
             }
             (false, _) => format!("no such file or directory: {}", self.store.url()),
         };
-        Err(Error::External {
+        Ok(Some(Error::External {
             system: "filesystem",
             message,
-        })
+        }))
     }
 
     /// Skips Weir's own files, so that a directory above a data directory can be read.

@@ -503,7 +503,7 @@ impl Pass<'_> {
         let skipping = self.table.skipping;
         let listed = self.table.skipped_records.find(
             records.len(),
-            |split| self.source.is_named(split),
+            |skipped| self.source.is_named(&skipped.split),
             |record, byte: &u64| text.start_of(record) == *byte,
         );
         if !skipping.skips_undecodable() {

@@ -20,6 +20,7 @@ fn at(byte: usize) -> v1::RecordPosition {
     v1::RecordPosition {
         split: "a.json".to_owned(),
         offset: byte.to_string(),
+        ..Default::default()
     }
 }
 

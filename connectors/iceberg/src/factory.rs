@@ -2,9 +2,9 @@
 
 use arrow::datatypes::Schema;
 use weir_connectors_api::{
-    Accepts, CheckContext, ConnectionCheck, ConnectorFactory, Established, Factories, LocalPath,
-    Location, OptionClass, OptionReader, Options, Partitioning, SecretOption, SinkContext,
-    SinkDescription, SinkFactory,
+    Accepts, CheckContext, Connection, ConnectionCheck, ConnectorFactory, Established, Factories,
+    LocalPath, Location, OptionClass, OptionReader, Options, Partitioning, SecretOption,
+    SinkContext, SinkDescription, SinkFactory,
 };
 use weir_connectors_support::aws;
 use weir_dataflow::schema::decode_schema;
@@ -105,7 +105,7 @@ impl SinkFactory for Iceberg {
 }
 
 /// A missing table or nullable column passes, because the sink creates it.
-fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<Connection> {
     let schema = decode_schema(&context.table.schema)?;
     let declared = Declaration::read(reader, &schema, &context.table.primary_key)?;
     let files = Files::new(&declared.options, &context.s3, &context.access.local_paths);

@@ -155,6 +155,22 @@ impl Database {
         })
     }
 
+    /// The same for all spellings of the table's URL and name. `None` for a subquery, or if the server does not say.
+    pub(super) async fn identity(&mut self, options: &JdbcOptions) -> Option<String> {
+        if is_subquery(&options.table) {
+            return None;
+        }
+        let identity = match self {
+            Self::PostgreSql(database) => {
+                database
+                    .identity(&options.table, options.server.hosts.first()?)
+                    .await
+            }
+            Self::MySql(database) => database.identity(&options.table).await,
+        };
+        identity.ok().flatten()
+    }
+
     /// Looks up what 'table-name' refers to.
     async fn describe(&mut self, name: &str) -> Outcome<Known> {
         if is_subquery(name) {

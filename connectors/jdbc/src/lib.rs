@@ -28,8 +28,8 @@ use arrow::datatypes::Schema;
 use weir_connectors_api::columns::check_metadata;
 use weir_connectors_api::secrets::is_sensitive;
 use weir_connectors_api::{
-    Accepts, CacheKind, CheckContext, LookupContext, LookupOptions, OptionReader, SecretOption,
-    SinkContext, SinkDescription, SourceContext, SourceDescription,
+    Accepts, CacheKind, CheckContext, Connection, LookupContext, LookupOptions, OptionReader,
+    SecretOption, SinkContext, SinkDescription, SourceContext, SourceDescription,
 };
 use weir_connectors_support::whole_table::WholeTable;
 use weir_dataflow::schema::decode_schema;
@@ -81,11 +81,18 @@ pub(crate) fn describe_sink(
     }))
 }
 
-pub(crate) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+pub(crate) fn check_connection(
+    reader: OptionReader<'_>,
+    context: &CheckContext,
+) -> Result<Connection> {
     let options = JdbcOptions::read(reader)?;
     let schema = decode_schema(&context.table.schema)?;
     let keys = context.table.primary_key.iter().map(|key| *key as usize);
-    context.wait(database::Database::open(&options, &schema, keys.collect()))
+    let identity = context.runtime.block_on(CheckContext::in_time(async {
+        let (mut database, _) = database::Database::open(&options, &schema, keys.collect()).await?;
+        Ok(database.identity(&options).await)
+    }))?;
+    Ok(Connection::identified(identity))
 }
 
 pub(crate) fn open_source(

@@ -107,6 +107,16 @@ impl MySql {
         Ok((!columns.is_empty()).then(|| Known::table(name, columns)))
     }
 
+    /// The server, the database and the table.
+    pub(super) async fn identity(&mut self, name: &str) -> Outcome<Option<String>> {
+        let server = "SELECT @@hostname, @@port, DATABASE()";
+        let server: Option<(String, u16, String)> = self.0.query_first(server).await?;
+        Ok(server.map(|(host, port, database)| {
+            let (database, table) = name.split_once('.').unwrap_or((&database, name));
+            format!("mysql:{host}:{port}/{database}.{table}")
+        }))
+    }
+
     /// Runs a statement without parameters.
     pub(super) async fn run(&mut self, sql: &str) -> Outcome<()> {
         Ok(self.0.query_drop(sql).await?)

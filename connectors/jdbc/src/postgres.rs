@@ -11,7 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::changes::Cell;
 use super::database::{CONNECT_TIMEOUT, Failure, Outcome, within};
 use super::postgres_connect;
-use super::server::Server;
+use super::server::{Host, Server};
 use super::table::Known;
 
 /// A connection.
@@ -139,6 +139,17 @@ impl PostgreSql {
             .map(|row| Ok((row.try_get(1)?, row.try_get(2)?)));
         let columns = columns.collect::<Outcome<_>>()?;
         Ok(Some(Known::table(first.try_get(0)?, columns)))
+    }
+
+    /// The server, and the OIDs of the database and the table. `host` stands for a server that hides its identifier.
+    pub(super) async fn identity(&mut self, name: &str, host: &Host) -> Outcome<Option<String>> {
+        let text = |rows: Vec<Row>| -> Option<String> { rows.first()?.try_get(0).ok() };
+        let server = "SELECT system_identifier::text FROM pg_control_system()";
+        let server = self.query(server, &[]).await.ok().and_then(text);
+        let server = server.unwrap_or_else(|| format!("{}:{}", host.name, host.port));
+        let table = "SELECT oid::text || '/' || to_regclass($1)::oid::text FROM pg_database WHERE datname = current_database()";
+        let table = text(self.query(table, &[(&name, Type::TEXT)]).await?);
+        Ok(table.map(|table| format!("postgresql:{server}/{table}")))
     }
 
     /// Runs a statement that takes an array of texts a column.

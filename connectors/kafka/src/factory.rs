@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use arrow::datatypes::Schema;
 use bytes::Bytes;
-use weir_connectors_api::location::list;
+use weir_connectors_api::location::{list, topic_name};
 use weir_connectors_api::replay::Replayable;
 use weir_connectors_api::{
     ConnectionCheck, ConnectorFactory, Factories, LocalPath, Location, OptionClass, OptionReader,
@@ -20,6 +20,8 @@ use crate::source::KafkaSource;
 use crate::{
     SECRETS, describe_sink, describe_source, fetch_policy, properties, record, security, sink,
 };
+
+const PATTERN_PREFIX: &str = "topic pattern ";
 
 /// The connectors of this crate.
 pub const FACTORIES: Factories = &[
@@ -43,10 +45,10 @@ impl ConnectorFactory for Kafka {
     }
 
     fn location(&self, options: &Options) -> Location {
-        let topics = list(options, "topic").map(|topic| format!("topic '{topic}'"));
+        let topics = list(options, "topic").map(topic_name);
         let pattern = options
             .get("topic-pattern")
-            .map(|pattern| format!("topic pattern '{}'", pattern.trim()));
+            .map(|pattern| format!("{PATTERN_PREFIX}'{}'", pattern.trim()));
         Location::new(topics.chain(pattern), options)
     }
 
@@ -123,6 +125,13 @@ impl SourceFactory for Kafka {
 
     fn replayable(&self, _: &v1::Source) -> Replayable {
         Replayable::Exactly
+    }
+
+    fn positions_of(&self, name: &str, positions: &[Bytes]) -> Option<Vec<Bytes>> {
+        if name.starts_with(PATTERN_PREFIX) {
+            return Some(positions.to_vec());
+        }
+        crate::restored::items_of(positions, |topic| topic_name(topic) == name)
     }
 
     fn flink_starts(&self, positions: &[Bytes]) -> Result<Vec<v1::SourceStart>> {

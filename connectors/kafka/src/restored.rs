@@ -109,6 +109,24 @@ impl Restored {
     }
 }
 
+/// The items of some topics. `None` if a subtask had not begun, because its mark stands for partitions of any topic.
+pub fn items_of(items: &[Bytes], is_wanted: impl Fn(&str) -> bool) -> Option<Vec<Bytes>> {
+    let mut wanted = Vec::new();
+    for item in items {
+        match decode_mark(item) {
+            Some(BEGUN) => {}
+            Some(_) => return None,
+            None => {
+                let split = Split::decode(item).ok()?;
+                if is_wanted(&split.annotated().unwrap_or(split).topic) {
+                    wanted.push(item.clone());
+                }
+            }
+        }
+    }
+    Some(wanted)
+}
+
 fn encode_mark((subtask, parallelism): (u32, u32)) -> Bytes {
     let numbers = [subtask, parallelism].map(u32::to_le_bytes);
     [&[MARK], numbers.as_flattened()].concat().into()

@@ -57,6 +57,7 @@ mod tests {
             let position = v1::RecordPosition {
                 split: split.to_owned(),
                 offset: offset.to_owned(),
+                ..Default::default()
             };
             check(&OptionReader::new("kafka", &spec.options), &spec, &position)
         };

@@ -179,7 +179,14 @@ impl KafkaSource {
         };
         let listed = self.skipped_records.find(
             records.len(),
-            |name| parse_split(name) == Some((topic, partition)),
+            |skipped| {
+                // A recreated topic has another record at that offset.
+                let is_recreated = split
+                    .topic_id
+                    .as_ref()
+                    .is_some_and(|id| !skipped.topic_id.is_empty() && *id != skipped.topic_id);
+                parse_split(&skipped.split) == Some((topic, partition)) && !is_recreated
+            },
             |record, skipped: &i64| offset(record) == *skipped,
         );
         let decoded = self

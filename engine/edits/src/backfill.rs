@@ -1,7 +1,6 @@
 //! Plans a backfill: decides whether a replay can be exact, and builds the job graph of each round.
 
 mod assemble;
-mod checkpoint;
 mod clock;
 mod error;
 mod exactness;
@@ -17,8 +16,10 @@ use weir_proto::v1::edit_verdict::Kind as VerdictKind;
 
 pub use error::BackfillError;
 pub use exactness::contents_after_edit;
+pub(crate) use exactness::uses_of_clock;
 
-use checkpoint::Checkpoint;
+use crate::checkpoint::Checkpoint;
+use crate::ledger::{History, Operation, Start};
 use error::Result;
 use plan::{Node, Plan};
 use sinks::Route;
@@ -31,8 +32,8 @@ pub struct Request<'a> {
     pub previous: &'a v1::JobGraph,
     /// The plan that replaces it.
     pub new: &'a v1::JobGraph,
-    /// The plans of the versions that have run before the previous one.
-    pub earlier: &'a [v1::JobGraph],
+    /// What all versions have written.
+    pub history: &'a History,
     /// What the user has asked for.
     pub options: v1::Backfill,
     /// What the previous version has left in its sinks.
@@ -58,6 +59,8 @@ struct Findings {
     inexact: BTreeSet<String>,
     /// What even an exact replay cannot correct.
     limitations: BTreeSet<String>,
+    /// What append-only tables do not receive. A later backfill does not depend on it.
+    omissions: BTreeSet<String>,
     warnings: BTreeSet<String>,
 }
 
@@ -82,6 +85,18 @@ impl<'a> Backfill<'a> {
                     .inexact
                     .insert(format!("in the previous version, {obstacle}"));
             }
+        }
+        let operation = Operation::Backfill {
+            previous: request.previous,
+            new: request.new,
+        };
+        for hazard in request.history.assess(operation)?.hazards {
+            let clauses = if hazard.needs_consent() {
+                &mut findings.inexact
+            } else {
+                &mut findings.omissions
+            };
+            clauses.insert(hazard.to_string());
         }
         if request.was_interrupted {
             let reason = "the previous version has ended without a final checkpoint or soon after a failure, so its sinks may have later rows (starting the application first avoids this)";
@@ -117,7 +132,8 @@ impl<'a> Backfill<'a> {
             .findings
             .inexact
             .iter()
-            .chain(&self.findings.limitations);
+            .chain(&self.findings.limitations)
+            .chain(&self.findings.omissions);
         let clauses = options.allow_inexact.then_some(coverage).into_iter();
         let clauses = Vec::from_iter(clauses.chain(found.map(String::as_str)));
         let kind = if clauses.is_empty() {
@@ -132,9 +148,35 @@ impl<'a> Backfill<'a> {
         }
     }
 
+    /// See `Replay.is_exact`.
+    fn is_exact(&self) -> bool {
+        !self.request.options.allow_inexact && self.findings.limitations.is_empty()
+    }
+
     /// For the deployment's response.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         self.findings.warnings.iter().cloned()
+    }
+
+    /// The application's ledger once the replay has written its result. `manifest` is the previous version's final checkpoint.
+    ///
+    /// # Errors
+    /// If a plan is malformed.
+    pub fn ledger(&self, version: u64, manifest: &v1::Manifest, now_ms: i64) -> Result<v1::Ledger> {
+        let start = Start {
+            graph: self.request.new,
+            state: Some(manifest),
+            is_latest: true,
+        };
+        let corrected = self
+            .routes
+            .iter()
+            .filter(|route| self.is_exact() && route.compares());
+        let corrected = Vec::from_iter(corrected.map(|route| route.writer.node.spec));
+        Ok(self
+            .request
+            .history
+            .after_backfill(start, version, &corrected, now_ms)?)
     }
 
     /// The graph of a round that reads up to a checkpoint of the previous version. All rounds have the same operators.
@@ -156,7 +198,7 @@ impl<'a> Backfill<'a> {
             descriptions: crate::describe::describe(self.request.new, self.request.connectors)?,
             previous_python: self.request.previous.python.clone(),
             previous_java: self.request.previous.java.as_deref().cloned(),
-            is_exact: self.verdict().kind() == VerdictKind::Exact,
+            is_exact: self.is_exact(),
             is_atomic: self.routes.iter().all(Route::is_atomic),
             ..Default::default()
         };

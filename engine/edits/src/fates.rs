@@ -10,6 +10,7 @@ use crate::describe::describe;
 use crate::fate::{Fate, Verdict};
 use crate::fit::has_state;
 use crate::matching::{Matching, Successor};
+use crate::output;
 
 /// The job's sources, stateful operators and sinks in graph order, then the state that is left over.
 ///
@@ -29,7 +30,13 @@ pub fn fates(
         !new.tables.is_empty() || matches!(new.kind.as_str(), "source" | "sink")
     };
     let of_job = wanted.iter().filter(is_listed).map(|new| {
-        let (verdict, reason) = fate(new, &matching, manifest);
+        let (verdict, reason) = match fate(new, &matching, manifest) {
+            (Verdict::Rebuild, _) if is_resumed(graph, &new.operator_uid) => (
+                Verdict::Keep,
+                "it continues where an earlier version has stopped".to_owned(),
+            ),
+            other => other,
+        };
         Fate {
             operator_uid: new.operator_uid.clone(),
             operator_name: new.operator_name.clone(),
@@ -49,6 +56,9 @@ pub fn fates(
                     .to_owned()
             }
             Some(successor) => successor.obstacles(),
+            None if output::is_committed(manifest, old) => {
+                "the job no longer writes to it, and its output is committed".to_owned()
+            }
             None => {
                 let closest = matching.closest_match(find(&manifest.descriptions, uid), &wanted);
                 format!("no operator of the job has its state{closest}")
@@ -62,6 +72,14 @@ pub fn fates(
         });
     }
     Ok(of_job.chain(dropped).collect())
+}
+
+fn is_resumed(graph: &v1::JobGraph, uid: &str) -> bool {
+    let mut operators = graph.vertices.iter().flat_map(|vertex| &vertex.chain);
+    operators.any(|operator| {
+        operator.uid == uid
+            && matches!(&operator.kind, Some(v1::operator::Kind::Source(source)) if source.resumed_positions.is_some())
+    })
 }
 
 fn fate(

@@ -5,18 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_common::settings::LEGACY_BATCH_OVER;
 use weir_connectors_api::ConnectorRegistry;
-use weir_dataflow::state::holds_state;
+use weir_dataflow::state::{FIRST_SPLITS_LIST, SPLITS_LIST, holds_state};
 use weir_layout::compare::Refusal;
 use weir_layout::describe::find;
 use weir_layout::hosted::{KIND, is_hosted};
 use weir_layout::tables::BATCH_DETAIL;
 use weir_proto::v1;
 use weir_proto::v1::edit_verdict::Kind as VerdictKind;
+use weir_proto::v1::operator_state::Redistribution;
 
 use crate::change::{Change, WAY_TO_DROP, allowances};
 use crate::describe::describe;
 use crate::hosted;
 use crate::matching::{Matching, Objection, Successor};
+use crate::output;
 
 /// Starts the UIDs of the operators that only the replay of a backfill has. No other job needs their state.
 pub const REPLAY_UID_PREFIX: &str = "replay-";
@@ -54,6 +56,18 @@ impl Edit {
         // The version of a graph with opaque expressions must stay.
         if self.migrates && graph.format_version >= weir_proto::BASE_JOB_GRAPH_VERSION {
             graph.format_version = graph.format_version.max(MIGRATING_GRAPH_VERSION);
+        }
+    }
+
+    /// Adds clauses to the verdict, which is then no longer exact.
+    pub fn limit(&mut self, clauses: impl IntoIterator<Item = String>) {
+        let Some(verdict) = &mut self.verdict else {
+            return;
+        };
+        for clause in clauses {
+            verdict.set_kind(VerdictKind::FromNowOn);
+            let separator = if verdict.summary.is_empty() { "" } else { "; " };
+            verdict.summary = format!("{}{separator}{clause}", verdict.summary);
         }
     }
 
@@ -161,14 +175,21 @@ fn assign_state(
     }
     forget_replaced_sinks(graph, &mut manifest);
     let wanted = describe(graph, connectors).map_err(|error| error.to_string())?;
-    let matching = Matching::new(graph, &wanted, &manifest).map_err(|error| error.to_string())?;
+    let mut matching =
+        Matching::new(graph, &wanted, &manifest).map_err(|error| error.to_string())?;
     let with_migration = |refusal| add_migration(refusal, &manifest);
     refuse_other_job(&manifest, &matching).map_err(with_migration)?;
     refuse_legacy_batch_over(graph, &manifest, &matching, &wanted)?;
     matching.refuse_changed_functions(&manifest)?;
+    let abandoned = abandoned_output(graph, &manifest, &matching, connectors);
     if !allow_non_restored_state {
+        refuse_abandoned_output(&abandoned)?;
         refuse_lost_state(graph, &manifest, &matching, &wanted).map_err(with_migration)?;
     }
+    let losses = abandoned
+        .iter()
+        .map(|table| format!("the uncommitted output of table '{table}' is lost"));
+    matching.limitations.splice(..0, losses);
     refuse_edited_in_flight(&manifest, &matching)?;
     let edit = Edit::of(
         &matching,
@@ -194,7 +215,88 @@ fn assign_state(
         }
     }
     hosted::fit_connectors(graph, &mut manifest)?;
+    add_resumed_positions(graph, &mut manifest);
     Ok((manifest, edit))
+}
+
+/// The tables whose uncommitted output no sink of the job would commit.
+fn abandoned_output(
+    graph: &v1::JobGraph,
+    manifest: &v1::Manifest,
+    matching: &Matching,
+    connectors: ConnectorRegistry,
+) -> BTreeSet<String> {
+    let is_taken = |uid: &str| {
+        let taker = matching.taker(uid);
+        taker.is_some_and(|taker| output::commits(graph, taker, connectors))
+    };
+    let pending = output::uncommitted(manifest, connectors).into_iter();
+    pending
+        .filter(|(uid, _)| !is_taken(uid))
+        .map(|(_, table)| table.to_owned())
+        .collect()
+}
+
+fn refuse_abandoned_output(tables: &BTreeSet<String>) -> Result<(), Refusal> {
+    if tables.is_empty() {
+        return Ok(());
+    }
+    let refusal = |table: &String| {
+        format!(
+            "table '{table}' has output that may be uncommitted, and the job has no exactly-once sink that would commit it; \
+             start the previous version first, which does; {WAY_TO_DROP}"
+        )
+    };
+    Err(Vec::from_iter(tables.iter().map(refusal)).join("\n"))
+}
+
+/// See `Source.resumed_positions`.
+fn add_resumed_positions(graph: &v1::JobGraph, manifest: &mut v1::Manifest) {
+    for operator in graph.vertices.iter().flat_map(|vertex| &vertex.chain) {
+        let Some(v1::operator::Kind::Source(v1::Source {
+            resumed_positions: Some(resumed),
+            ..
+        })) = &operator.kind
+        else {
+            continue;
+        };
+        let lists = [
+            (SPLITS_LIST, Redistribution::Union, &resumed.last),
+            (FIRST_SPLITS_LIST, Redistribution::Split, &resumed.first),
+        ];
+        let lists = lists
+            .into_iter()
+            .filter_map(|(name, redistribution, positions)| {
+                let items = positions.clone()?.items;
+                (!items.is_empty()).then(|| v1::OperatorState {
+                    name: name.to_owned(),
+                    redistribution: redistribution.into(),
+                    items,
+                })
+            });
+        let own = manifest
+            .operators
+            .iter_mut()
+            .filter(|part| part.operator_uid == operator.uid);
+        for list in own
+            .flat_map(|part| &mut part.states)
+            .filter(|list| list.name == SPLITS_LIST)
+        {
+            list.items
+                .retain(|item| resumed.outdated.iter().all(|outdated| item != outdated));
+        }
+        let mut parts = manifest.operators.iter_mut();
+        match parts.find(|part| part.operator_uid == operator.uid) {
+            Some(part) => part.states.extend(lists),
+            None => manifest.operators.push(v1::OperatorSnapshot {
+                operator_uid: operator.uid.clone(),
+                operator_name: operator.name.clone(),
+                parallelism: 1,
+                states: lists.collect(),
+                ..Default::default()
+            }),
+        }
+    }
 }
 
 /// A preview sends the rows of its sinks to the client, and must not commit their transactions.
@@ -291,7 +393,10 @@ fn lost<'a>(
     manifest.operators.iter().filter(|part| {
         let is_obsolete =
             matching.obsolete.contains(&part.operator_uid) && part.in_flight.is_none();
-        has_state(part) && !is_obsolete && matching.taker(&part.operator_uid).is_none()
+        has_state(part)
+            && !is_obsolete
+            && !output::is_committed(manifest, part)
+            && matching.taker(&part.operator_uid).is_none()
     })
 }
 

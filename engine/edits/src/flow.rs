@@ -117,7 +117,13 @@ impl<'a> Flow<'a> {
         self.reached(index).map(|index| self.operator(index))
     }
 
-    fn reached(&self, index: usize) -> impl Iterator<Item = usize> {
+    /// The positions of all operators.
+    pub fn indexes(&self) -> impl Iterator<Item = usize> + use<> {
+        0..self.nodes.len()
+    }
+
+    /// The positions of [`Self::downstream`].
+    pub fn reached(&self, index: usize) -> impl Iterator<Item = usize> {
         let (mut seen, mut pending) = (BTreeSet::new(), vec![index]);
         while let Some(next) = pending.pop() {
             if seen.insert(next) {

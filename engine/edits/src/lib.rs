@@ -7,6 +7,7 @@
 
 pub mod backfill;
 mod change;
+mod checkpoint;
 mod definition;
 mod describe;
 mod fate;
@@ -17,10 +18,13 @@ mod flow;
 mod functions;
 mod hosted;
 mod identity;
+pub mod ledger;
 mod location;
 mod matching;
 mod meaning;
+mod output;
 mod parameters;
+pub mod sample;
 mod stage;
 
 pub use describe::{add_parameters, describe, describe_state, lacks_parameters};
@@ -30,5 +34,8 @@ pub use fit::{
     Edit, REPLAY_UID_PREFIX, differs_only_in_parameters, fit, involves_hosted_operators, judge,
 };
 pub use hosted::adopt;
-pub use location::{shared_destination, source_origin};
+pub use location::{
+    identified_data, is_identified, is_same_table, shared_destination, source_origin,
+};
+pub use output::uncommitted_tables;
 pub use parameters::field_impact;

@@ -3,7 +3,10 @@
 use std::path::PathBuf;
 
 use weir_connectors_api::{ConnectorRegistry, Location};
+use weir_job::artifacts::sha256;
 use weir_proto::v1;
+
+pub(crate) const DIGEST_CHARACTERS: usize = 16;
 
 /// A table of a job, with the location that its connector reports.
 #[derive(Clone)]
@@ -11,6 +14,8 @@ pub struct Table<'a> {
     name: &'a str,
     connector: &'a str,
     location: Location,
+    /// What its connector has reported after connecting.
+    identities: Vec<String>,
 }
 
 impl<'a> Table<'a> {
@@ -19,6 +24,7 @@ impl<'a> Table<'a> {
             name: &source.table,
             connector: &source.connector,
             location: connectors.location(&source.connector, &source.options),
+            identities: Vec::new(),
         }
     }
 
@@ -27,7 +33,50 @@ impl<'a> Table<'a> {
             name: &sink.table,
             connector: &sink.connector,
             location: connectors.location(&sink.connector, &sink.options),
+            identities: Vec::new(),
         }
+    }
+
+    pub fn of_use(table: &'a v1::TableUse, connectors: ConnectorRegistry) -> Self {
+        Self {
+            name: &table.table,
+            connector: &table.connector,
+            location: connectors.location(&table.connector, &table.options),
+            identities: Vec::new(),
+        }
+    }
+
+    /// Lets [`Self::overlaps`] recognize other spellings of the table.
+    #[must_use]
+    pub fn identified(mut self, known: &[v1::TableData]) -> Self {
+        let identities = self.data(known).into_iter().map(|data| data.identity);
+        self.identities = identities.filter(|identity| !identity.is_empty()).collect();
+        self
+    }
+
+    /// One for each topic, stream, directory or table, with the identity that `known` has for it.
+    pub fn data(&self, known: &[v1::TableData]) -> Vec<v1::TableData> {
+        let addresses = self.location.addresses.iter();
+        let addresses = addresses.map(|(key, address)| format!("{key} {address}\n"));
+        let mut address_digest = sha256(String::from_iter(addresses).as_bytes());
+        address_digest.truncate(DIGEST_CHARACTERS);
+        let generated = self
+            .is_generated()
+            .then(|| format!("{} table '{}'", self.connector, self.name));
+        let names = self.location.all_names().cloned().chain(generated);
+        let data = |name| {
+            let mut data = v1::TableData {
+                table: self.name.to_owned(),
+                name,
+                address_digest: address_digest.clone(),
+                identity: String::new(),
+            };
+            if let Some(reported) = known.iter().rfind(|other| is_spelled_alike(other, &data)) {
+                data.identity.clone_from(&reported.identity);
+            }
+            data
+        };
+        names.map(data).collect()
     }
 
     /// A table on another server counts as moved if it keeps its SQL name.
@@ -36,8 +85,10 @@ impl<'a> Table<'a> {
             return (self.connector, self.name) == (other.connector, other.name);
         }
         let has_same_server = self.location.addresses == other.location.addresses;
-        self.location.all_names().any(|name| other.has(name))
-            && (has_same_server || self.name == other.name)
+        let has_same_name = self.location.all_names().any(|name| other.has(name));
+        let mut identities = self.identities.iter();
+        (has_same_name && (has_same_server || self.name == other.name))
+            || identities.any(|identity| other.identities.contains(identity))
     }
 
     /// A topic or stream that `previous` does not have.
@@ -66,6 +117,57 @@ impl<'a> Table<'a> {
         }
         std::path::absolute(path).ok()
     }
+}
+
+/// Whether the options name both in the same way.
+pub fn is_spelled_alike(left: &v1::TableData, right: &v1::TableData) -> bool {
+    left.name == right.name && left.address_digest == right.address_digest
+}
+
+/// Whether the connector has reported two different things, such as a topic and its recreation.
+pub fn has_other_identity(left: &v1::TableData, right: &v1::TableData) -> bool {
+    !left.identity.is_empty() && !right.identity.is_empty() && left.identity != right.identity
+}
+
+/// Like [`Table::overlaps`], for one name.
+pub fn is_same_data(left: &v1::TableData, right: &v1::TableData) -> bool {
+    is_spelled_alike(left, right)
+        || (left.name == right.name && left.table == right.table)
+        || (!left.identity.is_empty() && left.identity == right.identity)
+}
+
+/// The data of a table whose connection check has reported its identity.
+pub fn identified_data(
+    table: &v1::TableUse,
+    connection: &v1::TableConnection,
+    connectors: ConnectorRegistry,
+) -> Vec<v1::TableData> {
+    let identified = |data: v1::TableData| {
+        let reported = &connection.identities;
+        let identity = reported.get(&data.name).or(reported.get(""))?.clone();
+        Some(v1::TableData { identity, ..data })
+    };
+    let all = Table::of_use(table, connectors).data(&[]);
+    all.into_iter().filter_map(identified).collect()
+}
+
+/// Whether `known` has the identities of a table.
+pub fn is_identified(
+    table: &v1::TableUse,
+    known: &[v1::TableData],
+    connectors: ConnectorRegistry,
+) -> bool {
+    let all = Table::of_use(table, connectors).data(known);
+    all.iter().all(|data| !data.identity.is_empty())
+}
+
+/// Whether both read or write the same data.
+pub fn is_same_table(
+    left: &v1::TableUse,
+    right: &v1::TableUse,
+    connectors: ConnectorRegistry,
+) -> bool {
+    Table::of_use(left, connectors).overlaps(&Table::of_use(right, connectors))
 }
 
 /// Differs for sources in which one position may hold different records. Hashes of it are stored, and it can have credentials.

@@ -34,6 +34,18 @@ fn is_own(path: &str, kind: v1::SnapshotKind) -> bool {
     is_relative && (kind != v1::SnapshotKind::Checkpoint || directory == "shared" || is_numbered)
 }
 
+/// The manifest of [`locate`], with the status that its commit marker gives it.
+pub async fn manifest_with_status(path: &str, s3: &S3Config) -> Result<v1::Manifest> {
+    let Located {
+        base,
+        candidate,
+        mut manifest,
+    } = locate(path, s3).await?;
+    let status = crate::commit::read_status(&base, &candidate.manifest_path, &manifest).await?;
+    manifest.set_commit_status(status);
+    Ok(manifest)
+}
+
 /// Reads the manifest that a user means.
 pub async fn locate(path: &str, s3: &S3Config) -> Result<Located> {
     let store = Store::open(directory(path), s3)?;

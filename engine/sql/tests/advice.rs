@@ -180,3 +180,23 @@ fn the_time_zone_of_a_jvm_is_not_ignored_silently() {
         [""; 0]
     );
 }
+
+#[test]
+fn a_column_with_the_name_of_another_one_is_told() {
+    let sink =
+        "CREATE TABLE pairs (a INT, b INT) WITH ('connector' = 'blackhole'); INSERT INTO pairs";
+    let crossed = one(&format!("{sink} SELECT id AS b, id + 1 AS a FROM clicks"));
+    assert!(
+        crossed.contains("`b` is written to column `a` and `a` is written to column `b`"),
+        "{crossed}"
+    );
+    for query in [
+        "(b, a) SELECT id AS b, id + 1 AS a",
+        "SELECT id, id + 1 AS b",
+    ] {
+        assert_eq!(
+            warnings(&format!("{sink} {query} FROM clicks")),
+            Vec::<String>::new()
+        );
+    }
+}

@@ -273,7 +273,11 @@ impl ApplicationService for ApplicationApi {
             .call(caller, &request.name, &request.request_id)
             .await?;
         let call = call.requiring(request.precondition.clone());
-        call.find()?;
+        let record = call.find()?;
+        let context = application::planning::context(&call.leader, Some(&record));
+        weir_planning::ledger::check_deletion(context, &record, &request)
+            .await
+            .map_err(application::planning_status)?;
         snapshots::check_room_for_remainder(&call.leader, &call.name)?;
         let keep_snapshots = request.keep_snapshots;
         snapshots::check_not_borrowed(&call.leader, &call.name, keep_snapshots).await?;

@@ -6,9 +6,12 @@ use std::time::Duration;
 use prost::Message as _;
 use weir_application::reconcile::{Outcome, RecordExt as _, Round};
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
+use weir_edits::backfill::Backfill;
+use weir_edits::ledger::History;
 use weir_job::Job;
 use weir_job::rescale::Rescale;
 use weir_planning::backfill::{plan, previous_version, was_interrupted};
+use weir_planning::context::Cluster as _;
 use weir_proto::v1;
 
 use super::effects::Setback;
@@ -60,6 +63,7 @@ pub(super) async fn begin_round(
         return Ok(Outcome::Prepared {
             graph,
             contents: v1::SinkContents::Unknown,
+            ledger: None,
         });
     };
     // A job that restarts or changes its leader meanwhile ignores the graph.
@@ -78,11 +82,52 @@ pub(super) async fn begin_round(
     ))
 }
 
-async fn graph(
+/// See `Effect::PrepareLedger`.
+pub(super) async fn next_ledger(
+    leader: &Leadership,
+    name: &str,
+    round: &Round,
+) -> Result<Outcome, Setback> {
+    if !leader.keeps_ledgers() {
+        return Ok(Outcome::Ledger(None));
+    }
+    let record = prepare::read(leader, name)
+        .0
+        .ok_or_else(|| prepare::no_version(round.version))?;
+    let inputs = inputs(leader, &record, round).await?;
+    let ledger = inputs
+        .plan(leader, &record, round)?
+        .ledger(round.version, &inputs.manifest, leader.clock.now_ms())
+        .map_err(|error| Setback::Final(error.into()))?;
+    Ok(Outcome::Ledger(Some(ledger)))
+}
+
+/// What a round is planned from.
+struct Inputs {
+    previous: v1::JobGraph,
+    new: v1::JobGraph,
+    /// The newest checkpoint of the previous version.
+    manifest: v1::Manifest,
+    history: History,
+}
+
+impl Inputs {
+    fn plan(
+        &self,
+        leader: &Leadership,
+        record: &v1::ApplicationRecord,
+        round: &Round,
+    ) -> Result<Backfill<'_>, Setback> {
+        let (context, plans) = (context(leader, Some(record)), (&self.previous, &self.new));
+        plan(context, record, plans, &self.history, round.options).map_err(Setback::Final)
+    }
+}
+
+async fn inputs(
     leader: &Leadership,
     record: &v1::ApplicationRecord,
     round: &Round,
-) -> Result<v1::JobGraph, Setback> {
+) -> Result<Inputs, Setback> {
     let version = previous_version(record).map_err(Setback::Final)?;
     let new = prepare::graph(
         leader,
@@ -104,17 +149,23 @@ async fn graph(
     if round.parallelism != version.parallelism {
         Rescale::whole(round.parallelism).apply(&mut previous);
     }
-    let manifest = newest_checkpoint(leader, record).await?;
-    let backfill = plan(
-        context(leader, Some(record)),
-        record,
-        (&previous, &new),
-        &[],
-        round.options,
-    )
-    .map_err(Setback::Final)?;
-    let graph = backfill
-        .graph(round.number, round.is_last, &manifest)
+    Ok(Inputs {
+        previous,
+        new,
+        manifest: newest_checkpoint(leader, record).await?,
+        history: weir_planning::ledger::history(context(leader, Some(record))).await?,
+    })
+}
+
+async fn graph(
+    leader: &Leadership,
+    record: &v1::ApplicationRecord,
+    round: &Round,
+) -> Result<v1::JobGraph, Setback> {
+    let inputs = inputs(leader, record, round).await?;
+    let graph = inputs
+        .plan(leader, record, round)?
+        .graph(round.number, round.is_last, &inputs.manifest)
         .map_err(|error| Setback::Final(error.into()))?;
     let job = Job::try_from(graph).map_err(|reason| {
         Setback::failed(format!("cannot replay both versions in one job: {reason}"))
@@ -146,15 +197,7 @@ async fn newest_checkpoint(
 }
 
 async fn read_manifest(leader: &Leadership, path: &str) -> Result<v1::Manifest, StorageError> {
-    let mut found = weir_snapshot::locate(path, &leader.s3).await?;
-    let status = weir_snapshot::commit::read_status(
-        &found.base,
-        &found.candidate.manifest_path,
-        &found.manifest,
-    )
-    .await?;
-    found.manifest.set_commit_status(status);
-    Ok(found.manifest)
+    Ok(weir_snapshot::locate::manifest_with_status(path, &leader.s3).await?)
 }
 
 /// Returns the path of a checkpoint that has begun after this call.

@@ -50,6 +50,15 @@ impl From<StorageError> for Setback {
     }
 }
 
+impl From<weir_planning::Error> for Setback {
+    fn from(error: weir_planning::Error) -> Self {
+        match error {
+            weir_planning::Error::Storage(error) => StorageError::from(error).into(),
+            other => Self::Final(other.into()),
+        }
+    }
+}
+
 impl From<tonic::Status> for Setback {
     fn from(status: tonic::Status) -> Self {
         match status.code() {
@@ -171,6 +180,12 @@ impl Site {
             }
             Effect::BeginRound(round) => {
                 return backfill::begin_round(&self.leader, &self.name, round).await;
+            }
+            Effect::PrepareLedger(round) => {
+                return backfill::next_ledger(&self.leader, &self.name, round).await;
+            }
+            Effect::FindUncommitted { path } => {
+                return prepare::uncommitted_tables(&self.leader, path).await;
             }
             Effect::Reserve {
                 slots,

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use tonic::Status;
 use weir_application::reconcile::{PlannedVersion, RecordExt as _, Refusal};
 use weir_application::spec::SpecExt as _;
+use weir_common::job_memory::Need;
 use weir_job::hosted;
 use weir_planning::Result;
 use weir_planning::context::{Candidate, Cluster, Context, Download, Inspector, RecordingPlanner};
@@ -16,14 +17,11 @@ use weir_proto::v1;
 use super::storage::{copy_files, store_artifacts};
 use super::{RequestError, planning_error, planning_status, refused};
 use crate::cluster::leadership::Leadership;
-use crate::cluster::members::Tenant;
+use crate::cluster::members::{Booking, Tenant};
 use crate::cluster::provisioning;
 use crate::job::profile::Profile;
 use crate::job::programs::{self, Java, Object, Planner, Requester, Uploads};
-use crate::raft::meta::version::CLUSTER_VERSION_3;
-
-/// Includes the start of a task manager.
-const CONNECTION_CHECK_TIMEOUT: Duration = Duration::from_secs(120);
+use crate::raft::meta::version::{CLUSTER_VERSION_3, CLUSTER_VERSION_4};
 
 /// `record` is `None` for a new application.
 pub fn context<'a>(
@@ -56,6 +54,34 @@ impl Cluster for Leadership {
     fn require_version_3(&self) -> Result<()> {
         let supported = self.raft.view().read().require_version(CLUSTER_VERSION_3);
         supported.map_err(|error| planning_error(RequestError::from(error)))
+    }
+
+    fn keeps_ledgers(&self) -> bool {
+        self.raft.view().read().cluster_version() >= CLUSTER_VERSION_4
+    }
+
+    fn check_memory(&self, spec: &v1::ApplicationSpec, graph: &v1::JobGraph) -> Result<()> {
+        let record = self.raft.view().read().application(&spec.name);
+        let slots = graph.vertices.iter().map(|vertex| vertex.parallelism).max();
+        let booking = Booking {
+            owner: spec.name.clone(),
+            profile: self.config.profiles.effective(&spec.profile).to_owned(),
+            is_dedicated: spec.is_dedicated()
+                || record.is_some_and(|record| record.state().dedicated),
+            // An adaptive job takes what there is.
+            slots: slots.filter(|_| graph.adaptive.is_none()).unwrap_or(1) as usize,
+            slot_bytes: Need::of(graph).slot_bytes,
+            ..Booking::default()
+        };
+        // The need of the running job says nothing about a plan that states none.
+        if booking.slot_bytes.is_none() {
+            return Ok(());
+        }
+        provisioning::check_memory(self, &booking).map_err(|shortage| {
+            planning_error(Status::failed_precondition(format!(
+                "nothing was changed: {shortage}"
+            )))
+        })
     }
 
     fn check_isolation(&self, spec: &v1::ApplicationSpec) -> Result<()> {
@@ -213,12 +239,19 @@ impl Inspector for Workspace<'_> {
         Ok((graph, shared.url().to_owned()))
     }
 
+    async fn compare(&self, tests: v1::PlannedTests) -> Result<v1::ApplicationDiff> {
+        programs::compare(self.task_managers(), tests)
+            .await
+            .map_err(planning_error)
+    }
+
     async fn check_connections(
         &self,
         tables: Vec<v1::TableUse>,
+        timeout: Duration,
     ) -> Result<Vec<v1::TableConnection>> {
         let checking = programs::check_connections(self.task_managers(), tables);
-        let checked = tokio::time::timeout(CONNECTION_CHECK_TIMEOUT, checking).await;
+        let checked = tokio::time::timeout(timeout, checking).await;
         checked
             .unwrap_or_else(|_| {
                 Err(Status::deadline_exceeded(

@@ -6,11 +6,11 @@ use weir_application::reconcile::{Outcome, REPAIR_GRAPH_VERSION, RecordExt as _,
 use weir_connectors_api::ConnectorRegistry;
 use weir_job::hosted;
 use weir_job::rescale::Rescale;
+use weir_planning::launch::{self, Launch, Restored};
 use weir_planning::resume::inherit_allowances;
-use weir_planning::state::State;
 use weir_planning::storage::load_plan;
 use weir_proto::v1;
-use weir_proto::v1::application_operation::Kind;
+use weir_snapshot::locate::manifest_with_status;
 
 use super::effects::Setback;
 use super::planning::context;
@@ -18,7 +18,7 @@ use super::planning_status;
 use super::storage::StorageError;
 use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
-use crate::raft::meta::version::{CLUSTER_VERSION_3, required_by_graph};
+use crate::raft::meta::version::required_by_graph;
 
 type Records = (
     Option<Arc<v1::ApplicationRecord>>,
@@ -55,19 +55,32 @@ pub(super) async fn job(
     )
     .await
     .map_err(planning_status)?;
-    let restored = check_state(leader, name, &mut graph, restore).await?;
-    let require = |version| leader.raft.view().read().require_version(version);
-    require(required_by_graph(&graph)).map_err(|error| Setback::failed(error.to_string()))?;
-    let contents = match require(CLUSTER_VERSION_3) {
-        Ok(()) => {
-            weir_edits::backfill::contents_after_edit(&graph, restored.as_ref(), leader.connectors)
-        }
-        Err(_) => v1::SinkContents::Unknown,
-    };
+    let launch = check_state(leader, name, number, &mut graph, restore).await?;
+    let supported = leader
+        .raft
+        .view()
+        .read()
+        .require_version(required_by_graph(&graph));
+    supported.map_err(|error| Setback::failed(error.to_string()))?;
     Ok(Outcome::Prepared {
         graph: Arc::new(graph),
-        contents,
+        contents: launch.contents,
+        ledger: launch.ledger,
     })
+}
+
+/// See `Effect::FindUncommitted`.
+pub(super) async fn uncommitted_tables(
+    leader: &Leadership,
+    path: &str,
+) -> Result<Outcome, Setback> {
+    let manifest = manifest_with_status(path, &leader.s3)
+        .await
+        .map_err(StorageError::from)?;
+    Ok(Outcome::Uncommitted(weir_edits::uncommitted_tables(
+        &manifest,
+        leader.connectors,
+    )))
 }
 
 pub(super) fn no_version(number: u64) -> Setback {
@@ -151,17 +164,32 @@ fn skip_records(leader: &Leadership, records: &[v1::SkippedRecord], graph: &mut 
     }
 }
 
-/// Reads only the manifest, and returns it. Task managers verify the files that they load. Adapts the graph to the state.
+/// Adapts the graph to the state.
 async fn check_state(
     leader: &Leadership,
     name: &str,
+    number: u64,
     graph: &mut v1::JobGraph,
     restore: &v1::Restore,
-) -> Result<Option<v1::Manifest>, Setback> {
-    let Some(point) = restore_point(leader, name, restore)? else {
-        return Ok(None);
+) -> Result<Launch, Setback> {
+    let point = restore_point(leader, name, restore)?;
+    let restored = match &point {
+        Some(point) => read_state(leader, name, graph, (restore, point)).await?,
+        None => None,
     };
-    let refused = |why: String| Setback::failed(format!("cannot start from {}: {why}", point.path));
+    let record = read(leader, name).0;
+    let prepared =
+        launch::prepare(context(leader, record.as_deref()), number, graph, restored).await;
+    prepared.map_err(Setback::from)
+}
+
+/// Reads only the manifest, because task managers verify the files that they load. `None` for a savepoint of Flink.
+async fn read_state<'a>(
+    leader: &Leadership,
+    name: &str,
+    graph: &mut v1::JobGraph,
+    (restore, point): (&v1::Restore, &'a v1::RestorePoint),
+) -> Result<Option<Restored<'a>>, Setback> {
     if let Some(program) = &mut graph.hosted {
         let id = weir_snapshot::flink::checkpoint_id(&point.path, &leader.s3).await;
         if let Some(checkpoint_id) = id.map_err(StorageError::from)? {
@@ -174,35 +202,27 @@ async fn check_state(
             return Ok(None);
         }
     }
-    let located = match weir_snapshot::locate(&point.path, &leader.s3).await {
-        Ok(located) => located,
+    let mut manifest = match manifest_with_status(&point.path, &leader.s3).await {
+        Ok(manifest) => manifest,
         Err(error) => {
             let error = StorageError::from(error);
             // The running job may have replaced the checkpoint meanwhile.
-            let has_moved = restore_point(leader, name, restore)?.as_ref() != Some(&point);
-            return Err(match has_moved || error.is_transient() {
-                true => Setback::Transient(error.to_string()),
-                false => refused(error.to_string()),
+            let has_moved = restore_point(leader, name, restore)?.as_ref() != Some(point);
+            return Err(if has_moved || error.is_transient() {
+                Setback::Transient(error.to_string())
+            } else {
+                Setback::failed(format!("cannot start from {}: {error}", point.path))
             });
         }
     };
-    let state = State::of_manifest(
-        located.manifest.clone(),
-        point.path.clone(),
-        leader.connectors,
-    );
-    state
-        .restore_into(graph, point.allow_non_restored_state)
-        .map_err(|incompatible| {
-            let record = read(leader, name).0;
-            let operation = record.as_ref().and_then(|record| record.active_operation());
-            let is_start = operation.is_some_and(|operation| operation.kind() == Kind::Start);
-            let reasons = incompatible.explain(if is_start { "start" } else { "deploy" });
-            Setback::Final(
-                reasons.wrapped(|reasons| format!("cannot start from {}:\n{reasons}", point.path)),
-            )
-        })?;
-    Ok(Some(located.manifest))
+    // A running job commits its output before it stops, and the check is repeated then.
+    let record = read(leader, name).0;
+    if record.is_some_and(|record| record.state().job_active)
+        && weir_planning::state::is_latest(restore)
+    {
+        manifest.set_commit_status(v1::CommitStatus::Confirmed);
+    }
+    Ok(Some(Restored { point, manifest }))
 }
 
 fn restore_point(

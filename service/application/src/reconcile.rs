@@ -20,6 +20,7 @@ mod draft;
 mod export;
 mod launch;
 pub mod layout;
+mod ledger;
 mod metadata;
 mod ownership;
 mod profile;
@@ -90,6 +91,9 @@ pub fn step(record: &v1::ApplicationRecord, observation: &Observation<'_>) -> De
         return remainder::removal(record, pass.remainder());
     }
     pass.draft.keep_versions_increasing(observation.now_ms);
+    if pass.draft.state.queue.is_empty() {
+        pass.follow_uncommitted_output();
+    }
     pass.settle();
     pass.enforce_retention();
     pass.into_decision(record)
@@ -106,6 +110,7 @@ impl Pass<'_> {
         let latest = job.and_then(|job| record::latest_of_job(job, state.version));
         if latest.is_some() {
             state.replaced = None;
+            ledger::advance(state);
         }
         let (ending, error) = match job.map(|job| (job.state(), &job.error)) {
             Some((v1::JobState::Finished, _)) => (Ending::Finished, String::new()),
@@ -123,6 +128,7 @@ impl Pass<'_> {
         state.resume = latest.or(state.resume.take());
         state.started_from = None;
         state.job_active = false;
+        state.next_ledger = None;
         state.set_ending(ending);
         state.error = error;
         if ending == Ending::Failed {

@@ -13,6 +13,24 @@ CREATE TEMPORARY TABLE flood (n INT) WITH ('connector' = 'datagen',
 CREATE TEMPORARY TABLE totals (k BIGINT, total BIGINT) WITH ('connector' = 'print');
 INSERT INTO totals SELECT n % 2, ${value} FROM ${source} GROUP BY n % 2;`;
 
+test("compares the rows of an edit with those of the deployed version", async ({ page, weir }) => {
+  const input = join(weir.directory, "compared");
+  mkdirSync(input);
+  weir.write("compared/1.csv", "100\n200\n401\n");
+  await weir.deploy("compared", script(input, "SUM(n)"));
+  const editor = await Editor.open(page, "?application=compared");
+
+  await expect(editor.text).toContainText("SUM(n)");
+  await editor.write(script(input, "SUM(n) + n % 2"));
+  await editor.button("Deploy update").click();
+  await editor.button("Review").click();
+  await editor.button("Compare versions").click();
+  const comparison = page.getByRole("region", { name: "Comparison" });
+  await expect(comparison).toContainText("totals: 1 removed, 1 added, 1 unchanged");
+  await expect(comparison).toContainText('+ {"k": 1, "total": 402}');
+  expect((await weir.application("compared")).version.number).toBe("1");
+});
+
 test("offers a backfill, cancels it, and completes another", async ({ page, weir }) => {
   const input = join(weir.directory, "numbers");
   mkdirSync(input);

@@ -2,10 +2,11 @@
 
 use std::cmp::Reverse;
 
-use weir_application::reconcile::{self, RecordExt as _, Refusal, VersionExt as _};
+use weir_application::reconcile::{self, RecordExt as _, Refusal};
 use weir_common::ids::is_replay;
 use weir_common::problem::{Action, ErrorCode, Problem, Remedy};
 use weir_edits::backfill::{Backfill, Request};
+use weir_edits::ledger::History;
 use weir_proto::v1;
 
 use crate::context::{Cluster, Context};
@@ -36,11 +37,19 @@ pub(crate) fn check_request(request: &v1::DeployApplicationRequest, now_ms: i64)
         .restore
         .as_ref()
         .is_some_and(|restore| !is_latest(restore));
-    match options.from_ms {
-        _ if request.defer_checks => Err(invalid("cannot be combined with defer_checks")),
-        _ if chooses_state && !options.only_if_needed => Err(invalid(
+    if request.defer_checks {
+        return Err(invalid("cannot be combined with defer_checks"));
+    }
+    if chooses_state && !options.only_if_needed {
+        return Err(invalid(
             "rebuilds the state, so it cannot start from other state",
-        )),
+        ));
+    }
+    check_start(options, now_ms)
+}
+
+pub(crate) fn check_start(options: &v1::Backfill, now_ms: i64) -> Result<()> {
+    match options.from_ms {
         Some(_) if !options.allow_inexact => Err(invalid("from_ms requires allow_inexact")),
         Some(from_ms) if !(0..=now_ms).contains(&from_ms) => {
             Err(invalid("the start time must be between 1970 and now"))
@@ -53,6 +62,7 @@ pub(crate) async fn approve(
     context: Context<'_>,
     record: &v1::ApplicationRecord,
     graph: &v1::JobGraph,
+    history: &History,
     options: v1::Backfill,
     no_start: bool,
 ) -> Result<Approved> {
@@ -66,15 +76,8 @@ pub(crate) async fn approve(
     }
     let version = previous_version(record).map_err(Error::Rejected)?;
     let previous = context.load_plan(record, version).await?;
-    let mut earlier = Vec::new();
-    for other in &record.versions {
-        if other.number != version.number && other.is_planned() && record.was_deployed(other.number)
-        {
-            earlier.push(context.load_plan(record, other).await?);
-        }
-    }
     let backfill =
-        plan(context, record, (&previous, graph), &earlier, options).map_err(|problem| {
+        plan(context, record, (&previous, graph), history, options).map_err(|problem| {
             Error::Rejected(problem.wrapped(|reason| format!("nothing was changed: {reason}")))
         })?;
     Ok(Approved {
@@ -83,6 +86,16 @@ pub(crate) async fn approve(
         verdict: backfill.verdict(),
         warnings: backfill.warnings().collect(),
     })
+}
+
+/// A replay runs in the profile that has the state.
+pub(crate) fn check_profile(record: &v1::ApplicationRecord, profile: &str) -> Result<()> {
+    if record.state().profile == profile {
+        return Ok(());
+    }
+    Err(invalid(
+        "cannot be combined with a change of the profile; deploy one after the other",
+    ))
 }
 
 /// The version that has written the latest state, and with it the sinks.
@@ -119,7 +132,7 @@ pub fn plan<'a>(
     context: Context<'_>,
     record: &v1::ApplicationRecord,
     (previous, new): (&'a v1::JobGraph, &'a v1::JobGraph),
-    earlier: &'a [v1::JobGraph],
+    history: &'a History,
     options: v1::Backfill,
 ) -> std::result::Result<Backfill<'a>, Problem> {
     let state = record.state();
@@ -138,7 +151,7 @@ pub fn plan<'a>(
     Ok(Backfill::plan(Request {
         previous,
         new,
-        earlier,
+        history,
         options,
         contents: state.sink_contents(),
         was_interrupted: !state.job_active && is_interrupted,

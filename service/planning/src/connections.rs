@@ -1,8 +1,10 @@
 //! Checks the connections of a deployment's tables.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use weir_common::problem::ErrorCode;
+use weir_application::reconcile::RecordExt as _;
+use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_job::Job;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -10,12 +12,36 @@ use weir_proto::v1::operator::Kind;
 use crate::context::Candidate;
 use crate::error::{Error, Result};
 
-/// If `is_required`, any failure refuses the deployment.
+/// Which results refuse a deployment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Strictness {
+    ReportOnly,
+    NoFatalError,
+    AllPass,
+}
+
+/// The longest wait for the results. A deployment continues without them.
+const TIMEOUT: Duration = Duration::from_secs(30);
+const REQUIRED_TIMEOUT: Duration = Duration::from_secs(120);
+
+#[derive(Default)]
+pub struct Checked {
+    /// One for each SQL table.
+    pub connections: Vec<v1::TableConnection>,
+    pub identities: Vec<v1::TableData>,
+}
+
+/// The sinks of `replaced` are only identified.
 pub async fn check(
     candidate: Candidate<'_>,
     job: &Job,
-    is_required: bool,
-) -> Result<Vec<v1::TableConnection>> {
+    replaced: Option<&v1::JobGraph>,
+    strictness: Strictness,
+) -> Result<Checked> {
+    let (connectors, is_required) = (
+        candidate.context.connectors,
+        strictness == Strictness::AllPass,
+    );
     if is_required && job.kind().is_hosted() {
         return Err(Error::failed(
             ErrorCode::FailedPrecondition,
@@ -23,34 +49,91 @@ pub async fn check(
              deploy it without requiring connections",
         ));
     }
-    let mut tables = tables(job.graph());
-    tables.retain(|table| {
-        candidate
-            .context
-            .connectors
-            .can_check_connection(&table.connector)
+    let is_checked = |table: &v1::TableUse| connectors.can_check_connection(&table.connector);
+    let own = Vec::from_iter(tables(job.graph()).into_iter().filter(is_checked));
+    if own.is_empty() {
+        return Ok(Checked::default());
+    }
+    let known = candidate
+        .context
+        .record
+        .map_or(&[][..], |record| &record.state().identities[..]);
+    let former = replaced.into_iter().flat_map(tables).filter(|old| {
+        let is_kept = own.iter().any(|table| table.options == old.options);
+        old.is_sink
+            && is_checked(old)
+            && !is_kept
+            && !weir_edits::is_identified(old, known, connectors)
     });
-    if tables.is_empty() {
-        return Ok(Vec::new());
+    // Of two spellings that the ledger cannot tell apart, the later one counts.
+    let former = Vec::from_iter(former);
+    let all = [former.as_slice(), own.as_slice()].concat();
+    let timeout = if is_required {
+        REQUIRED_TIMEOUT
+    } else {
+        TIMEOUT
+    };
+    let checked = candidate
+        .inspector
+        .check_connections(all.clone(), timeout)
+        .await;
+    let results = checked.unwrap_or_else(|error| unchecked(&all, &error.to_string()));
+    let identities = all.iter().zip(&results);
+    let identities = identities
+        .flat_map(|(table, result)| weir_edits::identified_data(table, result, connectors));
+    let identities = Vec::from_iter(identities);
+    let results = Vec::from_iter(results.into_iter().skip(former.len()));
+    let judged = own.iter().zip(&results).map(|(table, result)| {
+        let mut others = own.iter().zip(&results);
+        let is_created = !table.is_sink
+            && others.any(|(other, theirs)| {
+                other.is_sink
+                    && !theirs.is_fatal
+                    // A file sink creates its directory, and a Kafka sink with a doubt its topic.
+                    && (other.connector == "filesystem" || !theirs.error.is_empty())
+                    && weir_edits::is_same_table(table, other, connectors)
+            });
+        v1::TableConnection {
+            is_fatal: result.is_fatal && !is_created && strictness != Strictness::ReportOnly,
+            identities: BTreeMap::new(),
+            ..result.clone()
+        }
+    });
+    Ok(Checked {
+        connections: per_table(judged.collect()),
+        identities,
+    })
+}
+
+pub fn enforce(connections: &[v1::TableConnection], strictness: Strictness) -> Result<()> {
+    let is_required = strictness == Strictness::AllPass;
+    let counted = connections
+        .iter()
+        .filter(|connection| is_required || connection.is_fatal);
+    let failures = failures(counted);
+    if failures.is_empty() {
+        return Ok(());
     }
-    let checked = candidate.inspector.check_connections(tables.clone()).await;
-    let connections =
-        per_table(checked.unwrap_or_else(|error| unchecked(tables, &error.to_string())));
-    let failures = failures(&connections);
-    if is_required && !failures.is_empty() {
-        let message = format!(
-            "the connection check failed, so nothing was changed:\n{}",
-            failures.join("\n")
-        );
-        return Err(Error::failed(ErrorCode::FailedPrecondition, message));
-    }
-    Ok(connections)
+    let remedy =
+        Action::SkipConnectionChecks.worded("run `weir app deploy --skip-connection-checks`");
+    let advice = if is_required {
+        String::new()
+    } else {
+        format!("; to deploy anyway, {remedy}")
+    };
+    let message = format!(
+        "the connection check failed, so nothing was changed{advice}\n  {}",
+        failures.join("\n  ")
+    );
+    Err(Error::Failed(
+        Problem::new(ErrorCode::FailedPrecondition, message).marking(remedy),
+    ))
 }
 
 /// One sentence for each table that has not passed.
-pub fn failures(connections: &[v1::TableConnection]) -> Vec<String> {
+pub fn failures<'a>(connections: impl IntoIterator<Item = &'a v1::TableConnection>) -> Vec<String> {
     connections
-        .iter()
+        .into_iter()
         .filter(|connection| !connection.error.is_empty())
         .map(|connection| format!("table '{}': {}", connection.table, connection.error))
         .collect()
@@ -96,17 +179,24 @@ fn tables(graph: &v1::JobGraph) -> Vec<v1::TableUse> {
     tables.collect()
 }
 
-fn unchecked(tables: Vec<v1::TableUse>, reason: &str) -> Vec<v1::TableConnection> {
-    let connections = tables.into_iter().map(|table| v1::TableConnection {
-        table: table.table,
+fn unchecked(tables: &[v1::TableUse], reason: &str) -> Vec<v1::TableConnection> {
+    let connections = tables.iter().map(|table| v1::TableConnection {
+        table: table.table.clone(),
         error: format!("not checked: {reason}"),
+        ..Default::default()
     });
     connections.collect()
 }
 
 /// A table that is used several times passes only if all of its uses do.
 fn per_table(mut connections: Vec<v1::TableConnection>) -> Vec<v1::TableConnection> {
-    connections.sort_by_key(|connection| (connection.table.clone(), connection.error.is_empty()));
+    connections.sort_by_key(|connection| {
+        (
+            connection.table.clone(),
+            !connection.is_fatal,
+            connection.error.is_empty(),
+        )
+    });
     connections.dedup_by(|later, first| later.table == first.table);
     connections
 }
@@ -149,6 +239,7 @@ mod tests {
         let uses = uses.map(|(table, error)| v1::TableConnection {
             table: table.to_owned(),
             error: error.to_owned(),
+            ..Default::default()
         });
         let connections = per_table(uses.to_vec());
         assert_eq!(connections.len(), 2);

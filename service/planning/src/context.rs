@@ -1,6 +1,7 @@
 //! What planning needs from the process that it runs in.
 
 use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -96,6 +97,12 @@ pub trait Cluster: Sync {
     /// Fails until a rolling upgrade has enabled backfills and the limits of authors.
     fn require_version_3(&self) -> Result<()>;
 
+    /// False until a rolling upgrade has enabled ledgers.
+    fn keeps_ledgers(&self) -> bool;
+
+    /// Fails if the job lacks memory, and no task manager that can be started would change that.
+    fn check_memory(&self, spec: &v1::ApplicationSpec, graph: &v1::JobGraph) -> Result<()>;
+
     /// Fails if the spec cannot get the task managers that it asks for.
     fn check_isolation(&self, spec: &v1::ApplicationSpec) -> Result<()>;
 
@@ -141,10 +148,14 @@ pub trait Inspector: Sync {
     /// The first job of a program whose files are among the uploads, and the directory with all files of that job.
     async fn run_main(&self, program: v1::Program) -> Result<(v1::JobGraph, String)>;
 
-    /// One result for each table.
+    /// Reads the samples of the comparison, and runs both of its graphs. The result has the fields that concern rows.
+    async fn compare(&self, tests: v1::PlannedTests) -> Result<v1::ApplicationDiff>;
+
+    /// One result for each table. `timeout` includes the start of a task manager.
     async fn check_connections(
         &self,
         tables: Vec<v1::TableUse>,
+        timeout: Duration,
     ) -> Result<Vec<v1::TableConnection>>;
 }
 

@@ -12,6 +12,7 @@ use weir_application::spec::SpecExt as _;
 use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
 
+use crate::connections::Strictness;
 use crate::context::Candidate;
 use crate::error::{Error, Result};
 use crate::files::Artifacts;
@@ -20,7 +21,7 @@ use crate::plan::{Start, plan};
 use crate::source::Source;
 use crate::state::{self, State, effects, is_latest, with_settings};
 use crate::version::{Planned, Previous};
-use crate::{backfill, connections, warnings};
+use crate::{backfill, connections, diff, warnings};
 pub use request::{check_preconditions, check_request, has_drifted, rescale_request};
 
 /// Who deploys.
@@ -88,6 +89,8 @@ struct Draft<'a> {
     /// The version whose job can keep running.
     same_plan_as: Option<u64>,
     backfill: Option<v1::Backfill>,
+    /// See [`Deploy::identities`].
+    identities: Option<Vec<v1::TableData>>,
     response: v1::DeployApplicationResponse,
 }
 
@@ -137,6 +140,7 @@ impl<'a> Draft<'a> {
             },
             same_plan_as: None,
             backfill: None,
+            identities: None,
             response: v1::DeployApplicationResponse::default(),
             request,
         })
@@ -157,9 +161,7 @@ impl<'a> Draft<'a> {
         if let StoredPlan::Outdated { warning } = &stored {
             self.response.warnings.push(warning.clone());
         }
-        // A restore or rescale is often urgent, and a connection check can wait for a task manager.
-        let checks_connections = self.request.require_connections
-            || (self.request.dry_run && !matches!(stored, StoredPlan::Kept(_)));
+        let keeps_plan = matches!(stored, StoredPlan::Kept(_));
         let mut planned = match stored {
             StoredPlan::Kept(planned) => *planned,
             _ => {
@@ -184,28 +186,98 @@ impl<'a> Draft<'a> {
             Change::None if self.request.always_new_version => Change::Policy,
             change => change,
         };
+        self.check_surroundings(&planned, previous.as_ref(), keeps_plan)
+            .await?;
+        let mut refusal = String::new();
         if let Some(state) = &mut state {
+            if let Some(identities) = &self.identities {
+                state.history.identities.clone_from(identities);
+            }
             state.may_drop &= self.change == Change::None;
-            self.check_edit(state, graph).await?;
+            match self.check_edit(state, graph).await {
+                // The rows of an edit that needs a backfill are of the most interest.
+                Err(Error::Rejected(problem)) if self.request.diff.is_some() => {
+                    refusal = problem.to_string()
+                }
+                checked => checked?,
+            }
+        }
+        if let Some(options) = self.request.diff {
+            let compared =
+                diff::compare(candidate, (source, &planned), previous.as_ref(), options).await?;
+            self.response.diff = Some(v1::ApplicationDiff {
+                refusal,
+                ..compared
+            });
         }
         self.describe_effects(graph, state.as_ref(), previous.as_ref())
             .await?;
-        if checks_connections {
-            let results =
-                connections::check(candidate, &planned.job, self.request.require_connections)
-                    .await?;
-            self.response
-                .warnings
-                .extend(connections::failures(&results));
-            self.response.warnings.extend(connections::skipped(graph));
-            self.response.connections = results;
-        }
         self.response.warnings.extend(warnings::other_writers(
             graph,
             &author.visible_jobs,
             context.connectors,
         ));
         self.set_plan(planned);
+        Ok(())
+    }
+
+    /// Refuses a job that cannot reach its tables or get its memory. A controller's application is created anyway, and retries.
+    async fn check_surroundings(
+        &mut self,
+        planned: &Planned,
+        previous: Option<&Previous<'_>>,
+        keeps_plan: bool,
+    ) -> Result<()> {
+        let (context, request) = (self.candidate.context, &self.request);
+        let is_active = context
+            .record
+            .is_some_and(|record| record.state().job_active);
+        let replaces_job = self.change == Change::Update || request.backfill.is_some();
+        let starts_job = if is_active {
+            replaces_job
+        } else {
+            !request.no_start
+        };
+        // A plan of an earlier release is kept only for a restore or rescale.
+        let is_enforced = starts_job && !keeps_plan && request.owner.is_empty();
+        if is_enforced {
+            context
+                .cluster
+                .check_memory(self.candidate.spec, planned.graph())?;
+        }
+        let strictness = if request.require_connections {
+            Strictness::AllPass
+        } else if request.skip_connection_checks || keeps_plan {
+            return Ok(());
+        } else if is_enforced {
+            Strictness::NoFatalError
+        } else if request.dry_run {
+            Strictness::ReportOnly
+        } else {
+            return Ok(());
+        };
+        // A backfill must know whether its sinks are those of the previous version.
+        let replaced = previous
+            .filter(|_| request.backfill.is_some())
+            .map(|previous| &previous.plan);
+        let checked =
+            connections::check(self.candidate, &planned.job, replaced, strictness).await?;
+        if !request.dry_run || request.require_connections {
+            connections::enforce(&checked.connections, strictness)?;
+        }
+        let warnings = &mut self.response.warnings;
+        warnings.extend(connections::failures(&checked.connections));
+        if request.dry_run || request.require_connections {
+            warnings.extend(connections::skipped(planned.graph()));
+        }
+        self.response.connections = checked.connections;
+        if context.cluster.keeps_ledgers() {
+            let known = context
+                .record
+                .map(|record| record.state().identities.clone());
+            let identities = self.identities.insert(known.unwrap_or_default());
+            weir_edits::ledger::remember(identities, &checked.identities);
+        }
         Ok(())
     }
 
@@ -238,12 +310,17 @@ impl<'a> Draft<'a> {
         if let Some((record, options)) =
             replayable.zip(requested.filter(|options| is_needed || !options.only_if_needed))
         {
-            if record.state().profile != self.candidate.profile() {
-                return Err(backfill::invalid(
-                    "cannot be combined with a change of the profile; deploy one after the other",
-                ));
-            }
-            match backfill::approve(context, record, graph, options, self.request.no_start).await {
+            backfill::check_profile(record, self.candidate.profile())?;
+            match backfill::approve(
+                context,
+                record,
+                graph,
+                &state.history,
+                options,
+                self.request.no_start,
+            )
+            .await
+            {
                 Ok(approved) => {
                     self.response.warnings.extend(approved.warnings);
                     self.response.verdict = Some(approved.verdict);
@@ -260,16 +337,11 @@ impl<'a> Draft<'a> {
             }
         }
         self.response.verdict = verdict.map_err(|reasons| {
-            let (origin, remedy) = (&state.origin, backfill::remedy());
-            let mut problem = reasons.explain("deploy").wrapped(|reasons| {
-                format!(
-                    "the new version cannot start from {origin}, so nothing was changed:\n{reasons}"
-                )
-            });
-            if replayable.is_some() && state.allows_backfill(graph) {
-                problem = problem.wrapped(|text| format!("{text}\nfor exact results, {remedy}"));
-            }
-            Error::Rejected(problem.marking(remedy))
+            let origin = &state.origin;
+            let headline =
+                format!("the new version cannot start from {origin}, so nothing was changed");
+            let can_replay = replayable.is_some() && state.allows_backfill(graph);
+            Error::Rejected(reasons.explain(&headline, "deploy", can_replay.then(backfill::remedy)))
         })?;
         Ok(())
     }
@@ -397,6 +469,7 @@ impl<'a> Draft<'a> {
                 always_new_version: request.always_new_version,
                 tags: request.tags,
                 backfill: self.backfill,
+                identities: self.identities,
             },
             artifacts: is_new.then_some(self.artifacts),
         }

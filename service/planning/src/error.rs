@@ -71,6 +71,12 @@ impl Error {
     }
 }
 
+impl From<weir_dataflow::Error> for Error {
+    fn from(error: weir_dataflow::Error) -> Self {
+        Self::failed(ErrorCode::Internal, format!("a plan is malformed: {error}"))
+    }
+}
+
 impl From<InvalidJob> for Error {
     fn from(error: InvalidJob) -> Self {
         Self::failed(ErrorCode::Invalid, error.to_string())

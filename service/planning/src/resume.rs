@@ -35,10 +35,8 @@ pub async fn start(
     if !defer_checks && let Some(state) = State::find(context, &restore).await? {
         check(&graph, &state, &restore).map_err(|reasons| {
             let (number, origin) = (version.number, &state.origin);
-            let explained = reasons.explain("start");
-            Error::Rejected(explained.wrapped(|reasons| {
-                format!("version {number} cannot start from {origin}:\n{reasons}")
-            }))
+            let headline = format!("version {number} cannot start from {origin}");
+            Error::Rejected(reasons.explain(&headline, "start", None))
         })?;
     }
     Ok(restore)

@@ -1,11 +1,13 @@
 //! The state that a job starts from, and whether a plan can take it over.
 
 mod find;
+mod incompatible;
 
 use weir_application::reconcile::Refusal;
-use weir_common::problem::{Action, ErrorCode, Problem};
+use weir_common::problem::{ErrorCode, Problem};
 use weir_common::settings::IGNORE_UNCLAIMED_STATE;
 use weir_connectors_api::ConnectorRegistry;
+use weir_edits::ledger::{Assessment, Hazard, History, Operation, Start};
 use weir_edits::{Edit, Fate, Verdict};
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind as OperatorKind;
@@ -15,10 +17,16 @@ use weir_sql::guarantee::exactly_once_sinks;
 use weir_sql::java::stay_hosted;
 
 use crate::error::{Error, Result};
+pub(crate) use find::is_latest_point;
+pub use incompatible::Incompatible;
 
 pub struct State {
     content: Content,
     connectors: ConnectorRegistry,
+    /// Of the application that starts from it.
+    pub(crate) history: History,
+    /// It is that application's newest state, and so matches its output.
+    pub(crate) is_latest: bool,
     /// Such as "snapshot 'monday'".
     pub origin: String,
     /// An earlier request has allowed the current version to drop parts of it.
@@ -33,10 +41,6 @@ enum Content {
     },
 }
 
-/// Why a plan cannot start from a state: one line per operator.
-#[derive(Debug)]
-pub struct Incompatible(pub(crate) Problem);
-
 /// Checks a plan against a state, without touching the running job. Returns the verdict for a SQL job.
 pub fn check(
     graph: &v1::JobGraph,
@@ -44,17 +48,7 @@ pub fn check(
     restore: &v1::Restore,
 ) -> std::result::Result<Option<v1::EditVerdict>, Incompatible> {
     let may_drop = state.may_drop || restore.allow_non_restored_state;
-    let mut verdict = state.judge(&mut graph.clone(), may_drop)?.verdict;
-    if let Some(verdict) = verdict
-        .as_mut()
-        .filter(|_| restore.kind() == Kind::Snapshot)
-    {
-        verdict.set_kind(v1::edit_verdict::Kind::FromNowOn);
-        let separator = if verdict.summary.is_empty() { "" } else { "; " };
-        verdict.summary +=
-            &format!("{separator}the sinks keep any rows that were written after the snapshot");
-    }
-    Ok(verdict)
+    Ok(state.judge(&mut graph.clone(), may_drop)?.verdict)
 }
 
 impl State {
@@ -66,13 +60,24 @@ impl State {
         Self {
             content: Content::Weir(Box::new(manifest)),
             connectors,
+            history: History::empty(connectors),
+            is_latest: false,
             origin,
             may_drop: false,
         }
     }
 
+    #[must_use]
+    pub(crate) fn with_history(self, history: History, is_latest: bool) -> Self {
+        Self {
+            history,
+            is_latest,
+            ..self
+        }
+    }
+
     /// The state that a savepoint of the job would have. Every operator that can have state
-    /// counts as having some, because it may get some before the job stops.
+    /// counts as having some, because it may get some before the job stops. That commits its output.
     pub(crate) fn of_job(
         graph: &v1::JobGraph,
         version: u64,
@@ -100,6 +105,7 @@ impl State {
                 .collect(),
             operators: operators.filter(has_state).map(placeholder_state).collect(),
             descriptions,
+            commit_status: v1::CommitStatus::Confirmed.into(),
             ..Default::default()
         };
         Ok(Self::of_manifest(
@@ -110,13 +116,14 @@ impl State {
     }
 
     /// Like [`check`], and adapts the graph of the job that is about to restore the state.
-    pub fn restore_into(
+    pub(crate) fn restore_into(
         &self,
         graph: &mut v1::JobGraph,
         may_drop: bool,
-    ) -> std::result::Result<(), Incompatible> {
-        self.judge(graph, may_drop)?.record_in(graph);
-        Ok(())
+    ) -> std::result::Result<Edit, Incompatible> {
+        let edit = self.judge(graph, may_drop)?;
+        edit.record_in(graph);
+        Ok(edit)
     }
 
     fn judge(
@@ -129,20 +136,56 @@ impl State {
             if weir_job::JobKind::of(graph) == weir_job::JobKind::Hosted {
                 return Ok(Edit::default());
             }
-            return Err(Incompatible(Problem::new(
+            return Err(Incompatible::of_state(Problem::new(
                 ErrorCode::IncompatibleState,
                 ManifestError::Flink.to_string(),
             )));
         };
         weir_edits::adopt(graph, manifest);
-        weir_edits::judge(graph, manifest.clone(), may_drop, self.connectors).map_err(|problem| {
+        let judged = weir_edits::judge(graph, manifest.clone(), may_drop, self.connectors);
+        let mut edit = judged.map_err(|problem| {
             let needs_hosting = self.is_hosted() && graph.hosted.is_none();
-            Incompatible(if needs_hosting {
+            Incompatible::of_state(if needs_hosting {
                 problem.with_remedy(stay_hosted())
             } else {
                 problem
             })
-        })
+        })?;
+        let assessment = self
+            .assess(graph)
+            .map_err(|error| Incompatible::of_state(error.into()))?;
+        let refused = Vec::from_iter(
+            assessment
+                .hazards
+                .iter()
+                .filter(|hazard| hazard.needs_consent()),
+        );
+        if !may_drop && !refused.is_empty() {
+            return Err(Incompatible::of_hazards(&refused));
+        }
+        assessment.resume(graph);
+        if let Some(verdict) = &mut edit.verdict {
+            // A backfill starts from the latest state.
+            verdict.excludes_backfill |= !self.is_latest;
+        }
+        edit.limit(assessment.hazards.iter().map(Hazard::to_string));
+        Ok(edit)
+    }
+
+    fn assess(&self, graph: &v1::JobGraph) -> Result<Assessment> {
+        Ok(self.history.assess(Operation::Start(Start {
+            graph,
+            state: self.manifest(),
+            is_latest: self.is_latest,
+        }))?)
+    }
+
+    /// What becomes of each operator's state, and of the positions in the ledger.
+    fn fates(&self, graph: &v1::JobGraph, manifest: &v1::Manifest) -> Result<Vec<Fate>> {
+        let mut resumed = graph.clone();
+        self.assess(graph)?.resume(&mut resumed);
+        weir_edits::fates(&resumed, manifest, self.connectors)
+            .map_err(|reason| Error::failed(ErrorCode::Internal, reason))
     }
 
     /// `None` for a savepoint of Flink.
@@ -203,7 +246,7 @@ impl State {
         };
         let fates = self
             .manifest()
-            .and_then(|manifest| weir_edits::fates(graph, manifest, self.connectors).ok());
+            .and_then(|manifest| self.fates(graph, manifest).ok());
         let empty = fates
             .into_iter()
             .flatten()
@@ -240,49 +283,15 @@ fn placeholder_state(operator: &v1::Operator) -> v1::OperatorSnapshot {
     }
 }
 
-impl Incompatible {
-    /// An indented line for each operator, then the remedy that `weir app COMMAND` offers.
-    pub fn explain(self, command: &str) -> Problem {
-        let (purpose, action, flag) = if self.0.offers(Action::DropState) {
-            (
-                "to drop this state",
-                Action::DropState,
-                "--allow-non-restored-state",
-            )
-        } else {
-            (
-                "to start without any state",
-                Action::SkipState,
-                "--no-state",
-            )
-        };
-        let remedy = action.worded(format!("run `weir app {command} {flag}`"));
-        let reasons = self.reasons();
-        let problem = reasons.wrapped(|reasons| format!("{reasons}\n{purpose}, {remedy}"));
-        problem.marking(remedy)
-    }
-
-    /// An indented line for each operator, with remedies for an application file.
-    pub fn reasons(self) -> Problem {
-        let problem = self.0.reworded(|remedy| match remedy.action {
-            Action::DropState => Some(String::new()),
-            Action::AllowChange => {
-                Some(format!("add `{}: true` under `settings:`", remedy.subject))
-            }
-            _ => None,
-        });
-        problem.wrapped(|reasons| format!("  {}", reasons.replace('\n', "\n  ")))
-    }
-}
-
 /// What becomes of each operator's state.
 pub(crate) fn effects(
     graph: &v1::JobGraph,
     state: Option<&State>,
     connectors: ConnectorRegistry,
 ) -> Result<Vec<v1::StateEffect>> {
-    let empty = v1::Manifest::default();
-    let Some(manifest) = state.map_or(Some(&empty), State::manifest) else {
+    let empty = State::of_manifest(v1::Manifest::default(), String::new(), connectors);
+    let state = state.unwrap_or(&empty);
+    let Some(manifest) = state.manifest() else {
         let effect = graph.hosted.as_ref().map(|_| v1::StateEffect {
             operator: "all operators".to_owned(),
             action: "migrate".to_owned(),
@@ -301,9 +310,11 @@ pub(crate) fn effects(
         .to_owned(),
         reason: fate.reason,
     };
-    let fates = weir_edits::fates(graph, manifest, connectors)
-        .map_err(|reason| Error::failed(ErrorCode::Internal, reason))?;
-    Ok(fates.into_iter().map(effect).collect())
+    Ok(state
+        .fates(graph, manifest)?
+        .into_iter()
+        .map(effect)
+        .collect())
 }
 
 /// Adds what the plan's own settings allow.

@@ -9,6 +9,7 @@ use weir_application::reconcile::RecordExt as _;
 use weir_common::config::S3Config;
 use weir_job::artifacts::sha256;
 use weir_proto::v1;
+use weir_snapshot::locate::manifest_with_status;
 use weir_snapshot::{SnapshotError, Store};
 
 /// Shorter than the time for which clients wait for a deployment.
@@ -23,7 +24,7 @@ pub trait Storage: Sync {
     /// `None` if the file does not exist.
     async fn size(&self, directory: &str, name: &str) -> Result<Option<u64>>;
 
-    /// Of the checkpoint or savepoint at a path.
+    /// Of the checkpoint or savepoint at a path, with the status of its commit.
     async fn manifest(&self, path: &str) -> Result<v1::Manifest>;
 }
 
@@ -40,14 +41,13 @@ impl Storage for S3Config {
     }
 
     async fn manifest(&self, path: &str) -> Result<v1::Manifest> {
-        let located =
-            tokio::time::timeout(MANIFEST_TIMEOUT, weir_snapshot::locate(path, self)).await;
+        let read = tokio::time::timeout(MANIFEST_TIMEOUT, manifest_with_status(path, self)).await;
         let timed_out = |_| SnapshotError::Timeout {
             action: "read",
             url: path.to_owned(),
             seconds: MANIFEST_TIMEOUT.as_secs(),
         };
-        Ok(located.map_err(timed_out)??.manifest)
+        read.map_err(timed_out)?
     }
 }
 

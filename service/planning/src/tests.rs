@@ -1,7 +1,11 @@
 //! Requests against a service in memory.
 
 mod changes;
+mod checks;
+mod diff;
+mod ledger;
 mod local;
+mod model;
 mod programs;
 mod refusals;
 mod resume;

@@ -56,6 +56,7 @@ pub fn status(response: &v1::GetApplicationResponse) -> Value {
     json["job"] = response.job.as_ref().map(crate::job::status).into();
     json["latest_snapshot"] = response.latest_snapshot.as_ref().map(snapshot).into();
     json["autoscaling"] = response.autoscaling.clone().into();
+    json["uncommitted_tables"] = response.uncommitted_tables.clone().into();
     json["now_ms"] = response.now_ms.into();
     json
 }
@@ -138,9 +139,8 @@ pub fn standalone_snapshot(listed: &v1::StandaloneSnapshot) -> Value {
 pub fn deployment(name: &str, response: &v1::DeployApplicationResponse, dry_run: bool) -> Value {
     let connection = |connection: &v1::TableConnection| {
         let error = (!connection.error.is_empty()).then_some(&connection.error);
-        json!({ "table": connection.table, "error": error })
+        json!({ "table": connection.table, "error": error, "fatal": connection.is_fatal })
     };
-    let effect = |effect: &v1::StateEffect| json!({ "operator": effect.operator, "action": effect.action, "reason": effect.reason });
     json!({
         "name": name,
         "operation": response.operation.as_ref().map(operation),
@@ -152,6 +152,47 @@ pub fn deployment(name: &str, response: &v1::DeployApplicationResponse, dry_run:
         "warnings": response.warnings,
         "backfill": response.backfill.as_ref().map(|plan| json!({ "sinks": plan.sinks })),
     })
+}
+
+/// Without the fields of the verdict.
+pub fn rollback(name: &str, response: &v1::RollbackApplicationResponse, dry_run: bool) -> Value {
+    let planned = response.operation.as_ref();
+    json!({
+        "name": name,
+        "operation": planned.filter(|_| !dry_run).map(operation),
+        "version": planned.map(|operation| operation.to_version),
+        "dry_run": dry_run,
+        "effects": response.effects.iter().map(effect).collect::<Value>(),
+        "warnings": response.warnings,
+        "backfill": response.backfill.as_ref().map(|plan| json!({ "sinks": plan.sinks })),
+    })
+}
+
+pub fn diff(diff: &v1::ApplicationDiff) -> Value {
+    let text = |text: &String| (!text.is_empty()).then(|| text.clone());
+    let sink = |sink: &v1::SinkDiff| {
+        json!({
+            "table": sink.table,
+            "unchanged": sink.unchanged,
+            "removed": sink.removed,
+            "added": sink.added,
+            // They stay text, because a row can be cut, and a DECIMAL would be rounded.
+            "removed_rows": sink.removed_rows,
+            "added_rows": sink.added_rows,
+        })
+    };
+    json!({
+        "from_version": Some(diff.from_version).filter(|number| *number != 0),
+        "code": diff.code,
+        "refusal": text(&diff.refusal),
+        "not_compared": text(&diff.not_compared),
+        "sample": diff.sample,
+        "sinks": diff.sinks.iter().map(sink).collect::<Value>(),
+    })
+}
+
+fn effect(effect: &v1::StateEffect) -> Value {
+    json!({ "operator": effect.operator, "action": effect.action, "reason": effect.reason })
 }
 
 pub fn log_line(line: &v1::LogLine) -> Value {

@@ -53,7 +53,7 @@ pub(crate) fn difference(table: &SinkTable, expected: &Rows) -> Result<Option<St
 }
 
 /// Each of `others` cancels one equal row.
-fn without<'a>(rows: &'a [Row], others: &[Row]) -> Vec<&'a Row> {
+pub(crate) fn without<'a>(rows: &'a [Row], others: &[Row]) -> Vec<&'a Row> {
     let mut counts: HashMap<Row, usize> = HashMap::new();
     for row in others {
         *counts.entry(comparable(row)).or_default() += 1;

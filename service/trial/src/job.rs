@@ -26,6 +26,7 @@ use stage::{Input, Stage, Work};
 
 /// One of the sources that read a table.
 pub(crate) struct Scan {
+    pub uid: String,
     pub table: String,
     pub schema: SchemaRef,
     pub feed: Feed,
@@ -136,7 +137,7 @@ impl Job {
                 Box::new(SinkOperator::new(sink.clone(), Box::new(capture))?)
             }
             Some(Kind::LookupJoin(join)) => {
-                let table = Arc::new(Lookup::new(join)?);
+                let table = Arc::new(Lookup::new(&spec.uid, join)?);
                 self.lookups.push(Arc::clone(&table));
                 Box::new(LookupJoinOperator::new(join.clone(), table)?)
             }
@@ -166,6 +167,7 @@ impl Job {
             feed.push(SourceEvent::EndOfData);
         } else {
             self.scans.push(Scan {
+                uid: context.info.uid.to_string(),
                 table: spec.table.clone(),
                 schema,
                 feed: feed.clone(),

@@ -5,6 +5,7 @@
 
 mod case;
 mod columns;
+mod compare;
 mod diff;
 mod error;
 mod file;
@@ -18,6 +19,7 @@ mod sources;
 mod tree;
 
 pub use case::Trial;
+pub use compare::{Version, compare, results};
 pub use error::TrialError;
 pub use file::{Case, TestFile};
 pub use names::check_names;

@@ -84,6 +84,8 @@ impl SinkWriter for Capture {
 }
 
 pub(crate) struct Lookup {
+    /// Of its join.
+    pub uid: String,
     pub table: String,
     pub schema: SchemaRef,
     key: Vec<usize>,
@@ -96,10 +98,11 @@ struct Indexed {
 }
 
 impl Lookup {
-    pub fn new(join: &v1::LookupJoin) -> Result<Self> {
+    pub fn new(uid: &str, join: &v1::LookupJoin) -> Result<Self> {
         let source = join.table.clone().unwrap_or_default();
         let schema = decode_schema(&source.read_schema)?;
         Ok(Self {
+            uid: uid.to_owned(),
             table: source.table,
             key: join
                 .table_keys

@@ -81,9 +81,11 @@ impl SinkTable {
 
     /// For [`Style::Json`].
     pub fn json_rows(&self) -> impl Iterator<Item = String> {
-        self.content
-            .rows()
-            .map(move |row| format!("{{{}}}", json_members(&self.schema, row)))
+        self.content.rows().map(move |row| self.json_row(row))
+    }
+
+    pub(crate) fn json_row(&self, row: &Row) -> String {
+        format!("{{{}}}", json_members(&self.schema, row))
     }
 }
 

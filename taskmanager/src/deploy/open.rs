@@ -13,8 +13,8 @@ use weir_common::config::S3Config;
 use weir_common::ids::{AttemptId, JobId, SubtaskId};
 use weir_common::key_group::{KeyGroupRange, hash_key};
 use weir_connectors_api::{
-    CheckContext, ConnectorRegistry, JobManagers, LookupContext, SinkContext, SourceContext,
-    latency,
+    CheckContext, Connection, ConnectorRegistry, JobManagers, LookupContext, SinkContext,
+    SourceContext, latency,
 };
 use weir_dataflow::row_problems::RowProblems;
 use weir_dataflow::schema::decode_schema;
@@ -50,7 +50,7 @@ pub trait Connectors: Send + Sync {
     }
 
     /// See [`ConnectorRegistry::check_connection`].
-    fn check_connection(&self, context: &CheckContext) -> Result<()> {
+    fn check_connection(&self, context: &CheckContext) -> Result<Connection> {
         ConnectorRegistry::EMPTY.check_connection(context)
     }
 
@@ -75,7 +75,7 @@ pub trait Connectors: Send + Sync {
 }
 
 impl Connectors for ConnectorRegistry {
-    fn check_connection(&self, context: &CheckContext) -> Result<()> {
+    fn check_connection(&self, context: &CheckContext) -> Result<Connection> {
         ConnectorRegistry::check_connection(*self, context)
     }
 

@@ -13,6 +13,7 @@ use tonic::Status;
 use weir_common::config::Config;
 use weir_common::ids::JobId;
 use weir_common::limits::CONTROL_MESSAGE_BYTES;
+use weir_common::secrets::redact;
 use weir_common::worker_settings::WorkerSettings;
 use weir_flink::LogProgress;
 use weir_proto::v1;
@@ -26,6 +27,7 @@ use super::{DIRECTORY_PREFIX, Hosting};
 use crate::java::{Inspection, Request};
 use crate::node::Node;
 use crate::python::PythonOptions;
+use crate::sampling::SampleError;
 use crate::user_code::Grant;
 
 const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -88,6 +90,9 @@ pub async fn plan(
             }
             (None, Some(sources), ..) => {
                 response.python = Some(inspect(node, config, &log_id, sources).await?)
+            }
+            (None, None, Some(tests), _) if tests.comparison.is_some() => {
+                response.compared = Some(compare(node, config, &log_id, tests).await?)
             }
             (None, None, Some(tests), _) => {
                 response.tested = Some(run_tests(node, config, &log_id, &tests).await?)
@@ -229,12 +234,36 @@ async fn grant(node: &Node, log_id: &JobId) -> Option<Grant> {
     Some(node.account.as_ref()?.grant_planner(log_id.as_str()).await)
 }
 
-async fn run_tests(
+/// This process reads the tables, because a worker has no secrets.
+async fn compare(
+    node: &Arc<Node>,
+    config: &Config,
+    log_id: &JobId,
+    mut tests: v1::PlannedTests,
+) -> Result<v1::ApplicationDiff, Status> {
+    let graph = tests.graph.get_or_insert_default();
+    let sampled =
+        crate::sampling::fill(node, graph, tests.comparison.get_or_insert_default()).await;
+    let sample = match sampled {
+        Ok(sample) => sample,
+        Err(error) => {
+            return Ok(v1::ApplicationDiff {
+                not_compared: redact(&error.to_string()).into_owned(),
+                has_failed: matches!(error, SampleError::Undecodable { .. }),
+                ..Default::default()
+            });
+        }
+    };
+    let compared: v1::ApplicationDiff = run_tests(node, config, log_id, &tests).await?;
+    Ok(v1::ApplicationDiff { sample, ..compared })
+}
+
+async fn run_tests<Results: prost::Message + Default>(
     node: &Arc<Node>,
     config: &Config,
     log_id: &JobId,
     tests: &v1::PlannedTests,
-) -> Result<v1::TestScriptResponse, Status> {
+) -> Result<Results, Status> {
     let directory = Directory::create(node).map_err(cannot_run)?;
     let output = directory.path().join(OUTPUT);
     let assignment = TestAssignment {
@@ -253,7 +282,7 @@ async fn run_tests(
         ))
     })??;
     let bytes = read(&output.join("results.pb"), CONTROL_MESSAGE_BYTES).await;
-    let results = v1::TestScriptResponse::decode(&bytes.map_err(cannot_run)?[..]);
+    let results = Results::decode(&bytes.map_err(cannot_run)?[..]);
     results.map_err(|error| refusal(log_id, &format!("invalid test results: {error}")))
 }
 

@@ -151,7 +151,7 @@ fn a_rolling_upgrade_loses_and_repeats_no_row() {
     assert!(!cluster.logs_contain("cluster version raised"));
     replace_job_manager(&mut cluster, 2, None, &job);
     eventually("the cluster version rises", WAIT, || {
-        (cluster_version(&cluster) == 3).then_some(())
+        (cluster_version(&cluster) == 4).then_some(())
     })
     .unwrap();
 
@@ -205,7 +205,7 @@ fn a_released_job_manager_cannot_enter_an_upgraded_cluster() {
         start_job_manager(&mut cluster, index, None);
     }
     eventually("the cluster version rises", WAIT, || {
-        (cluster_version(&cluster) == 3).then_some(())
+        (cluster_version(&cluster) == 4).then_some(())
     })
     .unwrap();
 

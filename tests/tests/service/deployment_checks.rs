@@ -1,6 +1,6 @@
 //! Connection checks, and warnings about jobs that write to the same destination.
 
-use serde_json::json;
+use serde_json::{Value, json};
 use weir_tests::aws::access;
 use weir_tests::aws::scripted::{Reply, Scripted};
 use weir_tests::cluster::free_port;
@@ -27,7 +27,15 @@ fn files(service: &Service, name: &str) -> String {
 /// The warnings of a dry run of the application `copy`.
 fn dry_run(service: &Service, source: &str, sink: &str) -> String {
     service.write("copy.sql", copy(source, sink));
-    service.app_json(&["deploy", "copy.sql", "--dry-run"])["warnings"].to_string()
+    let said = service.app(&["deploy", "copy.sql", "--dry-run", "--format", "json"]);
+    let response: Value = serde_json::from_str(said.out.lines().next().unwrap()).unwrap();
+    let is_fatal = response["connections"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .any(|connection| connection["fatal"] == true);
+    assert_eq!(said.code, Some(i32::from(is_fatal)), "{said:?}");
+    response["warnings"].to_string()
 }
 
 #[track_caller]
@@ -36,7 +44,7 @@ fn assert_has(text: &str, part: &str) {
 }
 
 #[test]
-fn a_failed_connection_is_a_warning_unless_it_is_required() {
+fn a_dry_run_names_each_failed_connection() {
     let service = Service::start().unwrap();
     let (input, output) = (files(&service, "in.csv"), files(&service, "out"));
     assert_has(&dry_run(&service, &input, &output), "no such file");
@@ -59,6 +67,60 @@ fn a_failed_connection_is_a_warning_unless_it_is_required() {
     let deployed = service.app_json(&required);
     assert_eq!(deployed["connections"].as_array().unwrap().len(), 2);
     assert!(!service.path("out").exists());
+}
+
+#[test]
+fn a_deployment_that_cannot_work_fails_and_changes_nothing() {
+    let database = services::Service::postgres("checks").unwrap();
+    database.psql("CREATE TABLE t (n INT)").unwrap();
+    let service = Service::with_conf(&[("taskmanager.memory_limit_bytes", "4gb")]).unwrap();
+    let table = format!(
+        "'connector' = 'jdbc', 'url' = 'jdbc:postgresql://{}/postgres', 'table-name' = 't', 'username' = 'weir', 'password' = 'weirtest'",
+        database.address()
+    );
+    let input = files(&service, "in") + ", 'source.monitor-interval' = '1 s'";
+    let (good, bad) = (
+        copy(&input, &table),
+        copy(&input, &table.replace("weirtest", "wrong")),
+    );
+    service.deploy("copy", &bad, "").refuses(&[
+        "--skip-connection-checks",
+        "table 'replica'",
+        "password",
+    ]);
+    assert!(service.app_json_lines(&["list"]).is_empty());
+
+    // The missing directory may fill later.
+    service.deploy("copy", &good, "").fine();
+    let job = service.status("copy")["job_id"].clone();
+    service
+        .deploy("copy", &bad, "")
+        .refuses(&["nothing was changed", "password"]);
+    service
+        .deploy(
+            "copy",
+            &format!("SET 'execution.memory-per-slot' = '4000 gb'; {good}"),
+            "",
+        )
+        .refuses(&["can never fit"]);
+    service
+        .app(&["deploy", "copy.yaml", "--dry-run"])
+        .refuses(&["can never fit"]);
+    let status = service.status("copy");
+    assert_eq!(
+        (&status["job_id"], &status["job"]["state"]),
+        (&job, &json!("RUNNING"))
+    );
+
+    service.write("other.sql", bad);
+    service
+        .app(&[
+            "deploy",
+            "other.sql",
+            "--skip-connection-checks",
+            "--no-wait",
+        ])
+        .fine();
 }
 
 #[test]

@@ -31,7 +31,14 @@ fn discard() -> String {
 fn deploy_without_waiting(service: &Service, name: &str, sql: &str, flags: &[&str]) {
     let file = format!("{name}.sql");
     service.write(&file, sql);
-    let deploy = ["deploy", &file, "--name", name, "--no-wait"];
+    let deploy = [
+        "deploy",
+        &file,
+        "--name",
+        name,
+        "--no-wait",
+        "--skip-connection-checks",
+    ];
     service.app(&[&deploy, flags].concat()).fine();
 }
 

@@ -23,4 +23,5 @@ mod repair;
 mod secrets;
 mod serve;
 mod standalone;
+mod updates;
 mod versions;

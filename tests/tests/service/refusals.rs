@@ -272,6 +272,7 @@ fn a_password_in_the_properties_does_not_reach_a_viewer() {
         "--name",
         "db",
         "--no-wait",
+        "--skip-connection-checks",
         "--property",
         &property,
     ];

@@ -13,8 +13,8 @@ use std::time::Duration;
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_connectors_api::columns::{check_metadata, partition_place};
 use weir_connectors_api::{
-    Accepts, CacheKind, CheckContext, LookupContext, LookupOptions, OptionReader, SinkContext,
-    SinkDescription,
+    Accepts, CacheKind, CheckContext, Connection, LookupContext, LookupOptions, OptionReader,
+    SinkContext, SinkDescription,
 };
 use weir_connectors_support::aws::AwsOptions;
 use weir_dataflow::schema::decode_schema;
@@ -99,7 +99,10 @@ pub(crate) fn describe_sink(
     }))
 }
 
-pub(crate) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+pub(crate) fn check_connection(
+    reader: OptionReader<'_>,
+    context: &CheckContext,
+) -> Result<Connection> {
     let options = Options::read(reader)?;
     if !context.table.is_sink {
         return context.wait(lookup::check_table(&options.table, &options.aws));

@@ -8,7 +8,7 @@ use aws_sdk_firehose::types::{DeliveryStreamStatus, DeliveryStreamType, Record};
 use aws_smithy_types::Blob;
 use bytes::Bytes;
 use weir_connectors_api::columns::check_metadata;
-use weir_connectors_api::{CheckContext, OptionReader, SinkContext, SinkDescription};
+use weir_connectors_api::{CheckContext, Connection, OptionReader, SinkContext, SinkDescription};
 use weir_connectors_formats::{EncodedRecords, Encoder, Format};
 use weir_connectors_support::aws::{AwsOptions, Class, Failure, ask_if_allowed};
 use weir_dataflow::{Batch, Error, Result, SinkWriter};
@@ -71,7 +71,10 @@ pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<Sink
     Ok(SinkDescription::new(options.format.accepts()))
 }
 
-pub(crate) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+pub(crate) fn check_connection(
+    reader: OptionReader<'_>,
+    context: &CheckContext,
+) -> Result<Connection> {
     let options = Options::read(reader)?;
     let timeout = options.requests.request_timeout();
     context.wait(DeliveryStream::connect(

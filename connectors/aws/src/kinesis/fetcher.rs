@@ -288,6 +288,9 @@ impl Work {
         if replay.may_have_expired(&slices, None) {
             replay.check_retention(&slices, self.retentions.of(kinesis, stream).await)?;
         }
+        if !slices.is_empty() {
+            replay.check_first_record(kinesis, stream).await?;
+        }
         Ok(slices)
     }
 

@@ -9,6 +9,7 @@ mod consumer;
 mod expiry;
 mod fetch_size;
 mod fetcher;
+mod first_record;
 pub(crate) mod flink_start;
 mod frontier;
 mod hash_range;
@@ -27,7 +28,9 @@ use std::sync::Arc;
 
 use arrow::datatypes::Schema;
 use weir_connectors_api::skipped_records::{check_offset, invalid_split, is_number};
-use weir_connectors_api::{CheckContext, OptionReader, SourceContext, SourceDescription};
+use weir_connectors_api::{
+    CheckContext, Connection, OptionReader, SourceContext, SourceDescription,
+};
 use weir_connectors_formats::{Format, Layout};
 use weir_dataflow::types::LogicalType;
 use weir_dataflow::{Result, SourceReader};
@@ -35,6 +38,7 @@ use weir_proto::v1;
 
 use options::SourceOptions;
 pub(crate) use sink::{describe as describe_sink, open as open_sink};
+pub(crate) use state::items_of;
 
 /// Metadata columns of a record.
 fn metadata() -> Vec<(String, LogicalType)> {
@@ -65,7 +69,10 @@ pub(crate) fn describe_source(
     })
 }
 
-pub(crate) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+pub(crate) fn check_connection(
+    reader: OptionReader<'_>,
+    context: &CheckContext,
+) -> Result<Connection> {
     if context.table.is_sink {
         return sink::check_connection(reader, context);
     }
@@ -94,7 +101,14 @@ pub(crate) fn check_skipped_record(
             "a shard ID, such as 'shardId-000000000000'",
         ));
     }
-    check_offset::<String>(&position.offset, "the record's sequence number")
+    let expected =
+        "the record's sequence number, and after a colon its index in an aggregated record";
+    match position.offset.split_once(':') {
+        Some((number, index)) => {
+            check_offset::<String>(number, expected).and(check_offset::<usize>(index, expected))
+        }
+        None => check_offset::<String>(&position.offset, expected),
+    }
 }
 
 pub(crate) fn open_source(

@@ -15,7 +15,26 @@ pub(super) struct UserRecord {
     /// Empty: it was written without.
     pub(super) partition_key: String,
     pub(super) sequence_number: Arc<str>,
+    /// Its index in an aggregated record.
+    pub(super) subsequence_number: Option<usize>,
     pub(super) arrival_ms: i64,
+}
+
+impl UserRecord {
+    /// As `weir app skip-record` takes it.
+    pub(super) fn offset(&self) -> String {
+        match self.subsequence_number {
+            Some(index) => format!("{}:{index}", self.sequence_number),
+            None => self.sequence_number.to_string(),
+        }
+    }
+
+    /// A sequence number alone stands for all parts of an aggregated record.
+    pub(super) fn is_at(&self, offset: &str) -> bool {
+        let (sequence_number, index) = offset.split_once(':').unzip();
+        *self.sequence_number == *sequence_number.unwrap_or(offset)
+            && index.is_none_or(|index| index.parse().ok() == self.subsequence_number)
+    }
 }
 
 /// Lets the records of a subtask through.
@@ -82,7 +101,7 @@ impl Filter {
             let partition_key = record.partition_key.unwrap_or_default();
             let data = Bytes::from(record.data.into_inner());
             if let Some(parts) = aggregated::parts(&data) {
-                for part in parts {
+                for (index, part) in parts.into_iter().enumerate() {
                     let key = part.explicit_hash_key;
                     let key = key.unwrap_or_else(|| hash_key(&part.partition_key));
                     // After a split the producer writes those again that are in the wrong shard now.
@@ -93,6 +112,7 @@ impl Filter {
                             data: part.data,
                             partition_key: part.partition_key,
                             sequence_number: Arc::clone(&sequence_number),
+                            subsequence_number: Some(index),
                             arrival_ms,
                         });
                     }
@@ -109,6 +129,7 @@ impl Filter {
                     data,
                     partition_key,
                     sequence_number,
+                    subsequence_number: None,
                     arrival_ms,
                 });
             }

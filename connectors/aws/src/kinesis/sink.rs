@@ -12,7 +12,7 @@ use aws_smithy_types::Blob;
 use bytes::Bytes;
 use serde_json::json;
 use weir_connectors_api::columns::{check_metadata, partition_place};
-use weir_connectors_api::{CheckContext, OptionReader, SinkContext, SinkDescription};
+use weir_connectors_api::{CheckContext, Connection, OptionReader, SinkContext, SinkDescription};
 use weir_connectors_formats::{EncodedRecords, Encoder, Format};
 use weir_connectors_support::aws::{AwsOptions, Failure, ask_if_allowed};
 use weir_dataflow::{Batch, Error, OperatorInfo, Result, SinkWriter};
@@ -133,7 +133,10 @@ pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<Sink
     Ok(SinkDescription::new(options.format.accepts()))
 }
 
-pub(super) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+pub(super) fn check_connection(
+    reader: OptionReader<'_>,
+    context: &CheckContext,
+) -> Result<Connection> {
     let options = SinkOptions::read(&reader)?;
     let timeout = options.requests.request_timeout();
     context.wait(Destined::connect(options.stream, options.aws, timeout))

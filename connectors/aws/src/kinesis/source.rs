@@ -22,6 +22,7 @@ use weir_proto::v1;
 
 use super::expiry::Progress;
 use super::fetcher::{Fetcher, Unread};
+use super::first_record::FirstRecord;
 use super::frontier::{Frontier, Position, Shard, Slice, restored};
 use super::lag::ShardLag;
 use super::options::{SourceOptions, Stream};
@@ -60,6 +61,8 @@ pub(super) struct KinesisSource {
     fetcher: Fetcher,
     /// For each stream.
     frontiers: Vec<Frontier>,
+    /// For each stream.
+    first_records: Vec<Option<FirstRecord>>,
     /// For each stream. Empty in an ordinary job.
     replays: Vec<Replay>,
     /// For each stream: the slices that have left its frontier, because they are at the limit of the replay.
@@ -130,6 +133,11 @@ impl KinesisSource {
             layout,
             decoder,
             streams: options.streams.clone(),
+            first_records: state::first_records(
+                &spec.connector,
+                &options.streams,
+                &context.restored,
+            )?,
             at_limit: vec![Vec::new(); options.streams.len()],
             fetcher: Fetcher::start(options, &format, unread, replays.clone(), resolver, context),
             replays,
@@ -167,7 +175,12 @@ impl KinesisSource {
                 is_behind,
             } => {
                 self.established.confirm();
-                let (_, id) = self.split(number)?;
+                let (stream, id) = self.split(number)?;
+                if let Some((first, record)) =
+                    self.first_records.get_mut(stream).zip(records.first())
+                {
+                    FirstRecord::note(first, &id, record);
+                }
                 let rows = self.decode(&id, &records)?;
                 self.remainder = Some(Remainder {
                     number,
@@ -292,27 +305,26 @@ impl KinesisSource {
             return Ok(None);
         }
         let payloads: Vec<&[u8]> = records.iter().map(|record| &*record.data).collect();
-        let sequence_number = |index: usize| {
+        let offset = |index: usize| {
             records
                 .get(index)
-                .map_or("?", |record| &*record.sequence_number)
+                .map_or_else(|| "?".to_owned(), UserRecord::offset)
         };
-        let position = |index: usize| {
-            format!(
-                "shard '{shard}', sequence number {}",
-                sequence_number(index)
-            )
-        };
+        let position = |index: usize| format!("shard '{shard}', sequence number {}", offset(index));
         let listed = self.skipped_records.find::<String>(
             records.len(),
-            |split| split == shard,
-            |index, skipped| sequence_number(index) == skipped.as_str(),
+            |skipped| skipped.split == shard,
+            |index, skipped| {
+                records
+                    .get(index)
+                    .is_some_and(|record| record.is_at(skipped))
+            },
         );
         let decoded = self
             .skipping
             .decode(self.decoder.as_mut(), &payloads, &listed);
         let decoded = decoded.map_err(|error| {
-            let offset = sequence_number(error.record);
+            let offset = &offset(error.record);
             let error = self
                 .skipping
                 .with_remedies(error, &self.table, shard, offset);
@@ -470,7 +482,7 @@ impl SourceReader for KinesisSource {
     fn snapshot(&mut self, _: u64) -> Result<Vec<Bytes>> {
         let mut frontiers = self.frontiers.clone();
         extend(&mut frontiers, self.at_limit.clone());
-        state::encode(&self.streams, &frontiers)
+        state::encode(&self.streams, &frontiers, &self.first_records)
     }
 
     fn start_positions(&mut self) -> Option<Deferred<Vec<Bytes>>> {
@@ -478,10 +490,10 @@ impl SourceReader for KinesisSource {
             return None;
         }
         let (streams, mut frontiers) = (self.streams.clone(), self.frontiers.clone());
-        let positions = self.start_positions.clone();
+        let (positions, first_records) = (self.start_positions.clone(), self.first_records.clone());
         Some(Box::new(move || {
             extend(&mut frontiers, positions.wait().unwrap_or_default());
-            state::encode(&streams, &frontiers)
+            state::encode(&streams, &frontiers, &first_records)
         }))
     }
 

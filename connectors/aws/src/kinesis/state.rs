@@ -1,10 +1,13 @@
 //! The items of a Kinesis source's snapshot, and which stream each belongs to.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use weir_connectors_support::split_state;
 use weir_dataflow::{Error, Result};
 
+use super::first_record::FirstRecord;
 use super::frontier::{Frontier, Slice};
 use super::options::Stream;
 
@@ -14,23 +17,61 @@ struct State {
     /// [`Stream::id`]. Older snapshots have only the name, which is not unique across accounts.
     #[serde(default)]
     stream_id: Option<String>,
+    /// Of the stream. Only the first item of each subtask has it, and older snapshots have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    first_record: Option<FirstRecord>,
     #[serde(flatten)]
     slice: Slice,
 }
 
-/// `frontiers` has one entry per stream.
-pub(super) fn encode(streams: &[Stream], frontiers: &[Frontier]) -> Result<Vec<Bytes>> {
-    let states = streams
-        .iter()
-        .zip(frontiers)
-        .flat_map(|(stream, frontier)| {
-            frontier.slices.iter().map(|slice| State {
+/// `frontiers` has one entry per stream, and so has `first_records` unless it is empty.
+pub(super) fn encode(
+    streams: &[Stream],
+    frontiers: &[Frontier],
+    first_records: &[Option<FirstRecord>],
+) -> Result<Vec<Bytes>> {
+    let mut items = Vec::new();
+    for (index, (stream, frontier)) in streams.iter().zip(frontiers).enumerate() {
+        let mut first_record = first_records.get(index).cloned().flatten();
+        for slice in &frontier.slices {
+            items.push(split_state::encode(&State {
                 stream: stream.name.clone(),
                 stream_id: Some(stream.id().to_owned()),
+                first_record: first_record.take(),
                 slice: slice.clone(),
-            })
-        });
-    states.map(|state| split_state::encode(&state)).collect()
+            })?);
+        }
+    }
+    Ok(items)
+}
+
+/// The oldest record that any subtask has read, for each stream.
+pub(super) fn first_records(
+    connector: &str,
+    streams: &[Stream],
+    items: &[Bytes],
+) -> Result<Vec<Option<FirstRecord>>> {
+    let mut oldest = vec![None; streams.len()];
+    for item in items {
+        let state: State = split_state::decode(connector, item)?;
+        if let Some(own) = owner(&state, streams)?.and_then(|index| oldest.get_mut(index)) {
+            *own = own.take().into_iter().chain(state.first_record).min();
+        }
+    }
+    Ok(oldest)
+}
+
+/// The items of the streams with this name. `None` if there are several, in different accounts or regions.
+pub(crate) fn items_of(stream: &str, items: &[Bytes]) -> Option<Vec<Bytes>> {
+    let (mut own, mut ids) = (Vec::new(), BTreeSet::new());
+    for item in items {
+        let state: State = split_state::decode("kinesis", item).ok()?;
+        if state.stream == stream {
+            ids.insert(state.stream_id);
+            own.push(item.clone());
+        }
+    }
+    (ids.len() <= 1).then_some(own)
 }
 
 /// The restored slices of all subtasks, for each stream.
@@ -118,7 +159,7 @@ mod tests {
         let frontiers = ["100", "10"].map(|number| Frontier {
             slices: vec![slice(number)],
         });
-        encode(streams, &frontiers).unwrap()
+        encode(streams, &frontiers, &[]).unwrap()
     }
 
     #[test]

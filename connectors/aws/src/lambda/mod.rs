@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use weir_connectors_api::columns::check_metadata;
-use weir_connectors_api::{CheckContext, OptionReader, SinkContext, SinkDescription};
+use weir_connectors_api::{CheckContext, Connection, OptionReader, SinkContext, SinkDescription};
 use weir_connectors_formats::Format;
 use weir_connectors_support::aws::AwsOptions;
 use weir_dataflow::{Error, Result, SinkWriter};
@@ -122,7 +122,10 @@ pub(crate) fn describe(reader: OptionReader<'_>, schema: &Schema) -> Result<Sink
     Ok(SinkDescription::new(options.format.accepts()))
 }
 
-pub(crate) fn check_connection(reader: OptionReader<'_>, context: &CheckContext) -> Result<()> {
+pub(crate) fn check_connection(
+    reader: OptionReader<'_>,
+    context: &CheckContext,
+) -> Result<Connection> {
     let options = Options::read(reader)?;
     let timeout = options.requests.request_timeout();
     context.wait(Function::connect(options.invocation, options.aws, timeout))

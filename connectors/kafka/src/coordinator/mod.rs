@@ -1,9 +1,9 @@
 //! Requests to transaction coordinators that librdkafka cannot make: listing and describing
 //! transactions, and committing or aborting one whose producer is gone.
 
-mod compaction;
 mod connection;
 mod request;
+mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

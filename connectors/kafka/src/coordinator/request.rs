@@ -28,7 +28,8 @@ requests! {
     FindCoordinator 3: FindCoordinatorRequest => FindCoordinatorResponse;
     InitProducerId 4: InitProducerIdRequest => InitProducerIdResponse;
     ListTransactions 0: ListTransactionsRequest => ListTransactionsResponse;
-    Metadata 9: MetadataRequest => MetadataResponse;
+    // From version 10 on, it has the IDs of topics.
+    Metadata 12: MetadataRequest => MetadataResponse;
     SaslAuthenticate 1: SaslAuthenticateRequest => SaslAuthenticateResponse;
     SaslHandshake 1: SaslHandshakeRequest => SaslHandshakeResponse;
 }

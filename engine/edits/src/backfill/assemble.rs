@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use arrow::datatypes::{Field, Schema};
-use weir_common::ids::REPLAY_NAME_SUFFIX;
+use weir_common::ids::{PREVIOUS_VERSION_SUFFIX, REPLAY_NAME_SUFFIX};
 use weir_dataflow::schema::encode_schema;
 use weir_proto::v1;
 use weir_proto::v1::operator::Kind;
@@ -21,6 +21,8 @@ use crate::backfill::sinks::{Route, Writer, widens};
 use crate::fit::REPLAY_UID_PREFIX;
 
 const REPLAY_GRAPH_VERSION: u32 = 3;
+/// Earlier task managers would take [`Mode::Additions`] for [`Mode::Discard`].
+const LETTERS_GRAPH_VERSION: u32 = 4;
 /// Bounds the work that a failure repeats.
 const CHECKPOINT_INTERVAL_MS: u64 = 30_000;
 /// The final checkpoint waits until the sinks have taken the whole difference.
@@ -42,15 +44,17 @@ pub fn graph(
     replay: v1::Replay,
 ) -> Result<v1::JobGraph> {
     let mut builder = Builder::default();
-    let new = builder.add(
-        request.new,
-        &request
-            .new
-            .vertices
+    let (letters, others): (Vec<_>, Vec<_>) = routes
+        .iter()
+        .partition(|route| route.mode == Mode::Additions);
+    // The vertex of the letters has to follow those of both versions.
+    let mut own = Vertices::from_iter(request.new.vertices.iter().map(|vertex| vertex.id));
+    own.retain(|id| {
+        letters
             .iter()
-            .map(|vertex| vertex.id)
-            .collect(),
-    );
+            .all(|route| route.writer.node.vertex.id != *id)
+    });
+    let new = builder.add(request.new, &own);
     let replayed = Plan::new(request.previous, request.connectors)?
         .upstream(routes.iter().flat_map(Route::replayed_vertices));
     let previous = builder.add(request.previous, &replayed);
@@ -61,10 +65,21 @@ pub fn graph(
         .flat_map(|vertex| &mut vertex.chain)
     {
         operator.uid = previous_uid(&operator.uid);
-        operator.name.push_str(" (previous version)");
+        operator.name.push_str(PREVIOUS_VERSION_SUFFIX);
     }
-    for route in routes {
+    for route in &others {
         builder.add_gate(route, (&previous, &new), replay.is_last);
+    }
+    let has_letters = !letters.is_empty();
+    for route in letters {
+        // The rows of other vertices reach no sink, and the previous version has written their letters.
+        let written = others.iter().filter(|route| route.mode != Mode::Discard);
+        let feeds_result = |id: &u32| written.clone().any(|route| route.is_fed_by(*id));
+        let fed = new.iter().filter(|(id, _)| feeds_result(id));
+        let inputs = fed
+            .map(|(_, id)| (0, *id))
+            .chain(previous.values().map(|id| (1, *id)));
+        builder.add_letter_gate(route, inputs, replay.is_last);
     }
     for vertex in &mut builder.vertices {
         vertex.name =
@@ -91,7 +106,11 @@ pub fn graph(
         format_version: plan
             .format_version
             .max(request.previous.format_version)
-            .max(REPLAY_GRAPH_VERSION),
+            .max(if has_letters {
+                LETTERS_GRAPH_VERSION
+            } else {
+                REPLAY_GRAPH_VERSION
+            }),
         name: format!("{}{REPLAY_NAME_SUFFIX}", plan.name),
         vertices: builder.vertices,
         edges: builder.edges,
@@ -185,35 +204,37 @@ impl Builder {
         id
     }
 
+    /// `inputs` are the vertices that send letters, each after its input of the gate.
+    fn add_letter_gate(
+        &mut self,
+        route: &Route<'_>,
+        inputs: impl Iterator<Item = (u32, u32)>,
+        opens: bool,
+    ) {
+        let target_vertex = self.add_vertex(v1::Vertex {
+            chain: gate_and_sink(route, opens),
+            ..route.writer.node.vertex.clone()
+        });
+        for (target_input, source_vertex) in inputs {
+            self.add_edge(v1::Edge {
+                source_vertex,
+                target_vertex,
+                target_input,
+                partitioning: v1::Partitioning::Global.into(),
+                schema: gate_schema(&route.writer),
+                append_only: true,
+                dead_letters: true,
+                ..Default::default()
+            });
+        }
+    }
+
     fn add_gate(&mut self, route: &Route<'_>, (previous, new): (&Ids, &Ids), opens: bool) {
         let writer = &route.writer;
-        let fields = writer
-            .input
-            .fields()
-            .iter()
-            .map(|field| Field::clone(field).with_nullable(true));
-        let schema = encode_schema(&Schema::new(fields.collect::<Vec<_>>()));
-        let operator = |uid: String, name: &str, kind: Kind| v1::Operator {
-            uid: format!("{REPLAY_UID_PREFIX}{uid}"),
-            name: name.to_owned(),
-            output_schema: schema.clone(),
-            kind: Some(kind),
-            ..Default::default()
-        };
-        let gate = v1::SinkGate {
-            mode: route.mode.into(),
-            key_columns: key_columns(route),
-            skips_unchanged: route.skips_unchanged,
-            opens,
-        };
-        let chain = vec![
-            operator(
-                format!("gate-{}", writer.node.operator.uid),
-                "SinkGate",
-                Kind::SinkGate(gate),
-            ),
-            sink(writer),
-        ];
+        let schema = gate_schema(writer);
+        let operator =
+            |uid: String, name: &str, kind: Kind| replay_operator(&uid, name, kind, &schema);
+        let chain = gate_and_sink(route, opens);
         if route.mode == Mode::Discard {
             self.replace_sink(writer, new, chain);
             return;
@@ -269,6 +290,37 @@ impl Builder {
     }
 }
 
+fn gate_schema(writer: &Writer<'_>) -> Vec<u8> {
+    let fields = writer.input.fields().iter();
+    let fields = fields.map(|field| Field::clone(field).with_nullable(true));
+    encode_schema(&Schema::new(fields.collect::<Vec<_>>()))
+}
+
+fn replay_operator(uid: &str, name: &str, kind: Kind, schema: &[u8]) -> v1::Operator {
+    v1::Operator {
+        uid: format!("{REPLAY_UID_PREFIX}{uid}"),
+        name: name.to_owned(),
+        output_schema: schema.to_vec(),
+        kind: Some(kind),
+        ..Default::default()
+    }
+}
+
+fn gate_and_sink(route: &Route<'_>, opens: bool) -> Vec<v1::Operator> {
+    let writer = &route.writer;
+    let gate = Kind::SinkGate(v1::SinkGate {
+        mode: route.mode.into(),
+        key_columns: key_columns(route),
+        skips_unchanged: route.skips_unchanged,
+        opens,
+    });
+    let uid = format!("gate-{}", writer.node.operator.uid);
+    vec![
+        replay_operator(&uid, "SinkGate", gate, &gate_schema(writer)),
+        sink(writer),
+    ]
+}
+
 /// The sink checks all its NOT NULL columns, because it also gets rows of other INSERTs.
 fn sink(writer: &Writer<'_>) -> v1::Operator {
     let mut spec = writer.node.spec.clone();
@@ -286,6 +338,7 @@ fn sink(writer: &Writer<'_>) -> v1::Operator {
 
 fn key_columns(route: &Route<'_>) -> Vec<u32> {
     match route.writer.node.spec.primary_key.as_slice() {
+        _ if route.mode == Mode::Additions => route.letter_key(),
         _ if !route.compares() => Vec::new(),
         [] => (0..route.writer.schema.fields().len() as u32).collect(),
         key => key.to_vec(),

@@ -6,10 +6,10 @@ use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::operator::Kind;
 
 use crate::backfill::Findings;
-use crate::backfill::checkpoint::Checkpoint;
 use crate::backfill::exactness::follows_watermark;
 use crate::backfill::plan::{Plan, Source};
 use crate::backfill::sinks::Route;
+use crate::checkpoint::Checkpoint;
 
 /// Without sources, the watermark follows from the replayed rows.
 #[derive(Default)]

@@ -44,6 +44,22 @@ pub fn obstacles(operator: &v1::Operator) -> Vec<String> {
     found
 }
 
+/// One clause for each reason why two runs of the operator differ, even with the same input and tables.
+pub fn uses_of_clock(operator: &v1::Operator) -> Vec<String> {
+    let Some(kind) = &operator.kind else {
+        return Vec::new();
+    };
+    // A lookup join needs the attribute, but does not use its value.
+    let functions = volatile_functions(kind)
+        .into_iter()
+        .filter(|function| *function != "PROCTIME");
+    let functions =
+        functions.map(|function| format!("{function}() returns other values in each run"));
+    let timed =
+        uses_processing_time(kind).then(|| format!("'{}' uses processing time", operator.name));
+    functions.chain(timed).collect()
+}
+
 fn uses_processing_time(kind: &Kind) -> bool {
     match kind {
         Kind::WindowAssign(v1::WindowAssign { window, .. })

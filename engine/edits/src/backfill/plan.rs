@@ -139,6 +139,11 @@ impl<'a> Plan<'a> {
             .filter(move |edge| edge.target_vertex == vertex.id)
     }
 
+    /// Whether the vertex writes the dead-letter table.
+    pub fn takes_dead_letters(self, vertex: &'a v1::Vertex) -> bool {
+        self.inputs(vertex).any(|edge| edge.dead_letters)
+    }
+
     /// Whether an operator emits updates or deletions, or a sink gets them.
     pub fn is_updating<T>(self, node: Node<'a, T>) -> bool {
         let properties = weir_job::properties::of_chain(self.graph, node.vertex);

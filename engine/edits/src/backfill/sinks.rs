@@ -8,13 +8,13 @@ use weir_dataflow::schema::decode_schema;
 use weir_proto::v1::sink_gate::Mode;
 use weir_proto::v1::{self, SinkContents};
 
-use crate::backfill::checkpoint::Checkpoint;
 use crate::backfill::error::{BackfillError, Result};
 use crate::backfill::exactness::{
     follows_watermark, holds_rows, ignores_order, selects_by_order, sums_floats, windows,
 };
 use crate::backfill::plan::{Node, Plan, Vertices};
 use crate::backfill::{Findings, Request};
+use crate::checkpoint::Checkpoint;
 use crate::location::Table;
 use crate::parameters::is_text_format;
 
@@ -68,7 +68,7 @@ impl<'a> Writer<'a> {
                 upstream,
                 is_timed,
                 is_transactional: description.transactional,
-                location: Table::of_sink(sink, request.connectors),
+                location: request.history.sink_table(sink),
                 is_keyed: description.accepts == Accepts::Upsert && !sink.primary_key.is_empty(),
                 is_updating: description.accepts != Accepts::InsertOnly && plan.is_updating(node),
             })
@@ -202,6 +202,12 @@ pub fn routes<'a>(
         route.check_table()?;
         route.judge(request, (previous, new), findings);
     }
+    if routes.iter().any(|route| route.mode != Mode::Discard) {
+        let is_letters = |route: &&mut Route<'a>| new.takes_dead_letters(route.writer.node.vertex);
+        for route in routes.iter_mut().filter(is_letters) {
+            route.add_letters(request, findings);
+        }
+    }
     Ok(routes)
 }
 
@@ -250,6 +256,7 @@ impl Route<'_> {
     pub fn sentence(&self) -> String {
         let rows = match self.mode {
             Mode::Discard => "only the rows that follow the switch",
+            Mode::Additions => "the dead letters that only the new version produces",
             _ if self.previous.is_empty() => {
                 "the whole result, in addition to any rows that it has"
             }
@@ -274,6 +281,33 @@ impl Route<'_> {
             self.writer.node.operator.uid.clone(),
             checkpoint.pending_output(sinks)?,
         ))
+    }
+
+    /// The columns that tell one dead letter from another. Operators have other names in a replay.
+    pub fn letter_key(&self) -> Vec<u32> {
+        let columns = (0..).zip(self.writer.schema.fields());
+        let key = columns.filter(|(_, field)| field.name() != "source");
+        key.map(|(index, _)| index).collect()
+    }
+
+    /// A row that the replay leaves out of a result must not vanish without a letter.
+    fn add_letters(&mut self, request: &Request<'_>, findings: &mut Findings) {
+        if !self.appends_to_previous() {
+            return;
+        }
+        let table = &self.writer.node.spec.table;
+        if self.letter_key().is_empty() {
+            findings.limitations.insert(format!(
+                "table '{table}' gets no dead letters for the replayed rows, because it has only the column 'source'"
+            ));
+            return;
+        }
+        if request.contents != SinkContents::Complete {
+            findings.warnings.insert(format!(
+                "table '{table}' gets no dead letter for a row on which the previous query fails too, even if that query never ran on it"
+            ));
+        }
+        self.mode = Mode::Additions;
     }
 
     fn check_table(&self) -> Result<()> {
@@ -312,18 +346,6 @@ impl Route<'_> {
     ) {
         let table = &self.writer.node.spec.table;
         if self.previous.is_empty() {
-            let location = &self.writer.location;
-            let plans = request
-                .earlier
-                .iter()
-                .filter_map(|graph| Plan::new(graph, request.connectors).ok());
-            let mut sinks = plans.flat_map(Plan::sinks);
-            if self.mode != Mode::Discard
-                && sinks
-                    .any(|sink| Table::of_sink(sink.spec, request.connectors).overlaps(location))
-            {
-                findings.inexact.insert(format!("table '{table}' keeps the rows that an earlier version has written, unless you empty it first"));
-            }
             return;
         }
         let upstream = previous.upstream(self.previous.iter().map(|old| old.node.vertex.id));
@@ -332,7 +354,7 @@ impl Route<'_> {
             if !windows(new, &self.writer.upstream)
                 .all(|window| windows(previous, &upstream).any(|old| old == window))
             {
-                findings.warnings.insert(format!("the windows of table '{table}' change, and it receives only those that end after the switch; rows near the switch can be in no window or in two, so use a new table if every row must count once"));
+                findings.inexact.insert(format!("the windows of table '{table}' change, so rows near the switch can be in no window or in two (a new table avoids this)"));
             }
             let holds_now = holds_rows(new, &self.writer.upstream);
             if self
@@ -372,8 +394,8 @@ impl Route<'_> {
                 "the previous result in table '{table}' can depend on the order of arrival; a row that only an earlier order has produced, such as one of several that tie, is not deleted"
             ));
         }
-        let is_same_writer =
-            matches!(self.previous.as_slice(), [old] if old.writes_like(&self.writer));
+        let is_same_writer = matches!(self.previous.as_slice(), [old]
+            if old.writes_like(&self.writer) && !request.history.may_lack_rows(old.node.spec));
         self.skips_unchanged =
             is_complete && !is_ordered && is_same_writer && !request.options.allow_inexact;
     }

@@ -8,13 +8,13 @@ use weir_dataflow::schema::decode_schema;
 use weir_proto::v1;
 use weir_proto::v1::source_replay::Start;
 
-use crate::backfill::checkpoint::Checkpoint;
 use crate::backfill::clock::Clock;
 use crate::backfill::error::{BackfillError, Result};
 use crate::backfill::exactness::needs_history;
 use crate::backfill::plan::{Plan, Source, Vertices, previous_uid};
 use crate::backfill::sinks::Route;
 use crate::backfill::{Findings, Request};
+use crate::checkpoint::Checkpoint;
 
 /// A source of the replay.
 pub struct Reading<'a> {
@@ -153,7 +153,7 @@ impl<'a> Reading<'a> {
                 .any(|route| route.is_timed() || route.appends_to_previous())
         {
             findings.inexact.insert(format!(
-                "table '{}' reads {added} only after the switch (to replay it, declare it as another table and use UNION ALL)",
+                "table '{}' reads {added} only after the switch (to replay it into a keyed or new table, declare it as another table and use UNION ALL)",
                 source.spec.table
             ));
         }

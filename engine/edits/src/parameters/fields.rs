@@ -58,7 +58,7 @@ const FIELDS: &[(&str, Impact, &str)] = &[
     ("ExpressionNode.Call", INTERNAL, "type nullable"),
     ("Source", NAME, "table connector"),
     ("Source", COMPARED, "options read_schema projection filter watermark table_schema primary_key python_steps jar"),
-    ("Source", INTERNAL, "skipped_records"),
+    ("Source", INTERNAL, "skipped_records resumed_positions"),
     ("WatermarkSpec", COMPARED, "time_column expr"),
     ("WatermarkSpec", WATERMARK, "eager_interval_ms max_future_ms"),
     ("WatermarkSpec", Operational, "idle_timeout_ms alignment"),

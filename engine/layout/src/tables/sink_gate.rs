@@ -24,7 +24,7 @@ pub fn sink_gate(spec: &v1::SinkGate, inputs: &[SchemaRef]) -> Result<Declaratio
         tables: match mode {
             Mode::Discard => GateTable::Nothing,
             Mode::Append => GateTable::Rows(Batches::new("rows", ROWS, schema, &[])?),
-            Mode::Upsert | Mode::Changelog => {
+            Mode::Upsert | Mode::Changelog | Mode::Additions => {
                 GateTable::Results(Rows::new(Shape::Value, schema, keys)?)
             }
         },

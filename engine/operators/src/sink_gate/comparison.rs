@@ -15,7 +15,7 @@ pub struct Comparison {
     entries: ValueTable<Entry>,
     codec: RowCodec,
     schema: SchemaRef,
-    is_upsert: bool,
+    mode: Mode,
     skips_unchanged: bool,
     keys: BatchKeys,
     encoded: EncodedKeys,
@@ -31,7 +31,7 @@ impl Comparison {
             entries: ValueTable::new(rows.table, context),
             codec: RowCodec::new(rows)?,
             schema: context.output_schema.clone(),
-            is_upsert: spec.mode() == Mode::Upsert,
+            mode: spec.mode(),
             skips_unchanged: spec.skips_unchanged,
             keys: BatchKeys::default(),
             encoded: EncodedKeys::default(),
@@ -48,7 +48,7 @@ impl Comparison {
         self.keys.encode(self.codec.key(), batch.data())?;
         self.entries.resolve(&mut self.keys, state)?;
         self.codec.encode(batch.data(), &mut self.encoded)?;
-        let apply = if self.is_upsert {
+        let apply = if self.mode == Mode::Upsert {
             Entry::upsert
         } else {
             Entry::count
@@ -70,10 +70,12 @@ impl Comparison {
             .filter(|(_, entry)| entry.remains() != self.is_deleting)
         {
             let with_key = |change| (key.as_slice(), change);
-            if self.is_upsert {
-                changes.extend(entry.upsert_change(self.skips_unchanged).map(with_key));
-            } else {
-                changes.extend(entry.changelog_changes().map(with_key));
+            match self.mode {
+                Mode::Upsert => {
+                    changes.extend(entry.upsert_change(self.skips_unchanged).map(with_key))
+                }
+                Mode::Additions => changes.extend(entry.additions().map(with_key)),
+                _ => changes.extend(entry.changelog_changes().map(with_key)),
             }
         }
         self.emit(&changes, context.out)?;

@@ -94,6 +94,20 @@ impl Entry {
         })
     }
 
+    /// The rows by which the new version has more than the previous one, whatever their other columns are.
+    pub fn additions(&self) -> impl Iterator<Item = Change<'_>> {
+        let mut known: i64 = self.rows.iter().map(|counted| counted.previous).sum();
+        self.rows.iter().filter_map(move |counted| {
+            let matched = counted.new.min(known);
+            known -= matched;
+            (counted.new > matched).then(|| Change {
+                kind: RowKind::Insert,
+                row: &counted.row,
+                times: (counted.new - matched).unsigned_abs(),
+            })
+        })
+    }
+
     /// Deletions come first. A retraction of a row that a version never had does not count.
     pub fn changelog_changes(&self) -> impl Iterator<Item = Change<'_>> {
         let of_kind = move |kind: RowKind| {

@@ -25,6 +25,7 @@ pub(super) fn advice(lowering: &Lowering, sinks: &[SinkPlan]) -> Vec<String> {
     let findings = sinks.iter().flat_map(determinism::findings);
     let findings = findings.filter(determinism::Finding::deserves_warning);
     found.extend(findings.map(|finding| finding.advice));
+    found.extend(sinks.iter().filter_map(|sink| sink.warning.clone()));
     let mut said = std::collections::HashSet::new();
     found.retain(|advice| said.insert(advice.clone()));
     found

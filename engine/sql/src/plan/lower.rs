@@ -365,6 +365,7 @@ impl Lowering {
             table_schema: encode_schema(&stored),
             python_steps,
             skipped_records: Vec::new(),
+            resumed_positions: None,
             jar: None,
             projection,
             filter: scan

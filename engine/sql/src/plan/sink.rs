@@ -41,6 +41,8 @@ pub(super) struct SinkPlan {
     pub materialized: bool,
     /// Set if the connector runs in the JVM.
     pub jar: Option<Jar>,
+    /// See [`crossed_columns`].
+    pub warning: Option<String>,
 }
 
 impl SinkPlan {
@@ -82,6 +84,7 @@ pub(super) fn plan(
     let table = iceberg::with_catalog_options(catalog, &path, table.with_options(&insert.options));
     let table = table.map_err(at_target)?;
     let columns = written_columns(&table);
+    let warning = crossed_columns(&table, insert, &query, &columns);
     let rel = align(
         &table,
         insert,
@@ -102,7 +105,37 @@ pub(super) fn plan(
         .then(|| class_path.sink(&table, &path, has_updates));
     jar.transpose()
         .and_then(|jar| target(&table, rel, key, jar))
+        .map(|plan| SinkPlan { warning, ..plan })
         .map_err(at_target)
+}
+
+/// A warning if a selected column has the name of another column of the sink than the one that it fills.
+fn crossed_columns(
+    table: &Table,
+    insert: &Insert,
+    query: &Rel,
+    columns: &[(Column, Option<String>)],
+) -> Option<String> {
+    let fixed = fixed_partition(table, insert, columns).ok()?;
+    let targets = target_positions(table, insert, columns, &fixed).ok()?;
+    let crossed = query
+        .columns
+        .iter()
+        .zip(targets)
+        .filter_map(|(selected, target)| {
+            let (given, filled) = (&selected.name, &columns.get(target)?.0.name);
+            let is_crossed =
+                given != filled && columns.iter().any(|(column, _)| column.name == *given);
+            is_crossed.then(|| format!("`{given}` is written to column `{filled}`"))
+        });
+    let crossed = Vec::from_iter(crossed);
+    (!crossed.is_empty()).then(|| {
+        format!(
+            "table '{}': {}, because an INSERT matches columns by position; reorder the SELECT, or rename the column with AS",
+            table.name,
+            crossed.join(" and ")
+        )
+    })
 }
 
 fn target(
@@ -137,6 +170,7 @@ fn target(
         gathered_by: description.gathered_by,
         materialized: false,
         jar,
+        warning: None,
     })
 }
 
@@ -473,6 +507,7 @@ pub(super) fn collect(query: RelRef) -> SinkPlan {
         gathered_by: None,
         materialized: false,
         jar: None,
+        warning: None,
         rel: Arc::clone(&query),
     }
 }

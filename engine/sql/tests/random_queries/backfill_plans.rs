@@ -161,18 +161,12 @@ fn appended_windows_need_the_previous_watermark() {
 }
 
 #[test]
-fn other_windows_for_an_existing_append_only_table_cause_a_warning() {
-    let script = format!("{TABLES}{WINDOWS};");
-    for (from, to, warnings) in [("HOUR", "MINUTE", 1), ("COUNT(*)", "SUM(amount)", 0)] {
-        let (old, new) = (plan(&script), plan(&script.replace(from, to)));
-        assert_eq!(
-            Backfill::plan(request(&old, &new))
-                .unwrap()
-                .warnings()
-                .count(),
-            warnings
-        );
-    }
+fn other_windows_for_an_existing_append_only_table_need_consent() {
+    let found = outcome(WINDOWS, ("HOUR", "MINUTE"), SinkContents::Complete);
+    assert!(
+        found.starts_with("refused") && found.contains("in no window or in two"),
+        "{found}"
+    );
 }
 
 #[test]
@@ -191,11 +185,14 @@ fn a_table_that_only_an_earlier_version_has_written_needs_consent() {
     let script = format!("{TABLES}{LOG};");
     let [earlier, previous, new] =
         ["/log", "/second", "/third"].map(|path| plan(&script.replace("/log", path)));
-    let earlier = [earlier];
     let mut request = request(&previous, &new);
-    request.earlier = &earlier;
+    let mut history = request.history.clone();
+    history
+        .reconstruct([(1, &earlier), (2, &previous)])
+        .unwrap();
+    request.history = &history;
     assert!(Backfill::plan(request).is_ok());
-    request.new = &earlier[0];
+    request.new = &earlier;
     let refusal = Backfill::plan(request).err().unwrap().to_string();
     assert!(
         refusal.contains("table 'log' keeps the rows that an earlier version has written"),

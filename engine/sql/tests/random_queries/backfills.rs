@@ -1,9 +1,12 @@
 //! A random edit by backfill at a random point of the input. The sink must end with the new query's result.
 
+use std::sync::LazyLock;
+
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use weir_connectors::CONNECTORS;
 use weir_edits::backfill::{Backfill, BackfillError, Request};
+use weir_edits::ledger::History;
 use weir_proto::v1::{self, JobGraph};
 
 use super::edit::Edit;
@@ -14,11 +17,13 @@ use super::sink::{NOW_MS, Pipeline, Table};
 use super::tables::{self, Step};
 use super::{check_first_seeds, check_steps, setup};
 
+static HISTORY: LazyLock<History> = LazyLock::new(|| History::empty(CONNECTORS));
+
 pub fn request<'a>(previous: &'a JobGraph, new: &'a JobGraph) -> Request<'a> {
     Request {
         previous,
         new,
-        earlier: &[],
+        history: &HISTORY,
         options: v1::Backfill::default(),
         contents: v1::SinkContents::Complete,
         was_interrupted: false,

@@ -82,6 +82,7 @@ pub fn details(
             .active_operation()
             .map(|_| progress(leader, record))
             .unwrap_or_default(),
+        uncommitted_tables: record.uncommitted_tables().to_vec(),
         now_ms: leader.clock.now_ms(),
         target_version: record
             .target_version()

@@ -2,17 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::time::Duration;
 
 use tonic::Status;
 use weir_application::reconcile::{Command, RecordExt as _, Refusal, VersionExt as _};
+use weir_connectors_api::location::topic_name;
+use weir_planning::context::Cluster as _;
 use weir_planning::storage::load_plan;
 use weir_proto::v1;
 use weir_proto::v1::repair::{Kind as Repair, ResetEventTime};
 
 use super::{Call, refused};
-use crate::application::origin_sha256;
 use crate::application::storage::StorageError;
+use crate::application::{self, origin_sha256};
+use crate::job::programs::{Planner, check_connections};
 use crate::raft::meta::version::CLUSTER_VERSION_3;
+
+const TOPIC_ID_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub async fn reset_event_time(
     call: &Call,
@@ -46,6 +52,7 @@ pub async fn skip_record(
     let position = v1::RecordPosition {
         split: request.split,
         offset: request.offset,
+        topic_id: String::new(),
     };
     let check = |source: &v1::Source| {
         if source.jar.is_some() {
@@ -67,12 +74,19 @@ pub async fn skip_record(
     let chosen = plan
         .sources()
         .find(|(_, source)| source.table == table && check(source).is_ok());
+    let topic_id = match chosen.filter(|_| !request.undo) {
+        Some((_, source)) => topic_id(call, source, &position).await,
+        None => None,
+    };
     let record = v1::SkippedRecord {
         origin_sha256: chosen
             .map(|(_, source)| origin_sha256(source, call.leader.connectors))
             .unwrap_or_default(),
         table,
-        position: Some(position),
+        position: Some(v1::RecordPosition {
+            topic_id: topic_id.unwrap_or_default(),
+            ..position
+        }),
     };
     let repair = if request.undo {
         Repair::UndoSkip(record)
@@ -81,6 +95,38 @@ pub async fn skip_record(
     };
     let operation = call.send(Command::Repair(repair)).await?;
     Ok(v1::SkipRecordResponse { operation })
+}
+
+/// `None` unless the position is in a Kafka topic whose brokers answer. A repair must not wait for them.
+async fn topic_id(
+    call: &Call,
+    source: &v1::Source,
+    position: &v1::RecordPosition,
+) -> Option<String> {
+    let (topic, _) = position.split.rsplit_once(':')?;
+    if !source.connector.ends_with("kafka") || !call.leader.keeps_ledgers() {
+        return None;
+    }
+    let record = call.find().ok()?;
+    let planner = Planner {
+        leader: &call.leader,
+        tenant: application::tenant(&record),
+    };
+    let table = v1::TableUse {
+        table: source.table.clone(),
+        connector: source.connector.clone(),
+        options: source.options.clone(),
+        schema: source.read_schema.clone(),
+        ..Default::default()
+    };
+    let checked = tokio::time::timeout(TOPIC_ID_TIMEOUT, check_connections(planner, vec![table]));
+    checked
+        .await
+        .ok()?
+        .ok()?
+        .pop()?
+        .identities
+        .remove(&topic_name(topic))
 }
 
 /// The plan that a repair applies to.

@@ -36,6 +36,7 @@ pub async fn rollback(
         to_version,
         Rollback {
             mut restore,
+            backfill,
             mut response,
         },
     ) = if call.is_retry(&record)? {
@@ -58,6 +59,7 @@ pub async fn rollback(
             kind: v1::application_operation::Kind::Rollback.into(),
             from_version: record.target_version().map_or(0, |version| version.number),
             to_version,
+            backfill: backfill.is_some(),
             ..Default::default()
         });
     } else {
@@ -65,6 +67,7 @@ pub async fn rollback(
             to_version,
             restore,
             always_new_version: request.always_new_version,
+            backfill,
         };
         response.operation = call.send(command).await?;
     }

@@ -57,6 +57,7 @@ pub async fn test_script(
     let tests = v1::PlannedTests {
         graph: Some(graph),
         tests: request.tests,
+        comparison: None,
     };
     programs::run_tests(workspace.task_managers(), tests).await
 }

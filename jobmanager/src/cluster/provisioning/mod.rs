@@ -18,7 +18,7 @@ use weir_provisioner::{Planner, Sizing};
 pub use capacity::{check_dedicated, expects_slots, explain, explain_memory, obtainable};
 pub use claims::admit;
 pub use driver::run;
-pub use reservation::{Reservation, acquire, reserve};
+pub use reservation::{Reservation, acquire, check_memory, reserve};
 
 use crate::cluster::leadership::Surroundings;
 use crate::cluster::members::Members;

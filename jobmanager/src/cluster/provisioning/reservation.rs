@@ -80,6 +80,18 @@ fn check_open_slots(leader: &Leadership, job_id: &str, slots: usize) -> Result<(
     }
 }
 
+/// Fails if memory is short and no new task manager will change that.
+pub fn check_memory(leader: &Leadership, booking: &Booking) -> Result<(), MemoryShortage> {
+    let members = leader.members.lock();
+    let shortage = members.booking_shortage(booking, leader.backend.is_some());
+    let job_id = members.booked_job(booking).unwrap_or_default().to_owned();
+    drop(members);
+    match shortage {
+        Some(MemoryShortage::Taken { .. }) if capacity::expects_slots(leader, &job_id) => Ok(()),
+        shortage => shortage.map_or(Ok(()), Err),
+    }
+}
+
 impl Reservation {
     /// Whether the slots are on registered task managers that have memory for them.
     pub fn is_ready(&self) -> bool {
@@ -93,36 +105,19 @@ impl Reservation {
         })
     }
 
-    /// Fails if memory is short and no new task manager will change that.
-    fn check_memory(&self, leader: &Leadership) -> Result<(), MemoryShortage> {
-        let members = leader.members.lock();
-        let shortage = members.booking_shortage(&self.booking, leader.backend.is_some());
-        let job_id = members
-            .booked_job(&self.booking)
-            .unwrap_or_default()
-            .to_owned();
-        drop(members);
-        match shortage {
-            Some(MemoryShortage::Taken { .. }) if capacity::expects_slots(leader, &job_id) => {
-                Ok(())
-            }
-            shortage => shortage.map_or(Ok(()), Err),
-        }
-    }
-
     /// Waits for [`Self::is_ready`], for at most `jobmanager.slot_timeout_ms`.
     pub async fn ready(&self) -> Result<(), CapacityError> {
         let Some(leader) = self.leader.upgrade() else {
             return Err(CapacityError::Failing("the leader has changed".to_owned()));
         };
-        self.check_memory(&leader)?;
+        check_memory(&leader, &self.booking)?;
         let timeout = Duration::from_millis(leader.config.jobmanager.slot_timeout_ms);
         let mut resources = leader.resources();
         let wait = async { while !self.is_ready() && resources.changed().await.is_ok() {} };
         if tokio::time::timeout(timeout, wait).await.is_ok() {
             return Ok(());
         }
-        self.check_memory(&leader)?;
+        check_memory(&leader, &self.booking)?;
         let members = leader.members.lock();
         let pool = &*members.pool_for(self.booking.tenant());
         Err(match capacity::obstacle(&leader, pool) {

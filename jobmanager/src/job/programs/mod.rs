@@ -10,6 +10,6 @@ mod uploads;
 
 pub use java::{Java, Requester, java_resolver};
 pub use object::Object;
-pub use planning::{Planner, check_connections, infer_table, inspect, plan, run_tests};
+pub use planning::{Planner, check_connections, compare, infer_table, inspect, plan, run_tests};
 pub use results::Results;
 pub use uploads::{Uploads, delete_expired};

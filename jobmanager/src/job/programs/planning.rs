@@ -105,6 +105,24 @@ pub async fn run_tests(
     Ok(response.tested.unwrap_or_default())
 }
 
+/// `tests` has a comparison.
+pub async fn compare(
+    planner: Planner<'_>,
+    tests: v1::PlannedTests,
+) -> Result<v1::ApplicationDiff, Status> {
+    let request = v1::PlanProgramRequest {
+        tests: Some(tests),
+        ..Default::default()
+    };
+    let response = send(planner, "compare versions", request).await?;
+    let too_old = || {
+        Status::failed_precondition(
+            "the task managers are too old to compare versions; upgrade them",
+        )
+    };
+    response.compared.ok_or_else(too_old)
+}
+
 async fn send(
     planner: Planner<'_>,
     task: &str,

@@ -20,8 +20,10 @@ pub const FIRST_CLUSTER_VERSION: u32 = 1;
 pub const CLUSTER_VERSION_2: u32 = 2;
 /// Adds job graph format 3, profiles, backfills, drained stops, and backups with their owners.
 pub const CLUSTER_VERSION_3: u32 = 3;
+/// Adds job graph format 4, and the ledgers of applications.
+pub const CLUSTER_VERSION_4: u32 = 4;
 /// The newest cluster version that this build supports.
-pub const MAX_CLUSTER_VERSION: u32 = CLUSTER_VERSION_3;
+pub const MAX_CLUSTER_VERSION: u32 = CLUSTER_VERSION_4;
 
 /// Why this job manager cannot apply a log entry or a Raft snapshot. Skipping it would make the
 /// replicas diverge, so the job manager stops.
@@ -186,6 +188,12 @@ pub fn required_version(command: &Command) -> u32 {
 }
 
 fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
+    if change
+        .and_then(|change| change.state.as_ref())
+        .is_some_and(needs_version_4)
+    {
+        return CLUSTER_VERSION_4;
+    }
     let has_new_fields = |state: &v1::ApplicationState| {
         let queued = state.queue.iter().flat_map(|progress| &progress.restore);
         let mut restores = queued
@@ -241,6 +249,21 @@ fn required_by_change(change: Option<&v1::ApplicationChange>) -> u32 {
     }
 }
 
+fn needs_version_4(state: &v1::ApplicationState) -> bool {
+    let mut positions = state
+        .skipped_records
+        .iter()
+        .flat_map(|record| &record.position);
+    state.ledger.is_some()
+        || state.next_ledger.is_some()
+        || !state.identities.is_empty()
+        || state
+            .queue
+            .iter()
+            .any(|progress| progress.slot_bytes.is_some())
+        || positions.any(|position| !position.topic_id.is_empty())
+}
+
 fn required_by_job(job: &v1::NewJob) -> u32 {
     let v1::NewJob {
         job_id: _,
@@ -263,10 +286,20 @@ pub fn required_by_graph(graph: &v1::JobGraph) -> u32 {
         FIRST_CLUSTER_VERSION,
         CLUSTER_VERSION_2,
         CLUSTER_VERSION_3,
+        CLUSTER_VERSION_4,
     ];
     let known = BY_FORMAT.get(graph.format_version as usize);
     let by_format = known.copied().unwrap_or(MAX_CLUSTER_VERSION + 1);
-    if graph.profile.is_empty() {
+    let has_new_positions = |source: &v1::Source| {
+        source.resumed_positions.is_some()
+            || source
+                .skipped_records
+                .iter()
+                .any(|position| !position.topic_id.is_empty())
+    };
+    if graph.sources().any(|(_, source)| has_new_positions(source)) {
+        by_format.max(CLUSTER_VERSION_4)
+    } else if graph.profile.is_empty() {
         by_format
     } else {
         by_format.max(CLUSTER_VERSION_3)
@@ -298,19 +331,25 @@ impl MetaState {
 
     /// Checks that the command may enter the log, and marks it with the cluster version.
     pub fn stamp(&self, entry: &mut v1::MetaCommand) -> Result<(), VersionTooLow> {
-        // These fields only guide a later rollback, so they must not block an operation during an upgrade.
+        // These fields only improve later decisions, so they must not block an operation during an upgrade.
         if let Some(Command::ChangeApplication(command)) = &mut entry.command
             && let Some(state) = command
                 .change
                 .as_mut()
                 .and_then(|change| change.state.as_mut())
-            && self.cluster_version() < CLUSTER_VERSION_3
         {
-            state.bad_versions.clear();
-            state.stale_plans.clear();
-            state.replaced = None;
-            for progress in &mut state.queue {
-                progress.replaced_plan = None;
+            if self.cluster_version() < CLUSTER_VERSION_3 {
+                state.bad_versions.clear();
+                state.stale_plans.clear();
+                state.replaced = None;
+                for progress in &mut state.queue {
+                    progress.replaced_plan = None;
+                }
+            }
+            if self.cluster_version() < CLUSTER_VERSION_4 {
+                for progress in &mut state.queue {
+                    progress.slot_bytes = None;
+                }
             }
         }
         if let Some(command) = &entry.command {

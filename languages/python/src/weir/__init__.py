@@ -13,7 +13,7 @@ from ._binary import binary_path
 from ._infer import infer
 from ._target import Tls
 from ._trial import CaseResult, preview, run_tests
-from .applications import Application, Applications, ApplicationStatus, Deployment, Health, LogLine, Operation, RowProblem, Snapshot, Version
+from .applications import Application, Applications, ApplicationStatus, Deployment, Diff, Health, LogLine, Operation, RowProblem, SinkDiff, Snapshot, Version
 from .changes import Change, ChangeBatch, ChangeStream, RowKind
 from .errors import (
     AccessDeniedError,
@@ -54,6 +54,7 @@ __all__ = [
     "ConnectError",
     "DataError",
     "Deployment",
+    "Diff",
     "Error",
     "Health",
     "Job",
@@ -71,6 +72,7 @@ __all__ = [
     "Sample",
     "Session",
     "SessionClosedError",
+    "SinkDiff",
     "Snapshot",
     "SqlError",
     "Tls",

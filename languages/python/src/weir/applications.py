@@ -132,6 +132,34 @@ class Deployment:
     """For each table whose connection was checked, the error, or `None` if it has passed."""
 
 
+@dataclass(frozen=True)
+class SinkDiff:
+    """How the rows of one sink differ for the sample. The lists have the first removed and added rows, as JSON text."""
+
+    unchanged: int
+    removed: int
+    added: int
+    removed_rows: list[str]
+    added_rows: list[str]
+
+
+@dataclass(frozen=True)
+class Diff:
+    """What a deployment would change."""
+
+    code: str
+    """A unified diff of the scripts."""
+    verdict: str | None
+    """`"exact"`, `"from-now-on"` or `"refused"` if a SQL job would continue from state."""
+    verdict_summary: str | None
+    """Which results would cover only new rows, or why the deployment would be refused."""
+    sample: list[str]
+    """A sentence for each table that was read."""
+    sinks: dict[str, SinkDiff]
+    not_compared: str | None
+    """Why `sinks` is empty, if the rows cannot be compared."""
+
+
 def _status(values: dict[str, Any]) -> ApplicationStatus:
     health = Health(**known_fields(Health, values["health"]))
     return ApplicationStatus(**{**known_fields(ApplicationStatus, values), "health": health, "details": values})
@@ -206,9 +234,23 @@ class Application(Inspectable):
         """Takes a snapshot, unless `force` is set, and stops the application. With `drain`, open windows fire first."""
         return self._operate("stop", force=force, drain=drain, wait=wait, timeout=timeout)
 
-    def rollback(self, to: int | None = None, *, allow_repeated_output: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
-        """Returns to an earlier version, by default the last different code that worked."""
-        return self._operate("rollback", to=to, allow_repeated_output=allow_repeated_output, wait=wait, timeout=timeout)
+    def rollback(
+        self,
+        to: int | None = None,
+        *,
+        allow_repeated_output: bool = False,
+        backfill: bool = False,
+        backfill_from: str | date | timedelta | None = None,
+        wait: bool = True,
+        timeout: float | None = None,
+    ) -> Operation | None:
+        """Returns to an earlier version, by default the last different code that worked. A backfill works as in `deploy`."""
+        replay = {"backfill": backfill, "backfill_from": _time_argument(backfill_from)}
+        return self._operate("rollback", to=to, allow_repeated_output=allow_repeated_output, wait=wait, timeout=timeout, **replay)
+
+    def code(self, version: int | None = None) -> str:
+        """The SQL script of a version, by default the current one."""
+        return str(self._run("show", version=version)[0]["sql"])
 
     def reset_event_time(
         self, to: str | date | timedelta | None = None, *, allow_repeated_output: bool = False, wait: bool = True, timeout: float | None = None
@@ -229,9 +271,11 @@ class Application(Inspectable):
         """Cancels the backfill in progress and returns its operation. The current version keeps running."""
         return Operation(**known_fields(Operation, self._run("cancel")[0]["operation"]))
 
-    def delete(self, *, keep_snapshots: bool = False, wait: bool = True, timeout: float | None = None) -> Operation | None:
+    def delete(
+        self, *, keep_snapshots: bool = False, discard_uncommitted_output: bool = False, wait: bool = True, timeout: float | None = None
+    ) -> Operation | None:
         """Stops the application and deletes its versions, checkpoints and snapshots."""
-        return self._operate("delete", keep_snapshots=keep_snapshots, wait=wait, timeout=timeout)
+        return self._operate("delete", keep_snapshots=keep_snapshots, discard_uncommitted_output=discard_uncommitted_output, wait=wait, timeout=timeout)
 
     def snapshot(self, name: str | None = None, *, timeout: float | None = None) -> Snapshot:
         """Takes a snapshot and waits until it is complete."""
@@ -288,6 +332,7 @@ class Applications:
         backfill_from: str | date | timedelta | None = None,
         dry_run: bool = False,
         require_connections: bool = False,
+        skip_connection_checks: bool = False,
         start: bool = True,
         wait: bool = True,
         timeout: float | None = None,
@@ -300,7 +345,8 @@ class Applications:
         `backfill` rebuilds the state by replaying the input. `backfill_from` implies it, and accepts an inexact replay from
         `"oldest"`, a `datetime` (local time if naive), a `date` (UTC) or a `timedelta` before now.
 
-        `dry_run` changes nothing, and warns about failed connections. `require_connections` makes them errors, also without it.
+        `dry_run` changes nothing. A table that the job cannot reach is an error unless `skip_connection_checks` is set.
+        With `require_connections`, so is one that may appear later.
         """
         with self._code(file, name, starts=start and not dry_run) as path:
             values = self._session._run(
@@ -323,6 +369,7 @@ class Applications:
                 backfill_from=_time_argument(backfill_from),
                 dry_run=dry_run,
                 require_connections=require_connections,
+                skip_connection_checks=skip_connection_checks,
                 no_start=not start,
                 **_waiting(wait, timeout),
             )[-1]
@@ -334,6 +381,42 @@ class Applications:
         connections = {connection["table"]: connection["error"] for connection in values.get("connections", [])}
         skipped = values.get("skipped", [])
         return Deployment(application, values["change"], values["version"], values["effects"], operation, skipped, *verdict, plan, connections)
+
+    def diff(
+        self,
+        file: StrPath | Session,
+        *,
+        name: str | None = None,
+        execute: bool = False,
+        settings: Mapping[str, Setting] | None = None,
+        properties: Mapping[str, Setting] | None = None,
+        allow_non_restored_state: bool = False,
+        backfill: bool = False,
+        records: int | None = None,
+        rows: int | None = None,
+    ) -> Diff:
+        """Compares what `deploy` would run with the deployed version, on up to `records` records of each table. Writes nothing.
+
+        `rows` limits the removed and the added rows that are returned for each sink.
+        """
+        with self._code(file, name, starts=False) as path:
+            values = self._session._run(
+                ["app", "diff"],
+                path,
+                name=name,
+                execute=execute and path is file,
+                set=settings,
+                property=properties,
+                allow_non_restored_state=allow_non_restored_state,
+                backfill=backfill,
+                records=records,
+                rows=rows,
+            )[-1]
+        for warning in values["warnings"]:
+            warnings.warn(warning, WeirWarning, stacklevel=2)
+        diff = values["diff"]
+        sinks = {sink["table"]: SinkDiff(**known_fields(SinkDiff, sink)) for sink in diff["sinks"]}
+        return Diff(diff["code"], values["verdict"], diff["refusal"] or values["verdict_summary"], diff["sample"], sinks, diff["not_compared"])
 
     @contextlib.contextmanager
     def _code(self, source: StrPath | Session, name: str | None, *, starts: bool) -> Iterator[StrPath]:

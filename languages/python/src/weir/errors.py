@@ -130,6 +130,8 @@ _REMEDIES = {
     "redeploy-dropping-state": "deploy that version's code with `allow_non_restored_state=True`",
     "skip-state": "deploy with `no_state=True`",
     "backfill": "deploy with `backfill=True`",
+    "roll-back-with-backfill": "call `rollback` with `backfill=True`",
+    "skip-connection-checks": "deploy with `skip_connection_checks=True`",
     "accept-inexact": "deploy with `backfill_from='oldest'` or a time as `backfill_from`",
     "cancel-backfill": "call the application's `cancel_backfill()`",
     "choose-state": "choose other state with `from_snapshot`, `from_savepoint` or `no_state`",

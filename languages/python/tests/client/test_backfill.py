@@ -53,3 +53,12 @@ def test_a_refused_edit_is_backfilled(tmp_path: Path) -> None:
 
         assert deploy(edit, backfill=True).operation.backfill
         wait_for_row(sums, "[1, 500]")
+        assert "n % 2" in sums.code(1)
+
+        diff = session.applications.diff(write_script(tmp_path, "n % 2"))
+        assert (diff.verdict, diff.sample) == ("refused", ["table 'numbers': all of its 3 rows"])
+        assert diff.sinks["totals"].added_rows == ['{"k": 0, "total": 700}']
+        assert diff.sinks["totals"].removed == 2
+
+        assert sums.rollback(backfill=True).backfill
+        assert "n % 2" in sums.code()

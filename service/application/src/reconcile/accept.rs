@@ -162,7 +162,8 @@ impl Intake<'_> {
                 to_version,
                 restore,
                 always_new_version,
-            } => self.rollback(*to_version, restore, *always_new_version),
+                backfill,
+            } => self.rollback(*to_version, restore, *always_new_version, *backfill),
             Command::Delete { keep_snapshots } => Ok(self.delete(*keep_snapshots)),
             Command::Snapshot(new) => self.snapshot(new),
             Command::DeleteSnapshot {

@@ -3,6 +3,7 @@
 //! The replay writes only in its last round, which begins after the application's job has ended and takes a single checkpoint.
 //! The new version is current exactly if that checkpoint is in the log.
 
+use weir_common::ids::PREVIOUS_VERSION_SUFFIX;
 use weir_common::problem::{ACCEPT_INEXACT, Action, ErrorCode, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Trigger;
@@ -10,7 +11,7 @@ use weir_proto::v1::application_state::Ending;
 use weir_proto::v1::operation_progress::Step;
 
 use super::world::{GRACE_MS, Pass, failure, slots_of};
-use super::{Effect, Outcome, Round, record};
+use super::{Effect, Outcome, Round, ledger, record};
 
 /// Output pauses while the last round reads what has arrived during the round before it.
 const SHORT_ROUND_MS: i64 = 1500;
@@ -65,6 +66,9 @@ impl<'a> Pass<'a> {
         {
             return self.adopt_replay(&replay, job, round.is_exact);
         }
+        // Before the last round, the staged ledger is that of the application's job.
+        let state = &mut self.draft.state;
+        let staged = state.next_ledger.take_if(|_| !state.job_active);
         let (id, version) = (replay.operation_id, replay.version);
         if !self.draft.has_error(id) {
             self.draft.add_error(id, &replay_failure(job));
@@ -73,6 +77,7 @@ impl<'a> Pass<'a> {
             self.draft
                 .state
                 .set_sink_contents(v1::SinkContents::Unknown);
+            ledger::note_partial_backfill(&mut self.draft.state, staged.as_ref());
             let warning = format!(
                 "sinks without transactions may have a part of the result of version {version}, and lack rows of the running version; repeat the backfill to repair them"
             );
@@ -89,6 +94,7 @@ impl<'a> Pass<'a> {
         });
         self.draft.clear_error(replay.operation_id);
         let state = &mut self.draft.state;
+        ledger::advance(state);
         state.job_id.clone_from(&job.job_id);
         state.resume = record::latest_of_job(job, replay.version);
         state.replaced = None;
@@ -137,7 +143,7 @@ impl<'a> Pass<'a> {
     /// Submits the job with the graph of the first round, once there are slots for both jobs.
     fn begin_replay(&mut self, progress: &mut v1::OperationProgress) {
         let since_ms = progress.step_started_ms;
-        let graph = match self.want_in_time(round_effect(progress, 1), since_ms) {
+        let graph = match self.want_in_time(Effect::BeginRound(round_of(progress, 1)), since_ms) {
             Outcome::Prepared { graph, .. } => graph,
             Outcome::Failed(error) => return self.fail(progress, &error),
             _ => return,
@@ -185,7 +191,7 @@ impl<'a> Pass<'a> {
         let job = self.replay_job(replay)?;
         if job.graph.as_ref()?.replay.as_ref()?.round < replay.round
             && let Outcome::Failed(error) = self.want_in_time(
-                round_effect(progress, replay.round),
+                Effect::BeginRound(round_of(progress, replay.round)),
                 replay.round_started_ms,
             )
         {
@@ -318,7 +324,12 @@ impl<'a> Pass<'a> {
         let Some(mut replay) = self.draft.state.replay.take() else {
             return self.after_replay(progress);
         };
-        if let Some(error) = self.run_round(progress, &mut replay) {
+        let error = match self.stage_ledger(progress, &replay) {
+            Outcome::Done => self.run_round(progress, &mut replay),
+            Outcome::Failed(error) => Some(error),
+            _ => None,
+        };
+        if let Some(error) = error {
             self.abandon(progress, &error);
         } else if self.is_write_stalled(&replay) {
             let error = self.timed_out(
@@ -327,6 +338,29 @@ impl<'a> Pass<'a> {
             self.abandon(progress, &failure(error));
         }
         self.draft.state.replay = Some(replay);
+    }
+
+    /// The log must have the next ledger before the sinks are written. `Done` once it has.
+    fn stage_ledger(
+        &mut self,
+        progress: &v1::OperationProgress,
+        replay: &v1::ReplayProgress,
+    ) -> Outcome {
+        let has_begun = self
+            .replay_job(replay)
+            .is_some_and(|job| job.last_round.is_some());
+        if has_begun || self.draft.state.next_ledger.is_some() {
+            return Outcome::Done;
+        }
+        let effect = Effect::PrepareLedger(round_of(progress, replay.round));
+        match self.want_in_time(effect, replay.round_started_ms) {
+            // Effects start only in a pass that writes nothing.
+            Outcome::Ledger(next) => {
+                self.draft.state.next_ledger = next;
+                Outcome::Done
+            }
+            other => other,
+        }
     }
 
     /// Output is paused, so only the final checkpoint, which writes the result, may exceed the step timeout.
@@ -392,25 +426,30 @@ pub fn was_interrupted<'a>(
     false
 }
 
-fn round_effect(progress: &v1::OperationProgress, round: u32) -> Effect {
-    Effect::BeginRound(Round {
+fn round_of(progress: &v1::OperationProgress, round: u32) -> Round {
+    Round {
         operation: progress.operation_id,
         version: progress.version,
         parallelism: progress.parallelism,
         options: progress.backfill.unwrap_or_default(),
         number: round,
         is_last: progress.step() == Step::Write,
-    })
+    }
 }
 
 fn replay_failure(job: Option<&v1::JobRecord>) -> Problem {
     let cause = job
         .map(|job| job.error.as_str())
         .filter(|error| !error.is_empty());
-    let message = format!(
-        "the replay failed: {}",
-        cause.unwrap_or("its job was cancelled")
-    );
+    let cause = cause.unwrap_or("its job was cancelled");
+    let message = if cause.contains(PREVIOUS_VERSION_SUFFIX) {
+        format!(
+            "the replay failed in the previous version's query, which it runs to find the rows to delete; \
+             if that query is at fault, deploy its correction without a backfill first, and then repeat the backfill\n  {cause}"
+        )
+    } else {
+        format!("the replay failed: {cause}")
+    };
     let mut problem = failure(message).marking(Action::AcceptInexact.worded(ACCEPT_INEXACT));
     if problem.offers(Action::AcceptInexact) {
         problem.code = ErrorCode::InexactBackfill;

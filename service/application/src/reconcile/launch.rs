@@ -1,6 +1,5 @@
 //! Starts a job, watches it until the operation has succeeded, and rolls a failed update back.
 
-use super::world::failure;
 use weir_common::problem::{Action, Problem};
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
@@ -11,6 +10,7 @@ use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::draft::shortened;
 use super::world::Pass;
+use super::world::failure;
 use super::{Effect, Outcome, REPAIR_GRAPH_VERSION, record};
 use crate::spec::SpecExt as _;
 
@@ -49,12 +49,20 @@ impl Pass<'_> {
         let restore = progress.restore.clone().unwrap_or_default();
         let point = record::resolve(&self.draft.state, &self.draft.snapshots, &restore, None);
         let outcome = match (point, self.prepare(progress, restore)) {
-            (Ok(point), Outcome::Prepared { graph, contents }) => {
+            (
+                Ok(point),
+                Outcome::Prepared {
+                    graph,
+                    contents,
+                    ledger,
+                },
+            ) => {
                 let path = point.as_ref().map_or("", |point| &point.path);
                 match self.readable_copy(progress, &graph.profile, path) {
                     Ok(path) => {
                         let contents = contents.min(self.contents_at(point.as_ref()));
                         self.draft.state.set_sink_contents(contents);
+                        super::ledger::stage(&mut self.draft.state, ledger);
                         return self.submit(progress, v1::JobGraph::clone(&graph), point, path);
                     }
                     // A copy takes long without being stuck, and a successor would find the application stopped.
@@ -312,6 +320,7 @@ impl Pass<'_> {
         state.parallelism = fallback.parallelism;
         state.next_snapshot_ms = 0;
         progress.without_profile = fallback.without_profile;
+        progress.slot_bytes = None;
         progress.version = fallback.version;
         progress.parallelism = fallback.parallelism;
         progress.restore = Some(latest_state());

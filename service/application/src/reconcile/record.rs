@@ -81,6 +81,8 @@ pub trait RecordExt {
     fn profiles(&self) -> impl Iterator<Item = &str>;
     /// The [effective profile](effective_profile) of the target version.
     fn target_profile(&self, has_profiles: bool) -> &str;
+    /// See `GetApplicationResponse.uncommitted_tables`.
+    fn uncommitted_tables(&self) -> &[String];
     /// The newest state that matches the committed output.
     fn latest_restore_point(&self, job: Option<&v1::JobRecord>) -> Option<v1::RestorePoint>;
     /// The state that a job would start from now. `None`: it would start empty.
@@ -223,6 +225,12 @@ impl RecordExt for v1::ApplicationRecord {
     fn is_dedicated(&self) -> bool {
         let spec = self.current_version().and_then(|it| it.spec.as_ref());
         self.state().dedicated || spec.is_some_and(|spec| spec.is_dedicated())
+    }
+
+    fn uncommitted_tables(&self) -> &[String] {
+        let ledger = self.state().ledger.as_ref();
+        let output = ledger.and_then(|ledger| ledger.uncommitted.as_ref());
+        output.map_or(&[], |output| &output.tables)
     }
 
     fn latest_restore_point(&self, job: Option<&v1::JobRecord>) -> Option<v1::RestorePoint> {

@@ -9,6 +9,7 @@ use weir_proto::v1::application_snapshot::Trigger;
 use weir_proto::v1::repair::Kind as Repair;
 
 use super::draft::shortened;
+use super::ledger;
 use super::world::Pass;
 
 /// Task managers that run only earlier job graph versions would ignore a repair.
@@ -31,11 +32,15 @@ pub(super) fn describe(repair: &Repair) -> String {
 
 /// The origin does not count, because the table may have moved since the skip.
 pub(super) fn undoes(undo: &v1::SkippedRecord, skip: &v1::SkippedRecord) -> bool {
-    undo.table == skip.table && undo.position == skip.position
+    let place = |record: &v1::SkippedRecord| {
+        let position = record.position.clone().unwrap_or_default();
+        (position.split, position.offset)
+    };
+    undo.table == skip.table && place(undo) == place(skip)
 }
 
 fn describe_record(record: &v1::SkippedRecord) -> String {
-    let v1::RecordPosition { split, offset } = record.position.clone().unwrap_or_default();
+    let v1::RecordPosition { split, offset, .. } = record.position.clone().unwrap_or_default();
     format!(
         "offset {offset} of split '{split}' in table '{}'",
         record.table
@@ -58,6 +63,7 @@ impl Pass<'_> {
         // The job may fail on the next bad record, which is no reason to take this repair back.
         progress.fallback = None;
         let state = &mut self.draft.state;
+        ledger::doubt_sinks(state);
         match repair {
             Repair::ResetEventTime(reset) => {
                 if let Some(point) = &mut state.resume {
@@ -69,9 +75,13 @@ impl Pass<'_> {
                 }
             }
             Repair::Skip(record) => self.add_skipped(record, progress.operation_id),
-            Repair::UndoSkip(record) => state
-                .skipped_records
-                .retain(|known| !undoes(&record, known)),
+            Repair::UndoSkip(record) => {
+                state
+                    .skipped_records
+                    .retain(|known| !undoes(&record, known));
+                // The source does not go back to the record.
+                state.set_sink_contents(state.sink_contents().min(v1::SinkContents::Partial));
+            }
         }
     }
 

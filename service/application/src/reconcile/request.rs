@@ -38,6 +38,8 @@ pub enum Command {
         to_version: u64,
         restore: v1::Restore,
         always_new_version: bool,
+        /// Set if the rollback replays the input.
+        backfill: Option<v1::Backfill>,
     },
     Delete {
         keep_snapshots: bool,
@@ -129,6 +131,8 @@ pub struct Deploy {
     pub tags: BTreeMap<String, String>,
     /// Set if the deployment replays the input.
     pub backfill: Option<v1::Backfill>,
+    /// Replaces `ApplicationState.identities`.
+    pub identities: Option<Vec<v1::TableData>>,
 }
 
 /// A refused request has changed nothing.

@@ -79,6 +79,9 @@ impl Pass<'_> {
     }
 
     fn after_stop(&mut self, progress: &mut v1::OperationProgress) {
+        if progress.kind() == Kind::Stop && self.awaits_uncommitted_output() {
+            return;
+        }
         if progress.drain && self.draft.state.ending() != Ending::Finished {
             let error = failure(
                 "the job has ended without completing the drain; the application is stopped at its latest checkpoint",

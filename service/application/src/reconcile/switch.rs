@@ -1,7 +1,7 @@
 //! The steps of a start, update, rollback or rescale that leave the running job untouched, and the
 //! live rescale.
 
-use super::world::failure;
+use weir_common::job_memory::Need;
 use weir_common::problem::Problem;
 use weir_proto::v1;
 use weir_proto::v1::application_operation::Kind;
@@ -10,6 +10,7 @@ use weir_proto::v1::restore::Kind as RestoreKind;
 
 use super::record::{VersionExt as _, is_latest};
 use super::versions::plan_of;
+use super::world::failure;
 use super::world::{GRACE_MS, Pass, slots_of};
 use super::{Effect, Outcome, PlannedVersion, stored_plan_refusal};
 use crate::spec::SpecExt as _;
@@ -196,6 +197,7 @@ impl Pass<'_> {
             }
         };
         progress.slots = slots_of(&graph);
+        progress.slot_bytes = Need::of(&graph).slot_bytes;
         progress.in_place &= graph.adaptive.is_none();
         if graph.adaptive.is_some() || self.job_state() != v1::JobState::Running {
             // An adaptive job takes what there is. A job that is down keeps its slots without waiting for more.
@@ -238,7 +240,9 @@ impl Pass<'_> {
             operation: progress.operation_id,
             slots: progress.slots,
             profile: self.target_profile(progress),
-            slot_bytes: spec.and_then(|spec| weir_common::units::parse_bytes(&spec.memory).ok()),
+            slot_bytes: progress
+                .slot_bytes
+                .or_else(|| weir_common::units::parse_bytes(&spec?.memory).ok()),
             dedicated: self.draft.stays_isolated(progress)
                 || spec.is_some_and(|it| it.is_dedicated()),
         }

@@ -44,11 +44,17 @@ pub enum Effect {
     /// Plans a round of a replay up to the application's newest positions. The graph of the first round is the outcome. Later
     /// ones go to the replay job, whose record shows the result.
     BeginRound(Round),
+    /// Computes the ledger that holds once this last round has written its result.
+    PrepareLedger(Round),
+    /// Reads which sinks have output in a checkpoint whose commit is not confirmed.
+    FindUncommitted {
+        path: String,
+    },
     /// Obtains slots, and keeps them while the effect is wanted.
     Reserve {
         operation: u64,
         slots: u32,
-        /// The field `memory`.
+        /// What the plan or the field `memory` states.
         slot_bytes: Option<u64>,
         dedicated: bool,
         profile: String,
@@ -110,7 +116,13 @@ pub enum Outcome {
         graph: Arc<v1::JobGraph>,
         /// The most that is known of the sinks once the graph has run.
         contents: v1::SinkContents,
+        /// The application's ledger once it has a checkpoint. `None` during a rolling upgrade.
+        ledger: Option<v1::Ledger>,
     },
+    /// Likewise for a replay.
+    Ledger(Option<v1::Ledger>),
+    /// The SQL names of sinks.
+    Uncommitted(Vec<String>),
     /// Repeating it will not help.
     Failed(Problem),
 }

@@ -97,6 +97,7 @@ fn an_update_and_a_manual_rollback_complete() {
     let running = ApplicationStatus::Running;
     at_each_step(|_| (), &update(Code::Good), succeeds_as(2, running, 1));
     let rollback = Command::Rollback {
+        backfill: None,
         to_version: 0,
         restore: Default::default(),
         always_new_version: false,
@@ -227,6 +228,7 @@ fn random_command(world: &mut World, uses_extensions: bool) -> Command {
         4 => Command::Start(Default::default()),
         5 => Command::Stop { force: flag },
         6 => Command::Rollback {
+            backfill: None,
             to_version: 0,
             restore: Default::default(),
             always_new_version: false,

@@ -21,6 +21,7 @@ fn restore(kind: Kind, source: &str) -> v1::Restore {
 
 fn rollback() -> Command {
     Command::Rollback {
+        backfill: None,
         to_version: 0,
         restore: Default::default(),
         always_new_version: false,

@@ -19,6 +19,7 @@ fn program(code: Code, change: impl FnOnce(&mut Deploy)) -> Command {
 
 fn rollback(stored_plan: bool) -> Command {
     Command::Rollback {
+        backfill: None,
         to_version: 1,
         restore: v1::Restore {
             stored_plan,

@@ -21,6 +21,7 @@ fn record(offset: u32) -> v1::SkippedRecord {
         position: Some(v1::RecordPosition {
             split: "orders:0".to_owned(),
             offset: offset.to_string(),
+            ..Default::default()
         }),
     }
 }

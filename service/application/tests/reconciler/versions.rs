@@ -21,6 +21,7 @@ fn unplanned(code: Code) -> Command {
 
 fn rollback() -> Command {
     Command::Rollback {
+        backfill: None,
         to_version: 0,
         restore: Default::default(),
         always_new_version: true,

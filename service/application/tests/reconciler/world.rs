@@ -308,6 +308,8 @@ impl World {
             Effect::Plan { .. }
             | Effect::Prepare { .. }
             | Effect::BeginRound(_)
+            | Effect::PrepareLedger(_)
+            | Effect::FindUncommitted { .. }
             | Effect::Copy { .. }
             | Effect::Remove { .. }
                 if self.storage_is_down =>
@@ -326,6 +328,13 @@ impl World {
                 ..
             } => return self.prepare(*version, *parallelism, profile, restore),
             Effect::BeginRound(round) => return self.begin_round(round),
+            Effect::PrepareLedger(_) => {
+                return Outcome::Ledger(Some(v1::Ledger {
+                    backfilled_ms: self.now_ms,
+                    ..Default::default()
+                }));
+            }
+            Effect::FindUncommitted { .. } => return Outcome::Uncommitted(vec!["out".to_owned()]),
             Effect::Reserve { slots, .. } if *slots > self.slots => return pending,
             Effect::Reserve { .. } => {}
             Effect::Copy { from, to } | Effect::Convert { from, to } => {
@@ -443,6 +452,10 @@ impl World {
         Outcome::Prepared {
             graph,
             contents: v1::SinkContents::Complete,
+            ledger: Some(v1::Ledger {
+                uncommitted: None,
+                ..record.state().ledger.clone().unwrap_or_default()
+            }),
         }
     }
 
@@ -457,7 +470,9 @@ impl World {
             &self.state().profile,
             &empty,
         ) {
-            Outcome::Prepared { graph, contents } => (Arc::unwrap_or_clone(graph), contents),
+            Outcome::Prepared {
+                graph, contents, ..
+            } => (Arc::unwrap_or_clone(graph), contents),
             failed => return failed,
         };
         let current = self
@@ -481,6 +496,7 @@ impl World {
             return Outcome::Prepared {
                 graph: Arc::new(graph),
                 contents,
+                ledger: None,
             };
         }
         if let Some(job) = self

@@ -6,6 +6,8 @@ const WORDING: Record<string, string> = {
   "redeploy-dropping-state": 'deploy that version\'s code with "Drop state that does not fit"',
   "skip-state": 'start from "Empty state"',
   backfill: 'deploy with "Backfill" selected',
+  "roll-back-with-backfill": 'roll back with "Backfill" selected',
+  "skip-connection-checks": 'review the deployment again, and click "Deploy anyway"',
   "accept-inexact": 'deploy with "Accept an inexact result" selected under "Backfill"',
   "cancel-backfill": 'click "Cancel backfill" on the application\'s page',
   "choose-state": 'choose other state under "Start from"',

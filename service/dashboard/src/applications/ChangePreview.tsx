@@ -6,10 +6,12 @@ import { StatusBadge, type Tone } from "../components/StatusBadge";
 import { EditVerdict_Kind, type EditVerdict } from "../gen/weir/v1/api_pb";
 import {
   DeployApplicationResponse_Change as Change,
+  type DeployApplicationRequest,
   type DeployApplicationResponse,
   type StateEffect,
 } from "../gen/weir/v1/application_pb";
 import { BackfillPreview, type PreviewProps } from "./backfill/BackfillPreview";
+import { Comparison } from "./Comparison";
 
 function describeChange({ change, version, backfill }: DeployApplicationResponse): string {
   if (backfill) return `Version ${version} replays the input and then takes over. A running job continues until then.`;
@@ -27,8 +29,12 @@ function describeChange({ change, version, backfill }: DeployApplicationResponse
   }
 }
 
-/** What a deployment would do, from its dry run. */
-export function ChangePreview({ response, onBackfill }: PreviewProps) {
+/** What a deployment would do, from its dry run. With its request, an update can be compared with the deployed version. */
+export function ChangePreview({
+  request,
+  response,
+  onBackfill,
+}: PreviewProps & { request?: DeployApplicationRequest }) {
   // Without any state, every operator of a new application starts empty.
   const obvious = response.change === Change.CREATE && response.effects.every(({ action }) => action === "rebuild");
   return (
@@ -37,6 +43,7 @@ export function ChangePreview({ response, onBackfill }: PreviewProps) {
       <Verdict verdict={response.verdict} />
       <BackfillPreview response={response} onBackfill={onBackfill} />
       <StateEffects effects={obvious || response.backfill ? [] : response.effects} />
+      {request && response.change === Change.UPDATE && <Comparison request={request} />}
       <Connected response={response} />
       <Warnings warnings={response.warnings} />
     </Stack>

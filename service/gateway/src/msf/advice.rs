@@ -30,6 +30,7 @@ fn word(remedy: &Remedy, run: &str) -> Option<String> {
         ),
         // This API has no backfill.
         Action::Backfill => "deploy with a backfill in the dashboard".to_owned(),
+        Action::RollBackWithBackfill => "roll back with a backfill in the dashboard".to_owned(),
         Action::AcceptInexact => "accept an inexact backfill in the dashboard".to_owned(),
         Action::CancelBackfill => "cancel the backfill in the dashboard".to_owned(),
         Action::ChooseState | Action::UseSavepoint => {
@@ -55,7 +56,10 @@ fn word(remedy: &Remedy, run: &str) -> Option<String> {
         Action::ListVersions => "ListApplicationVersions".to_owned(),
         Action::ListOperations => "ListApplicationOperations".to_owned(),
         Action::ShowStatus | Action::ListJobs => "the dashboard".to_owned(),
-        Action::Authenticate | Action::CheckToken | Action::StartService => return None,
+        Action::Authenticate
+        | Action::CheckToken
+        | Action::StartService
+        | Action::SkipConnectionChecks => return None,
     })
 }
 

@@ -230,6 +230,8 @@ impl Definition {
             python_from_version: if keeps_functions { self.base.number } else { 0 },
             no_start: true,
             always_new_version: true,
+            // As on MSF, the job retries until its tables are there.
+            skip_connection_checks: true,
             ..Default::default()
         }
     }

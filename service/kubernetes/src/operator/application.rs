@@ -236,6 +236,8 @@ impl<'a> Pass<'a> {
                 request_id: request_id(&self.resource, &format!("delete-{}", last.id)),
                 keep_snapshots: self.resource.spec.keep_snapshots.unwrap_or(true),
                 precondition: None,
+                // A refusal would keep the resource from ever being deleted.
+                discard_uncommitted_output: true,
             };
             let deletion = service
                 .api()

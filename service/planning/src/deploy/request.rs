@@ -6,8 +6,8 @@ use weir_common::problem::{ErrorCode, Problem};
 use weir_common::settings::PARALLELISM;
 use weir_proto::v1;
 
-use crate::backfill;
 use crate::error::{Error, Result};
+use crate::{backfill, diff};
 
 const OWNER_BYTES_MAX: usize = 1024;
 
@@ -19,9 +19,15 @@ pub fn check_request(
 ) -> Result<()> {
     spec::validate(spec)?;
     backfill::check_request(request, now_ms)?;
+    diff::check_request(request)?;
     if request.require_connections && request.defer_checks {
         return Err(Error::invalid_request(
             "require_connections: cannot be combined with defer_checks",
+        ));
+    }
+    if request.require_connections && request.skip_connection_checks {
+        return Err(Error::invalid_request(
+            "require_connections: cannot be combined with skip_connection_checks",
         ));
     }
     if request.owner.len() > OWNER_BYTES_MAX {
@@ -96,6 +102,8 @@ pub fn rescale_request(
     spec.settings.remove(PARALLELISM.key);
     let request = v1::DeployApplicationRequest {
         no_start: true,
+        // A rescale is often urgent, and changes no table.
+        skip_connection_checks: true,
         expected_version: target.number,
         code_from_version: target.number,
         defer_checks: target.plan_sha256.is_empty(),

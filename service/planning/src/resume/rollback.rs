@@ -7,19 +7,22 @@ use weir_application::reconcile::{
     stored_plan_refusal, undo_choice_of_state,
 };
 use weir_common::problem::{Action, ErrorCode, Problem};
+use weir_edits::ledger::{History, Operation};
 use weir_job::Capabilities;
 use weir_proto::v1;
 
 use super::runnable_plan;
-use crate::backfill;
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::state::{Incompatible, State, check, effects, with_settings};
+use crate::{backfill, ledger};
 
 /// A rollback that has passed its checks.
 #[derive(Default)]
 pub struct Rollback {
     pub restore: v1::Restore,
+    /// Set if it replays the input.
+    pub backfill: Option<v1::Backfill>,
     /// Without its operation.
     pub response: v1::RollbackApplicationResponse,
 }
@@ -60,7 +63,7 @@ pub async fn rollback(
     request: &v1::RollbackApplicationRequest,
 ) -> Result<Rollback> {
     // Its operation plans the version and checks the state.
-    if !version.is_planned() {
+    if !version.is_planned() && request.backfill.is_none() {
         return Ok(Rollback::default());
     }
     let mut record = record.clone();
@@ -74,6 +77,9 @@ pub async fn rollback(
     if record.state().resume.is_some() {
         restore.set_kind(v1::restore::Kind::Latest);
     }
+    if let Some(options) = request.backfill {
+        return replay(context, record, version, restore, options).await;
+    }
     let graph = runnable_plan(context, record, version, &restore).await?;
     restore = with_settings(restore, &graph);
     let mut state = State::find(context, &restore).await?;
@@ -81,16 +87,20 @@ pub async fn rollback(
     let incompatible = state
         .as_ref()
         .and_then(|state| check(&graph, state, &restore).err());
-    let fits = incompatible.is_none();
+    let repeats_rows = incompatible
+        .as_ref()
+        .is_some_and(|found| found.repeats_rows);
+    let fits = incompatible.is_none() || repeats_rows;
     let missing = missing_state(context, record, version, &graph, state.as_ref()).await?;
     let gaps = (!missing.is_empty()).then(|| {
-        Incompatible(Problem::new(
+        Incompatible::of_state(Problem::new(
             ErrorCode::IncompatibleState,
             missing.join("\n"),
         ))
     });
     if let Some(incompatible) = incompatible.or(gaps) {
-        match Rewind::to(record, version, &graph, context.cluster.now_ms()) {
+        let history = ledger::load(context, true).await?;
+        match Rewind::to(record, version, &graph, &history, context.cluster.now_ms()) {
             Some(rewind) if request.allow_repeated_output && !rewind.precedes_backfill => {
                 restore.set_kind(v1::restore::Kind::Snapshot);
                 restore.source = rewind.snapshot;
@@ -104,9 +114,13 @@ pub async fn rollback(
             None if request.allow_repeated_output && fits && request.stored_plan => {
                 return Err(stored_plan_refusal().into());
             }
-            None if request.allow_repeated_output && fits => response.warnings = missing,
+            None if request.allow_repeated_output && fits => {
+                restore.allow_non_restored_state |= repeats_rows;
+                response.warnings = missing;
+            }
             rewind => {
                 return Err(refusal(
+                    &record.name,
                     version.number,
                     &graph,
                     incompatible.reasons(),
@@ -123,7 +137,41 @@ pub async fn rollback(
     }
     response.effects = effects(&graph, state.as_ref(), context.connectors)?;
     response.verdict = state.and_then(|state| check(&graph, &state, &restore).ok()?);
-    Ok(Rollback { restore, response })
+    Ok(Rollback {
+        restore,
+        backfill: None,
+        response,
+    })
+}
+
+async fn replay(
+    context: Context<'_>,
+    record: &v1::ApplicationRecord,
+    version: &v1::ApplicationVersion,
+    restore: v1::Restore,
+    options: v1::Backfill,
+) -> Result<Rollback> {
+    backfill::check_start(&options, context.cluster.now_ms())?;
+    if !version.is_planned() {
+        return Err(backfill::invalid(
+            "that version has never been planned; deploy its code instead",
+        ));
+    }
+    let profile = version.spec.as_ref().map_or("", |spec| &spec.profile);
+    backfill::check_profile(record, context.config.profiles.effective(profile))?;
+    let graph = runnable_plan(context, record, version, &restore).await?;
+    let history = ledger::load(context, true).await?;
+    let approved = backfill::approve(context, record, &graph, &history, options, false).await?;
+    Ok(Rollback {
+        restore,
+        backfill: Some(approved.options),
+        response: v1::RollbackApplicationResponse {
+            warnings: approved.warnings,
+            verdict: Some(approved.verdict),
+            backfill: Some(approved.plan),
+            ..Default::default()
+        },
+    })
 }
 
 /// One line for each operator whose state the later versions have dropped, so that it would start from nothing.
@@ -185,6 +233,7 @@ impl Rewind {
         record: &v1::ApplicationRecord,
         version: &v1::ApplicationVersion,
         graph: &v1::JobGraph,
+        history: &History,
         now_ms: i64,
     ) -> Option<Self> {
         let is_ready = |snapshot: &&v1::ApplicationSnapshot| {
@@ -215,19 +264,23 @@ impl Rewind {
             Vec::from_iter(sinks).join("', '"),
             now_ms.saturating_sub(snapshot.created_ms).max(0) / 1000 + 1
         );
+        let snapshot_ms = snapshot.created_ms;
+        let assessment = history.assess(Operation::Rewind { snapshot_ms }).ok()?;
         Some(Self {
             snapshot: snapshot.name.clone(),
             consequence,
-            precedes_backfill: record.operations.iter().any(|operation| {
-                operation.backfill
-                    && operation.status() == v1::application_operation::Status::Successful
-                    && operation.ended_ms >= snapshot.created_ms
-            }),
+            precedes_backfill: !assessment.hazards.is_empty(),
         })
     }
 }
 
-fn refusal(version: u64, graph: &v1::JobGraph, reasons: Problem, rewind: Option<Rewind>) -> Error {
+fn refusal(
+    name: &str,
+    version: u64,
+    graph: &v1::JobGraph,
+    reasons: Problem,
+    rewind: Option<Rewind>,
+) -> Error {
     let rewinding = match rewind {
         Some(rewind) if rewind.precedes_backfill => format!(
             "a backfill has changed the sinks since snapshot '{}', so starting from it would leave wrong rows",
@@ -239,19 +292,21 @@ fn refusal(version: u64, graph: &v1::JobGraph, reasons: Problem, rewind: Option<
         ),
         None => format!("no snapshot of version {version} is left"),
     };
-    let remedy = Action::RedeployDroppingState
-        .worded("deploy that version's code with `weir app deploy --allow-non-restored-state`");
-    let mut problem = reasons.wrapped(|reasons| {
-        format!(
-            "version {version} cannot continue from the current state, so nothing was changed:\n\
-             {reasons}\n{rewinding}\nto drop the state that does not fit instead, {remedy}"
-        )
+    let redeploy = Action::RedeployDroppingState.worded(format!(
+        "get the code with `weir app show {name} --version {version}`, and run `weir app deploy --allow-non-restored-state`"
+    ));
+    let backfill = Action::RollBackWithBackfill.worded(format!(
+        "run `weir app rollback {name} --to {version} --backfill`"
+    ));
+    let headline =
+        format!("version {version} cannot continue from the current state, so nothing was changed");
+    let dropping = "to drop the state that does not fit";
+    let problem = reasons.wrapped(|reasons| {
+        if Capabilities::of(graph).backfill {
+            format!("{headline}; for exact results, {backfill}\n{reasons}\n  {rewinding}\n  {dropping} instead, {redeploy}")
+        } else {
+            format!("{headline}; {dropping}, {redeploy}\n{reasons}\n  {rewinding}")
+        }
     });
-    let backfill = backfill::remedy();
-    if Capabilities::of(graph).backfill {
-        problem = problem.wrapped(|text| {
-            format!("{text}\nfor exact results, take that version's code and {backfill}")
-        });
-    }
-    Error::Rejected(problem.marking(remedy).marking(backfill))
+    Error::Rejected(problem.marking(redeploy).marking(backfill))
 }

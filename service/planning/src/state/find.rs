@@ -3,6 +3,7 @@
 use weir_application::reconcile::{RecordExt as _, VersionExt as _};
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_connectors_api::ConnectorRegistry;
+use weir_edits::ledger::History;
 use weir_proto::v1;
 use weir_proto::v1::restore::Kind;
 use weir_snapshot::{ManifestError, SnapshotError};
@@ -10,7 +11,21 @@ use weir_snapshot::{ManifestError, SnapshotError};
 use super::{Content, State, check_restore, is_latest, undescribed};
 use crate::context::Context;
 use crate::error::{Error, Result};
+use crate::ledger;
 use crate::storage::Storage;
+
+/// Whether a job that starts from the point continues the application's output.
+pub(crate) fn is_latest_point(context: Context<'_>, point: &v1::RestorePoint) -> bool {
+    let latest = context.record.and_then(|record| {
+        let job = context.cluster.job(&record.state().job_id);
+        record.latest_restore_point(job.as_deref())
+    });
+    // The active job may have taken another checkpoint since.
+    let is_same = |latest: v1::RestorePoint| {
+        latest.path == point.path || (!point.job_id.is_empty() && latest.job_id == point.job_id)
+    };
+    point.version != 0 && latest.is_some_and(is_same)
+}
 
 impl State {
     /// `None` if the job would start without state.
@@ -64,6 +79,7 @@ impl State {
                 None => context.load_plan(record, version).await?,
             };
             let assumed = Self::of_job(&graph, version.number, context.connectors)?;
+            let assumed = assumed.with_history(ledger::load(context, true).await?, true);
             // Only a snapshot tells which of Flink's operators have state.
             let Some(point) = point.filter(|_| graph.hosted.is_some() && is_current) else {
                 return Ok(Some(assumed));
@@ -99,9 +115,13 @@ impl State {
         point: &v1::RestorePoint,
         origin: String,
     ) -> Result<Self> {
+        let read = Self::read(context.storage, &point.path, origin, context.connectors).await?;
         Ok(Self {
             may_drop: point.allow_non_restored_state,
-            ..Self::read(context.storage, &point.path, origin, context.connectors).await?
+            ..read.with_history(
+                ledger::history(context).await?,
+                is_latest_point(context, point),
+            )
         })
     }
 
@@ -121,6 +141,8 @@ impl State {
                     path: path.to_owned(),
                 },
                 connectors,
+                history: History::empty(connectors),
+                is_latest: false,
                 origin,
                 may_drop: false,
             }),

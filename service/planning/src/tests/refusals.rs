@@ -285,7 +285,7 @@ async fn rules_of_the_cluster() {
         (
             |request| request.require_connections = true,
             ErrorCode::FailedPrecondition,
-            "nothing was changed:\ntable 't': access denied",
+            "nothing was changed\n  table 't': access denied",
         ),
         (
             |request| _ = backfill(request),

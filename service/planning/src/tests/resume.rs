@@ -99,7 +99,9 @@ async fn a_rollback_needs_an_earlier_version() {
 async fn a_rollback_continues_from_state_that_fits() {
     let mut service = Service::running(COUNT).await;
     service.deploy(request(DOUBLED)).await;
-    let Rollback { restore, response } = roll_back(&service, 0, true).await.unwrap();
+    let Rollback {
+        restore, response, ..
+    } = roll_back(&service, 0, true).await.unwrap();
     assert_eq!(restore, v1::Restore::default());
     assert!(response.warnings.is_empty() && response.verdict.is_some());
 }
@@ -141,14 +143,11 @@ async fn a_rollback_repeats_output_only_with_permission() {
     assert_eq!(rewind.restore, restore(Kind::Snapshot, "before"));
     assert!(rewind.response.warnings[0].contains("the output to 'o'"));
 
-    let update = service
-        .record
-        .as_mut()
-        .unwrap()
-        .operations
-        .last_mut()
-        .unwrap();
-    (update.backfill, update.ended_ms) = (true, NOW_MS);
+    // The history of operations is pruned, so only the ledger tells.
+    service.state_mut().ledger = Some(v1::Ledger {
+        backfilled_ms: NOW_MS,
+        ..Default::default()
+    });
     assert!(
         refusal(roll_back(&service, 0, true).await)
             .message

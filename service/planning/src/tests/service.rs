@@ -46,6 +46,8 @@ pub struct Service {
     pub max_slots: Option<u32>,
     /// Of every connection check.
     pub connection_error: String,
+    pub is_connection_error_fatal: bool,
+    pub comparisons: Mutex<Vec<v1::PlannedComparison>>,
     pub calls_of_main: Mutex<Vec<v1::Program>>,
 }
 
@@ -293,6 +295,20 @@ impl Cluster for Service {
         Ok(())
     }
 
+    fn keeps_ledgers(&self) -> bool {
+        !self.is_upgrading
+    }
+
+    fn check_memory(&self, spec: &v1::ApplicationSpec, _graph: &v1::JobGraph) -> Result<()> {
+        if spec.memory == "1tb" {
+            return Err(Error::failed(
+                ErrorCode::FailedPrecondition,
+                "the job can never fit",
+            ));
+        }
+        Ok(())
+    }
+
     fn check_isolation(&self, spec: &v1::ApplicationSpec) -> Result<()> {
         if weir_application::spec::SpecExt::is_dedicated(spec) {
             return Err(Error::failed(
@@ -406,13 +422,21 @@ impl Inspector for Service {
         Ok((graph, "s3://storage/uploads".to_owned()))
     }
 
+    async fn compare(&self, tests: v1::PlannedTests) -> Result<v1::ApplicationDiff> {
+        self.comparisons.lock().extend(tests.comparison);
+        Ok(v1::ApplicationDiff::default())
+    }
+
     async fn check_connections(
         &self,
         tables: Vec<v1::TableUse>,
+        _timeout: std::time::Duration,
     ) -> Result<Vec<v1::TableConnection>> {
         let results = tables.into_iter().map(|table| v1::TableConnection {
             table: table.table,
             error: self.connection_error.clone(),
+            is_fatal: self.is_connection_error_fatal,
+            ..Default::default()
         });
         Ok(results.collect())
     }

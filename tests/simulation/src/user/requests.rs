@@ -113,6 +113,7 @@ impl Application {
             }),
             precondition: (!creates).then(Default::default),
             no_start,
+            skip_connection_checks: true,
             ..Default::default()
         };
         Ok(self
@@ -154,9 +155,13 @@ impl Application {
     }
 
     pub async fn delete(&self, keep_snapshots: bool) -> Result<Operation> {
+        let discard_uncommitted_output = true;
         change!(
             self.delete_application,
-            DeleteApplicationRequest { keep_snapshots }
+            DeleteApplicationRequest {
+                keep_snapshots,
+                discard_uncommitted_output
+            }
         )
     }
 

@@ -70,7 +70,12 @@ fn an_update_that_cannot_reach_a_source_or_sink_is_rolled_back() -> anyhow::Resu
                 service.deploy(&name, &script(source, BLACKHOLE), "").fine();
                 service.write(&format!("{name}.sql"), update);
                 let file = format!("{name}.yaml");
-                let said = service.app(&["deploy", &file, "--allow-non-restored-state"]);
+                let said = service.app(&[
+                    "deploy",
+                    &file,
+                    "--allow-non-restored-state",
+                    "--skip-connection-checks",
+                ]);
                 let names_cause =
                     said.err.contains("version 2 failed") && said.err.contains(system);
                 assert!(said.code == Some(1) && names_cause, "{said:?}");

@@ -1,13 +1,15 @@
 //! Where a replay begins, and whether the stream still has the records from there on.
 
+use weir_connectors_support::missing_input::MissingInput;
 use weir_dataflow::Result;
 use weir_proto::v1::source_replay::Start as ReplayStart;
 
 use super::Replay;
+use crate::kinesis::client::Kinesis;
 use crate::kinesis::expiry::{MARGIN_MS, MIN_RETENTION_MS};
 use crate::kinesis::frontier::{Position, Slice};
 use crate::kinesis::hash_range::{HashRange, remove_all};
-use crate::kinesis::options::Start;
+use crate::kinesis::options::{Start, Stream};
 use crate::kinesis::retention::Retention;
 
 impl Replay {
@@ -63,6 +65,20 @@ impl Replay {
             .iter()
             .filter(|slice| self.limit.bound(slice).is_some());
         unread.any(|slice| !matches!(slice.position, Position::Time(ms) if is_retained(ms)))
+    }
+
+    /// Fails if the first record that the application has read is gone.
+    pub async fn check_first_record(&self, kinesis: &Kinesis, stream: &Stream) -> Result<()> {
+        match self
+            .first_record
+            .as_ref()
+            .filter(|_| self.missing_input == MissingInput::Refused)
+        {
+            Some(record) if !record.exists(kinesis, stream).await? => {
+                self.report("the first record that the application read has expired")
+            }
+            _ => Ok(()),
+        }
     }
 
     /// `retention` is `None` if the stream cannot be described.

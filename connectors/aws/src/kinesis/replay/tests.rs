@@ -35,6 +35,7 @@ fn replay(first: Position, limits: &[Slice]) -> Replay {
         stream: "in".to_owned(),
         start: ReplayStart::FirstPositions,
         first_positions: vec![slice("0", WHOLE, first)],
+        first_record: None,
         not_before_ms: None,
         missing_input: MissingInput::Refused,
         opened_ms: NOW,

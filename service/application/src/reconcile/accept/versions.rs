@@ -28,6 +28,9 @@ impl Intake<'_> {
         }
         self.draft.state.tags.extend(deploy.tags.clone());
         check_tags(&self.draft.state.tags)?;
+        if let Some(identities) = &deploy.identities {
+            self.draft.state.identities.clone_from(identities);
+        }
         let is_latest = is_latest(&deploy.restore);
         let mut progress = self.switch(Kind::Update, deploy.same_plan_as, &deploy.restore)?;
         progress.no_start = deploy.no_start;
@@ -95,6 +98,7 @@ impl Intake<'_> {
         to_version: u64,
         restore: &v1::Restore,
         always_new_version: bool,
+        backfill: Option<v1::Backfill>,
     ) -> Result<Answer, Refusal> {
         check_no_backfill(self.record)?;
         let state = self.record.state();
@@ -108,7 +112,9 @@ impl Intake<'_> {
         }
         let mut progress = self.switch(Kind::Rollback, version, restore)?;
         // A failed application is meant to run; a stopped one stays stopped.
-        progress.no_start = state.desired_state() != v1::DesiredState::Running;
+        progress.no_start =
+            state.desired_state() != v1::DesiredState::Running && backfill.is_none();
+        progress.backfill = backfill;
         if !progress.no_start {
             self.require_code(self.record.version(version))?;
         }

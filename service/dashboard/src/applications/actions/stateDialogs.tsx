@@ -63,6 +63,7 @@ export function RestoreDialog({ application, target, snapshot, onClose }: Action
   const request = {
     spec: target?.spec,
     codeFromVersion: targetVersion,
+    skipConnectionChecks: true,
     restore: { kind: Restore_Kind.SNAPSHOT, source: snapshot.name, allowNonRestoredState },
     precondition: sameVersion(application),
   };
@@ -93,8 +94,10 @@ export function RestoreDialog({ application, target, snapshot, onClose }: Action
 export function RollbackDialog({ application, version, onClose }: ActionProps & { version?: bigint }) {
   const { name } = application;
   const [allowRepeatedOutput, setAllow] = useState(false);
-  const request = { name, toVersion: version, allowRepeatedOutput, precondition: sameVersion(application) };
-  const dryRun = useDryRun(["rollback", name, String(version), allowRepeatedOutput], (signal) =>
+  const [replays, setReplays] = useState(false);
+  const backfill = replays ? {} : undefined;
+  const request = { name, toVersion: version, allowRepeatedOutput, backfill, precondition: sameVersion(application) };
+  const dryRun = useDryRun(["rollback", name, String(version), allowRepeatedOutput, replays], (signal) =>
     api.applications.rollbackApplication({ ...request, dryRun: true }, { signal }),
   );
   const number = version ?? dryRun.data?.operation?.toVersion;
@@ -115,6 +118,12 @@ export function RollbackDialog({ application, version, onClose }: ActionProps & 
         fits.
       </Text>
       <DryRun query={dryRun}>{(response) => <Effects {...response} />}</DryRun>
+      <Checkbox
+        label="Backfill"
+        description="Rebuilds the state of the earlier version from the sources, and corrects the sinks."
+        checked={replays}
+        onChange={(event) => setReplays(event.currentTarget.checked)}
+      />
       <Checkbox
         label="Allow repeated output"
         description="If the current state does not fit, restores the last snapshot of the earlier version."

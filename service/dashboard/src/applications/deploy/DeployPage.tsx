@@ -15,7 +15,7 @@ import { OperationDialog } from "../actions/OperationDialog";
 import { BackfillInput } from "../backfill/BackfillInput";
 import { EXACT_BACKFILL } from "../backfill/choice";
 import { ChangePreview } from "../ChangePreview";
-import { deployLabel } from "../deployLabel";
+import { deployLabel, skipsConnectionChecks } from "../deployLabel";
 import { NoSuchApplication } from "../Notices";
 import { isStopped } from "../status";
 import { codeKind, duplicateKey, initialForm, isProgram, type DeployForm } from "./form";
@@ -130,11 +130,21 @@ function Form({ existing }: { existing?: GetApplicationResponse }) {
           title={`Deploy ${name}`}
           size={640}
           confirmLabel={deployLabel(review.data.preview)}
-          onConfirm={(requestId) => api.applications.deployApplication({ ...review.data.request, requestId })}
+          onConfirm={(requestId) =>
+            api.applications.deployApplication({
+              ...review.data.request,
+              requestId,
+              skipConnectionChecks: skipsConnectionChecks(review.data.preview),
+            })
+          }
           onClose={review.reset}
           onLeave={() => void navigate(applicationPath(name))}
         >
-          <ChangePreview response={review.data.preview} onBackfill={offersBackfill ? reviewBackfill : undefined} />
+          <ChangePreview
+            request={review.data.request}
+            response={review.data.preview}
+            onBackfill={offersBackfill ? reviewBackfill : undefined}
+          />
         </OperationDialog>
       )}
     </>

@@ -7,7 +7,7 @@ import { api } from "../../api/clients";
 import { usePoll } from "../../api/usePoll";
 import { EXACT_BACKFILL, NO_BACKFILL, type BackfillChoice } from "../../applications/backfill/choice";
 import { ChangePreview } from "../../applications/ChangePreview";
-import { deployLabel } from "../../applications/deployLabel";
+import { deployLabel, skipsConnectionChecks } from "../../applications/deployLabel";
 import { OperationProgress } from "../../applications/OperationProgress";
 import { ConfirmForm, Dialog } from "../../components/ConfirmDialog";
 import { ErrorAlert } from "../../components/states";
@@ -130,7 +130,13 @@ function Confirmation({
       cancelLabel="Back"
       danger={losesState}
       disabled={losesState && !accepted}
-      onConfirm={(requestId) => api.applications.deployApplication({ ...request, requestId })}
+      onConfirm={(requestId) =>
+        api.applications.deployApplication({
+          ...request,
+          requestId,
+          skipConnectionChecks: skipsConnectionChecks(preview),
+        })
+      }
       onDone={onDone}
       onClose={onBack}
     >
@@ -140,7 +146,7 @@ function Confirmation({
         </Alert>
       ))}
       <FocusOnEntry>
-        <ChangePreview response={preview} onBackfill={onBackfill} />
+        <ChangePreview request={request} response={preview} onBackfill={onBackfill} />
       </FocusOnEntry>
       {losesState && (
         <Checkbox

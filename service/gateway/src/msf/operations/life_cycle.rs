@@ -191,6 +191,8 @@ pub async fn delete(call: &Call, input: Delete) -> Answer {
         name,
         request_id: call.request_id.clone(),
         keep_snapshots: false,
+        // This API cannot ask for consent.
+        discard_uncommitted_output: true,
         precondition: Some(v1::Precondition {
             created_ms,
             ..Default::default()

@@ -1,4 +1,4 @@
-//! What a backfill reads from a checkpoint of the previous version.
+//! Reads the positions, event times and prepared output in a checkpoint.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ impl<'a> Checkpoint<'a> {
         Self(manifest)
     }
 
-    fn items(self, uid: &str, list: &str) -> Vec<Bytes> {
+    pub fn items(self, uid: &str, list: &str) -> Vec<Bytes> {
         let parts = self
             .0
             .operators

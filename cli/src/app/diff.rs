@@ -1,0 +1,125 @@
+//! `weir app diff`. The comments of the fields are the `--help` texts.
+
+use std::io::{Write, stdout};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use clap::Args;
+use weir_common::config::Config;
+use weir_common::problem::{ErrorCode, Problem};
+use weir_proto::v1;
+use weir_status::application as json;
+
+use super::args::{DeployArgs, duration};
+use super::deploy::{self, Submitted};
+use super::{backfill, text};
+use crate::args::OutputFormat;
+use crate::terminal::printable;
+
+#[derive(Debug, Clone, Args)]
+pub struct DiffArgs {
+    #[command(flatten)]
+    deploy: DeployArgs,
+    /// Records to read from each table. Default: 10000.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    records: Option<u32>,
+    /// Stop reading after this time. Default: 5s.
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    duration: Option<Duration>,
+    /// Removed and added rows to show for each sink. Default: 20.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    rows: Option<u32>,
+}
+
+pub async fn run(config: &Config, args: DiffArgs) -> anyhow::Result<()> {
+    let duration_ms = args.duration.map_or(0, |duration| duration.as_millis());
+    let options = v1::DiffOptions {
+        records: args.records.unwrap_or(0),
+        duration_ms: u64::try_from(duration_ms).unwrap_or(u64::MAX),
+        shown_rows: args.rows.unwrap_or(0),
+    };
+    let Submitted {
+        name,
+        response,
+        mut fields,
+        ..
+    } = deploy::submit(config, &args.deploy, Some(options)).await?;
+    let diff = response
+        .diff
+        .as_ref()
+        .context("the job managers are too old to compare versions; upgrade them")?;
+    match args.deploy.cluster.format {
+        OutputFormat::Text => writeln!(stdout(), "{}", printable(&report(&name, &response, diff)))?,
+        OutputFormat::Json => {
+            fields["diff"] = json::diff(diff);
+            if !diff.refusal.is_empty() {
+                fields["verdict"] = "refused".into();
+            }
+            writeln!(stdout(), "{fields}")?;
+        }
+    }
+    anyhow::ensure!(
+        !diff.has_failed,
+        Problem::new(ErrorCode::JobFailed, diff.not_compared.clone())
+    );
+    deploy::check_connections(&response)
+}
+
+fn report(
+    name: &str,
+    response: &v1::DeployApplicationResponse,
+    diff: &v1::ApplicationDiff,
+) -> String {
+    let code = match (diff.from_version, diff.code.trim_end()) {
+        (0, _) => format!("{name} would be created."),
+        (version, "") => format!("The script does not differ from version {version} of {name}."),
+        (_, code) => code.to_owned(),
+    };
+    let mut verdict = Vec::from_iter(response.verdict.as_ref().map(crate::verdict::sentence));
+    verdict.extend(backfill::plan_or_hint(
+        response.verdict.as_ref(),
+        response.backfill.as_ref(),
+        "deploy",
+    ));
+    verdict
+        .extend((!diff.refusal.is_empty()).then(|| format!("Verdict: refused: {}", diff.refusal)));
+    let mut sample = Vec::from_iter(diff.sample.iter().map(|sentence| format!("  {sentence}")));
+    if !sample.is_empty() {
+        sample.insert(
+            0,
+            "Sample, read without late rows and with all windows closed at its end:".to_owned(),
+        );
+    }
+    let outcome = (!diff.not_compared.is_empty() && !diff.has_failed)
+        .then(|| format!("The rows were not compared: {}.", diff.not_compared));
+    let prose = [verdict, sample, Vec::from_iter(outcome)];
+    let prose =
+        prose.map(|lines| Vec::from_iter(lines.iter().map(|line| text::wrapped(line))).join("\n"));
+    let parts = [code]
+        .into_iter()
+        .chain(prose)
+        .chain(diff.sinks.iter().map(sink));
+    Vec::from_iter(parts.filter(|part| !part.is_empty())).join("\n\n")
+}
+
+fn sink(diff: &v1::SinkDiff) -> String {
+    let v1::SinkDiff {
+        table,
+        unchanged,
+        removed,
+        added,
+        ..
+    } = diff;
+    let mut lines = vec![format!(
+        "{table}: {removed} removed, {added} added, {unchanged} unchanged"
+    )];
+    for (sign, rows, count) in [
+        ('-', &diff.removed_rows, removed),
+        ('+', &diff.added_rows, added),
+    ] {
+        lines.extend(rows.iter().map(|row| format!("{sign} {row}")));
+        let more = count.saturating_sub(rows.len() as u64);
+        lines.extend((more > 0).then(|| format!("{sign} and {more} more")));
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,60 @@
+//! `weir app rollback`.
+
+use std::io::{Write, stdout};
+
+use weir_common::config::Config;
+use weir_jobmanager::meta::version::CLUSTER_VERSION_4;
+use weir_proto::v1;
+use weir_status::application as json;
+
+use super::api::request_id;
+use super::args::RollbackArgs;
+use super::wait::Command;
+use super::{backfill, cluster_version, text};
+use crate::args::OutputFormat;
+use crate::terminal::notice;
+
+pub async fn run(config: &Config, args: RollbackArgs) -> anyhow::Result<()> {
+    let format = args.target.cluster.format;
+    let mut command = Command::new(config, args.target, args.wait)?;
+    let request = v1::RollbackApplicationRequest {
+        name: command.name.clone(),
+        request_id: request_id(),
+        to_version: args.to.unwrap_or(0),
+        allow_repeated_output: args.allow_repeated_output,
+        stored_plan: args.stored_plan,
+        backfill: args.replay.to_proto(),
+        dry_run: args.dry_run,
+        ..Default::default()
+    };
+    if request.backfill.is_some() {
+        cluster_version::require(&command.api, "roll back with --backfill", CLUSTER_VERSION_4)
+            .await?;
+    }
+    let response = command.api.rollback_application(request).await?;
+    text::warn(&response.warnings);
+    let fields = json::rollback(&command.name, &response, args.dry_run);
+    let fields = crate::verdict::with_fields(fields, response.verdict.as_ref());
+    let plan = backfill::plan_or_hint(
+        response.verdict.as_ref(),
+        response.backfill.as_ref(),
+        "roll back",
+    );
+    if args.dry_run {
+        match format {
+            OutputFormat::Text => writeln!(
+                stdout(),
+                "{}",
+                text::rollback_dry_run(&command.name, &response, &plan)
+            )?,
+            OutputFormat::Json => writeln!(stdout(), "{fields}")?,
+        }
+        return Ok(());
+    }
+    crate::verdict::announce(response.verdict.as_ref());
+    for line in plan {
+        notice(&text::wrapped(&line));
+    }
+    let operation = command.follow(response.operation).await?;
+    command.report(operation, fields).await
+}

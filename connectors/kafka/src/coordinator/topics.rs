@@ -1,0 +1,80 @@
+//! Asks about topics what a librdkafka consumer does not tell. Reading and writing need none of it, so a broker may refuse.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{
+    DescribeConfigsRequest, DescribeConfigsResponse, MetadataRequest, TopicName,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use super::Coordinators;
+
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+const POLICY: &str = "cleanup.policy";
+const AUTO_CREATE: &str = "auto.create.topics.enable";
+
+impl Coordinators {
+    /// `None` if no broker says.
+    pub fn is_compacted(&self, topic: &str) -> Option<bool> {
+        let response = self.call_any(&config_request(TOPIC, topic, POLICY)).ok()?;
+        Some(config_value(&response, POLICY)?.contains("compact"))
+    }
+
+    /// Whether the brokers create a topic that a producer asks for. `None` if they do not say.
+    pub fn creates_topics(&self) -> Option<bool> {
+        let cluster = self
+            .call_any(&MetadataRequest::default().with_topics(Some(Vec::new())))
+            .ok()?;
+        let broker = cluster.brokers.first()?;
+        let request = config_request(BROKER, &broker.node_id.0.to_string(), AUTO_CREATE);
+        let response = self
+            .call(&format!("{}:{}", broker.host, broker.port), &request)
+            .ok()?;
+        config_value(&response, AUTO_CREATE)?.parse().ok()
+    }
+
+    /// By topic, as librdkafka writes them. Brokers before Kafka 2.8 have none.
+    pub fn topic_ids(&self, topics: &[String]) -> BTreeMap<String, String> {
+        let topic = |name: &String| {
+            MetadataRequestTopic::default()
+                .with_name(Some(TopicName(StrBytes::from_string(name.clone()))))
+        };
+        let request = MetadataRequest::default()
+            .with_topics(Some(topics.iter().map(topic).collect()))
+            .with_allow_auto_topic_creation(false);
+        let found = self.call_any(&request).map(|response| response.topics);
+        let known = found
+            .into_iter()
+            .flatten()
+            .filter(|topic| !topic.topic_id.is_nil());
+        known
+            .filter_map(|topic| {
+                Some((
+                    topic.name?.to_string(),
+                    STANDARD_NO_PAD.encode(topic.topic_id.as_bytes()),
+                ))
+            })
+            .collect()
+    }
+}
+
+fn config_request(resource_type: i8, name: &str, key: &'static str) -> DescribeConfigsRequest {
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(resource_type)
+        .with_resource_name(StrBytes::from_string(name.to_owned()))
+        .with_configuration_keys(Some(vec![StrBytes::from_static_str(key)]));
+    DescribeConfigsRequest::default().with_resources(vec![resource])
+}
+
+fn config_value<'a>(response: &'a DescribeConfigsResponse, key: &str) -> Option<&'a str> {
+    let mut configs = response.results.first()?.configs.iter();
+    configs
+        .find(|config| &*config.name == key)?
+        .value
+        .as_deref()
+}

@@ -1,0 +1,256 @@
+//! Decides from an application's ledger whether an operation would skip or repeat rows, or drop uncommitted output.
+
+mod hazard;
+mod inputs;
+mod reading;
+mod record;
+
+use std::collections::BTreeMap;
+
+use weir_connectors_api::ConnectorRegistry;
+use weir_dataflow::Result;
+use weir_proto::v1;
+use weir_proto::v1::operator::Kind;
+
+use crate::location::{Table, has_other_identity, is_same_data};
+use crate::meaning::keeps_no_rows;
+pub use hazard::Hazard;
+pub use inputs::Start;
+pub use record::remember;
+
+/// What is known of an application's tables.
+#[derive(Debug, Clone)]
+pub struct History {
+    /// Empty for a new application.
+    pub ledger: v1::Ledger,
+    /// See `ApplicationState.identities`.
+    pub identities: Vec<v1::TableData>,
+    /// The connectors of its plans.
+    pub connectors: ConnectorRegistry,
+}
+
+/// Something that an application is about to do.
+#[derive(Debug, Clone, Copy)]
+pub enum Operation<'a> {
+    /// A deployment, start, rollback or restore.
+    Start(Start<'a>),
+    /// A rollback to a snapshot.
+    Rewind {
+        /// When the snapshot was taken.
+        snapshot_ms: i64,
+    },
+    /// A replay of the input.
+    Backfill {
+        /// The plan that has written to the sinks.
+        previous: &'a v1::JobGraph,
+        /// The plan that replaces it.
+        new: &'a v1::JobGraph,
+    },
+    /// A deletion that keeps no snapshot.
+    Delete,
+}
+
+/// What an operation would do to the sinks.
+#[derive(Debug, Default)]
+pub struct Assessment {
+    /// What Weir cannot avoid.
+    pub hazards: Vec<Hazard>,
+    /// By the UID of a source: the positions that avoid further ones.
+    resumed: BTreeMap<String, v1::KeptPositions>,
+}
+
+impl Assessment {
+    /// Lets sources continue where an earlier version has stopped reading.
+    pub fn resume(&self, graph: &mut v1::JobGraph) {
+        for operator in graph
+            .vertices
+            .iter_mut()
+            .flat_map(|vertex| &mut vertex.chain)
+        {
+            if let Some(Kind::Source(source)) = &mut operator.kind {
+                source.resumed_positions = self.resumed.get(&operator.uid).cloned().map(Box::new);
+            }
+        }
+    }
+}
+
+impl History {
+    /// Of an application that has not run.
+    pub fn empty(connectors: ConnectorRegistry) -> Self {
+        Self {
+            ledger: v1::Ledger::default(),
+            identities: Vec::new(),
+            connectors,
+        }
+    }
+
+    /// # Errors
+    /// If a graph is malformed.
+    pub fn assess(&self, operation: Operation<'_>) -> Result<Assessment> {
+        let mut assessment = Assessment::default();
+        let hazards = &mut assessment.hazards;
+        match operation {
+            // The job commits the output in its state, or `fit` refuses it.
+            Operation::Start(start) if start.is_latest => {
+                let sources = inputs::sources(start, &self.identities, self.connectors)?;
+                let readings = reading::decide(&self.ledger, &sources);
+                (*hazards, assessment.resumed) = (readings.hazards, readings.resumed);
+            }
+            Operation::Start(_) => hazards.push(Hazard::LaterRows),
+            Operation::Rewind { snapshot_ms } => {
+                hazards.extend(
+                    (snapshot_ms <= self.ledger.backfilled_ms).then_some(Hazard::Backfilled),
+                );
+            }
+            Operation::Backfill { previous, new } => {
+                *hazards = self.backfill_hazards(previous, new)?
+            }
+            Operation::Delete => hazards.extend(self.uncommitted(|_| false)),
+        }
+        assessment.hazards.sort();
+        assessment.hazards.dedup();
+        Ok(assessment)
+    }
+
+    fn backfill_hazards(&self, previous: &v1::JobGraph, new: &v1::JobGraph) -> Result<Vec<Hazard>> {
+        let is_committed = |table: &str| {
+            let mut before = previous.sinks().filter(|old| old.table == table);
+            before.any(|old| {
+                new.sinks().any(|sink| {
+                    self.connectors.is_transactional(sink) && self.is_same_sink(old, sink)
+                })
+            })
+        };
+        let mut hazards = self.uncommitted(is_committed);
+        let (continued, added): (Vec<_>, Vec<_>) = new
+            .sinks()
+            .filter(|sink| !keeps_no_rows(sink))
+            .partition(|sink| previous.sinks().any(|old| self.is_same_sink(old, sink)));
+        let written = added.into_iter().filter(|sink| self.has_written(sink));
+        hazards.extend(written.map(|sink| Hazard::EarlierRows {
+            table: sink.table.clone(),
+        }));
+        let start = Start {
+            graph: new,
+            state: None,
+            is_latest: true,
+        };
+        let is_continued =
+            |data: &v1::TableData| continued.iter().any(|sink| sink.table == data.table);
+        for source in inputs::sources(start, &self.identities, self.connectors)? {
+            hazards.extend(reading::gaps(&self.ledger, &source, is_continued));
+        }
+        Ok(hazards)
+    }
+
+    fn uncommitted(&self, is_committed_later: impl Fn(&str) -> bool) -> Vec<Hazard> {
+        let tables = self
+            .ledger
+            .uncommitted
+            .iter()
+            .flat_map(|output| &output.tables);
+        let lost = tables.filter(|table| !is_committed_later(table));
+        lost.map(|table| Hazard::Uncommitted {
+            table: table.clone(),
+        })
+        .collect()
+    }
+
+    /// The ledger once a job of this version has taken a checkpoint.
+    ///
+    /// # Errors
+    /// If the graph is malformed.
+    pub fn after_start(&self, start: Start<'_>, version: u64) -> Result<v1::Ledger> {
+        record::extended(
+            &self.ledger,
+            start,
+            version,
+            &self.identities,
+            self.connectors,
+        )
+    }
+
+    /// The ledger once a replay has taken over from the checkpoint in `start`. `corrected` are the sinks that then have
+    /// the new result, and nothing else of earlier versions.
+    pub(crate) fn after_backfill(
+        &self,
+        start: Start<'_>,
+        version: u64,
+        corrected: &[&v1::Sink],
+        now_ms: i64,
+    ) -> Result<v1::Ledger> {
+        let mut before = self.ledger.clone();
+        for data in corrected.iter().flat_map(|sink| self.data_of(sink)) {
+            before.sinks.retain(|entry| {
+                entry
+                    .data
+                    .as_ref()
+                    .is_none_or(|known| !is_same_data(known, &data))
+            });
+        }
+        let mut ledger =
+            record::rebuilt(&before, start, version, &self.identities, self.connectors)?;
+        ledger.backfilled_ms = now_ms;
+        Ok(ledger)
+    }
+
+    /// Adds what is left to know of an application that has no ledger: its plans that have run, with the current one last.
+    ///
+    /// # Errors
+    /// If a graph is malformed.
+    pub fn reconstruct<'a>(
+        &mut self,
+        plans: impl IntoIterator<Item = (u64, &'a v1::JobGraph)>,
+    ) -> Result<()> {
+        for (version, graph) in plans {
+            let start = Start {
+                graph,
+                state: None,
+                is_latest: false,
+            };
+            self.ledger = self.after_start(start, version)?;
+        }
+        for source in &mut self.ledger.sources {
+            source.is_in_state = true;
+        }
+        for sink in &mut self.ledger.sinks {
+            sink.may_lack_rows = true;
+        }
+        Ok(())
+    }
+
+    /// Whether a sink of the current version may lack rows that its query produces.
+    pub(crate) fn may_lack_rows(&self, sink: &v1::Sink) -> bool {
+        self.data_of(sink).iter().any(|data| {
+            let entry = reading::find_sink(&self.ledger, data);
+            entry.map_or(self.ledger.has_unknown_past, |entry| {
+                entry.may_lack_rows || is_replaced(entry, data)
+            })
+        })
+    }
+
+    fn has_written(&self, sink: &v1::Sink) -> bool {
+        self.data_of(sink).iter().any(|data| {
+            reading::find_sink(&self.ledger, data).is_some_and(|entry| !is_replaced(entry, data))
+        })
+    }
+
+    fn is_same_sink(&self, left: &v1::Sink, right: &v1::Sink) -> bool {
+        self.sink_table(left).overlaps(&self.sink_table(right))
+    }
+
+    pub(crate) fn sink_table<'a>(&self, sink: &'a v1::Sink) -> Table<'a> {
+        Table::of_sink(sink, self.connectors).identified(&self.identities)
+    }
+
+    fn data_of(&self, sink: &v1::Sink) -> Vec<v1::TableData> {
+        Table::of_sink(sink, self.connectors).data(&self.identities)
+    }
+}
+
+fn is_replaced(entry: &v1::LedgerSink, data: &v1::TableData) -> bool {
+    entry
+        .data
+        .as_ref()
+        .is_some_and(|known| has_other_identity(known, data))
+}

@@ -1,0 +1,142 @@
+//! Reads an application's ledger, and checks a deletion against it.
+
+use weir_application::reconcile::{RecordExt as _, VersionExt as _};
+use weir_common::problem::{Action, ErrorCode, Problem};
+use weir_edits::ledger::{History, Operation};
+use weir_proto::v1;
+
+use crate::context::Context;
+use crate::error::{Error, Result};
+use crate::version::Previous;
+
+/// The history that matches the application's latest checkpoint.
+pub async fn history(context: Context<'_>) -> Result<History> {
+    let job = context
+        .record
+        .and_then(|record| context.cluster.job(&record.state().job_id));
+    load(context, job.is_some_and(|job| !job.checkpoints.is_empty())).await
+}
+
+/// `includes_job`: the active job counts as having a checkpoint.
+pub(crate) async fn load(context: Context<'_>, includes_job: bool) -> Result<History> {
+    let mut history = History::empty(context.connectors);
+    let Some(record) = context.record else {
+        return Ok(history);
+    };
+    let state = record.state();
+    history.identities.clone_from(&state.identities);
+    let staged = state
+        .next_ledger
+        .as_ref()
+        .filter(|_| includes_job && state.job_active);
+    match staged.or(state.ledger.as_ref()) {
+        Some(ledger) => history.ledger.clone_from(ledger),
+        None if state.job_id.is_empty() => {}
+        None => reconstruct(context, record, &mut history).await?,
+    }
+    Ok(history)
+}
+
+/// For an application that an earlier release has run.
+async fn reconstruct(
+    context: Context<'_>,
+    record: &v1::ApplicationRecord,
+    history: &mut History,
+) -> Result<()> {
+    let state = record.state();
+    let writer = match &state.resume {
+        Some(point) if !state.job_active => point.version,
+        _ => state.version,
+    };
+    // A later version that is not the writer has been stored without a start, or was rolled back.
+    let has_run = |version: &&v1::ApplicationVersion| {
+        let is_waiting = version.number == state.version && version.number != writer;
+        version.is_planned()
+            && !is_waiting
+            && (version.number == writer || record.was_deployed(version.number))
+    };
+    let mut versions = Vec::from_iter(record.versions.iter().filter(has_run));
+    versions.sort_by_key(|version| version.number == writer);
+    let mut is_complete = record.versions.len() as u64 == state.last_version;
+    let mut plans = Vec::new();
+    for version in versions {
+        match Previous::load(context, Some(version)).await? {
+            Some(previous) => plans.push((version.number, previous.plan)),
+            None => is_complete = false,
+        }
+    }
+    history.reconstruct(plans.iter().map(|(number, plan)| (*number, plan)))?;
+    let backfills = record.operations.iter().filter(|operation| {
+        operation.backfill && operation.status() == v1::application_operation::Status::Successful
+    });
+    history.ledger.backfilled_ms = backfills
+        .map(|operation| operation.ended_ms)
+        .max()
+        .unwrap_or(0);
+    history.ledger.has_unknown_past |= !is_complete;
+    Ok(())
+}
+
+/// Refuses a deletion that would lose output.
+pub async fn check_deletion(
+    context: Context<'_>,
+    record: &v1::ApplicationRecord,
+    request: &v1::DeleteApplicationRequest,
+) -> Result<()> {
+    let state = record.state();
+    // Another cluster, or a job that starts from the kept snapshot, can still commit it.
+    if request.discard_uncommitted_output || request.keep_snapshots || !state.taken_by.is_empty() {
+        return Ok(());
+    }
+    let mut history = History::empty(context.connectors);
+    history.ledger.uncommitted = uncommitted_output(context, record).await;
+    let hazards = history.assess(Operation::Delete)?.hazards;
+    if hazards.is_empty() {
+        return Ok(());
+    }
+    let name = &record.name;
+    let start = Action::StartApplication.worded(format!("`weir app start {name}`"));
+    let remedy = if state.job_active {
+        "correct the cause of its failure first".to_owned()
+    } else {
+        format!("commit it with {start}")
+    };
+    let details = String::from_iter(hazards.iter().map(|hazard| format!("\n  {hazard}")));
+    let message = format!(
+        "application '{name}' may have uncommitted output, so nothing was deleted; {remedy}{details}\n  \
+         to delete the application anyway, keep its snapshots or pass --discard-uncommitted-output"
+    );
+    Err(Error::Rejected(
+        Problem::new(ErrorCode::WrongStatus, message).marking(start),
+    ))
+}
+
+/// The ledger does not have it for a job that keeps failing, or for an application that an earlier release has stopped.
+async fn uncommitted_output(
+    context: Context<'_>,
+    record: &v1::ApplicationRecord,
+) -> Option<v1::UncommittedOutput> {
+    let state = record.state();
+    let recorded = state
+        .ledger
+        .as_ref()
+        .and_then(|ledger| ledger.uncommitted.clone());
+    let job = context.cluster.job(&state.job_id);
+    let point = record.latest_restore_point(job.as_deref());
+    let Some(point) = point.filter(|point| point.version != 0 && recorded.is_none()) else {
+        return recorded;
+    };
+    // A cancellation lets a working job complete its commit.
+    let is_working = job.is_some_and(|job| {
+        job.state() == v1::JobState::Running && job.restarted_ms < point.created_ms
+    });
+    if state.job_active && is_working {
+        return None;
+    }
+    // A checkpoint that cannot be read must not keep an application from being deleted.
+    let manifest = context.storage.manifest(&point.path).await.ok()?;
+    Some(v1::UncommittedOutput {
+        checkpoint_ms: point.created_ms,
+        tables: weir_edits::uncommitted_tables(&manifest, context.connectors),
+    })
+}

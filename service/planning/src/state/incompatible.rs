@@ -1,0 +1,78 @@
+//! Words the refusal of a state: one sentence with one command, then the details.
+
+use weir_common::problem::{Action, ErrorCode, Problem, Remedy};
+use weir_edits::ledger::Hazard;
+
+/// Why a plan cannot start from a state: one line for each reason.
+#[derive(Debug)]
+pub struct Incompatible {
+    problem: Problem,
+    /// The state fits, but the job would repeat rows.
+    pub(crate) repeats_rows: bool,
+}
+
+impl Incompatible {
+    pub(crate) fn of_state(problem: Problem) -> Self {
+        Self {
+            problem,
+            repeats_rows: false,
+        }
+    }
+
+    pub(crate) fn of_hazards(hazards: &[&Hazard]) -> Self {
+        let lines = Vec::from_iter(hazards.iter().map(ToString::to_string));
+        Self {
+            problem: Problem::new(ErrorCode::IncompatibleState, lines.join("\n")),
+            repeats_rows: true,
+        }
+    }
+
+    /// The sentence offers `backfill` if there is one, and otherwise the flag of `weir app COMMAND` that accepts the loss.
+    pub(crate) fn explain(
+        self,
+        headline: &str,
+        command: &str,
+        backfill: Option<Remedy>,
+    ) -> Problem {
+        let (purpose, action, flag) = if self.repeats_rows {
+            (
+                "to accept repeated rows",
+                Action::DropState,
+                "--allow-non-restored-state",
+            )
+        } else if self.problem.offers(Action::DropState) {
+            (
+                "to drop the state that does not fit",
+                Action::DropState,
+                "--allow-non-restored-state",
+            )
+        } else {
+            (
+                "to start without any state",
+                Action::SkipState,
+                "--no-state",
+            )
+        };
+        let remedy = action.worded(format!("run `weir app {command} {flag}`"));
+        let problem = self.reasons().wrapped(|reasons| match &backfill {
+            Some(backfill) => format!("{headline}; for exact results, {backfill}\n{reasons}\n  {purpose} instead, {remedy}"),
+            None => format!("{headline}; {purpose}, {remedy}\n{reasons}"),
+        });
+        [remedy]
+            .into_iter()
+            .chain(backfill)
+            .fold(problem, Problem::marking)
+    }
+
+    /// An indented line for each reason, with remedies for an application file.
+    pub(crate) fn reasons(self) -> Problem {
+        let problem = self.problem.reworded(|remedy| match remedy.action {
+            Action::DropState => Some(String::new()),
+            Action::AllowChange => {
+                Some(format!("add `{}: true` under `settings:`", remedy.subject))
+            }
+            _ => None,
+        });
+        problem.wrapped(|reasons| format!("  {}", reasons.replace('\n', "\n  ")))
+    }
+}

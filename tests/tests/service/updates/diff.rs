@@ -1,0 +1,96 @@
+//! `weir app diff`.
+
+use serde_json::json;
+use weir_tests::kafka::{create_topic, produce};
+use weir_tests::service::Service;
+use weir_tests::services::SharedKafka;
+
+use super::{deploy, directory, wait_for_numbers};
+
+#[test]
+fn it_shows_the_rows_that_differ_and_writes_nothing() {
+    let (kafka, service) = (SharedKafka::connect().unwrap(), Service::start().unwrap());
+    let (brokers, topic) = (kafka.address(), format!("diff-{}", rand::random::<u32>()));
+    create_topic(&brokers, &topic, 2).unwrap();
+    produce(
+        &brokers,
+        &topic,
+        2,
+        (0..100).map(|number: u32| number.to_string()),
+    )
+    .unwrap();
+    let script = format!(
+        "CREATE TABLE input (n BIGINT) WITH ('connector' = 'kafka', 'topic' = '{topic}', 'properties.bootstrap.servers' = '{brokers}',
+           'scan.startup.mode' = 'earliest-offset', 'format' = 'csv');
+         CREATE TABLE copied (n BIGINT) WITH ({});
+         CREATE TABLE sums (k BIGINT, total BIGINT) WITH ('connector' = 'print');
+         INSERT INTO copied SELECT n FROM input WHERE n < 50;
+         INSERT INTO sums SELECT MOD(n, 2), SUM(n) FROM input GROUP BY MOD(n, 2);",
+        directory(&service, "out")
+    );
+    deploy(&service, &script, &[]).fine();
+    wait_for_numbers(&service, 0..50);
+    let deployed = service.app(&["show", "app"]).fine().to_owned();
+    let edit = |from: &str, to: &str| service.write("app.sql", deployed.replace(from, to));
+
+    edit("n < 50", "n < 52");
+    let text = service.app(&["diff", "app.sql"]);
+    for part in [
+        "+         INSERT INTO copied SELECT n FROM input WHERE n < 52;",
+        "Verdict: exact",
+        "table 'input': all of its 100 rows",
+        "copied: 0 removed, 2 added, 50 unchanged\n+ {\"n\": 50}\n+ {\"n\": 51}",
+        "sums: 0 removed, 0 added, 2 unchanged",
+    ] {
+        assert!(text.fine().contains(part), "no '{part}' in {text:?}");
+    }
+
+    edit("MOD(n, 2)", "MOD(n, 1)");
+    let refused = service.app_json(&["diff", "app.sql"]);
+    assert_eq!(refused["verdict"], "refused");
+    assert_eq!(
+        refused["diff"]["sinks"][1]["added_rows"],
+        json!([r#"{"k": 0, "total": 4950}"#])
+    );
+
+    // The versions decode the table differently, so it is read twice.
+    edit(
+        "'scan.startup.mode'",
+        "'csv.ignore-parse-errors' = 'true', 'scan.startup.mode'",
+    );
+    let diff = &service.app_json(&["diff", "app.sql", "--records", "30"])["diff"];
+    assert_eq!(diff["sample"], json!(["table 'input': its oldest 30 rows"]));
+    assert!(
+        diff["sinks"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|sink| sink["removed"] == 0 && sink["added"] == 0),
+        "{diff}"
+    );
+
+    edit("input (n BIGINT)", "input (n BIGINT, other INT)");
+    service
+        .app(&["diff", "app.sql"])
+        .refuses(&["the new version fails on the sample of table 'input'"]);
+    edit("n < 50", "n < UNIX_TIMESTAMP()");
+    assert!(
+        service
+            .app(&["diff", "app.sql"])
+            .fine()
+            .contains("The rows were not compared")
+    );
+    edit("n < 50", "1 / (n - 7) > 0");
+    service
+        .app(&["diff", "app.sql"])
+        .refuses(&["the new version fails on the sample"]);
+
+    assert_eq!(
+        service.app_json(&["history", "app"])["versions"]
+            .as_array()
+            .unwrap()
+            .len(),
+        1
+    );
+    wait_for_numbers(&service, 0..50);
+}

@@ -1,0 +1,276 @@
+//! What sinks have after failed commits, rejections, moves and backfills.
+
+use serde_json::json;
+use weir_tests::dead_letters::Letters;
+use weir_tests::eventually::eventually;
+use weir_tests::kafka::{create_topic, end_offset, read_committed};
+use weir_tests::service::{Service, TIMEOUT};
+use weir_tests::services::{self, SharedKafka};
+
+use super::{deploy, directory, input, publish, wait_for, wait_for_numbers};
+
+/// PostgreSQL with the table `totals` in the schemas `public` and `other`.
+struct Totals(services::Service);
+
+impl Totals {
+    fn start(instance: &str) -> Self {
+        let database = services::Service::postgres(instance).unwrap();
+        let tables = "CREATE TABLE totals (k BIGINT PRIMARY KEY, total BIGINT);
+            CREATE SCHEMA other; CREATE TABLE other.totals (k BIGINT PRIMARY KEY, total BIGINT)";
+        database.psql(tables).unwrap();
+        Self(database)
+    }
+
+    fn table(&self, parameters: &str, name: &str) -> String {
+        format!(
+            "CREATE TABLE totals (k BIGINT, total BIGINT, PRIMARY KEY (k) NOT ENFORCED) WITH ('connector' = 'jdbc',
+               'url' = 'jdbc:postgresql://{}/postgres{parameters}', 'table-name' = '{name}', 'username' = 'weir', 'password' = 'weirtest');",
+            self.0.address()
+        )
+    }
+
+    /// `expected` is such as "0=6 1=4".
+    #[track_caller]
+    fn wait_for(&self, table: &str, expected: &str) {
+        let query = format!("SELECT string_agg(k || '=' || total, ' ' ORDER BY k) FROM {table}");
+        wait_for(expected.to_owned(), || {
+            self.0.psql(&query).unwrap().trim().to_owned()
+        });
+    }
+}
+
+fn sums(divisor: u64) -> String {
+    format!(
+        "INSERT INTO totals SELECT MOD(n, {divisor}), SUM(n) FROM input GROUP BY MOD(n, {divisor});"
+    )
+}
+
+#[test]
+fn uncommitted_output_is_reported_and_survives_edits_and_deletions() {
+    let (kafka, service) = (SharedKafka::connect().unwrap(), Service::start().unwrap());
+    let (brokers, topic) = (
+        kafka.address(),
+        format!("uncommitted-{}", rand::random::<u32>()),
+    );
+    create_topic(&brokers, &topic, 1).unwrap();
+    let script = format!(
+        "SET 'execution.checkpointing.interval' = '10 min'; {}
+         CREATE TABLE copied (n BIGINT) WITH ({});
+         CREATE TABLE sent (n BIGINT) WITH ('connector' = 'kafka', 'topic' = '{topic}', 'properties.bootstrap.servers' = '{brokers}',
+           'format' = 'csv', 'sink.delivery-guarantee' = 'exactly-once', 'sink.transactional-id-prefix' = '{topic}');
+         INSERT INTO copied SELECT n FROM input;
+         INSERT INTO sent SELECT n FROM input;",
+        input(&service, "n BIGINT"),
+        directory(&service, "out")
+    );
+    let wait_until_sent = |offset| {
+        let is_sent = || (end_offset(&brokers, &topic, 0).ok()? >= offset).then_some(());
+        eventually("the rows are sent", TIMEOUT, is_sent).unwrap();
+    };
+    publish(&service, "1", [0]);
+    deploy(&service, &script, &[]).fine();
+    wait_until_sent(1);
+    service.app(&["snapshot", "app"]).fine();
+    wait_for_numbers(&service, [0]);
+    // The next file cannot be renamed if a directory has its name.
+    let mut files = std::fs::read_dir(service.path("out")).unwrap();
+    let first = files
+        .next()
+        .unwrap()
+        .unwrap()
+        .file_name()
+        .into_string()
+        .unwrap();
+    let obstacle = service
+        .path("out")
+        .join(format!("{}1", first.strip_suffix('0').unwrap()));
+    std::fs::create_dir(&obstacle).unwrap();
+    publish(&service, "2", 1..10);
+    // The first transaction's marker has an offset too.
+    wait_until_sent(11);
+    let stop = service.app(&["stop", "app"]);
+    assert!(
+        stop.err
+            .contains("may be uncommitted; `weir app start app` commits it"),
+        "{stop:?}"
+    );
+    assert_eq!(
+        service.status("app")["uncommitted_tables"],
+        json!(["copied", "sent"])
+    );
+
+    deploy(
+        &service,
+        &script.replace("exactly-once", "at-least-once"),
+        &[],
+    )
+    .refuses(&["table 'sent' has output that may be uncommitted"]);
+    service
+        .app(&["delete", "app"])
+        .refuses(&["weir app start app", "--discard-uncommitted-output"]);
+
+    std::fs::remove_dir(&obstacle).unwrap();
+    service.app(&["start", "app"]).fine();
+    wait_for_numbers(&service, 0..10);
+    service.app(&["delete", "app"]).fine();
+    assert_eq!(
+        read_committed(&brokers, &topic, 1, TIMEOUT).unwrap().len(),
+        10
+    );
+}
+
+#[test]
+fn a_backfill_completes_a_table_after_a_move_and_an_undone_skip() {
+    let (totals, service) = (Totals::start("moved"), Service::start().unwrap());
+    let script =
+        |parameters| input(&service, "n BIGINT") + &totals.table(parameters, "totals") + &sums(2);
+    publish(&service, "1", 1..5);
+    deploy(&service, &script(""), &[]).fine();
+    totals.wait_for("totals", "0=6 1=4");
+
+    let moved = script("?currentSchema=other");
+    assert!(deploy(&service, &moved, &[]).err.contains("from now on"));
+    deploy(&service, &moved, &["--backfill"]).fine();
+    totals.wait_for("other.totals", "0=6 1=4");
+
+    let skip = ["skip-record", "app", "--split", "2", "--offset", "0"];
+    service.app(&skip).fine();
+    publish(&service, "2", [10, 11]);
+    totals.wait_for("other.totals", "0=6 1=15");
+    service.app(&[&skip[..], &["--undo"]].concat()).fine();
+    deploy(&service, &moved, &["--backfill"]).fine();
+    totals.wait_for("other.totals", "0=16 1=15");
+}
+
+#[test]
+fn a_backfill_writes_rejected_rows_and_the_dead_letters_of_the_new_version() {
+    let (totals, service, letters) = (
+        Totals::start("rejected"),
+        Service::start().unwrap(),
+        Letters::create(),
+    );
+    let script = |value: &str| {
+        let tables = letters.statements()
+            + &input(&service, "n BIGINT, v STRING")
+            + &totals.table("", "totals");
+        format!("{tables} INSERT INTO totals SELECT n, {value} FROM input;")
+    };
+    totals
+        .0
+        .psql("ALTER TABLE totals ADD CONSTRAINT small CHECK (k < 3)")
+        .unwrap();
+    publish(&service, "1", ["1,10", "2,x", "3,30"]);
+    deploy(&service, &script("n"), &[]).fine();
+    wait_for(1, || letters.read().len());
+    totals
+        .0
+        .psql("ALTER TABLE totals DROP CONSTRAINT small")
+        .unwrap();
+    deploy(&service, &script("n"), &["--backfill"]).fine();
+    totals.wait_for("totals", "1=1 2=2 3=3");
+
+    for _ in 0..2 {
+        deploy(&service, &script("CAST(v AS BIGINT)"), &["--backfill"]).fine();
+        totals.wait_for("totals", "1=10 3=30");
+        let failed = Vec::from_iter(
+            letters
+                .read()
+                .into_iter()
+                .filter(|letter| letter.reason.starts_with("FAILED")),
+        );
+        assert!(
+            failed.len() == 1 && failed[0].record.contains("\"x\""),
+            "{failed:?}"
+        );
+    }
+}
+
+#[test]
+fn a_backfill_recognizes_other_spellings_and_can_be_undone() {
+    let (totals, service) = (Totals::start("spelled"), Service::start().unwrap());
+    let script = |path: &str, table: &str, divisor| {
+        format!(
+            "{} {} CREATE TABLE copied (n BIGINT) WITH ('connector' = 'filesystem', 'path' = '{path}', 'format' = 'csv');
+             {} INSERT INTO copied SELECT n FROM input;",
+            input(&service, "n BIGINT"),
+            totals.table("", table),
+            sums(divisor)
+        )
+    };
+    publish(&service, "1", 1..5);
+    deploy(&service, &script("out", "totals", 3), &[]).fine();
+    totals.wait_for("totals", "0=3 1=5 2=2");
+    let absolute = service.path("out").display().to_string();
+    deploy(
+        &service,
+        &script(&absolute, "public.totals", 2),
+        &["--backfill"],
+    )
+    .fine();
+    totals.wait_for("totals", "0=6 1=4");
+
+    let command = "weir app rollback app --to 1 --backfill";
+    service
+        .app(&["rollback", "app", "--allow-repeated-output"])
+        .refuses(&[command, "a backfill has changed the sinks"]);
+    let plan = service.app_json(&["rollback", "app", "--backfill", "--dry-run"]);
+    assert_eq!(
+        (&plan["verdict"], &plan["version"]),
+        (&json!("exact"), &json!(1))
+    );
+    assert_eq!(service.status("app")["version"], 2);
+    service
+        .app(&Vec::from_iter(command.split(' ').skip(2)))
+        .fine();
+    publish(&service, "2", [5]);
+    totals.wait_for("totals", "0=3 1=5 2=7");
+    wait_for_numbers(&service, 1..6);
+}
+
+#[test]
+fn a_backfill_that_fails_in_the_previous_version_names_the_remedy() {
+    let (totals, service) = (Totals::start("faulty"), Service::start().unwrap());
+    let script = |value: &str| {
+        input(&service, "n BIGINT, v STRING")
+            + &totals.table("", "totals")
+            + &format!("INSERT INTO totals SELECT n, {value} FROM input;")
+    };
+    publish(&service, "1", ["1,10", "2,x"]);
+    deploy(&service, &script("CHAR_LENGTH(v)"), &[]).fine();
+    totals.wait_for("totals", "1=2 2=1");
+    deploy(&service, &script("CAST(v AS BIGINT)"), &[]).fine();
+
+    let corrected = script("COALESCE(TRY_CAST(v AS BIGINT), 0)");
+    deploy(&service, &corrected, &["--backfill"])
+        .refuses(&["deploy its correction without a backfill first"]);
+    deploy(&service, &corrected, &[]).fine();
+    deploy(&service, &corrected, &["--backfill"]).fine();
+    totals.wait_for("totals", "1=10 2=0");
+}
+
+#[test]
+fn a_rollback_removes_a_dead_letter_table() {
+    let (service, letters) = (Service::start().unwrap(), Letters::create());
+    let script = format!(
+        "{} CREATE TABLE copied (n BIGINT) WITH ({}); INSERT INTO copied SELECT n FROM input;",
+        input(&service, "n BIGINT"),
+        directory(&service, "out")
+    );
+    publish(&service, "1", 0..5);
+    deploy(&service, &script, &[]).fine();
+    wait_for_numbers(&service, 0..5);
+    deploy(&service, &(letters.statements() + &script), &[]).fine();
+    publish(&service, "2", ["x", "5"]);
+    wait_for_numbers(&service, 0..6);
+
+    let outlook = service.app(&["rollback", "app", "--dry-run"]);
+    assert!(
+        outlook.fine().contains("would return to version 1")
+            && outlook.out.contains("its output is committed"),
+        "{outlook:?}"
+    );
+    service.app(&["rollback", "app"]).fine();
+    publish(&service, "3", [6]);
+    wait_for_numbers(&service, 0..7);
+    assert_eq!(letters.read().len(), 1);
+}
