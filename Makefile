@@ -17,6 +17,8 @@ export WEIR_DASHBOARD_DIST := $(abspath $(CARGO_TARGET_DIR))/dashboard
 BUILD_DASHBOARD := tools/setup.sh dashboard && $(PHASE) "build: dashboard" tools/dashboard.sh build $(WEIR_DASHBOARD_DIST)
 endif
 CARGO_WEIR = $(CARGO) build --locked --package weir $(if $(FEATURES),--features $(FEATURES))
+# $(call given,NAMES) is not empty if the command line sets one of these variables.
+given = $(findstring command,$(foreach name,$(1),$(origin $(name))))
 
 .PHONY: run test test-python test-dashboard test-full test-differential fuzz build package lint audit setup debug dashboard chart-install-test
 .PHONY: bench-weir bench-nexmark bench-pipelines bench-recovery bench-rescale bench-large-state bench-barrier bench-scaling bench-ttl
@@ -30,6 +32,8 @@ debug: setup
 
 # TEST=text runs only the Rust tests whose name contains the text.
 test: test-setup dashboard
+	$(if $(call given,CRATE),$(error CRATE belongs to make test-crate))
+	$(if $(call given,ALL SHARD ROTATION),$(error ALL, SHARD and ROTATION belong to make test-full))
 	tools/test.sh $(if $(TEST),rust $(TEST),short)
 
 # Runs the unit tests of one crate without linking the binary, for example CRATE=weir-connectors-kafka.
@@ -49,6 +53,7 @@ test-dashboard: test-setup dashboard
 # Adds the slow variations and the next rotation of the long tests, or ROTATION=n. ALL=1 runs every test, and with SHARD=2/8 the
 # second of eight parts. TEST=text runs only the Rust tests whose name contains the text.
 test-full: test-setup dashboard
+	$(if $(call given,CRATE),$(error CRATE belongs to make test-crate))
 	tools/test.sh full $(TEST)
 
 # Runs the chart's pods in the images, which needs root or sudo. WEIR=path uses that binary instead of a development build.
@@ -114,7 +119,8 @@ ifdef WEIR
 # bench-pipelines handles every record.
 driver = $(CARGO) build --locked --workspace --example $(1) --config profile.dev.package.weir-bench.opt-level=2 \
 	&& $(CARGO_TARGET_DIR)/debug/examples/$(1) --weir $(WEIR)
-bench-weir: setup $(if $(filter bin/weir-tune,$(WEIR)),tune)
+bench-weir: setup $(if $(filter $(abspath bin/weir-tune),$(abspath $(WEIR))),tune)
+	@command -v $(WEIR) >/dev/null || { echo "WEIR is '$(WEIR)': no such program" >&2; exit 2; }
 	@$(if $(is_development_build),echo "Not for publication: $(WEIR) is not a release build.")
 else
 WEIR := bin/weir

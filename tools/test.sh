@@ -75,7 +75,7 @@ full() { # full [TEXT...]
     selection=(--partition "hash:$shard" "$@") eviction_part=hash:$shard
     # When every batch evicts, this test is too slow for a rotation.
     evicting+='|sql::nexmark_res'
-    repeat+="${ALL:+ ALL=1}${SHARD:+ SHARD=$SHARD}"
+    repeat+="${ALL:+ ALL=1}${SHARD:+ SHARD=$SHARD}${1:+ TEST='$*'}"
   else
     check_guarantees
     rotation=${rotation:-$(next_rotation)}
