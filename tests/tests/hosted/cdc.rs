@@ -1,6 +1,7 @@
 //! PostgreSQL and MySQL CDC. The sinks are files, because a sink's writes to the same server would hide lost changes.
 
 mod mysql;
+mod partitions;
 mod postgres;
 mod random;
 

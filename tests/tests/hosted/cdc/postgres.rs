@@ -8,10 +8,10 @@ use super::Site;
 
 const TABLE: &str =
     "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10), (2, 20);";
-const FULL: &str = "ALTER TABLE t REPLICA IDENTITY FULL;";
-const INCREMENTAL: &str = ", 'scan.incremental.snapshot.enabled' = 'true'";
+pub(super) const FULL: &str = "ALTER TABLE t REPLICA IDENTITY FULL;";
+pub(super) const INCREMENTAL: &str = ", 'scan.incremental.snapshot.enabled' = 'true'";
 
-fn sum(site: &Site, options: &str) -> String {
+pub(super) fn sum(site: &Site, options: &str) -> String {
     site.source("t", "n INT", options) + &site.sink("total", "SELECT CAST(SUM(n) AS STRING) FROM t")
 }
 
@@ -191,6 +191,21 @@ fn a_restore_loses_no_change() {
 
 #[test]
 #[ignore = "long: make test-full"]
+fn a_restore_needs_the_slot_also_without_incremental_snapshots() {
+    let site = Site::postgres(&format!("{TABLE} {FULL}"));
+    site.deploy(&sum(&site, "")).fine();
+    site.wait_for("total", "30");
+    site.execute("INSERT INTO t VALUES (3, 1)");
+    site.wait_for("total", "31");
+    site.service.app(&["stop", "app"]).fine();
+    site.execute("INSERT INTO t VALUES (4, 1)");
+    site.execute("SELECT pg_drop_replication_slot('t')");
+    let _ = site.service.app(&["start", "app"]);
+    site.wait_for_failure("no longer has the changes");
+}
+
+#[test]
+#[ignore = "long: make test-full"]
 fn a_hosted_script_is_checked_too() {
     let site = Site::postgres(TABLE);
     let jar = cache().join("flink/connectors/lib/flink-sql-connector-postgres-cdc-3.5.0.jar");
@@ -209,52 +224,6 @@ fn a_hosted_script_is_checked_too() {
     let _ = site.service.app(&["start", "app"]);
     site.wait_for_failure("its replication slot does not exist");
     assert_eq!(site.replication_slots()[0]["name"], "t");
-}
-
-#[test]
-#[ignore = "long: make test-full"]
-fn rows_that_come_or_go_with_a_partition_fail_the_job() {
-    let partition = |name: &str, from: u32| {
-        format!(
-            "CREATE TABLE {name} PARTITION OF t FOR VALUES FROM ({from}) TO ({from} + 10); ALTER TABLE {name} REPLICA IDENTITY FULL;"
-        )
-    };
-    let site = Site::postgres(&format!(
-        "CREATE TABLE t (id INT PRIMARY KEY, n INT) PARTITION BY RANGE (id); {FULL} {} {} {}
-         INSERT INTO t VALUES (1, 10), (11, 20)",
-        partition("low", 0),
-        partition("high", 10),
-        partition("unused", 20)
-    ));
-    let start_anew = |total: &str| {
-        site.service
-            .app(&["delete", "app", "--drop-replication-slots"])
-            .fine();
-        std::fs::remove_dir_all(site.service.path("total")).unwrap();
-        site.deploy(&sum(&site, INCREMENTAL)).fine();
-        site.wait_for("total", total);
-    };
-    site.deploy(&sum(&site, INCREMENTAL)).fine();
-    site.wait_for("total", "30");
-    site.execute("VACUUM FULL t");
-    site.execute("ALTER TABLE t ADD noise FLOAT DEFAULT random()");
-    site.execute(&(partition("added", 30) + "INSERT INTO t VALUES (31, 1)"));
-    site.service.app(&["stop", "app"]).fine();
-    site.service.app(&["start", "app"]).fine();
-    site.execute("INSERT INTO t VALUES (32, 1)");
-    site.wait_for("total", "32");
-
-    site.service.app(&["stop", "app"]).fine();
-    site.execute("TRUNCATE low");
-    site.execute("INSERT INTO t VALUES (2, 1); ANALYZE t");
-    let _ = site.service.app(&["start", "app"]);
-    site.wait_for_failure("partition public.low was truncated");
-    start_anew("23");
-    site.execute("ALTER TABLE t DETACH PARTITION high");
-    site.wait_for_failure("partition public.high was dropped, detached");
-    start_anew("3");
-    site.execute("ALTER TABLE t ATTACH PARTITION high FOR VALUES FROM (10) TO (20)");
-    site.wait_for_failure("partition public.high was attached with rows");
 }
 
 #[test]

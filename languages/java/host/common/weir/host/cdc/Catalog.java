@@ -8,8 +8,8 @@ import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
-import java.util.Map;
 import java.util.OptionalLong;
+import weir.host.cdc.Inventory.Captured;
 
 /** A connection to the database of a source. The checks throw {@link CdcException}. */
 abstract class Catalog implements AutoCloseable {
@@ -30,9 +30,6 @@ abstract class Catalog implements AutoCloseable {
   final SourceSettings settings;
   final TableFilter filter;
 
-  /** Of the latest check. */
-  Inventory found = Inventory.EMPTY;
-
   private Connection connection;
 
   Catalog(CdcSource source) throws ReflectiveOperationException {
@@ -48,12 +45,24 @@ abstract class Catalog implements AutoCloseable {
   /** Returns warnings. */
   abstract List<String> check(Phase phase) throws SQLException;
 
-  /** Follows {@link #check}. Refuses what has removed rows without a change in the log. */
-  void compareWith(Inventory earlier) throws SQLException {
-    for (Map.Entry<String, String> table : earlier.tables().entrySet()) {
-      if (settings.needsEveryRow() && !found.tables().containsKey(table.getKey())) {
-        throw SourceSettings.lostRows(table.getValue(), "dropped, detached or renamed");
+  abstract Inventory inventory() throws SQLException;
+
+  /** Refuses what has added or removed rows without a change in the log. */
+  final void compare(Inventory earlier, Inventory found) throws SQLException {
+    for (Captured table : earlier.tables()) {
+      // An update of the job may have left the table out.
+      if (!filter.includes(table.schema(), table.table())) {
+        continue;
       }
+      Captured now =
+          found.tables().stream()
+              .filter(table::matches)
+              .findAny()
+              .orElseThrow(
+                  () ->
+                      SourceSettings.lostRows(
+                          table.schema() + "." + table.table(), "dropped, detached or renamed"));
+      new Partitions(this, now, earlier.transaction()).compareWith(table.partitions());
     }
   }
 

@@ -3,7 +3,6 @@ package weir.host.cdc;
 import java.io.IOException;
 import java.sql.SQLException;
 import java.util.Collection;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -42,9 +41,8 @@ public final class CdcChecks {
   }
 
   /** Also publishes the captured tables. */
-  public static Map<CdcSource, Inventory> beforeStart(
-      Map<OperatorID, CdcSource> sources, Set<OperatorID> restored) throws IOException {
-    Map<CdcSource, Inventory> found = new LinkedHashMap<>();
+  public static void beforeStart(Map<OperatorID, CdcSource> sources, Set<OperatorID> restored)
+      throws IOException {
     for (Map.Entry<OperatorID, CdcSource> entry : sources.entrySet()) {
       CdcSource source = entry.getValue();
       if (source.isPostgres() && source.settings().get(SourceSettings.NATIVE).isPresent()) {
@@ -54,16 +52,17 @@ public final class CdcChecks {
         List<String> warnings =
             catalog.check(restored.contains(entry.getKey()) ? Phase.RESTORE : Phase.FIRST_START);
         warnings.forEach(warning -> LOG.warn("Table '{}': {}", source.name(), warning));
-        found.put(source, catalog.found);
       } catch (CdcException refusal) {
         throw about(source, refusal);
       } catch (SQLException failure) {
-        throw new IOException(
-            "Cannot look up table '%s' in its database: %s"
-                .formatted(source.name(), explain(failure)));
+        throw unavailable(source, failure);
       }
     }
-    return found;
+  }
+
+  static IOException unavailable(CdcSource source, SQLException failure) {
+    return new IOException(
+        "Cannot look up table '%s' in its database: %s".formatted(source.name(), explain(failure)));
   }
 
   static CdcException about(CdcSource source, CdcException refusal) {

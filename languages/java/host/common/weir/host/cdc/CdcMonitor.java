@@ -1,12 +1,15 @@
 package weir.host.cdc;
 
 import java.sql.SQLException;
-import java.util.LinkedHashMap;
+import java.util.HashMap;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import org.apache.flink.runtime.jobgraph.OperatorID;
+import org.apache.flink.util.function.ThrowingRunnable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import weir.host.cdc.Catalog.Phase;
@@ -20,23 +23,43 @@ public final class CdcMonitor {
   private static final long FIRST_INTERVAL_SECONDS = 2;
   private static final long INTERVAL_SECONDS = 30;
 
+  private final Map<OperatorID, CdcSource> sources;
+  private final Map<OperatorID, TableWatch> watches = new HashMap<>();
   private final Map<String, Long> retainedBytes = new ConcurrentHashMap<>();
   private final CountDownLatch stopped = new CountDownLatch(1);
+
+  public CdcMonitor(Map<OperatorID, CdcSource> sources) {
+    this.sources = sources;
+    sources.forEach(
+        (operator, source) -> {
+          if (source.readsChanges() && source.settings().needsEveryRow()) {
+            watches.put(operator, new TableWatch(source));
+          }
+        });
+  }
+
+  /** By their operators. */
+  public Map<OperatorID, CdcSource> sources() {
+    return sources;
+  }
 
   /** By the name of the slot. */
   public Map<String, Long> retainedBytes() {
     return Map.copyOf(retainedBytes);
   }
 
-  /** Returns after {@link #stop} or a failure. */
-  public void run(Map<CdcSource, Inventory> atStart, Consumer<Throwable> fail) {
-    Map<CdcSource, Inventory> sources = new LinkedHashMap<>(atStart);
+  /**
+   * Returns after {@link #stop} or a failure.
+   *
+   * @param checksServers set in one JVM. The others only compare the tables that they read.
+   */
+  public void run(boolean checksServers, Consumer<Throwable> fail) {
     try {
       // The connector creates its slot soon after the start.
       for (long seconds = FIRST_INTERVAL_SECONDS;
           !stopped.await(seconds, TimeUnit.SECONDS);
           seconds = Math.min(2 * seconds, INTERVAL_SECONDS)) {
-        sources.replaceAll(this::inspect);
+        sources.forEach((operator, source) -> inspect(source, watch(operator), checksServers));
       }
     } catch (InterruptedException interrupted) {
       Thread.currentThread().interrupt();
@@ -47,34 +70,42 @@ public final class CdcMonitor {
 
   public void stop() {
     stopped.countDown();
+    watches.values().forEach(TableWatch::close);
   }
 
-  private Inventory inspect(CdcSource source, Inventory earlier) {
-    if (!source.readsChanges()) {
-      return earlier;
+  Optional<TableWatch> watch(OperatorID operator) {
+    return Optional.ofNullable(watches.get(operator));
+  }
+
+  private void inspect(CdcSource source, Optional<TableWatch> watch, boolean checksServer) {
+    if (!source.readsChanges()
+        || (!checksServer && watch.filter(TableWatch::isStarted).isEmpty())) {
+      return;
     }
     try (Catalog catalog = source.connect()) {
-      catalog
-          .retainedBytes()
-          .ifPresent(bytes -> retainedBytes.put(source.replicationSlot().orElseThrow(), bytes));
-      confirm(catalog);
-      catalog.compareWith(earlier);
-      return catalog.found;
+      if (checksServer) {
+        catalog
+            .retainedBytes()
+            .ifPresent(bytes -> retainedBytes.put(source.replicationSlot().orElseThrow(), bytes));
+        confirm(() -> catalog.check(Phase.RUNNING));
+      }
+      if (watch.isPresent()) {
+        confirm(() -> watch.get().update(catalog));
+      }
     } catch (CdcException refusal) {
       throw CdcChecks.about(source, refusal);
     } catch (SQLException outage) {
       // The source reports it.
       LOG.debug("Cannot look up table '{}'", source.name(), outage);
-      return earlier;
     }
   }
 
   /** The queries of one check can see both sides of a concurrent change. */
-  private static void confirm(Catalog catalog) throws SQLException {
+  private static void confirm(ThrowingRunnable<SQLException> check) throws SQLException {
     try {
-      catalog.check(Phase.RUNNING);
+      check.run();
     } catch (CdcException doubt) {
-      catalog.check(Phase.RUNNING);
+      check.run();
     }
   }
 }

@@ -80,6 +80,10 @@ public final class CdcPatches {
                   "commitOffset",
                   positions("confirmable", 1)),
               Patch.atEntry(DECODER, "handleBeginMessage", positions("begin", 1)),
+              Patch.atEntry(
+                  DECODER,
+                  "handleRelationMessage",
+                  new Hook(ChangedPartitions.class, "describe", 0, 1)),
               Patch.atEntry(DECODER, "decodeUpdate", new Hook(Changes.class, "decode", 1)),
               Patch.atEntry(DECODER, "decodeDelete", new Hook(Changes.class, "decode", 1)),
               Patch.beforeReturn(

@@ -1,14 +1,71 @@
 package weir.host.cdc;
 
+import java.io.IOException;
+import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
-import java.util.Optional;
+import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.DeserializationFeature;
+import org.apache.flink.shaded.jackson2.com.fasterxml.jackson.databind.ObjectMapper;
 
 /**
- * What a check has found, for comparison with the next one.
+ * The captured tables at one time, for comparison with a later one. Snapshots store it as JSON, so
+ * the names of the fields must not change.
  *
- * @param tables the names of the captured tables and their partitions, by an identifier of each
- * @param transaction the oldest transaction of PostgreSQL that was still running
+ * @param transaction the oldest transaction of PostgreSQL that was still running; empty for MySQL
  */
-public record Inventory(Map<String, String> tables, Optional<String> transaction) {
-  static final Inventory EMPTY = new Inventory(Map.of(), Optional.empty());
+record Inventory(List<Captured> tables, String transaction) {
+  private static final ObjectMapper JSON =
+      new ObjectMapper().disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES);
+
+  /**
+   * @param oid empty for MySQL
+   * @param partitions by their OIDs
+   */
+  record Captured(
+      String oid,
+      String schema,
+      String table,
+      boolean partitioned,
+      Map<String, Partition> partitions) {
+    boolean matches(Captured other) {
+      return oid.equals(other.oid) && schema.equals(other.schema) && table.equals(other.table);
+    }
+
+    private Captured withChangesIn(List<ChangedPartitions.Partition> changes) {
+      Map<String, Partition> all = new HashMap<>(partitions);
+      for (ChangedPartitions.Partition changed : changes) {
+        if (partitioned && oid.equals(changed.parent())) {
+          Partition known =
+              all.getOrDefault(changed.oid(), Partition.created(changed.name(), changed.oid()));
+          all.put(
+              changed.oid(), new Partition(known.name(), known.attachment(), known.file(), true));
+        }
+      }
+      return new Captured(oid, schema, table, partitioned, all);
+    }
+  }
+
+  /**
+   * @param attachment the transactions that have attached it to the table; empty if it is new
+   * @param file its relfilenode
+   */
+  record Partition(String name, String attachment, String file, boolean hadRows) {
+    /** As it was at its creation. */
+    static Partition created(String name, String oid) {
+      return new Partition(name, "", oid, false);
+    }
+  }
+
+  static Inventory parse(String json) throws IOException {
+    return JSON.readValue(json, Inventory.class);
+  }
+
+  String toJson() throws IOException {
+    return JSON.writeValueAsString(this);
+  }
+
+  Inventory withChangesIn(List<ChangedPartitions.Partition> changes) {
+    return new Inventory(
+        tables.stream().map(table -> table.withChangesIn(changes)).toList(), transaction);
+  }
 }

@@ -7,7 +7,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
-import java.util.Optional;
 import java.util.Properties;
 
 /** Checks a MySQL or MariaDB server and the captured tables. */
@@ -30,18 +29,27 @@ final class MysqlCatalog extends Catalog {
     use((Connection) Reflection.call(Reflection.create(loader, CONNECTION, config), "connection"));
   }
 
+  private List<List<String>> capturedTables() throws SQLException {
+    return rows(
+            "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type <>"
+                + " 'VIEW'")
+        .stream()
+        .filter(table -> filter.includes(table.get(0), table.get(1)))
+        .toList();
+  }
+
+  @Override
+  Inventory inventory() throws SQLException {
+    return new Inventory(
+        capturedTables().stream()
+            .map(table -> new Inventory.Captured("", table.get(0), table.get(1), false, Map.of()))
+            .toList(),
+        "");
+  }
+
   @Override
   List<String> check(Phase phase) throws SQLException {
-    List<List<String>> tables =
-        rows(
-                "SELECT table_schema, table_name FROM information_schema.tables WHERE table_type <>"
-                    + " 'VIEW'")
-            .stream()
-            .filter(table -> filter.includes(table.get(0), table.get(1)))
-            .toList();
-    Map<String, String> names = new HashMap<>();
-    tables.forEach(table -> names.put(table.toString(), String.join(".", table)));
-    found = new Inventory(names, Optional.empty());
+    List<List<String>> tables = capturedTables();
     if (tables.isEmpty() && (settings.isTable() || phase == Phase.DEPLOYMENT)) {
       throw noTable("'database-name' and 'table-name'");
     }

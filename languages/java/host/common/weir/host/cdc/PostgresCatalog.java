@@ -5,7 +5,6 @@ import java.nio.charset.StandardCharsets;
 import java.sql.Driver;
 import java.sql.SQLException;
 import java.util.ArrayList;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -60,16 +59,7 @@ final class PostgresCatalog extends Catalog {
 
   @Override
   List<String> check(Phase phase) throws SQLException {
-    Optional<String> transaction =
-        values("SELECT txid_snapshot_xmin(txid_current_snapshot()) % 4294967296").stream()
-            .findAny();
     List<Table> tables = capturedTables();
-    Map<String, String> names = new HashMap<>();
-    for (Table table : tables) {
-      names.put(table.name(), table.name());
-      partitions(table).forEach(part -> names.put(part.oid(), "partition " + part.name()));
-    }
-    found = new Inventory(names, transaction);
     if (tables.isEmpty() && (settings.isTable() || phase == Phase.DEPLOYMENT)) {
       throw noTable("'schema-name' and 'table-name'");
     }
@@ -95,31 +85,25 @@ final class PostgresCatalog extends Catalog {
     for (Table table : tables) {
       checkIdentity(table, phase);
     }
-    if (phase == Phase.RESTORE) {
-      // The slot's position is behind all transactions before this one.
-      checkPartitions(
-          values(
-                  "SELECT catalog_xmin FROM pg_replication_slots WHERE slot_name = ? AND"
-                      + " catalog_xmin IS NOT NULL",
-                  source.replicationSlot().orElse(""))
-              .stream()
-              .findAny());
-    }
     return new Publication(this).check(tables, phase);
   }
 
   @Override
-  void compareWith(Inventory earlier) throws SQLException {
-    super.compareWith(earlier);
-    checkPartitions(earlier.transaction());
-  }
-
-  private void checkPartitions(Optional<String> since) throws SQLException {
-    if (since.isPresent() && settings.needsEveryRow()) {
-      for (Table table : capturedTables()) {
-        new Partitions(this, table).checkSince(since.get());
-      }
+  Inventory inventory() throws SQLException {
+    // Taken first, so that a row of an older transaction is in the file that is listed.
+    String transaction =
+        values("SELECT txid_snapshot_xmin(txid_current_snapshot()) % 4294967296").get(0);
+    List<Inventory.Captured> captured = new ArrayList<>();
+    for (Table table : capturedTables()) {
+      captured.add(
+          new Inventory.Captured(
+              table.oid(),
+              table.schema(),
+              table.table(),
+              table.isPartitioned(),
+              table.isPartitioned() ? Partitions.list(this, table.oid()) : Map.of()));
     }
+    return new Inventory(captured, transaction);
   }
 
   /** A partitioned table counts unless its partitions are captured themselves. */

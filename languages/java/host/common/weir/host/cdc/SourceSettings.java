@@ -27,7 +27,11 @@ record SourceSettings(UnaryOperator<String> properties) {
 
   /** Of a connector that is running. */
   static SourceSettings ofConnector(Object owner) throws ReflectiveOperationException {
-    Object config = Reflection.call(Reflection.field(owner, "connectorConfig"), "getConfig");
+    return ofConnectorConfig(Reflection.field(owner, "connectorConfig"));
+  }
+
+  static SourceSettings ofConnectorConfig(Object connector) throws ReflectiveOperationException {
+    Object config = Reflection.call(connector, "getConfig");
     return of((Properties) Reflection.call(config, "asProperties"));
   }
 

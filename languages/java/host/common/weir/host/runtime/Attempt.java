@@ -19,8 +19,7 @@ import org.slf4j.LoggerFactory;
 import weir.host.bridge.Endpoint;
 import weir.host.bridge.Frame;
 import weir.host.cdc.CdcChecks;
-import weir.host.cdc.CdcSource;
-import weir.host.cdc.Inventory;
+import weir.host.cdc.CdcMonitor;
 import weir.host.runtime.coordination.Master;
 import weir.host.runtime.coordination.Message;
 import weir.host.runtime.coordination.Peers;
@@ -92,8 +91,8 @@ final class Attempt implements Runnable {
       job = JobLoader.load(spec, plan.get(), loader);
       Thread.currentThread().setContextClassLoader(job.loader());
       peers = new Peers(job);
+      watchDatabases();
       if (peers.hostsMaster()) {
-        watchDatabases();
         master = new Master(job, peers, this::fail);
       }
       for (AttemptSpec.Subtask subtask : spec.subtasks()) {
@@ -112,10 +111,17 @@ final class Attempt implements Runnable {
   }
 
   private void watchDatabases() throws IOException {
-    Map<OperatorID, CdcSource> sources = CdcSource.all(job.graph(), job.loader());
-    if (sources.isEmpty()) {
+    CdcMonitor monitor = job.databases();
+    if (monitor.sources().isEmpty()) {
       return;
     }
+    if (peers.hostsMaster()) {
+      CdcChecks.beforeStart(monitor.sources(), restoredOperators());
+    }
+    Threads.start("Weir CDC monitor", () -> monitor.run(peers.hostsMaster(), this::fail));
+  }
+
+  private Set<OperatorID> restoredOperators() {
     Set<OperatorID> restored = new HashSet<>();
     for (Vertex vertex : job.vertices()) {
       vertex.spec().operators().stream()
@@ -123,8 +129,7 @@ final class Attempt implements Runnable {
           .filter(id -> job.restore().of(vertex, id).isPresent())
           .forEach(restored::add);
     }
-    Map<CdcSource, Inventory> found = CdcChecks.beforeStart(sources, restored);
-    Threads.start("Weir CDC monitor", () -> job.databases().run(found, this::fail));
+    return restored;
   }
 
   /** Sets the class loader and returns the plan, unless the attempt is closed first. */

@@ -11,7 +11,9 @@ import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.apache.flink.runtime.executiongraph.ExecutionGraphID;
 import org.apache.flink.runtime.jobgraph.JobGraph;
 import org.apache.flink.runtime.jobgraph.JobVertex;
+import org.apache.flink.util.TemporaryClassLoaderContext;
 import weir.host.cdc.CdcMonitor;
+import weir.host.cdc.CdcSource;
 import weir.host.library.RuntimeLibrary;
 import weir.host.python.PythonOperators;
 import weir.host.runtime.job.Job;
@@ -50,9 +52,16 @@ final class JobLoader {
             new Resources(graph, spec.tempDir()),
             CachedFiles.fetch(graph, spec),
             new ExecutionGraphID(),
-            new CdcMonitor());
+            monitor(graph, loader.asClassLoader()));
     job.restore().check(job);
     return job;
+  }
+
+  private static CdcMonitor monitor(JobGraph graph, ClassLoader loader) {
+    TemporaryClassLoaderContext context = TemporaryClassLoaderContext.of(loader);
+    try (context) {
+      return new CdcMonitor(CdcSource.all(graph, loader));
+    }
   }
 
   private static JobGraph readPlan(AttemptSpec spec, byte[] plan, ClassLoader loader) {

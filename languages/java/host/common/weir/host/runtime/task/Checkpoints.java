@@ -12,6 +12,7 @@ import org.apache.flink.runtime.checkpoint.CheckpointFailureReason;
 import org.apache.flink.runtime.jobgraph.OperatorID;
 import org.apache.flink.util.FlinkException;
 import org.apache.flink.util.concurrent.FutureUtils;
+import weir.host.cdc.StoredInventories;
 import weir.host.runtime.coordination.Message;
 import weir.host.runtime.protocol.Checkpoint;
 import weir.host.table.LakeSinks;
@@ -41,6 +42,7 @@ final class Checkpoints {
   private final Runnable wakeUp;
   private final Closing closing;
   private final LakeSinks lakes;
+  private final StoredInventories inventories;
   private final Queue<Checkpoint> waiting = new ArrayDeque<>();
   private final Map<OperatorID, Queue<Message.ToOperator>> held = new HashMap<>();
   private final Map<Long, Begun> begun = new ConcurrentHashMap<>();
@@ -54,11 +56,17 @@ final class Checkpoints {
   /** Records after a stop barrier are discarded, so a later snapshot could lack some. */
   private boolean stopped;
 
-  Checkpoints(int coordinators, Runnable wakeUp, Closing closing, LakeSinks lakes) {
+  Checkpoints(
+      int coordinators,
+      Runnable wakeUp,
+      Closing closing,
+      LakeSinks lakes,
+      StoredInventories inventories) {
     this.coordinators = coordinators;
     this.wakeUp = wakeUp;
     this.closing = closing;
     this.lakes = lakes;
+    this.inventories = inventories;
   }
 
   void attach(HostedTask created) {
@@ -122,6 +130,7 @@ final class Checkpoints {
   private void begin(Checkpoint checkpoint) throws Exception {
     closing.beforeSnapshot(task, checkpoint);
     lakes.beforeSnapshot(task.chain());
+    inventories.beforeSnapshot();
     Map<OperatorID, byte[]> states = new HashMap<>();
     heldMarkers().forEach(marker -> states.put(marker.operator(), marker.state()));
     CompletableFuture<Boolean> ended = new CompletableFuture<>();

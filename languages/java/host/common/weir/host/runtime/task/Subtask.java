@@ -22,6 +22,7 @@ import org.apache.flink.util.WrappingRuntimeException;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import weir.host.bridge.Frame;
+import weir.host.cdc.StoredInventories;
 import weir.host.observe.TaskMetrics;
 import weir.host.runtime.coordination.MasterClient;
 import weir.host.runtime.coordination.Message;
@@ -56,6 +57,7 @@ public final class Subtask {
   private final TaskMetrics metrics;
   private final AccumulatorRegistry accumulators;
   private final Outputs outputs;
+  private final StoredInventories inventories;
   private final Thread thread;
   private final Wakeup wakeup = new Wakeup();
   private final Mail mail = new Mail();
@@ -86,6 +88,7 @@ public final class Subtask {
     ExecutionAttemptID execution = job.execution(vertex, spec.index());
     master = new MasterClient(peers, job.loader(), spec.vertex(), spec.index());
     metrics = TaskMetrics.open(job.id(), job.spec().jobName(), execution, vertex.plan().getName());
+    inventories = new StoredInventories(job.databases());
     accumulators = new AccumulatorRegistry(job.id(), execution);
     outputs =
         new Outputs(
@@ -251,7 +254,8 @@ public final class Subtask {
     EndOfInput end =
         new EndOfInput(ended, lakes, outputs::isCutShort, this::beforeEnd, this::drained);
     Closing closing = new Closing(end, finished);
-    Checkpoints checkpoints = new Checkpoints(coordinators, wakeup::signal, closing, lakes);
+    Checkpoints checkpoints =
+        new Checkpoints(coordinators, wakeup::signal, closing, lakes, inventories);
     Backends backends = new Backends(job, vertex, spec);
     context = new TaskContext(spec, backends, outputs, wakeup, checkpoints, end, closing);
     var settled = LakeSinks.settled(job.spec(), vertex.plan(), job.loader());
@@ -297,6 +301,9 @@ public final class Subtask {
         throw new CancelTaskException();
       }
       flink.restore();
+      if (!context.closing().isDone()) {
+        inventories.restore(task.chain());
+      }
       running = true;
       status = new StatusReporter(task, context, metrics, job.databases());
       mail.open(flink.getEnvironment().getMainMailboxExecutor());

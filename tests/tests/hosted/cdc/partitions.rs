@@ -1,0 +1,121 @@
+//! Rows that come or go with a partition of a PostgreSQL table, which the log does not show.
+
+use super::Site;
+use super::postgres::{FULL, INCREMENTAL, sum};
+
+fn partition(name: &str, from: u32) -> String {
+    format!(
+        "CREATE TABLE {name} PARTITION OF t FOR VALUES FROM ({from}) TO ({from} + 10); ALTER TABLE {name} REPLICA IDENTITY FULL;"
+    )
+}
+
+fn site() -> Site {
+    Site::postgres(&format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, n INT) PARTITION BY RANGE (id); {FULL} {} {} {}
+         INSERT INTO t VALUES (1, 10), (11, 20)",
+        partition("low", 0),
+        partition("high", 10),
+        partition("unused", 20)
+    ))
+}
+
+/// Starts without state, and returns once the results are those of the database.
+fn start_anew(site: &Site, options: &str) {
+    if site.service.path("total").exists() {
+        site.service
+            .app(&["delete", "app", "--drop-replication-slots"])
+            .fine();
+        std::fs::remove_dir_all(site.service.path("total")).unwrap();
+    }
+    site.deploy(&sum(site, options)).fine();
+    site.wait_for("total", &site.execute("SELECT sum(n) FROM t"));
+}
+
+fn while_stopped(site: &Site, statements: &[&str]) {
+    site.service.app(&["stop", "app"]).fine();
+    for statement in statements {
+        site.execute(statement);
+    }
+    let _ = site.service.app(&["start", "app"]);
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_running_job_accepts_maintenance_and_fails_if_rows_come_or_go() {
+    let site = site();
+    start_anew(&site, INCREMENTAL);
+    site.execute("VACUUM FULL t");
+    site.execute("ALTER TABLE t ADD note TEXT");
+    site.execute(&(partition("added", 30) + "INSERT INTO t VALUES (31, 1)"));
+    site.wait_for("total", "31");
+    while_stopped(
+        &site,
+        &[
+            "CREATE TABLE attached (LIKE t); ALTER TABLE attached REPLICA IDENTITY FULL;
+             ALTER TABLE t ATTACH PARTITION attached FOR VALUES FROM (40) TO (50); INSERT INTO t VALUES (41, 1)",
+            "VACUUM FULL low",
+            "ALTER TABLE high RENAME TO upper",
+        ],
+    );
+    site.wait_for("total", "32");
+
+    site.execute("ALTER TABLE t DETACH PARTITION upper");
+    site.wait_for_failure("was dropped or detached");
+    start_anew(&site, INCREMENTAL);
+    site.execute("ALTER TABLE t ATTACH PARTITION upper FOR VALUES FROM (10) TO (20)");
+    site.wait_for_failure("partition public.upper was attached with rows");
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_partition_that_is_dropped_during_a_stop_fails_each_start_until_it_is_accepted() {
+    for options in ["", INCREMENTAL] {
+        let site = site();
+        start_anew(&site, options);
+        while_stopped(&site, &["DROP TABLE high", "INSERT INTO t VALUES (2, 1)"]);
+        site.wait_for_failure("partition public.high was dropped");
+        let _ = site.service.app(&["start", "app"]);
+        site.wait_for_failure("partition public.high was dropped");
+
+        let accepting = format!("{options}, 'debezium.skipped.operations' = 't'");
+        site.deploy_changed(&sum(&site, &accepting)).fine();
+        site.wait_for("total", "31");
+        site.deploy_changed(&sum(&site, options)).fine();
+        site.execute("INSERT INTO t VALUES (3, 1)");
+        site.wait_for("total", "32");
+    }
+}
+
+#[test]
+#[ignore = "long: make test-full"]
+fn a_restore_notices_what_leaves_little_trace_in_the_catalog() {
+    let site = site();
+    let brief = partition("brief", 30) + "INSERT INTO t VALUES (31, 1)";
+    let cases: [(&[&str], &str); 6] = [
+        (
+            &["TRUNCATE low; ALTER TABLE low ALTER n SET DEFAULT 1; INSERT INTO t VALUES (2, 1)"],
+            "public.low was truncated",
+        ),
+        (&["TRUNCATE low", "ANALYZE t"], "public.low was truncated"),
+        (
+            &["INSERT INTO t VALUES (21, 1); TRUNCATE unused"],
+            "public.unused was truncated",
+        ),
+        (&[&brief, "DROP TABLE brief"], "public.brief was dropped"),
+        (
+            &["CREATE TABLE loaded (LIKE t); ALTER TABLE loaded REPLICA IDENTITY FULL; INSERT INTO loaded VALUES (41, 1);
+               ALTER TABLE t ATTACH PARTITION loaded FOR VALUES FROM (40) TO (50)"],
+            "public.loaded was attached with rows",
+        ),
+        (
+            &["ALTER TABLE t DETACH PARTITION high; DELETE FROM high;
+               ALTER TABLE t ATTACH PARTITION high FOR VALUES FROM (10) TO (20)"],
+            "public.high was detached and attached again",
+        ),
+    ];
+    for (statements, cause) in cases {
+        start_anew(&site, INCREMENTAL);
+        while_stopped(&site, statements);
+        site.wait_for_failure(cause);
+    }
+}
