@@ -18,6 +18,10 @@ final class ChangeBatch {
   }
 
   void put(ValueRecord record) {
+    if ((record.flags() & ValueRecord.PACKED) != 0) {
+      putChangedEntries(record);
+      return;
+    }
     int length = record.valueLength();
     begin(record.bytes, record.keyStart(), record.keyLength(), length)
         .putInt(length)
@@ -37,6 +41,18 @@ final class ChangeBatch {
     store.write(packed.array(), packed.position(), behind);
     packed = packed.capacity() > 4 * TARGET_BYTES ? ByteBuffer.allocate(INITIAL_BYTES) : packed;
     packed.clear();
+  }
+
+  private void putChangedEntries(ValueRecord record) {
+    byte[] bytes = record.bytes;
+    for (int start = record.valueStart();
+        start < record.end();
+        start = PackedEntry.end(bytes, start)) {
+      if ((PackedEntry.flags(bytes, start) & PackedEntry.CHANGED) != 0) {
+        Page.Item item = PackedEntry.read(record, start);
+        put(item.key(), item.value(), item.length());
+      }
+    }
   }
 
   private ByteBuffer begin(byte[] key, int keyStart, int keyLength, int valueLength) {

@@ -1,12 +1,14 @@
 package weir.host.state;
 
+import java.util.Arrays;
+
 /** A state with many store entries for each key and namespace. */
 abstract class CollectionState<K, N, V> extends AbstractState<K, N, V> {
-  final RangeCache ranges;
+  final CollectionCache ranges;
 
   CollectionState(Binding<K, N, V> binding) {
     super(binding);
-    ranges = new RangeCache(cache, cached);
+    ranges = new CollectionCache(cache, cached);
   }
 
   @Override
@@ -16,27 +18,22 @@ abstract class CollectionState<K, N, V> extends AbstractState<K, N, V> {
 
   @Override
   final boolean preload(StateScan stored, long limit) {
-    CellRange range = null;
-    while (stored.hasNext() && cache.usedBytes() < limit) {
-      Page.Item item = stored.next();
-      if (range == null || !StoreKeys.startsWith(item.key(), range.key)) {
-        range = ranges.forWrite(item.key(), prefixLength(item));
-        range.knownFrom = range.key;
+    Page.Item last = null;
+    byte[] prefix = null;
+    while (stored.hasNext() && cache.usedBytes() < limit && !cache.values.isFull()) {
+      last = stored.next();
+      if (prefix == null || !StoreKeys.startsWith(last.key(), prefix)) {
+        prefix = Arrays.copyOf(last.key(), prefixLength(last));
       }
-      ranges.add(range, new Cell(cached, item.key(), item.value()));
+      ranges.preload(last, prefix.length);
     }
-    if (stored.hasNext() && range != null) {
-      range.knownTo = StoreKeys.successor(range.cells.lastKey());
+    if (stored.hasNext() && last != null) {
+      ranges.stopPreloading(last, prefix.length);
     }
     return !stored.hasNext();
   }
 
-  /** The range that a stored entry belongs to, or null if it has become empty. */
-  final CellRange rangeOf(Page.Item stored) {
-    return ranges.forRead(stored.key(), prefixLength(stored));
-  }
-
-  private int prefixLength(Page.Item stored) {
+  final int prefixLength(Page.Item stored) {
     return KeyOwner.read(context, getNamespaceSerializer(), stored.key()).length();
   }
 }

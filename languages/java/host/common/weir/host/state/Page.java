@@ -11,8 +11,6 @@ import weir.host.bridge.KeyValueStore;
  * @param next the key to continue from, or null if there are no more entries
  */
 record Page(List<Item> items, byte[] next) {
-  static final Page EMPTY = new Page(List.of(), null);
-
   /** A page ends with the entry that reaches this size. */
   static final int MAX_BYTES = 256 << 10;
 

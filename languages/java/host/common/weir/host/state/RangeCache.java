@@ -6,7 +6,7 @@ import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 
-/** Reads and writes the maps or lists of one state through the cache. */
+/** The maps or lists of one state that are large or only partly cached. */
 final class RangeCache {
   /** The page size of Flink's RocksDB map iterator, which decides what an iterator observes. */
   static final int PAGE_ENTRIES = 128;
@@ -26,16 +26,14 @@ final class RangeCache {
     this.state = state;
   }
 
-  /** Returns the range whose prefix is at the start of {@code key}, or null if it is empty. */
-  CellRange forRead(byte[] key, int prefixLength) {
-    CellRange range = (CellRange) cache.find(state, key, prefixLength);
-    boolean known = range != null || !cache.needsRead(state, key, prefixLength);
-    return known ? range : create(key, prefixLength);
+  /** Returns the range whose prefix is at the start of {@code key}, or null. */
+  CellRange find(byte[] key, int prefixLength) {
+    return (CellRange) cache.find(state, key, prefixLength);
   }
 
-  CellRange forWrite(byte[] key, int prefixLength) {
-    CellRange range = (CellRange) cache.find(state, key, prefixLength);
-    return range != null ? range : create(key, prefixLength);
+  /** If it is {@code known}, the store has no entry that will not get a cell. */
+  CellRange create(byte[] key, int prefixLength, boolean known) {
+    return cache.add(new CellRange(state, Arrays.copyOf(key, prefixLength), known));
   }
 
   /** Returns the cell of a key that is present, or null. */
@@ -104,25 +102,10 @@ final class RangeCache {
     }
   }
 
-  void clear(byte[] prefix) {
-    for (byte[] from = prefix; from != null; ) {
-      Page page = page(prefix, from, PAGE_ENTRIES);
-      for (Page.Item item : page.items()) {
-        delete(forWrite(prefix, prefix.length), item.key());
-      }
-      from = page.next();
-    }
-  }
-
-  /** Returns the entries from {@code from} on. Only the last page can be empty. May evict. */
-  Page page(byte[] prefix, byte[] from, int maxEntries) {
-    cache.makeRoom();
-    CellRange range = forRead(prefix, prefix.length);
-    if (range == null) {
-      return Page.EMPTY;
-    }
+  /** Returns the entries from {@code from} on. Only the last page can be empty. */
+  Page page(CellRange range, byte[] from, int maxEntries) {
     if (!range.reaches(from)) {
-      restartKnownInterval(range, Arrays.equals(from, prefix) ? range.key : from);
+      restartKnownInterval(range, Arrays.equals(from, range.key) ? range.key : from);
     }
     List<Page.Item> items = new ArrayList<>();
     long bytes = 0;
@@ -179,11 +162,6 @@ final class RangeCache {
     for (Cell absent : added.values().stream().filter(cell -> cell.value == null).toList()) {
       forget(range, absent);
     }
-  }
-
-  private CellRange create(byte[] key, int prefixLength) {
-    boolean known = !cache.needsRead(state, key, prefixLength);
-    return cache.add(new CellRange(state, Arrays.copyOf(key, prefixLength), known));
   }
 
   private Cell addUnread(CellRange range, byte[] key) {

@@ -12,8 +12,8 @@ import weir.host.bridge.KeyValueStore;
  *
  * <p>Entries are evicted only by {@link #makeRoom}, so callers must not hold on to one across that
  * call. Eviction is a clock with use counts: an entry that was used once goes before any entry that
- * is used again and again. Single values have one clock, and maps and lists another. Both turn at
- * the same speed.
+ * is used again and again. The records of the log have one clock, and ranges of cells another. Both
+ * turn at the same speed.
  */
 final class StateCache {
   /** Entries outside the table that count towards the budget. */

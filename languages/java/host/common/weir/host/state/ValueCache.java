@@ -36,6 +36,11 @@ final class ValueCache {
     boolean stored =
         use(key, length) == null ? cache.needsRead(state, key, length) : log.isStored();
     int flags = ValueRecord.CHANGED | (stored ? ValueRecord.STORED : 0);
+    put(key, length, value, valueLength, flags);
+  }
+
+  /** Sets the record of the key that was just {@linkplain #use used}. */
+  void put(byte[] key, int length, byte[] value, int valueLength, int flags) {
     log.put(key, length, value, valueLength, flags);
     lastAddress = log.address();
   }
@@ -71,7 +76,8 @@ final class ValueCache {
         : log.put(key, length, value, value.length, ValueRecord.STORED);
   }
 
-  private ValueRecord use(byte[] key, int length) {
+  /** Returns the cached record of a key, or null. */
+  ValueRecord use(byte[] key, int length) {
     ValueRecord record = log.find(key, length);
     if (record != null && log.address() != lastAddress) {
       lastAddress = log.address();

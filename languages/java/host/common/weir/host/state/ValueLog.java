@@ -5,7 +5,8 @@ import java.util.Arrays;
 import java.util.List;
 
 /**
- * Cached single values, in a queue of byte arrays that the garbage collector need not trace.
+ * Cached single values and packed ranges, in a queue of byte arrays that the garbage collector need
+ * not trace.
  *
  * <p>Records before the last {@link #takeChanges} are frozen: a change appends a new record. Memory
  * is reclaimed at the oldest segment, whose live records are appended again or evicted.
@@ -69,6 +70,11 @@ final class ValueLog {
   /** Whether the store may have the key that was just found. */
   boolean isStored() {
     return (flags(segment(address >>> OFFSET_BITS), current) & ValueRecord.STORED) != 0;
+  }
+
+  /** Whether the record that was just found has yet to be handed over for writing. */
+  boolean isChanged() {
+    return !isFrozen() && (current.flags() & ValueRecord.CHANGED) != 0;
   }
 
   /** Sets the value of the key that was just looked up. Null makes it absent. */
@@ -179,7 +185,7 @@ final class ValueLog {
     if (record.start >= segment.frozenEnd) {
       return record.flags();
     }
-    return record.isPresent() ? ValueRecord.STORED : 0;
+    return record.flags() & ValueRecord.PACKED | (record.isPresent() ? ValueRecord.STORED : 0);
   }
 
   private boolean isFrozen() {

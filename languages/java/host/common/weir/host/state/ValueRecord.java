@@ -27,6 +27,9 @@ final class ValueRecord {
   /** The flag of a key that the store may have, so that its deletion must be written. */
   static final int STORED = 2;
 
+  /** The flag of a whole map or list, whose value consists of {@link PackedEntry entries}. */
+  static final int PACKED = 4;
+
   private static final int HEAT_OFFSET = 2 * Integer.BYTES;
   private static final int FLAGS_OFFSET = HEAT_OFFSET + 1;
   private static final int HEADER_BYTES = FLAGS_OFFSET + 1;

@@ -92,16 +92,16 @@ final class WeirListState<K, N, T> extends CollectionState<K, N, List<T>>
     if (!expired.test(StoreKeys.readLong(stored.value(), 0))) {
       return;
     }
-    CellRange range = rangeOf(stored);
-    Cell chunk = range == null ? null : ranges.get(range, stored.key());
+    int prefixLength = prefixLength(stored);
+    Page.Item chunk = ranges.get(stored.key(), prefixLength);
     if (chunk == null) {
       return;
     }
     byte[] kept = unexpired(chunk, expired);
     if (kept.length == 0) {
-      ranges.delete(range, chunk.key);
+      ranges.delete(chunk.key(), prefixLength);
     } else {
-      ranges.put(range, chunk.key, kept);
+      ranges.put(chunk.key(), prefixLength, kept);
     }
   }
 
@@ -137,12 +137,8 @@ final class WeirListState<K, N, T> extends CollectionState<K, N, List<T>>
   }
 
   private void append(byte[] prefix, int prefixLength, byte[] bytes, int length) {
-    if (!context.currentKey.hasKey()) {
-      return;
-    }
-    CellRange range = ranges.forWrite(prefix, prefixLength);
-    if (!ranges.appendToTail(range, bytes, length)) {
-      ranges.appendChunk(range, context.nextChunk++, Arrays.copyOf(bytes, length));
+    if (context.currentKey.hasKey()) {
+      ranges.append(prefix, prefixLength, bytes, length, () -> context.nextChunk++);
     }
   }
 
@@ -153,24 +149,24 @@ final class WeirListState<K, N, T> extends CollectionState<K, N, List<T>>
     for (byte[] from = source; from != null; ) {
       Page page = ranges.page(source, from, RangeCache.PAGE_ENTRIES);
       for (Page.Item chunk : page.items()) {
-        ranges.delete(ranges.forWrite(source, source.length), chunk.key());
+        ranges.delete(chunk.key(), source.length);
         append(target, target.length, chunk.value(), chunk.length());
       }
       from = page.next();
     }
   }
 
-  private byte[] unexpired(Cell chunk, LongPredicate expired) throws IOException {
-    DataInputDeserializer in = context.input(chunk.value, 0, chunk.length);
+  private byte[] unexpired(Page.Item chunk, LongPredicate expired) throws IOException {
+    DataInputDeserializer in = context.input(chunk.value(), 0, chunk.length());
     DataOutputSerializer out = context.output();
     while (in.available() > 0) {
       int start = in.getPosition();
       elements.deserialize(in);
-      if (!expired.test(StoreKeys.readLong(chunk.value, start))) {
+      if (!expired.test(StoreKeys.readLong(chunk.value(), start))) {
         if (out.length() > 0) {
           out.write(RangeCache.LIST_DELIMITER);
         }
-        out.write(chunk.value, start, in.getPosition() - start);
+        out.write(chunk.value(), start, in.getPosition() - start);
       }
       in.skipBytes(1);
     }

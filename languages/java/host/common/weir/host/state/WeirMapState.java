@@ -25,8 +25,8 @@ final class WeirMapState<K, N, U, V> extends CollectionState<K, N, Map<U, V>>
 
   @Override
   public V get(U userKey) throws IOException {
-    Cell cell = find(userKey);
-    return cell == null ? null : readValue(cell.value);
+    Page.Item entry = find(userKey);
+    return entry == null ? null : readValue(entry.value());
   }
 
   @Override
@@ -92,10 +92,10 @@ final class WeirMapState<K, N, U, V> extends CollectionState<K, N, Map<U, V>>
     if (!hasExpired(stored.value(), expired)) {
       return;
     }
-    CellRange range = rangeOf(stored);
-    Cell cell = range == null ? null : ranges.get(range, stored.key());
-    if (cell != null && hasExpired(cell.value, expired)) {
-      ranges.delete(range, cell.key);
+    int prefixLength = prefixLength(stored);
+    Page.Item entry = ranges.get(stored.key(), prefixLength);
+    if (entry != null && hasExpired(entry.value(), expired)) {
+      ranges.delete(stored.key(), prefixLength);
     }
   }
 
@@ -121,21 +121,18 @@ final class WeirMapState<K, N, U, V> extends CollectionState<K, N, Map<U, V>>
     if (value != null) {
       userValues.serialize(value, out);
     }
-    ranges.put(ranges.forWrite(storeKey, prefixLength), storeKey, out.getCopyOfBuffer());
+    ranges.put(storeKey, prefixLength, out.getCopyOfBuffer());
   }
 
   void removeEntry(byte[] storeKey, int prefixLength) {
-    CellRange range = ranges.forRead(storeKey, prefixLength);
-    if (range != null) {
-      ranges.delete(range, storeKey);
-    }
+    ranges.delete(storeKey, prefixLength);
   }
 
-  private Cell find(U userKey) throws IOException {
+  private Page.Item find(U userKey) throws IOException {
     KeyBuilder<K> key = select();
-    CellRange range = ranges.forRead(key.buffer(), key.length());
+    int prefixLength = key.length();
     key.append(userKey, userKeys);
-    return range == null ? null : ranges.get(range, key.copy());
+    return ranges.get(key.copy(), prefixLength);
   }
 
   private static boolean hasExpired(byte[] value, LongPredicate expired) {

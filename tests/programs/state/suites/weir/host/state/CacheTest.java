@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.SplittableRandom;
@@ -202,6 +203,71 @@ class CacheTest {
     assertEquals(BUDGET / 2, first.limitBytes());
     second.close();
     assertEquals(BUDGET, first.limitBytes());
+  }
+
+  @Test
+  void smallMapsAndListsTakeLittleMemory() throws Exception {
+    TestKeyedBackend<Integer> backend = backends.weir(BUDGET, INT);
+    for (int round = 0; round < 2; round++) {
+      for (int key = 0; key < 800; key++) {
+        backend.setCurrentKey(key);
+        Backends.state(backend, map).put(round, key);
+        Backends.state(backend, list).add(round);
+      }
+    }
+    for (int key = 0; key < 800; key++) {
+      backend.setCurrentKey(key);
+      assertEquals(key, Backends.state(backend, map).get(0));
+      assertEquals(List.of(0, 1), Backends.state(backend, list).get());
+    }
+    assertEquals(0, backend.store.reads());
+  }
+
+  /** The maps grow beyond the size of a packed one, and shrink again. */
+  @ParameterizedTest
+  @ValueSource(longs = {5_000, 50_000, TestBackend.LARGE})
+  void mapsOfAnySizeMatchAModelAcrossSnapshots(long memoryBytes) throws Exception {
+    SplittableRandom random = new SplittableRandom(memoryBytes);
+    TestKeyedBackend<Integer> backend = backends.weir(memoryBytes, INT);
+    Map<List<Integer>, Integer> expected = new HashMap<>();
+    for (int round = 0; round < 12; round++) {
+      MapState<Integer, Integer> state = Backends.state(backend, map);
+      var snapshot = Backends.beginSnapshot(backend);
+      Map<List<Integer>, Integer> frozen = new HashMap<>(expected);
+      for (int step = 0; step < 5000; step++) {
+        int key = random.nextInt(1 + random.nextInt(100));
+        int userKey = random.nextInt(key < 10 ? 80 : 4);
+        backend.setCurrentKey(key);
+        List<Integer> both = List.of(key, userKey);
+        int action = random.nextInt(200);
+        if (action < 90) {
+          state.put(userKey, step);
+          expected.put(both, step);
+        } else if (action < 130) {
+          state.remove(userKey);
+          expected.remove(both);
+        } else if (action < 180) {
+          assertEquals(expected.get(both), state.get(userKey));
+        } else if (action < 199) {
+          Map<List<Integer>, Integer> found = new HashMap<>();
+          state
+              .entries()
+              .forEach(entry -> found.put(List.of(key, entry.getKey()), entry.getValue()));
+          assertTrue(expected.entrySet().containsAll(found.entrySet()));
+          assertEquals(
+              expected.keySet().stream().filter(other -> other.get(0) == key).count(),
+              found.size());
+        } else {
+          state.clear();
+          expected.keySet().removeIf(other -> other.get(0) == key);
+        }
+      }
+      KeyedStateHandle handle = Backends.finish(snapshot);
+      if (round % 3 == 2) {
+        backend = backends.weir(memoryBytes, INT, handle);
+        expected = frozen;
+      }
+    }
   }
 
   @Test
