@@ -52,8 +52,10 @@ fn a_running_job_accepts_maintenance_and_fails_if_rows_come_or_go() {
         &site,
         &[
             "CREATE TABLE attached (LIKE t); ALTER TABLE attached REPLICA IDENTITY FULL;
-             ALTER TABLE t ATTACH PARTITION attached FOR VALUES FROM (40) TO (50); INSERT INTO t VALUES (41, 1)",
+             ALTER TABLE t ATTACH PARTITION attached FOR VALUES FROM (40) TO (50); INSERT INTO t VALUES (41, 2)",
             "VACUUM FULL low",
+            "DELETE FROM added",
+            "VACUUM FULL added",
             "ALTER TABLE high RENAME TO upper",
         ],
     );

@@ -9,6 +9,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.OptionalLong;
+import org.apache.flink.util.function.ThrowingRunnable;
 import weir.host.cdc.Inventory.Captured;
 
 /** A connection to the database of a source. The checks throw {@link CdcException}. */
@@ -101,6 +102,15 @@ abstract class Catalog implements AutoCloseable {
     try (Statement statement = connection.createStatement()) {
       statement.setQueryTimeout(TIMEOUT_SECONDS);
       statement.execute(command);
+    }
+  }
+
+  /** Repeats a failed check, because its queries can see both sides of a concurrent change. */
+  static void confirm(ThrowingRunnable<SQLException> check) throws SQLException {
+    try {
+      check.run();
+    } catch (CdcException doubt) {
+      check.run();
     }
   }
 

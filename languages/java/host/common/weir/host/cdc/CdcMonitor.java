@@ -9,7 +9,6 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import org.apache.flink.runtime.jobgraph.OperatorID;
-import org.apache.flink.util.function.ThrowingRunnable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import weir.host.cdc.Catalog.Phase;
@@ -87,25 +86,16 @@ public final class CdcMonitor {
         catalog
             .retainedBytes()
             .ifPresent(bytes -> retainedBytes.put(source.replicationSlot().orElseThrow(), bytes));
-        confirm(() -> catalog.check(Phase.RUNNING));
+        Catalog.confirm(() -> catalog.check(Phase.RUNNING));
       }
       if (watch.isPresent()) {
-        confirm(() -> watch.get().update(catalog));
+        watch.get().update(catalog);
       }
     } catch (CdcException refusal) {
       throw CdcChecks.about(source, refusal);
     } catch (SQLException outage) {
       // The source reports it.
       LOG.debug("Cannot look up table '{}'", source.name(), outage);
-    }
-  }
-
-  /** The queries of one check can see both sides of a concurrent change. */
-  private static void confirm(ThrowingRunnable<SQLException> check) throws SQLException {
-    try {
-      check.run();
-    } catch (CdcException doubt) {
-      check.run();
     }
   }
 }

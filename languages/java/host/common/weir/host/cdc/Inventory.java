@@ -46,13 +46,20 @@ record Inventory(List<Captured> tables, String transaction) {
   }
 
   /**
-   * @param attachment the transactions that have attached it to the table; empty if it is new
+   * @param attachment the server's major version, then the transactions that have attached it;
+   *     empty if it is new
    * @param file its relfilenode
    */
   record Partition(String name, String attachment, String file, boolean hadRows) {
     /** As it was at its creation. */
     static Partition created(String name, String oid) {
       return new Partition(name, "", oid, false);
+    }
+
+    /** pg_upgrade attaches all partitions again. */
+    boolean isAttachedSince(Partition earlier) {
+      return !attachment.equals(earlier.attachment)
+          && attachment.split(" ")[0].equals(earlier.attachment.split(" ")[0]);
     }
   }
 

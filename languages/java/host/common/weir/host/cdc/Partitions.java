@@ -19,7 +19,7 @@ final class Partitions {
   private static final String LEAVES =
       """
       WITH RECURSIVE tree(id, attachment) AS (
-        SELECT ?::oid, ''
+        SELECT ?::oid, (current_setting('server_version_num')::int / 10000)::text
         UNION ALL
         SELECT inhrelid, attachment || ' ' || i.xmin::text FROM pg_inherits i JOIN tree ON inhparent = id)
       SELECT c.oid, format('%I.%I', nspname, relname), attachment, relfilenode,
@@ -78,7 +78,7 @@ final class Partitions {
         if (wasAttachedWithRows(oid, now)) {
           throw refusal(now, "attached with rows");
         }
-      } else if (!before.attachment().equals(now.attachment())) {
+      } else if (now.isAttachedSince(before)) {
         throw refusal(now, "detached and attached again");
       }
       if (!before.file().equals(now.file())
@@ -93,13 +93,14 @@ final class Partitions {
    * ALTER TABLE cannot be told from a truncation and new rows.
    */
   private boolean hasKeptRows(String oid, boolean hadRows) throws SQLException {
-    if (hadRows) {
-      return isReadable() && hasRow(oid, IS_OLDER, since);
-    }
-    // TRUNCATE sets it to -1, and discards the statistics of its own transaction.
-    return !catalog
-        .values("SELECT 1 FROM pg_class WHERE oid = ?::oid AND reltuples = 0", oid)
-        .isEmpty();
+    // A rewrite that finds no rows sets reltuples to 0. TRUNCATE sets it to -1, until an analysis.
+    String wasEmpty =
+        """
+        SELECT 1 FROM pg_class WHERE oid = ?::oid AND reltuples = 0 AND (NOT ?::boolean
+          OR pg_stat_get_tuples_deleted(oid) >= greatest(1, pg_stat_get_tuples_inserted(oid)))
+        """;
+    return !catalog.values(wasEmpty, oid, String.valueOf(hadRows)).isEmpty()
+        || (isReadable() && hasRow(oid, IS_OLDER, since));
   }
 
   private boolean wasAttachedWithRows(String oid, Partition partition) throws SQLException {

@@ -38,7 +38,7 @@ final class TableWatch {
         return;
       }
       try (Catalog catalog = source.connect()) {
-        compare(catalog, earlier);
+        Catalog.confirm(() -> compare(catalog, earlier));
       } catch (CdcException refusal) {
         throw CdcChecks.about(source, refusal);
       } catch (SQLException failure) {
@@ -52,7 +52,7 @@ final class TableWatch {
   void update(Catalog catalog) throws SQLException {
     synchronized (comparing) {
       if (isStarted()) {
-        compare(catalog, List.of());
+        Catalog.confirm(() -> compare(catalog, List.of()));
       }
     }
   }
