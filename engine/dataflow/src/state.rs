@@ -21,6 +21,9 @@ pub const EVENT_TIME_LIST: &str = "event-time";
 /// it had removed windows when that was last raised, and its watermark, as 8 big-endian bytes each.
 pub const LATENESS_LIST: &str = "lateness";
 
+/// The list of a join that says by which columns its inputs are stored. Without it, a restore checks the key of each entry.
+pub const PRIMARY_KEYS_LIST: &str = "primary-keys";
+
 /// The list of a source that has one item per split.
 pub const SPLITS_LIST: &str = "splits";
 
@@ -30,10 +33,16 @@ pub const FIRST_SPLITS_LIST: &str = "first-splits";
 /// The list of a sink that has the output which it has prepared.
 pub const COMMITTABLES_LIST: &str = "committables";
 
-/// Whether a list has state that results depend on, and not only notes for a backfill.
+/// Whether a list has state that results depend on, and not only notes for a restore or a backfill.
 pub fn holds_state(list: &weir_proto::v1::OperatorState) -> bool {
     !list.items.is_empty()
-        && ![EVENT_TIME_LIST, FIRST_SPLITS_LIST, LATENESS_LIST].contains(&list.name.as_str())
+        && ![
+            EVENT_TIME_LIST,
+            FIRST_SPLITS_LIST,
+            LATENESS_LIST,
+            PRIMARY_KEYS_LIST,
+        ]
+        .contains(&list.name.as_str())
 }
 
 /// The highest watermark among the items of an [`EVENT_TIME_LIST`].

@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, Field, Fields};
+use weir_dataflow::StateTable;
 use weir_proto::v1::{self, StateEncoding};
 
 use crate::migrate::{Migration, TableMigration, TableRewrite, ValuePart};
 use crate::parts::{Piece, Table};
 use crate::stored_row::{RowRewrite, StreamColumn};
-use crate::tables::PACKED_ROW;
 use crate::tables::row_store::tells_waiting_rows;
+use crate::tables::{JoinFormat, PACKED_ROW, join};
 use crate::types::{casts, shares_bytes, sql_type, widens};
 use crate::wording::spelled_out;
 
@@ -141,7 +142,9 @@ fn tables(
             None => None,
             Some(to) => {
                 let inside = |refusal| format!("in '{}': {refusal}", table.name);
-                Some(rewrite(&table, to, may_add).map_err(inside)?)
+                let converted = stored_as(&table, to).map(|to| Table::new(&to));
+                let converted = converted.transpose().map_err(|error| error.to_string())?;
+                Some(rewrite(&table, converted.as_ref().unwrap_or(to), may_add).map_err(inside)?)
             }
         };
         migrations.push(TableMigration {
@@ -150,6 +153,51 @@ fn tables(
         });
     }
     Ok(Migration::of(migrations))
+}
+
+/// The rows of the join input `new` as they would be stored in the table `old`, if only one of the two is by primary key. A migration stays in
+/// that table, and the operator converts it when it opens.
+fn stored_as(old: &Table, new: &Table) -> Option<v1::StateTable> {
+    let suffix = |table: &Table| table.key.get(1).map(|piece| piece.encoding);
+    let by_primary_key = match (suffix(old)?, suffix(new)?) {
+        (StateEncoding::PrimaryKey, StateEncoding::RowKey) => true,
+        (StateEncoding::RowKey, StateEncoding::PrimaryKey) => false,
+        _ => return None,
+    };
+    let fields = |encoding| {
+        let piece = new
+            .key
+            .iter()
+            .chain(&new.value)
+            .find(|piece| piece.encoding == encoding)?;
+        Some(fields_of(new, piece))
+    };
+    let mut numbers = new
+        .value
+        .iter()
+        .filter(|piece| piece.encoding == StateEncoding::Varint);
+    let format = JoinFormat {
+        counted: true,
+        by_primary_key,
+        tracks_matches: numbers.any(|piece| {
+            new.schema
+                .field(piece.first)
+                .name()
+                .starts_with(join::MATCHES)
+        }),
+        time_index: None,
+    };
+    let (key, row) = (
+        fields(StateEncoding::SizedRowKey)?,
+        fields(StateEncoding::RowKey)?,
+    );
+    Some(join::entries(
+        &new.name,
+        StateTable(old.number),
+        format,
+        key,
+        row,
+    ))
 }
 
 fn rewrite(old: &Table, new: &Table, may_add: bool) -> Result<TableRewrite, Refusal> {

@@ -6,7 +6,7 @@ use std::collections::btree_map::Entry;
 use arrow::ipc::reader::StreamReader;
 use arrow::ipc::writer::StreamWriter;
 use weir_common::key_group::{KeyGroup, KeyGroupRange, hash_key, key_group_of_hash};
-use weir_dataflow::state::{LAYOUT_LIST, TIMERS_LIST};
+use weir_dataflow::state::{LAYOUT_LIST, PRIMARY_KEYS_LIST, TIMERS_LIST};
 use weir_dataflow::{Error, KeyedState, Result, StateTable, StateWrites};
 use weir_proto::v1::StateEncoding;
 
@@ -97,9 +97,14 @@ impl Migration {
         changes.any(|change| change.moves)
     }
 
-    /// Whether the operator gets a list of the snapshot. Descriptions replace the layout, and timers have the old keys.
+    /// Whether the operator gets a list of the snapshot. Descriptions replace the layout, and the others refer to old keys.
     pub fn keeps_list(&self, name: &str) -> bool {
-        name != LAYOUT_LIST && !(name == TIMERS_LIST && self.moves_keys())
+        match name {
+            LAYOUT_LIST => false,
+            TIMERS_LIST => !self.moves_keys(),
+            PRIMARY_KEYS_LIST => self.is_identity(),
+            _ => true,
+        }
     }
 
     /// Rewrites a restored state, a key group after the other.

@@ -82,7 +82,9 @@ fn pieces(fields: &[v1::StateField], next: &mut usize, table: &str) -> Result<Ve
                     field.encoding
                 )));
             }
-            StateEncoding::Constant | StateEncoding::Ignored => columns == 0,
+            StateEncoding::Constant | StateEncoding::Ignored | StateEncoding::PrimaryKey => {
+                columns == 0
+            }
             StateEncoding::RowKey
             | StateEncoding::SizedRowKey
             | StateEncoding::Bits
@@ -111,6 +113,7 @@ fn takes_all(encoding: StateEncoding) -> bool {
         encoding,
         StateEncoding::RowKey
             | StateEncoding::Ignored
+            | StateEncoding::PrimaryKey
             | StateEncoding::Rest
             | StateEncoding::ArrowStream
     )
@@ -162,6 +165,7 @@ fn length(piece: &Piece, bytes: &[u8]) -> Result<usize> {
         StateEncoding::Bits => piece.columns.div_ceil(8),
         StateEncoding::RowKey
         | StateEncoding::Ignored
+        | StateEncoding::PrimaryKey
         | StateEncoding::Rest
         | StateEncoding::ArrowStream
         | StateEncoding::Unspecified => bytes.len(),

@@ -151,9 +151,10 @@ impl RowReader {
 fn filler(piece: &Piece, schema: &SchemaRef) -> Result<Filler> {
     let columns: Vec<usize> = (piece.first..piece.first + piece.columns).collect();
     Ok(match piece.encoding {
-        StateEncoding::Constant | StateEncoding::Ignored | StateEncoding::ArrowStream => {
-            Filler::Nothing
-        }
+        StateEncoding::Constant
+        | StateEncoding::Ignored
+        | StateEncoding::PrimaryKey
+        | StateEncoding::ArrowStream => Filler::Nothing,
         StateEncoding::RowKey | StateEncoding::SizedRowKey => {
             Filler::Keys(KeyEncoder::new(schema, &columns)?, Vec::new())
         }

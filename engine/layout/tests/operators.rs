@@ -5,7 +5,6 @@
 use arrow::datatypes::DataType::{Boolean, Decimal128, Float64, Int32, Int64, Utf8};
 use arrow::datatypes::{DataType, SchemaRef, TimeUnit};
 use weir_dataflow::schema::encode_schema;
-use weir_dataflow::state::LAYOUT_LIST;
 use weir_dataflow::testing::{
     Harness, HarnessSnapshot, batch, call, format_rows, open_context, schema,
 };
@@ -68,7 +67,7 @@ impl Job {
         }
         let states = snapshot.states.into_inner().into_iter();
         snapshot.states =
-            OperatorStates::from_parts(states.filter(|state| state.name != LAYOUT_LIST));
+            OperatorStates::from_parts(states.filter(|state| migration.keeps_list(&state.name)));
         let context = open_context(self.inputs.clone(), self.output.clone(), 0, 1);
         let operator = weir_operators::create(&self.operator()).unwrap();
         Harness::restore(operator, context, &snapshot).unwrap()
@@ -307,6 +306,55 @@ fn rows_of_a_join_gain_lose_and_widen_columns() {
             format!("+I 1 null 7 {WINDOW} 1 {WINDOW}"),
         ]
     );
+}
+
+/// The left input has the join key, then `columns`, among which `id` is its primary key.
+fn changelog_join(columns: &[Column], stores_by_primary_key: bool) -> Job {
+    let left = [&[("k", Int64)], columns].concat();
+    let right = [("k", Int64)];
+    let id = left.iter().position(|(name, _)| *name == "id");
+    Job {
+        kind: Kind::Join(v1::Join {
+            kind: v1::JoinKind::Left.into(),
+            left_keys: vec![0],
+            right_keys: vec![0],
+            null_safe: vec![false],
+            left_retracts: true,
+            left_primary_key: id.map(|at| at as u32).into_iter().collect(),
+            stores_by_primary_key,
+            ..Default::default()
+        }),
+        inputs: vec![schema(&left), schema(&right)],
+        output: schema(&[&left[..], &right].concat()),
+    }
+}
+
+#[test]
+fn rows_under_their_primary_key_are_migrated_from_and_to_either_form() {
+    for (was_by_key, is_by_key) in [(false, true), (true, true), (true, false)] {
+        let old = changelog_join(&[("id", Int32), ("v", Int32), ("gone", Utf8)], was_by_key);
+        let snapshot = old.start("1 7 70 x\n1 8 70 y").snapshot().unwrap();
+
+        let new = changelog_join(&[("v", Int32), ("id", Int64)], is_by_key);
+        let mut harness = new.resume(&old.description(), snapshot.clone());
+        new.push(&mut harness, 0, "1 71 7");
+        assert_eq!(
+            harness.rows().unwrap(),
+            ["-D 1 70 7 null", "+I 1 71 7 null"]
+        );
+        let shown = tables(&new.description(), &harness.snapshot().unwrap());
+        let expected = if is_by_key {
+            ["+I 1 0 1 0 1 70 8", "+I 1 0 1 0 1 71 7"]
+        } else {
+            ["+I 1 1 70 8 0 1 0", "+I 1 1 71 7 0 1 0"]
+        };
+        assert_eq!(shown[1..3], expected);
+
+        let without_key = changelog_join(&[("v", Int32)], is_by_key);
+        let mut harness = without_key.resume(&old.description(), snapshot);
+        let shown = tables(&without_key.description(), &harness.snapshot().unwrap());
+        assert_eq!(shown[1], "+I 1 1 70 0 2 0");
+    }
 }
 
 #[test]

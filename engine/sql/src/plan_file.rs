@@ -20,7 +20,7 @@ use crate::parse::types::parse_type_text;
 use crate::statement::PlanFile;
 
 /// The newest version. A file has that of its graph, and all earlier versions are read.
-const VERSION: u64 = 3;
+const VERSION: u64 = weir_proto::JOB_GRAPH_VERSION as u64;
 /// What tells a plan from any other JSON.
 const KEY: &str = "weir_plan";
 /// Fields of a graph's messages that hold schemas.

@@ -15,6 +15,7 @@ pub mod generate;
 mod iceberg;
 mod interface;
 mod job_manager;
+mod join_conversion;
 mod keyed_sink;
 mod numbers;
 pub mod python;

@@ -5,7 +5,7 @@ use weir_dataflow::{Error, Result, StateTable};
 use weir_proto::v1::{self, JoinKind, StateEncoding};
 
 use crate::tables::fields::{clock_text, constant, field, schema_of, time_field};
-use crate::tables::number::JOIN_TIMES;
+use crate::tables::number::{BY_PRIMARY_KEY, JOIN_TIMES};
 use crate::tables::{
     Batches, Columns, Declaration, Describe, VALUE_VERSION, schemas, wrong_inputs,
 };
@@ -14,6 +14,7 @@ const SIDES: [&str; 2] = ["left", "right"];
 
 /// The column that says how many equal rows an entry stands for.
 pub(crate) const COUNT: &str = "$count";
+pub(crate) const MATCHES: &str = "$matches";
 
 /// What must stay the same.
 pub fn kind_text(kind: JoinKind) -> String {
@@ -51,8 +52,13 @@ pub fn join(spec: &v1::Join, inputs: &[SchemaRef]) -> Result<Declaration<Vec<Joi
     // Of equal right rows a semi join only needs to know how many there are.
     let half = matches!(kind, JoinKind::Semi | JoinKind::Anti);
     let title = format!("join v1 {}", kind.as_str_name());
+    let retracts = [spec.left_retracts, spec.right_retracts];
+    let primary_keys = [&spec.left_primary_key, &spec.right_primary_key];
     two_sides(&title, spec, inputs, |input| JoinFormat {
-        counted: [spec.left_retracts, spec.right_retracts || half][input],
+        counted: retracts[input] || (input == 1 && half),
+        by_primary_key: spec.stores_by_primary_key
+            && retracts[input]
+            && !primary_keys[input].is_empty(),
         tracks_matches: tracks_matches(kind, input),
         time_index: None,
     })
@@ -68,7 +74,7 @@ fn two_sides(
     let side = |input: usize| {
         JoinSide::new(
             SIDES[input],
-            input,
+            (input, SIDES.len()),
             &inputs[input],
             keys[input],
             format(input),
@@ -98,10 +104,13 @@ pub fn multi_join(
     for (index, (input, schema)) in spec.inputs.iter().zip(inputs).enumerate() {
         let format = JoinFormat {
             counted: input.retracts,
+            by_primary_key: spec.stores_by_primary_key
+                && input.retracts
+                && !input.primary_key.is_empty(),
             ..JoinFormat::default()
         };
         let name = format!("input {}", index + 1);
-        let side = JoinSide::new(&name, index, schema, &input.keys, format)?;
+        let side = JoinSide::new(&name, (index, inputs.len()), schema, &input.keys, format)?;
         texts.push(format!(
             "({}) by {:?}",
             side.row.types(),
@@ -126,16 +135,28 @@ fn table_of(input: usize) -> Result<StateTable> {
 pub struct JoinFormat {
     /// Equal rows share an entry, which can be taken back.
     pub counted: bool,
+    /// A counted row is stored under its primary key instead of its own bytes, so that one read finds it.
+    pub by_primary_key: bool,
     /// The number of matching rows of the other input is kept with each row.
     pub tracks_matches: bool,
     /// The table that lists the entries by their time.
     pub time_index: Option<StateTable>,
 }
 
+impl JoinFormat {
+    /// Otherwise the value has the row.
+    #[inline]
+    pub fn has_row_in_key(self) -> bool {
+        self.counted && !self.by_primary_key
+    }
+}
+
 /// The rows of an input that a join keeps.
 pub struct JoinSide {
     name: String,
     pub table: StateTable,
+    /// Where a snapshot has the rows if it differs in [`JoinFormat::by_primary_key`]. The operator then converts them.
+    pub other_table: Option<StateTable>,
     pub key: Columns,
     pub row: Columns,
     pub format: JoinFormat,
@@ -151,50 +172,37 @@ impl Describe for Vec<JoinSide> {
 impl JoinSide {
     fn new(
         name: &str,
-        input: usize,
+        (input, inputs): (usize, usize),
         schema: &SchemaRef,
         key: &[u32],
-        format: JoinFormat,
+        mut format: JoinFormat,
     ) -> Result<Self> {
+        let by_row = table_of(input)?;
+        let has_both = format.counted && inputs <= usize::from(BY_PRIMARY_KEY);
+        let by_key = has_both.then(|| StateTable(by_row.0 + BY_PRIMARY_KEY));
+        format.by_primary_key &= has_both;
+        let (table, other_table) = match by_key {
+            Some(by_key) if format.by_primary_key => (by_key, Some(by_row)),
+            _ => (by_row, by_key),
+        };
         Ok(Self {
             name: name.to_owned(),
-            table: table_of(input)?,
+            table,
+            other_table,
             key: Columns::new(schema, key)?,
             row: Columns::all(schema),
             format,
         })
     }
 
-    /// The join key, then the row, in the entry's key if equal rows are counted, else in its value.
     fn entries(&self) -> v1::StateTable {
-        let (mut columns, rows) = (self.key.fields(), self.row.fields());
-        let mut key = vec![field(StateEncoding::SizedRowKey, self.key.len())];
-        let row = field(StateEncoding::RowKey, rows.len());
-        let number_column = |name: &str| Field::new(name, DataType::Int64, false);
-        let mut numbers = vec![number_column("$touched_ms"), number_column(COUNT)];
-        if self.format.tracks_matches {
-            numbers.push(number_column("$matches"));
-        }
-        let mut value = vec![constant(VALUE_VERSION)];
-        value.extend(numbers.iter().map(|_| field(StateEncoding::Varint, 1)));
-        if self.format.counted {
-            key.push(row);
-            columns.extend(rows);
-            columns.extend(numbers);
-        } else {
-            key.push(field(StateEncoding::Ignored, 0));
-            value.push(row);
-            columns.extend(numbers);
-            columns.extend(rows);
-        }
-        v1::StateTable {
-            name: self.name.clone(),
-            number: self.table.0.into(),
-            schema: schema_of(columns),
-            key,
-            value,
-            key_columns: (0..self.key.len() as u32).collect(),
-        }
+        entries(
+            &self.name,
+            self.table,
+            self.format,
+            self.key.fields(),
+            self.row.fields(),
+        )
     }
 
     fn times(&self) -> Option<v1::StateTable> {
@@ -210,6 +218,49 @@ impl JoinSide {
             value: vec![constant(VALUE_VERSION)],
             key_columns: (1..=self.key.len() as u32).collect(),
         })
+    }
+}
+
+/// The join key and then the row, which is in the entry's key if it identifies the entry, and else in its value.
+pub(crate) fn entries(
+    name: &str,
+    table: StateTable,
+    format: JoinFormat,
+    mut columns: Vec<Field>,
+    rows: Vec<Field>,
+) -> v1::StateTable {
+    let key_columns = (0..columns.len() as u32).collect();
+    let mut key = vec![field(StateEncoding::SizedRowKey, columns.len())];
+    let row = field(StateEncoding::RowKey, rows.len());
+    let number_column = |name: &str| Field::new(name, DataType::Int64, false);
+    let mut numbers = vec![number_column("$touched_ms"), number_column(COUNT)];
+    if format.tracks_matches {
+        numbers.push(number_column(MATCHES));
+    }
+    let mut value = vec![constant(VALUE_VERSION)];
+    value.extend(numbers.iter().map(|_| field(StateEncoding::Varint, 1)));
+    if format.has_row_in_key() {
+        key.push(row);
+        columns.extend(rows);
+        columns.extend(numbers);
+    } else {
+        let suffix = if format.by_primary_key {
+            StateEncoding::PrimaryKey
+        } else {
+            StateEncoding::Ignored
+        };
+        key.push(field(suffix, 0));
+        value.push(row);
+        columns.extend(numbers);
+        columns.extend(rows);
+    }
+    v1::StateTable {
+        name: name.to_owned(),
+        number: table.0.into(),
+        schema: schema_of(columns),
+        key,
+        value,
+        key_columns,
     }
 }
 
@@ -238,6 +289,7 @@ pub fn interval_join(
     );
     two_sides(&title, join, inputs, |input| JoinFormat {
         counted: false,
+        by_primary_key: false,
         tracks_matches: preserves(kind, input),
         time_index: preserves(kind, input).then_some(JOIN_TIMES[input]),
     })

@@ -6,6 +6,8 @@ use weir_dataflow::StateTable;
 pub(crate) const ROWS: StateTable = StateTable(0);
 pub(crate) const PENDING: StateTable = StateTable(1);
 pub(crate) const JOIN_TIMES: [StateTable; 2] = [StateTable(2), StateTable(3)];
+/// Added to the number of a join's input if its rows are stored by primary key.
+pub(crate) const BY_PRIMARY_KEY: u8 = 128;
 pub(crate) const OVER_PAST: StateTable = StateTable(3);
 pub(crate) const OVER_PENDING: StateTable = StateTable(4);
 

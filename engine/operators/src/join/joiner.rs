@@ -89,17 +89,13 @@ impl<R: Rule> Joiner<R> {
     ) -> Result<Self> {
         let schemas = &context.input_schemas;
         let declared = || sides.iter().zip(inputs);
-        let primary_keys = declared().map(|(side, input)| PrimaryKey::new(&side.key, input));
-        let primary_keys: Vec<_> = primary_keys.collect::<Result<_>>()?;
         let mut store = JoinTable::new(
             declared().map(|(side, input)| (side, input.ttl.clone())),
             context,
         )?;
-        for (key, side) in primary_keys.iter().zip(&mut store.sides) {
-            if let Some(key) = key {
-                key.track_evictions(side);
-            }
-        }
+        let primary_keys = (declared().zip(&mut store.sides))
+            .map(|((declared, input), side)| PrimaryKey::new(&declared.key, input, side))
+            .collect::<Result<_>>()?;
         Ok(Self {
             rule,
             store,
@@ -211,6 +207,10 @@ impl<R: Rule> Joiner<R> {
         let (key, side) = (&mut self.primary_keys[input], &store.sides[input]);
         if key.is_none() && !side.spec.counted {
             return Ok(());
+        }
+        if let Some(key) = key.as_mut().filter(|_| side.spec.by_primary_key) {
+            store.load_by_primary_key(input, (&chunk.slots, &chunk.encoded), state)?;
+            return key.identify(chunk, &mut store.sides[input]);
         }
         // A cached key needs no reads for later rows, but a large one is cheaper to read row by row.
         let is_scanned = key.is_some() || !side.has_large_keys;

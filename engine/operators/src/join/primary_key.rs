@@ -9,7 +9,6 @@ use std::collections::hash_map::Entry;
 
 use ahash::AHashMap;
 use arrow::datatypes::SchemaRef;
-use weir_common::key_group::hash_key;
 use weir_dataflow::key::KeyEncoder;
 use weir_dataflow::{Batch, Result, RowKind};
 use weir_layout::tables::Columns;
@@ -17,28 +16,24 @@ use weir_layout::tables::Columns;
 use super::joiner::Input;
 use super::probe::Chunk;
 use crate::input::indexes;
-use crate::state::{EvictedIds, JoinTable, NONE, Side, State, rows_of};
+use crate::state::{JoinTable, NONE, Side, State, rows_of};
 
 /// The primary key of one input. Call [`Self::identify`] and [`Self::resolve`] before a chunk is joined, and
 /// [`Self::drop_replaced`] after its rows are stored.
 pub struct PrimaryKey {
-    /// Marks the key's columns outside the join key. Empty if there are none, so that the slot serves as the ID.
-    columns: Vec<bool>,
     schema: SchemaRef,
     retracts: bool,
     forwards_unknown: bool,
     /// For each row of the current chunk; [`NONE`] if it is not stored.
     ids: Vec<u32>,
-    /// The slot and the columns of the last row that was looked at.
-    bytes: Vec<u8>,
 }
 
 impl PrimaryKey {
-    /// `None` if the input has no key.
+    /// `None` if the input has no key. Otherwise it tells the side.
     ///
     /// # Errors
     /// If the input has no such column.
-    pub fn new(join_key: &Columns, input: &Input<'_>) -> Result<Option<Self>> {
+    pub fn new(join_key: &Columns, input: &Input<'_>, side: &mut Side) -> Result<Option<Self>> {
         let (key, schema) = (input.primary_key, join_key.schema());
         if key.is_empty() {
             return Ok(None);
@@ -47,21 +42,14 @@ impl PrimaryKey {
         rest.retain(|column| !join_key.indexes().contains(column));
         KeyEncoder::new(schema, &rest)?;
         let end = rest.iter().max().map_or(0, |last| last + 1);
+        side.set_primary_key((0..end).map(|column| rest.contains(&column)).collect());
         Ok(Some(Self {
-            columns: (0..end).map(|column| rest.contains(&column)).collect(),
             schema: schema.clone(),
             retracts: input.retracts,
             // The row may have expired here, but its results have not.
             forwards_unknown: input.forwards_unknown || input.ttl.is_some(),
             ids: Vec::new(),
-            bytes: Vec::new(),
         }))
-    }
-
-    /// Lets the side tell which of its primary keys need a read.
-    pub fn track_evictions(&self, side: &mut Side) {
-        side.evicted_ids =
-            (!self.columns.is_empty()).then(|| EvictedIds::new(self.columns.clone()));
     }
 
     /// Makes the chunk retract exactly the stored rows. `null_keys` lists rows that an earlier version of the job has not stored.
@@ -137,7 +125,7 @@ impl PrimaryKey {
         let mut newest = side.len() as u32;
         side.by_primary_key.next.resize(newest as usize, NONE);
         let mut kept: AHashMap<u32, u32> = AHashMap::with_capacity(self.ids.len());
-        let mut replaced = Vec::new();
+        let (mut replaced, mut latest) = (Vec::new(), Vec::with_capacity(self.ids.len()));
         for (row, id) in self.ids.iter().enumerate().rev() {
             if *id == NONE {
                 continue;
@@ -163,6 +151,7 @@ impl PrimaryKey {
                     *index.head(*id) = entry;
                     if let Some(next) = index.next.get_mut(entry as usize) {
                         *next = NONE;
+                        latest.push((*id, entry));
                     }
                 }
             }
@@ -170,6 +159,9 @@ impl PrimaryKey {
         replaced
             .into_iter()
             .for_each(|entry| store.end(input, entry));
+        for (id, entry) in latest {
+            store.replace_stored(input, id, entry);
+        }
     }
 
     /// As [`Self::identify`], for join keys that are too large to cache: it first loads only the stored rows that the chunk
@@ -183,43 +175,19 @@ impl PrimaryKey {
         self.identify(chunk, &mut store.sides[chunk.input])?;
         let slots = store.slots_to_read(chunk.input, (&chunk.slots, &chunk.encoded))?;
         store.load_if(chunk.input, &slots, state, |side, slot, row| {
-            let hash = self.project(&side.encoder, slot, row)?;
-            Ok(hash.is_none_or(|hash| side.by_primary_key.ids.find(&self.bytes, hash).is_some()))
+            Ok(side.find_id(slot, row)?.is_some())
         })?;
         self.identify(chunk, &mut store.sides[chunk.input])
     }
 
     /// Finds the IDs of the chunk's rows, after indexing the entries that were loaded or compacted since the last chunk.
     pub fn identify(&mut self, chunk: &Chunk, side: &mut Side) -> Result<()> {
-        for entry in side.by_primary_key.next.len() as u32..side.len() as u32 {
-            let slot = side.slot(entry);
-            let hash = self.project(&side.encoder, slot, side.row(entry))?;
-            let index = &mut side.by_primary_key;
-            let id = hash.map_or(slot, |hash| index.ids.slot_of(&self.bytes, hash));
-            let next = std::mem::replace(index.head(id), entry);
-            index.next.push(next);
-        }
+        side.index_entries()?;
         self.ids.clear();
         for (slot, row) in chunk.slots.iter().zip(chunk.encoded.iter()) {
-            let (hash, ids) = (
-                self.project(&side.encoder, *slot, row)?,
-                &mut side.by_primary_key.ids,
-            );
-            self.ids
-                .push(hash.map_or(*slot, |hash| ids.slot_of(&self.bytes, hash)));
+            self.ids.push(side.id_of(*slot, row)?);
         }
         Ok(())
-    }
-
-    /// Sets `bytes` for an encoded row, and returns their hash. `None` if the slot is the ID.
-    fn project(&mut self, encoder: &KeyEncoder, slot: u32, row: &[u8]) -> Result<Option<u64>> {
-        if self.columns.is_empty() || slot == NONE {
-            return Ok(None);
-        }
-        self.bytes.clear();
-        self.bytes.extend_from_slice(&slot.to_le_bytes());
-        encoder.project(row, &self.columns, &mut self.bytes)?;
-        Ok(Some(hash_key(&self.bytes)))
     }
 }
 

@@ -39,7 +39,7 @@ pub use buffer::*;
 pub use dirty::DirtySet;
 pub use expiry::Ttl;
 pub use filter::KeyFilter;
-pub use join::{Due, EvictedIds, JoinTable, NONE, Pages, Side};
+pub use join::{Due, JoinTable, NONE, Pages, Side};
 pub use keys::BatchKeys;
 pub use operator::{Context, Keyed, KeyedOperator, TimerSource};
 pub use rows::{RowCodec, RowId, RowTable, rows_of};

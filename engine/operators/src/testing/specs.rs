@@ -87,7 +87,7 @@ pub fn multi_join_spec(retracts: bool) -> v1::MultiJoin {
     v1::MultiJoin {
         inputs: vec![input; 3],
         null_safe: vec![false],
-        condition: None,
+        ..Default::default()
     }
 }
 

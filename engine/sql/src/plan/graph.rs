@@ -89,7 +89,14 @@ pub(super) fn format_version(nodes: &[Node]) -> u32 {
         Kind::ChangelogNormalize(spec) => spec.input_retracts,
         _ => false,
     };
-    if nodes.iter().any(needs_version_3) || dead_letters::sink_in(nodes).is_some() {
+    let needs_version_4 = |node: &Node| match &node.kind {
+        Kind::Join(spec) => spec.stores_by_primary_key,
+        Kind::MultiJoin(spec) => spec.stores_by_primary_key,
+        _ => false,
+    };
+    if nodes.iter().any(needs_version_4) {
+        4
+    } else if nodes.iter().any(needs_version_3) || dead_letters::sink_in(nodes).is_some() {
         3
     } else {
         weir_proto::BASE_JOB_GRAPH_VERSION

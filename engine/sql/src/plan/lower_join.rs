@@ -104,6 +104,8 @@ impl Lowering {
                 };
                 let spec = v1::Join {
                     stores_null_keys,
+                    stores_by_primary_key: (join.left.updating && !left_key.is_empty())
+                        || (join.right.updating && !right_key.is_empty()),
                     left_forwards_unknown: by_left && join.left.updating && !left_key.is_empty(),
                     right_forwards_unknown: by_right
                         && join.right.updating

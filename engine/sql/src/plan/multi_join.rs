@@ -111,6 +111,9 @@ impl Lowering {
         }
         let detail = format!("type=[INNER], on=[{}]{where_detail}", keys.join(" = "));
         let spec = v1::MultiJoin {
+            stores_by_primary_key: specs
+                .iter()
+                .any(|input| input.retracts && !input.primary_key.is_empty()),
             inputs: specs,
             null_safe: chain.null_safe.to_vec(),
             condition,

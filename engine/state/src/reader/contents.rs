@@ -3,7 +3,7 @@
 use arrow::datatypes::SchemaRef;
 use weir_dataflow::schema::decode_schema;
 use weir_dataflow::state::{
-    EVENT_TIME_LIST, FIRST_SPLITS_LIST, LAYOUT_LIST, TIMERS_LIST, holds_state,
+    EVENT_TIME_LIST, FIRST_SPLITS_LIST, LAYOUT_LIST, PRIMARY_KEYS_LIST, TIMERS_LIST, holds_state,
 };
 use weir_dataflow::{Error, Result};
 use weir_proto::v1;
@@ -203,7 +203,14 @@ fn operator(
         .flat_map(|part| &part.states)
         .map(|state| state.name.as_str())
         .filter(|name| {
-            ![LAYOUT_LIST, TIMERS_LIST, EVENT_TIME_LIST, FIRST_SPLITS_LIST].contains(name)
+            ![
+                LAYOUT_LIST,
+                TIMERS_LIST,
+                EVENT_TIME_LIST,
+                FIRST_SPLITS_LIST,
+                PRIMARY_KEYS_LIST,
+            ]
+            .contains(name)
         })
         .filter(|_| description.kind != weir_layout::hosted::KIND)
         .collect();

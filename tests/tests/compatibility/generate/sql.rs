@@ -101,6 +101,9 @@ const OF_VERSION_3: &[(&str, &str)] = &[
     ("windows", "join_null_safe"),
 ];
 
+/// Cases whose plans have job graph version 4.
+const OF_VERSION_4: &[(&str, &str)] = &[("joins", "by_primary_key")];
+
 /// Settings that change the stored bytes but not the rows.
 const VARIANTS: &[(&str, &str)] = &[
     // The state must outlive the fixture.
@@ -205,6 +208,12 @@ fn ttl_savepoints() {
 #[ignore = "writes fixtures"]
 fn version_3_savepoints() {
     store_savepoints(released_cases(OF_VERSION_3));
+}
+
+#[test]
+#[ignore = "writes fixtures"]
+fn version_4_savepoints() {
+    store_savepoints(released_cases(OF_VERSION_4));
 }
 
 fn store_savepoints(cases: Vec<(String, String)>) {

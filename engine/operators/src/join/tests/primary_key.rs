@@ -16,6 +16,7 @@ fn wide() -> SchemaRef {
 fn keyed(kind: JoinKind, retracts: bool, primary_key: &[u32]) -> v1::Join {
     v1::Join {
         right_primary_key: primary_key.to_vec(),
+        stores_by_primary_key: true,
         ..spec(kind, retracts)
     }
 }
@@ -90,21 +91,68 @@ fn batches() -> impl Strategy<Value = Vec<Vec<(i64, i64, Option<i64>)>>> {
     prop::collection::vec(prop::collection::vec(row, 1..6), 1..20)
 }
 
+fn memories() -> impl Strategy<Value = usize> {
+    prop::sample::select(vec![0, 2000, 6000, MEMORY])
+}
+
+fn changelog(rows: &[(i64, i64, Option<i64>)]) -> String {
+    lines(rows, |(k, id, value)| match value {
+        Some(v) => format!("+I {k} {id} {v}"),
+        None => format!("-D {k} {id} null"),
+    })
+}
+
 proptest! {
+    /// Each restore may have another key, or none, so that the state has several rows per key.
     #[test]
-    fn a_left_join_folds_to_the_latest_rows(batches in batches(), memory in prop::sample::select(vec![0, 2000, 6000, MEMORY]), restores in 1usize..20) {
-        let spec = keyed(JoinKind::Left, true, &[0, 1]);
+    fn both_stored_forms_give_the_same_results_while_the_key_changes(
+        batches in batches(),
+        keys in prop::collection::vec(prop::option::of(0usize..4), 20),
+        memory in memories(),
+    ) {
+        let spec = |key: usize, stores_by_primary_key| v1::Join {
+            stores_by_primary_key,
+            ..keyed(JoinKind::Full, true, [&[][..], &[0], &[1], &[2]][key])
+        };
+        let mut pair = [start(&spec(0, false), MEMORY, None), start(&spec(0, true), memory, None)];
+        let mut has_partner = false;
+        for (rows, key) in batches.iter().zip(keys) {
+            let [by_row, by_key] = &mut pair;
+            prop_assert_eq!(push(by_row, 1, &changelog(rows)), push(by_key, 1, &changelog(rows)));
+            if let Some(key) = key {
+                *by_row = start(&spec(key, false), MEMORY, Some(&by_row.snapshot().unwrap()));
+                *by_key = start(&spec(key, true), memory, Some(&by_key.snapshot().unwrap()));
+                prop_assert_eq!(stored(by_row), stored(by_key));
+            } else {
+                let partners = if has_partner { "-D 0 a; -D 1 a" } else { "0 a; 1 a" };
+                has_partner = !has_partner;
+                prop_assert_eq!(push(by_row, 0, partners), push(by_key, 0, partners));
+            }
+        }
+    }
+
+    #[test]
+    fn a_replaced_row_stays_in_the_snapshot_that_is_being_written(before in batches(), behind in batches(), memory in memories()) {
+        let inputs = [side(), wide()];
+        let kind = Kind::Join(keyed(JoinKind::Inner, true, &[1]));
+        let fixture = Fixture::new(kind, &inputs, side_by_side(&inputs)).with_memory(memory);
+        let steps = |batches: &[Vec<_>]| Vec::from_iter(batches.iter().map(|rows| rows_in(1, parse(&wide(), &changelog(rows)))));
+        assert_frozen(&fixture, &steps(&before), &steps(&behind));
+    }
+
+    #[test]
+    fn a_left_join_folds_to_the_latest_rows(batches in batches(), memory in memories(), restores in 1usize..20, forms in any::<[bool; 20]>()) {
+        let form = |number: usize| v1::Join { stores_by_primary_key: forms[number], ..keyed(JoinKind::Left, true, &[0, 1]) };
+        let spec = form(0);
         let mut harness = start(&spec, memory, None);
         let (mut table, mut result) = (BTreeMap::new(), Vec::new());
         fold(&mut result, push(&mut harness, 0, "0 a; 1 a"));
         for (number, rows) in batches.iter().enumerate() {
-            let mut lines = Vec::new();
             for (k, id, value) in rows {
                 table.remove(&(*k, *id));
                 table.extend(value.map(|value| ((*k, *id), value)));
-                lines.push(value.map_or(format!("-D {k} {id} null"), |v| format!("+I {k} {id} {v}")));
             }
-            harness.push(1, parse(&wide(), &lines.join("\n"))).unwrap();
+            harness.push(1, parse(&wide(), &changelog(rows))).unwrap();
             fold(&mut result, harness.rows().unwrap());
             let mut expected: Vec<String> = table.iter().map(|((k, id), v)| format!("{k} a {k} {id} {v}")).collect();
             let unmatched = (0..2).filter(|k| table.keys().all(|key| key.0 != *k));
@@ -114,7 +162,7 @@ proptest! {
             prop_assert_eq!(&result, &expected);
             if (number + 1) % restores == 0 {
                 let snapshot = harness.snapshot().unwrap();
-                harness = start(&spec, memory, Some(&snapshot));
+                harness = start(&form(number), memory, Some(&snapshot));
             }
         }
     }

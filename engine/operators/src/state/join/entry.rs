@@ -1,15 +1,22 @@
 //! The stored form of a join's entries.
 //!
-//! The key is the length of the join key, the join key, and the row or, for an insert-only input, its sequence number (8 bytes
-//! big-endian). The value is the version, the time of the last change (0 without a TTL), the number of equal rows, the number of
-//! partners if that is tracked, and the row unless the key has it.
+//! The key is the length of the join key, the join key, and a suffix:
+//!
+//! | Input | Suffix |
+//! | --- | --- |
+//! | Insert-only | The sequence number, as 8 big-endian bytes |
+//! | Counted | The row |
+//! | Counted, by primary key | The length of the key's columns outside the join key, these columns, and the row if it is a duplicate |
+//!
+//! A duplicate is a further row of a primary key, from a job that did not use the key. The value is the version, the time of the last
+//! change (0 without a TTL), the number of equal rows, the number of partners if that is tracked, and the row unless it is the suffix.
 
 use weir_dataflow::{Error, Result, StateWrites};
 use weir_layout::tables::JoinFormat;
 
 use super::due;
 use super::side::{Entry, Side};
-use crate::codec::{Reader, VERSION, put_signed};
+use crate::codec::{Reader, VERSION, put_signed, put_unsigned};
 use crate::state::keys::KeyCache;
 
 /// `suffix` is the key without the join key.
@@ -23,35 +30,53 @@ pub(super) fn decode<'a>(spec: JoinFormat, suffix: &'a [u8], value: &'a [u8]) ->
         true => number(value.signed()?)?,
         false => 0,
     };
-    let (row, sequence) = match spec.counted {
-        true => (suffix, 0),
-        false => (
-            value.0,
-            u64::from_be_bytes(suffix.try_into().map_err(|_| broken())?),
-        ),
+    let row = if spec.has_row_in_key() {
+        suffix
+    } else {
+        value.0
     };
+    let (mut sequence, mut is_duplicate) = (0, false);
+    if spec.by_primary_key {
+        let mut rest = Reader(suffix);
+        rest.bytes()?;
+        is_duplicate = !rest.0.is_empty();
+    } else if !spec.counted {
+        sequence = u64::from_be_bytes(suffix.try_into().map_err(|_| broken())?);
+    }
     Ok(Entry {
         row,
         sequence,
+        is_duplicate,
         count,
         matches,
         touched_ms,
     })
 }
 
-fn encode(spec: JoinFormat, entry: &Entry<'_>, value: &mut Vec<u8>) {
+pub(super) fn encode(spec: JoinFormat, entry: &Entry<'_>, value: &mut Vec<u8>) {
     value.push(VERSION);
     put_signed(entry.touched_ms, value);
     put_signed(i64::from(entry.count), value);
     if spec.tracks_matches {
         put_signed(i64::from(entry.matches), value);
     }
-    if !spec.counted {
+    if !spec.has_row_in_key() {
         value.extend_from_slice(entry.row);
     }
 }
 
 impl Side {
+    /// Appends the suffix of the first row with this row's primary key.
+    pub(super) fn put_primary_key(&self, row: &[u8], key: &mut Vec<u8>) -> Result<()> {
+        let start = key.len();
+        self.encoder
+            .project(row, &self.by_primary_key.columns, key)?;
+        let length = key.len() - start;
+        put_unsigned(length as u64, key);
+        key[start..].rotate_left(length);
+        Ok(())
+    }
+
     /// Reads scattered entries in tight loops, in which their cache misses overlap.
     pub(super) fn prefetch(&self, entries: &[u32], keys: &KeyCache) {
         let ids = entries.iter().copied();
@@ -76,9 +101,17 @@ impl Side {
         key.clear();
         let (entry, spec) = (self.entry(id), self.spec);
         let group = keys.put_prefix(self.slot(id), &mut key);
-        match spec.counted {
-            true => key.extend_from_slice(entry.row),
-            false => key.extend_from_slice(&entry.sequence.to_be_bytes()),
+        if spec.by_primary_key {
+            let projected = self.put_primary_key(entry.row, &mut key);
+            assert!(
+                projected.is_ok(),
+                "a row is projected when it enters the cache"
+            );
+        }
+        if spec.has_row_in_key() || entry.is_duplicate {
+            key.extend_from_slice(entry.row);
+        } else if !spec.counted {
+            key.extend_from_slice(&entry.sequence.to_be_bytes());
         }
         if let Some(table) = spec.time_index
             && exists != was_stored

@@ -6,6 +6,7 @@ use weir_dataflow::{Error, Result};
 use super::{JoinTable, NONE, Side};
 use crate::codec::following;
 use crate::state::backend::Lookups;
+use crate::state::keys::KeyCache;
 use crate::state::{State, Table};
 
 /// The size of a page of a key. This much may be loaded under any budget.
@@ -75,8 +76,17 @@ impl JoinTable {
         input: usize,
         (slots, rows): (&[u32], &EncodedKeys),
     ) -> Result<Vec<u32>> {
+        let missing = self.rows_to_read(input, (slots, rows))?;
+        Ok(missing.iter().map(|row| slots[*row as usize]).collect())
+    }
+
+    fn rows_to_read(
+        &mut self,
+        input: usize,
+        (slots, rows): (&[u32], &EncodedKeys),
+    ) -> Result<Vec<u32>> {
         let (side, mut needed) = (&mut self.sides[input], Vec::new());
-        for (slot, row) in slots.iter().copied().zip(rows.iter()) {
+        for (number, (slot, row)) in (0..).zip(slots.iter().copied().zip(rows.iter())) {
             if slot == NONE || side.has_all(slot) {
                 continue;
             }
@@ -86,9 +96,37 @@ impl JoinTable {
                     continue;
                 }
             }
-            needed.push(slot);
+            needed.push(number);
         }
         Ok(needed)
+    }
+
+    /// Loads the entries that these rows replace, for an input that is stored by primary key.
+    pub fn load_by_primary_key(
+        &mut self,
+        input: usize,
+        (slots, rows): (&[u32], &EncodedKeys),
+        state: &mut State<'_>,
+    ) -> Result<()> {
+        if self.sides[input].by_primary_key.columns.is_empty() {
+            return self.scan(input, slots, state, Side::load);
+        }
+        let candidates = self.rows_to_read(input, (slots, rows))?;
+        let side = &mut self.sides[input];
+        side.index_entries()?;
+        let (mut missing, mut suffixes, mut suffix) =
+            (Vec::new(), EncodedKeys::default(), Vec::new());
+        for row in candidates {
+            let (slot, row) = (slots[row as usize], rows.get(row as usize));
+            if side.has_duplicates || !side.has_owner(slot, row)? {
+                suffix.clear();
+                side.put_primary_key(row, &mut suffix)?;
+                suffixes.push([&suffix, &[]])?;
+                missing.push(slot);
+            }
+        }
+        let suffix_of = |index: usize| suffixes.get(index);
+        read_by_primary_key(side, (&self.keys, &missing), suffix_of, state, Side::load)
     }
 
     /// Loads only the rows in these slots that `is_needed` accepts. They stay cached until [`Self::release`].
@@ -97,7 +135,7 @@ impl JoinTable {
         input: usize,
         slots: &[u32],
         state: &mut State<'_>,
-        mut is_needed: impl FnMut(&Side, u32, &[u8]) -> Result<bool>,
+        mut is_needed: impl FnMut(&mut Side, u32, &[u8]) -> Result<bool>,
     ) -> Result<()> {
         self.is_partial = true;
         self.scan(input, slots, state, |side, slot, suffix, value| {
@@ -198,9 +236,43 @@ impl JoinTable {
                 && side.was_evicted(self.keys.table.hash(*slot))
         };
         let missing: Vec<u32> = slots.iter().copied().filter(is_missing).collect();
+        if side.spec.by_primary_key && side.by_primary_key.columns.is_empty() {
+            // The join key is unique, so its row has a suffix of no columns.
+            return read_by_primary_key(side, (&self.keys, &missing), |_| &[0], state, visit);
+        }
         let lookups = Lookups::of(&missing, |slot, out| self.keys.put_prefix(slot, out));
         lookups.scan(side.table, state, &mut |index, suffix, value| {
             visit(side, missing[index], suffix, value)
         })
     }
+}
+
+/// Visits the stored entries of one primary key in each of `slots`. `suffix_of` takes an index into these.
+fn read_by_primary_key<'a>(
+    side: &mut Side,
+    (keys, slots): (&KeyCache, &[u32]),
+    suffix_of: impl Fn(usize) -> &'a [u8],
+    state: &mut State<'_>,
+    mut visit: impl FnMut(&mut Side, u32, &[u8], &[u8]) -> Result<()>,
+) -> Result<()> {
+    if slots.is_empty() {
+        return Ok(());
+    }
+    let indexes: Vec<u32> = (0..slots.len() as u32).collect();
+    let lookups = Lookups::of(&indexes, |index, out| {
+        let group = keys.put_prefix(slots[index as usize], out);
+        out.extend_from_slice(suffix_of(index as usize));
+        group
+    });
+    if side.has_duplicates {
+        return lookups.scan(side.table, state, &mut |index, row, value| {
+            visit(side, slots[index], &[suffix_of(index), row].concat(), value)
+        });
+    }
+    for (index, value) in lookups.get(side.table, state)?.into_iter().enumerate() {
+        if let Some(value) = value {
+            visit(side, slots[index], suffix_of(index), &value)?;
+        }
+    }
+    Ok(())
 }

@@ -1,7 +1,8 @@
-//! The rows of a join's inputs by join key. One key lookup serves all inputs, and each input has the state table with its number.
+//! The rows of a join's inputs by join key. One key lookup serves all inputs, and each input has its own state table.
 //!
 //! An input that is small next to the others stays cached as a whole, so nothing is ever read for it.
 
+mod convert;
 mod due;
 mod ending;
 mod entry;
@@ -18,7 +19,6 @@ use weir_layout::tables::JoinSide;
 use super::Ttl;
 use super::keys::KeyCache;
 pub use due::Due;
-pub use evicted_ids::EvictedIds;
 pub use load::Pages;
 pub use side::{NONE, Side};
 
@@ -43,8 +43,14 @@ impl JoinTable {
         inputs: impl Iterator<Item = (&'a JoinSide, Option<Ttl>)>,
         context: &OpenContext,
     ) -> Result<Self> {
-        let sides = inputs
-            .map(|(side, ttl)| Ok(Side::new(side.format, side.table, side.row.encoder()?, ttl)));
+        let sides = inputs.map(|(side, ttl)| {
+            Ok(Side::new(
+                side.format,
+                (side.table, side.other_table),
+                side.row.encoder()?,
+                ttl,
+            ))
+        });
         Ok(Self {
             sides: sides.collect::<Result<_>>()?,
             event_time_ms: None,
@@ -98,6 +104,21 @@ impl JoinTable {
         if self.sides[input].count(entry) > 0 {
             self.thaw(input, entry);
             self.sides[input].end(entry);
+        }
+    }
+
+    /// Makes a changed entry the one that is stored under its ID. It overwrites the previous one, which then needs no deletion.
+    pub fn replace_stored(&mut self, input: usize, id: u32, entry: u32) {
+        let side = &mut self.sides[input];
+        if !side.spec.by_primary_key || side.is_duplicate(entry) {
+            return;
+        }
+        let previous = side.by_primary_key.owner(id);
+        side.by_primary_key.set_owner(id, entry);
+        if let Some(previous) = previous.filter(|previous| *previous != entry) {
+            self.thaw(input, previous);
+            let stored = &mut self.sides[input].stored;
+            stored[entry as usize] = std::mem::take(&mut stored[previous as usize]);
         }
     }
 

@@ -24,6 +24,8 @@ const UNLINKED: u32 = u32::MAX - 1;
 pub struct Side {
     pub spec: JoinFormat,
     pub(super) table: StateTable,
+    /// See [`weir_layout::tables::JoinSide::other_table`].
+    pub(super) other_table: Option<StateTable>,
     pub encoder: KeyEncoder,
     pub(super) rows: Rows,
     /// Equal rows; 0: the entry is gone.
@@ -32,6 +34,10 @@ pub struct Side {
     matches: Vec<u32>,
     /// Listed rows only.
     sequences: Vec<u64>,
+    /// See [`Entry::is_duplicate`]. May be shorter than the others.
+    duplicates: Vec<bool>,
+    /// Whether any duplicate may be stored, so that one read does not find all rows of a primary key.
+    pub(super) has_duplicates: bool,
     pub(super) ttl: Option<Ttl>,
     pub(super) slots: Vec<u32>,
     next: Vec<u32>,
@@ -47,7 +53,7 @@ pub struct Side {
     /// The hashes of the join keys with stored entries that left the cache. `None` if they are unknown, as after a large restore.
     pub(super) evicted: Option<KeyFilter>,
     /// The same for primary keys. Also `None` if the input has none beyond its join key.
-    pub evicted_ids: Option<EvictedIds>,
+    pub(super) evicted_ids: Option<EvictedIds>,
     /// Loading the keys of the input's own rows has run out of memory before.
     pub has_large_keys: bool,
     /// How often entries were found since the last eviction.
@@ -65,6 +71,8 @@ pub struct Side {
 pub struct Entry<'a> {
     pub row: &'a [u8],
     pub sequence: u64,
+    /// A further row of a primary key, which is stored beside the first.
+    pub is_duplicate: bool,
     pub count: u32,
     pub matches: u32,
     pub touched_ms: i64,
@@ -73,7 +81,7 @@ pub struct Entry<'a> {
 impl Side {
     pub(super) fn new(
         spec: JoinFormat,
-        table: StateTable,
+        (table, other_table): (StateTable, Option<StateTable>),
         encoder: KeyEncoder,
         ttl: Option<Ttl>,
     ) -> Self {
@@ -81,10 +89,13 @@ impl Side {
             rows: Rows::default(),
             spec,
             table,
+            other_table,
             encoder,
             counts: Vec::new(),
             matches: Vec::new(),
             sequences: Vec::new(),
+            duplicates: Vec::new(),
+            has_duplicates: false,
             ttl,
             slots: Vec::new(),
             next: Vec::new(),
@@ -109,7 +120,10 @@ impl Side {
     /// An empty one that goes on with the sequence.
     pub(super) fn emptied(&mut self) -> Self {
         let ttl = self.ttl.as_ref().map(|ttl| ttl.kept(&[]));
-        let mut side = Self::new(self.spec, self.table, self.encoder.clone(), ttl);
+        let tables = (self.table, self.other_table);
+        let mut side = Self::new(self.spec, tables, self.encoder.clone(), ttl);
+        side.by_primary_key = KeyIndex::new(self.by_primary_key.columns.clone());
+        side.has_duplicates = self.has_duplicates;
         side.next_sequence = self.next_sequence;
         side.first_in_memory = self.first_in_memory;
         side.complete = self.complete;
@@ -118,6 +132,12 @@ impl Side {
         side.has_large_keys = self.has_large_keys;
         side.ending.ended_ms = self.ending.ended_ms;
         side
+    }
+
+    /// `columns` marks those of the primary key that are outside the join key.
+    pub fn set_primary_key(&mut self, columns: Vec<bool>) {
+        self.evicted_ids = (!columns.is_empty()).then(|| EvictedIds::new(columns.clone()));
+        self.by_primary_key = KeyIndex::new(columns);
     }
 
     /// Number of entries in memory, gone ones among them.
@@ -180,6 +200,10 @@ impl Side {
         self.sequences.get(entry as usize).copied().unwrap_or(0)
     }
 
+    pub(super) fn is_duplicate(&self, entry: u32) -> bool {
+        self.duplicates.get(entry as usize) == Some(&true)
+    }
+
     /// When an entry was touched last; 0 without a TTL.
     pub fn touched_ms(&self, entry: u32) -> i64 {
         self.ttl.as_ref().map_or(0, |ttl| ttl.written_ms(entry))
@@ -223,7 +247,7 @@ impl Side {
         let entry = self.put_row(row);
         if entry == known {
             let sequence = self.next_sequence;
-            self.next_sequence += 1;
+            self.next_sequence += u64::from(!self.spec.counted);
             self.push(slot, sequence);
         }
         (entry, entry == known)
@@ -285,6 +309,13 @@ impl Side {
     /// Adds a stored entry, unless it is cached or has been ended by its time: then the stored one is out of date.
     pub(super) fn load(&mut self, slot: u32, suffix: &[u8], value: &[u8]) -> Result<()> {
         let entry = decode(self.spec, suffix, value)?;
+        if self.spec.by_primary_key {
+            self.index_entries()?;
+            if entry.is_duplicate || !self.has_owner(slot, entry.row)? {
+                self.adopt(slot, &entry, true);
+            }
+            return self.index_entries();
+        }
         if self.spec.time_index.is_none() || Some(entry.touched_ms) >= self.ending.ended_ms {
             self.load_entry(slot, &entry);
         }
@@ -311,6 +342,7 @@ impl Side {
         Entry {
             row: self.row(entry),
             sequence: self.sequence(entry),
+            is_duplicate: self.is_duplicate(entry),
             count: self.count(entry),
             matches: self.matches(entry),
             touched_ms: self.touched_ms(entry),
@@ -324,6 +356,10 @@ impl Side {
         }
         self.push(slot, entry.sequence);
         self.stored[index] = stored;
+        if entry.is_duplicate {
+            self.duplicates.resize(index, false);
+            self.duplicates.push(true);
+        }
         self.link(slot, index as u32);
         self.counts[index] = entry.count;
         if self.spec.tracks_matches {
@@ -380,6 +416,7 @@ impl Side {
             + self.sequences.capacity() * 8
             + self.ttl.as_ref().map_or(0, Ttl::memory)
             + self.stored.capacity()
+            + self.duplicates.capacity()
             + self.loaded.capacity()
             + self.dirty.memory()
             + self.ending.memory()

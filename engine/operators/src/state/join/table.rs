@@ -31,6 +31,7 @@ impl Table for JoinTable {
         state: &mut State<'_>,
     ) -> Result<()> {
         self.restore_sequences(context)?;
+        self.convert(context, state)?;
         let may_fit = state.may_fit(limit);
         for input in 0..self.sides.len() {
             let limit = match may_fit {
@@ -161,6 +162,7 @@ impl Table for JoinTable {
         let next = self.sides.iter().map(|side| side.next_sequence);
         let next = Bytes::from_iter(next.flat_map(u64::to_be_bytes));
         states.put(SEQUENCES, Redistribution::Union, vec![next]);
+        self.put_primary_keys(states);
     }
 }
 

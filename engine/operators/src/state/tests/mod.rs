@@ -30,7 +30,7 @@ impl Disk {
     pub fn restore(groups: KeyGroupRange, snapshots: &mut [MemoryState]) -> Self {
         let mut writes = StateWrites::default();
         for snapshot in snapshots {
-            for table in (0..16).map(StateTable) {
+            for table in (0..=u8::MAX).map(StateTable) {
                 let scan = snapshot.scan(table, &mut |group, key, value| {
                     if groups.contains(group) {
                         writes.put(table, group, key, value);
@@ -286,7 +286,7 @@ fn a_join_reads_no_key_that_the_input_has_never_stored() {
 #[test]
 fn a_join_reads_nothing_for_a_new_primary_key() {
     let (mut rig, mut table) = (Rig::new(1, 0), join_table(true, 0));
-    table.sides[0].evicted_ids = Some(EvictedIds::new(vec![true]));
+    table.sides[0].set_primary_key(vec![true]);
     for (id, reads) in [(b"a", 0), (b"b", 0), (b"a", 1)] {
         let ids = std::sync::Arc::new(arrow::array::BinaryArray::from_iter_values([id]));
         let data = rows_of(&context().output_schema, vec![ids], 1).unwrap();

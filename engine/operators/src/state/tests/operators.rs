@@ -93,6 +93,11 @@ fn cases() -> Vec<Case> {
         left_primary_key: vec![2],
         ..join_spec(v1::JoinKind::Left, true)
     };
+    let by_key = v1::Join {
+        stores_by_primary_key: true,
+        right_primary_key: vec![0],
+        ..keyed.clone()
+    };
     let multi = multi_join_spec(false);
     let anti = join_spec(v1::JoinKind::Anti, true);
     let mut cases = timed_cases(300);
@@ -112,6 +117,7 @@ fn cases() -> Vec<Case> {
             true,
         ),
         case(Kind::Join(keyed), "itiiti", 2, true),
+        case(Kind::Join(by_key), "itiiti", 2, true),
         case(Kind::Join(anti), "iti", 2, true),
         case(Kind::MultiJoin(multi), "itiitiiti", 3, false),
         case(Kind::IntervalJoin(interval), "itiiti", 2, false),
