@@ -14,7 +14,7 @@ use protobuf::Message as _;
 use raft::prelude::{
     ConfChange, ConfState, Entry, EntryType, Message, MessageType, Ready, Snapshot,
 };
-use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
+use raft::{Progress, ProgressState, RawNode, SnapshotStatus, StateRole};
 use tokio::sync::mpsc::Receiver;
 use tokio::sync::watch;
 use weir_proto::v1;
@@ -282,11 +282,11 @@ impl Driver {
             caught_up: BTreeSet::from([self.who.id]),
         };
         for (id, progress) in self.raft.raft.prs().iter() {
-            if self.heard.get(id).is_some_and(|at| at.elapsed() < ALIVE) {
+            let is_active = self.heard.get(id).is_some_and(|at| at.elapsed() < ALIVE);
+            if is_active {
                 seen.active.insert(*id);
             }
-            if progress.state == ProgressState::Replicate && progress.matched + LAG_ENTRIES >= last
-            {
+            if is_active && has_caught_up(progress, last) {
                 seen.caught_up.insert(*id);
             }
         }
@@ -529,7 +529,33 @@ impl Driver {
     }
 }
 
+/// After a snapshot or a lost message, raft-rs probes a peer until it acknowledges a new entry. An
+/// idle cluster has none.
+fn has_caught_up(progress: &Progress, last_index: u64) -> bool {
+    let is_replicating = progress.state == ProgressState::Replicate;
+    let allowed_lag = if is_replicating { LAG_ENTRIES } else { 0 };
+    progress.matched + allowed_lag >= last_index
+}
+
 fn under_way() -> ProposeError {
     let why = "another membership or cluster version change is in progress; try again".to_owned();
     membership::Refusal::NotNow(why).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_probed_peer_has_caught_up_once_it_has_the_whole_log() {
+        let mut progress = Progress::new(1, 64);
+        progress.become_snapshot(6);
+        assert!(!has_caught_up(&progress, 6));
+        progress.maybe_update(6);
+        progress.become_probe();
+        assert!(has_caught_up(&progress, 6));
+        assert!(!has_caught_up(&progress, 7));
+        progress.become_replicate();
+        assert!(has_caught_up(&progress, 7));
+    }
 }
