@@ -8,14 +8,15 @@
 
 mod api;
 mod application;
-mod backup;
 pub mod checkpoint;
 mod cluster;
 mod error;
 mod job;
+mod leadership;
 mod monitor;
 mod raft;
 mod start;
+mod storage;
 #[cfg(test)]
 mod testing;
 mod threads;

@@ -43,13 +43,13 @@ use crate::api::presence_service::PresenceService;
 use crate::api::program_service::Programs;
 use crate::api::raft_service::RaftService;
 use crate::api::results::Results;
-use crate::cluster::leader::Leader;
-use crate::cluster::leadership::Surroundings;
 use crate::cluster::members::Avoidance;
 use crate::cluster::reachability::Reach;
 use crate::cluster::task_managers::TaskManagers;
 use crate::error::JobManagerError;
 use crate::job::Limits;
+use crate::leadership::Surroundings;
+use crate::leadership::leader::Leader;
 use crate::raft::network::Links;
 use crate::raft::{RaftHandle, RaftNode, Who, entry};
 pub use host::SimulatedHost;
@@ -185,7 +185,7 @@ impl JobManager {
                 raft.clone(),
                 links.clone(),
                 now_ms,
-                crate::backup::lease::until_unknown(config.clone()),
+                crate::storage::backup::lease::until_unknown(config.clone()),
             );
             tasks.spawn(stop.clone().run_until_cancelled_owned(coming_in));
         }

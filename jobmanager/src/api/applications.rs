@@ -22,15 +22,15 @@ use weir_proto::v1;
 use weir_proto::v1::application_service_server::ApplicationService;
 
 use super::request_id;
-use crate::application::storage::StorageError;
 use crate::application::{self, check_snapshot_name, refused};
-use crate::cluster::leader::Leader;
-use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
 use crate::job::programs::Uploads;
 use crate::job::states::check_drainable;
 use crate::job::visibility::check_application;
+use crate::leadership::Leadership;
+use crate::leadership::leader::Leader;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
+use crate::storage::files::StorageError;
 
 const MAX_WAIT: Duration = Duration::from_secs(30);
 /// A long poll also looks this often, for log lines and for the end of the leadership.
@@ -398,7 +398,7 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::RecoverApplicationsRequest>,
     ) -> Answer<v1::RecoverApplicationsResponse> {
         let (caller, request) = open(request)?;
-        crate::backup::recovery::on_request(&self.current().await?, &request, &caller.name)
+        crate::application::recovery::on_request(&self.current().await?, &request, &caller.name)
             .await
             .map(Response::new)
     }

@@ -11,10 +11,10 @@ use weir_proto::v1;
 use weir_proto::v1::catalog_service_server::CatalogService;
 use weir_proto::v1::meta_command::Command;
 
-use crate::cluster::leader::Leader;
-use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
 use crate::job::planning::is_shown;
+use crate::leadership::Leadership;
+use crate::leadership::leader::Leader;
 use crate::raft::meta::catalog::{self, UpdateError};
 use crate::raft::meta::version::CLUSTER_VERSION_2;
 

@@ -12,11 +12,11 @@ use weir_proto::v1::job_manager_control_server::JobManagerControl;
 use self::sender::Sender;
 use super::raft_service::check_cluster;
 use crate::checkpoint::coordinator::Event;
-use crate::cluster::leader::Leader;
-use crate::cluster::leadership::Leadership;
 use crate::cluster::reachability::Reach;
 use crate::job::action::Input;
 use crate::job::driver::{JobHandle, Message};
+use crate::leadership::Leadership;
+use crate::leadership::leader::Leader;
 use crate::monitor::applications::append_job_lines;
 
 /// More slots than this on one task manager are a mistake.

@@ -18,10 +18,10 @@ use weir_proto::v1::inspect_service_server::InspectService;
 
 use super::job_service::{active, current, requested};
 use crate::application::refused;
-use crate::cluster::leader::Leader;
-use crate::cluster::leadership::Leadership;
 use crate::cluster::task_managers::call;
 use crate::job::visibility::check_application;
+use crate::leadership::Leadership;
+use crate::leadership::leader::Leader;
 use crate::raft::meta::MetaState;
 
 /// In addition to the duration of a sample.

@@ -15,14 +15,15 @@ use weir_proto::v1::job_service_server::JobService;
 use weir_provisioner::PoolName;
 
 use super::results::{Parts, Results};
-use super::{job_status, submit};
+use super::submit;
 use crate::checkpoint::retention;
-use crate::cluster::leader::Leader;
-use crate::cluster::leadership::Leadership;
 use crate::cluster::{membership, provisioning};
 use crate::error::propose_status;
 use crate::job::driver::Message;
 use crate::job::visibility::check_job;
+use crate::leadership::Leadership;
+use crate::leadership::leader::Leader;
+use crate::monitor::job_status;
 use crate::raft::meta::view::has_ended;
 use weir_job::rescale::Rescale;
 

@@ -6,7 +6,6 @@ pub mod control_service;
 pub mod forward;
 pub mod inspect_service;
 pub mod job_service;
-pub mod job_status;
 pub mod monitor_service;
 pub mod presence_service;
 pub mod program_service;

@@ -12,11 +12,11 @@ use weir_proto::v1::monitor_service_server::MonitorService;
 use weir_proto::v1::presence_client::PresenceClient;
 
 use super::job_service::{current, requested};
-use crate::cluster::leader::Leader;
-use crate::cluster::leadership::Leadership;
 use crate::cluster::reachability::CONNECT_TIMEOUT;
 use crate::job::visibility::{check_application, check_job};
-use crate::monitor::history::metrics::Metrics;
+use crate::leadership::Leadership;
+use crate::leadership::leader::Leader;
+use crate::monitor::metrics::Metrics;
 use crate::monitor::samples::{application_key, job_key};
 use crate::raft::meta::view::has_ended;
 

@@ -8,9 +8,9 @@ use weir_proto::v1;
 use weir_proto::v1::presence_server::Presence;
 
 use super::raft_service::check_cluster;
-use crate::cluster::leader::Leader;
-use crate::cluster::leadership::Surroundings;
 use crate::cluster::reachability::{CONNECT_TIMEOUT, reads_storage};
+use crate::leadership::Surroundings;
+use crate::leadership::leader::Leader;
 use crate::raft::meta::view::has_ended;
 
 /// Implements the service.

@@ -13,9 +13,9 @@ use weir_proto::v1::program_service_server::ProgramService;
 use weir_proto::v1::upload_artifact_request::Part;
 
 use super::job_service::{active, requested};
-use crate::cluster::leader::Leader;
 use crate::cluster::task_managers::call;
 use crate::job::programs::{Java, Uploads};
+use crate::leadership::leader::Leader;
 use crate::raft::meta::view::state_name;
 
 /// Bounds the memory of uploads. Further ones wait.

@@ -7,7 +7,7 @@ use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 use weir_proto::v1;
 
-use super::job_status::restored_from;
+use crate::monitor::job_status::restored_from;
 use crate::raft::meta::view::state_name;
 
 const MAX_BYTES: usize = 256;

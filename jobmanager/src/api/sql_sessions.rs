@@ -11,10 +11,10 @@ use weir_connectors_api::ConnectorRegistry;
 use weir_session::{JavaProvider, QUERY_REQUEST_PREFIX, SqlApi};
 use weir_sql::java::JavaResolver;
 
-use crate::cluster::leader::Leader;
-use crate::cluster::leadership::Leadership;
 use crate::job::driver::Message;
 use crate::job::programs::java_resolver;
+use crate::leadership::Leadership;
+use crate::leadership::leader::Leader;
 
 /// Fewer than the sessions have planner threads, so that slow JVMs cannot block all statements.
 const JAVA_WAITERS: usize = 3;

@@ -29,12 +29,12 @@ use weir_sql::{Environment, SessionDefaults, guarantee};
 
 use super::request_id;
 use crate::checkpoint::storage;
-use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
 use crate::job::planning::plan_in_background;
 use crate::job::profile::Profile;
 use crate::job::programs::Java;
 use crate::job::{artifacts, visibility};
+use crate::leadership::Leadership;
 use crate::raft::meta::{Outcome, version};
 
 /// Shorter than the time for which clients wait for a submission.

@@ -17,10 +17,10 @@ use weir_proto::v1;
 use super::effects::Setback;
 use super::planning::context;
 use super::prepare;
-use super::storage::StorageError;
-use crate::cluster::leadership::Leadership;
 use crate::job::Input;
 use crate::job::driver::Message;
+use crate::leadership::Leadership;
+use crate::storage::files::StorageError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A deployment also has the restored positions, which are as large as those in the graph.

@@ -14,12 +14,12 @@ use weir_proto::v1::meta_command::Command;
 
 use super::Link;
 use super::effects::Effects;
-use crate::backup::guard::{self, Check};
-use crate::backup::{BackupError, lease};
-use crate::cluster::leadership::Leadership;
 use crate::job::status::JobStatus;
+use crate::leadership::Leadership;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::raft::meta::view::has_ended;
+use crate::storage::backup::guard::{self, Check};
+use crate::storage::backup::{BackupError, lease};
 
 /// Events wake the task at once. These ticks serve only timeouts and the snapshot schedule.
 const BUSY_TICK: Duration = Duration::from_millis(200);

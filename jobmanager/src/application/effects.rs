@@ -12,15 +12,15 @@ use weir_common::problem::{ErrorCode, Problem};
 use weir_job::rescale::Rescale;
 
 use super::planning::plan_stored;
-use super::storage::{self, StorageError};
 use super::{Link, backfill, copy, prepare};
-use crate::backup::borrowers;
-use crate::backup::guard::{self, Check};
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::Tenant;
 use crate::cluster::provisioning::{self, Reservation};
 use crate::job::action::Stop;
 use crate::job::driver::{Message, Reply};
+use crate::leadership::Leadership;
+use crate::storage::backup::borrowers;
+use crate::storage::backup::guard::{self, Check};
+use crate::storage::files::{self, StorageError};
 
 const RETRIES: Backoff = Backoff {
     max: Duration::from_secs(10),
@@ -248,7 +248,7 @@ impl Site {
             }
             Effect::Remove { path } => {
                 self.check_removable(path).await?;
-                storage::remove(s3, path).await?;
+                files::remove(s3, path).await?;
             }
         }
         Ok(Outcome::Done)

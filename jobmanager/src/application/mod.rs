@@ -7,12 +7,14 @@ pub mod canonical;
 mod copy;
 mod driver;
 mod effects;
+pub mod isolation;
+pub mod namesakes;
 pub mod planning;
 mod prepare;
 mod profile_code;
+pub mod recovery;
 mod refusal;
 mod requests;
-pub mod storage;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -29,8 +31,8 @@ pub use refusal::{
 };
 pub use requests::{isolate, new_directory_id, request, submit};
 
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::Tenant;
+use crate::leadership::Leadership;
 use crate::raft::ProposeError;
 use crate::raft::meta::MetaState;
 use crate::raft::meta::view::has_ended;

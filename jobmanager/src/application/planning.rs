@@ -14,14 +14,14 @@ use weir_planning::context::{Candidate, Cluster, Context, Download, Inspector, R
 use weir_planning::files::StoredFiles;
 use weir_proto::v1;
 
-use super::storage::{copy_files, store_artifacts};
 use super::{RequestError, planning_error, planning_status, refused};
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::{Booking, Tenant};
 use crate::cluster::provisioning;
 use crate::job::profile::Profile;
 use crate::job::programs::{self, Java, Object, Planner, Requester, Uploads};
+use crate::leadership::Leadership;
 use crate::raft::meta::version::{CLUSTER_VERSION_3, CLUSTER_VERSION_4};
+use crate::storage::files::{copy_files, store_artifacts};
 
 /// `record` is `None` for a new application.
 pub fn context<'a>(

@@ -15,10 +15,10 @@ use weir_snapshot::locate::manifest_with_status;
 use super::effects::Setback;
 use super::planning::context;
 use super::planning_status;
-use super::storage::StorageError;
-use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
+use crate::leadership::Leadership;
 use crate::raft::meta::version::required_by_graph;
+use crate::storage::files::StorageError;
 
 type Records = (
     Option<Arc<v1::ApplicationRecord>>,

@@ -6,8 +6,8 @@ use weir_planning::files::StoredFiles;
 use weir_proto::v1;
 use weir_snapshot::{Listed, Store};
 
-use super::storage::{StorageError, copy_files};
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
+use crate::storage::files::{StorageError, copy_files};
 
 /// A copy is written again after this time, and can be deleted after twice this time. A deposed
 /// leader thus cannot delete one that a job has just been given.

@@ -6,10 +6,10 @@ use weir_application::reconcile::Refusal;
 use weir_common::problem::{ErrorCode, Problem, REFUSAL_KEY};
 use weir_planning::Error as PlanningError;
 
-use super::storage::StorageError;
 use crate::error::propose_status;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::VersionTooLow;
+use crate::storage::files::StorageError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum RequestError {

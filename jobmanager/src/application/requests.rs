@@ -10,13 +10,13 @@ use weir_proto::v1;
 use weir_proto::v1::meta_command::Command as MetaCommand;
 
 use super::RequestError;
-use super::storage;
-use crate::backup::guard::{self, Check};
-use crate::backup::{BackupError, borrowers};
-use crate::cluster::leadership::Leadership;
 use crate::job::visibility::check_application;
+use crate::leadership::Leadership;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
+use crate::storage::backup::guard::{self, Check};
+use crate::storage::backup::{BackupError, borrowers};
+use crate::storage::files;
 
 /// How often a request is retried when the record changes under it.
 const CONFLICTS_MAX: u32 = 50;
@@ -73,7 +73,7 @@ pub async fn submit(
             let url = record.directory_of(version);
             if stored.as_ref() != Some(&url) {
                 check_owner(leader, &record).await?;
-                storage::store_artifacts(&leader.s3, artifacts, &url).await?;
+                files::store_artifacts(&leader.s3, artifacts, &url).await?;
                 stored = Some(url);
             }
         }
@@ -101,7 +101,7 @@ pub async fn submit(
             Err(error) => {
                 if record.revision == 0 {
                     // No record will ever refer to this directory.
-                    let _ = storage::remove(&leader.s3, directory).await;
+                    let _ = files::remove(&leader.s3, directory).await;
                 }
                 if !matches!(error, ProposeError::Refused(_)) {
                     return Err(error.into());
@@ -117,7 +117,7 @@ async fn check_owner(leader: &Leadership, record: &v1::ApplicationRecord) -> Res
     let secured = guard::secure(leader, &record.state().directory, Check::Always);
     if record.revision > 0
         && let Ok(Err(BackupError::Taken(owner))) =
-            tokio::time::timeout(storage::WRITE_TIMEOUT, secured).await
+            tokio::time::timeout(files::WRITE_TIMEOUT, secured).await
     {
         return Err(Refusal::OtherCluster {
             name: record.name.clone(),
@@ -165,7 +165,7 @@ fn blank_at(
     directory: &str,
     profile: &str,
 ) -> Result<v1::ApplicationRecord, RequestError> {
-    let root = storage::root(leader)?;
+    let root = files::root(leader)?;
     Ok(v1::ApplicationRecord {
         name: name.to_owned(),
         state: Some(v1::ApplicationState {

@@ -5,7 +5,6 @@
 
 pub mod coordinator;
 pub mod fall_back;
-pub mod holds;
 pub mod retention;
 pub mod storage;
 pub mod takeover;

@@ -1,5 +1,6 @@
 //! The task managers that the leader knows: their leases, their slots, what they run. Pure; it starts empty with each leader.
 
+mod alignment;
 mod health;
 mod holdings;
 mod memory;
@@ -14,6 +15,7 @@ use weir_common::job_memory::Offer;
 use weir_proto::v1;
 use weir_provisioner::PoolName;
 
+use alignment::AlignedGroups;
 pub use health::Avoidance;
 use health::Health;
 use holdings::Holdings;
@@ -21,8 +23,6 @@ pub use memory::MemoryShortage;
 use pools::Pools;
 pub use pools::{Booking, Claim, Tenant};
 pub use slots::{Applicant, Resources, Wanted};
-
-use crate::job::alignment::AlignedGroups;
 
 /// In doubt about so many silent task managers at least, and about a part of so many of all.
 const MANY_SILENT: usize = 3;

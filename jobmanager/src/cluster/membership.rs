@@ -8,8 +8,8 @@ use tonic::Status;
 use weir_proto::v1;
 use weir_proto::v1::JobManagerRole as Role;
 
-use crate::cluster::leadership::Leadership;
 use crate::error::{not_leader, propose_status};
+use crate::leadership::Leadership;
 use crate::raft::ProposeError;
 use crate::raft::membership::{Change, Refusal};
 

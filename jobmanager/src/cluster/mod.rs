@@ -1,8 +1,6 @@
 //! The processes of a cluster: which job manager leads, and which task managers offer which slots.
 
-pub mod leader;
-pub mod leadership;
-mod lease_clock;
+pub mod lease_clock;
 pub mod members;
 pub mod membership;
 pub mod provisioning;

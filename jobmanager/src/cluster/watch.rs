@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 use weir_common::backoff::Backoff;
 use weir_proto::v1;
 
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -14,11 +14,11 @@ use weir_job::hosted;
 use weir_planning::files::StoredFiles;
 use weir_proto::v1;
 
-use crate::application::storage;
-use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
 use crate::job::programs::Uploads;
+use crate::leadership::Leadership;
 use crate::raft::meta::view::has_ended;
+use crate::storage::files;
 
 /// No application's directory has this name, because those end with an ID.
 const DIRECTORY: &str = weir_common::storage_layout::JOB_ARTIFACTS;
@@ -75,7 +75,7 @@ async fn store_python(
     })?;
     let location = format!("{root}/{DIRECTORY}/{job_id}");
     delete_after_job(leader, job_id.to_owned(), location.clone());
-    storage::store_files(&leader.s3, &location, &contents).await?;
+    files::store_files(&leader.s3, &location, &contents).await?;
     graph.python.get_or_insert_default().location = location;
     Ok(())
 }
@@ -96,7 +96,7 @@ async fn store_uploads(
     uploads.take_all(artifacts).await?;
     let location = format!("{}/{DIRECTORY}/{job_id}", profile.storage()?);
     delete_after_job(leader, job_id.to_owned(), location.clone());
-    storage::copy_files(&leader.s3, &files, &location).await?;
+    files::copy_files(&leader.s3, &files, &location).await?;
     Ok(location)
 }
 
@@ -135,7 +135,7 @@ fn delete_after_job(leader: &Arc<Leadership>, job_id: String, location: String) 
                     _ => tokio::time::sleep(POLL_INTERVAL).await,
                 }
             }
-            if let Err(error) = storage::remove(&leader.s3, &location).await {
+            if let Err(error) = files::remove(&leader.s3, &location).await {
                 tracing::warn!(job = %job_id, "failed to delete {location}: {error}");
             }
         }

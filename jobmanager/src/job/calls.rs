@@ -17,16 +17,16 @@ use super::io::Attempt;
 use super::placement::Placement;
 use super::prepare::prepare;
 use super::{Context, io, slots_of, snapshots};
-use crate::backup::guard::{self, Check};
 use crate::checkpoint::takeover::announcements;
 use crate::checkpoint::{storage, unrecorded};
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::{Members, Wanted};
 use crate::cluster::scheduler::place::Shortage;
+use crate::leadership::Leadership;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
 use crate::raft::meta::view::newest_checkpoint_id;
 use crate::raft::rebuild::SKIPPED_CHECKPOINTS;
+use crate::storage::backup::guard::{self, Check};
 
 /// Why an input does not come.
 pub(super) enum Gone {

@@ -3,7 +3,7 @@
 use super::Context;
 use super::action::Action;
 use super::status::JobStatus;
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 
 #[derive(Debug, Default)]
 pub(super) struct CheckpointWatch {

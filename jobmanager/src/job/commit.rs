@@ -6,9 +6,9 @@ use weir_proto::v1;
 
 use super::execution::subtasks_of;
 use super::io::{self, Attempt};
-use crate::backup::guard::{self, Check};
 use crate::checkpoint::storage;
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
+use crate::storage::backup::guard::{self, Check};
 
 /// A commit usually fails because a subtask or its task manager has failed. The report of that names
 /// the cause and allows a region failover, so it gets this much time to end the attempt first.

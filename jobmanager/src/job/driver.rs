@@ -21,8 +21,8 @@ use super::checkpoint_watch::CheckpointWatch;
 use super::status::JobStatus;
 use crate::checkpoint::coordinator::{Event, Ticket};
 use crate::checkpoint::storage;
-use crate::cluster::leadership::Leadership;
 use crate::error::Undelivered;
+use crate::leadership::Leadership;
 use crate::raft::ProposeError;
 use crate::raft::meta::view::has_ended;
 

@@ -6,7 +6,6 @@
 
 pub mod action;
 mod adaptive;
-pub mod alignment;
 pub mod artifacts;
 mod calls;
 mod checkpoint_watch;
@@ -14,6 +13,8 @@ mod commit;
 mod deployment;
 pub mod driver;
 pub mod execution;
+pub mod failure;
+pub mod history;
 mod io;
 mod kept;
 pub mod placement;

@@ -8,7 +8,7 @@ use weir_proto::v1;
 use weir_sql::budget::Cancellation;
 use weir_sql::{Environment, SharedCatalog};
 
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 
 /// Plans on a blocking thread. When the client disconnects, this future is dropped, which stops it.
 pub async fn plan_in_background<T: Send + 'static>(

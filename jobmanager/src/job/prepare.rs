@@ -9,8 +9,8 @@ use super::io;
 use super::io::Attempt;
 use super::placement::Placement;
 use crate::checkpoint::storage;
-use crate::cluster::leadership::Leadership;
 use crate::cluster::scheduler::place::Shortage;
+use crate::leadership::Leadership;
 
 /// `fence` is that of the attempt that runs, `places` are where the next one would run. Without it that one has more to download, no more: what
 /// goes wrong is only told.

@@ -9,8 +9,8 @@ use weir_common::storage_layout;
 use weir_connectors_api::LocalPath;
 use weir_proto::v1;
 
-use crate::application::storage::{self, StorageError};
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
+use crate::storage::files::{self, StorageError};
 
 /// The rules for one job.
 pub struct Profile<'a> {
@@ -60,7 +60,7 @@ impl<'a> Profile<'a> {
     /// The part of the applications' storage that its task managers can access.
     pub fn storage(&self) -> Result<String, StorageError> {
         Ok(storage_layout::of_profile(
-            &storage::root(self.leader)?,
+            &files::root(self.leader)?,
             &self.name,
         ))
     }

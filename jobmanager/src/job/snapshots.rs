@@ -11,11 +11,11 @@ use super::calls::{Gone, answered};
 use super::commit::Commit;
 use super::io::Attempt;
 use super::{Descriptions, io};
-use crate::backup::guard;
 use crate::checkpoint::coordinator::{Event, Request};
 use crate::checkpoint::storage;
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 use crate::raft::meta::Outcome;
+use crate::storage::backup::guard;
 
 /// Does one thing and gives what came of it.
 pub(super) async fn carry_out(

@@ -4,17 +4,16 @@
 
 mod log;
 mod operation_lines;
-mod planning;
 mod series;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::job::programs::PlanningLogs;
 use log::ApplicationLog;
 pub use log::Cursor;
 use parking_lot::Mutex;
-use planning::PlanningLogs;
 use series::ApplicationSeries;
 use weir_application::health::{self, HealthTracker, Observation};
 use weir_application::reconcile::RecordExt;
@@ -24,9 +23,9 @@ use weir_proto::v1;
 use weir_proto::v1::application_health::Condition;
 
 use super::{INTERVAL, checkpoint_interval_ms};
-use crate::api::job_status;
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::Tenant;
+use crate::leadership::Leadership;
+use crate::monitor::job_status;
 use crate::raft::meta::view::has_ended;
 
 /// `LogLine.origin` of the leader's own lines.

@@ -5,8 +5,9 @@
 
 pub mod applications;
 pub mod diagnosis;
-pub mod history;
+pub mod job_status;
 mod log;
+pub mod metrics;
 pub mod samples;
 mod series;
 
@@ -16,8 +17,7 @@ use std::time::Duration;
 
 use weir_proto::v1;
 
-use crate::api::job_status;
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 use crate::raft::meta::view::has_ended;
 use log::JobLog;
 use series::{JobSeries, export_latest_failure};

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use weir_common::ids::is_replay;
 use weir_proto::v1;
 
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 use weir_application::reconcile::RecordExt;
 
 /// The key of an application's history. It tells the application from a deleted one of the same name.

@@ -7,7 +7,8 @@ use weir_common::metric_names as names;
 use weir_proto::v1;
 
 use super::{checkpoint_interval_ms, holder};
-use crate::monitor::diagnosis::{Diagnosis, last_failure};
+use crate::job::failure::last_failure;
+use crate::monitor::diagnosis::Diagnosis;
 
 /// Long enough for any scrape interval, so that the failure alert fires.
 const FAILURE_KEPT_MS: i64 = 600_000;

@@ -7,11 +7,12 @@ use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
 
 use super::{Call, snapshots};
+use crate::application::namesakes;
 use crate::application::planning::Workspace;
-use crate::application::{self, planning_status, storage};
-use crate::backup::namesakes;
+use crate::application::{self, planning_status};
 use crate::job::profile::Profile;
 use crate::job::visibility::{check_application, check_job};
+use crate::storage::files;
 
 pub async fn deploy(
     call: &Call,
@@ -42,7 +43,7 @@ pub async fn deploy(
         planning::check_preconditions(&call.name, record, call.precondition.as_ref(), &request)
             .map_err(planning_status)?;
     if record.is_none() {
-        storage::root(leader)?;
+        files::root(leader)?;
         warning = namesakes::check(leader, &spec.name, &request).await?;
     }
     request.restore = Some(snapshots::resolve(call, &spec.profile, request.restore.take()).await?);

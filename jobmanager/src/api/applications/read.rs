@@ -13,12 +13,12 @@ use weir_proto::v1::application_operation::Status as OperationStatus;
 use weir_proto::v1::pending_checkpoint::Phase;
 
 use super::refused;
-use crate::api::job_status;
 use crate::application::planning_status;
-use crate::application::storage::StorageError;
-use crate::cluster::leadership::Leadership;
 use crate::job::visibility::check_application;
+use crate::leadership::Leadership;
 use crate::monitor::applications::{Cursor, read_log, summarize};
+use crate::monitor::job_status;
+use crate::storage::files::StorageError;
 
 const HIDDEN: &str = "******";
 

@@ -13,10 +13,10 @@ use weir_proto::v1;
 use weir_proto::v1::repair::{Kind as Repair, ResetEventTime};
 
 use super::{Call, refused};
-use crate::application::storage::StorageError;
 use crate::application::{self, origin_sha256};
 use crate::job::programs::{Planner, check_connections};
 use crate::raft::meta::version::CLUSTER_VERSION_3;
+use crate::storage::files::StorageError;
 
 const TOPIC_ID_TIMEOUT: Duration = Duration::from_secs(20);
 

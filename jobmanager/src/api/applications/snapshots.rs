@@ -16,12 +16,12 @@ use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 use super::{Call, check_snapshot_name, refused};
 use crate::application;
 use crate::application::planning_status;
-use crate::backup::borrowers;
-use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
 use crate::job::visibility::check_application;
+use crate::leadership::Leadership;
 use crate::raft::meta::references::Reference;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
+use crate::storage::backup::borrowers;
 
 /// Bounds the records that deleted applications leave behind.
 const REMAINDERS_MAX: usize = 1000;

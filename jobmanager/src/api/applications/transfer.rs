@@ -14,9 +14,9 @@ use weir_snapshot::{SnapshotError, Store, rescale};
 use super::snapshots::{check_room, record_name, send};
 use super::{Call, check_snapshot_name, refused};
 use crate::application::canonical::Content;
-use crate::application::storage::StorageError;
 use crate::job::profile::Profile;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
+use crate::storage::files::StorageError;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 

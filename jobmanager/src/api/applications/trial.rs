@@ -12,10 +12,10 @@ use weir_proto::v1;
 
 use crate::application::planning::Workspace;
 use crate::application::planning_status;
-use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
 use crate::job::programs::{self, Uploads};
 use crate::job::visibility::check_application;
+use crate::leadership::Leadership;
 
 const TESTS_BYTES: usize = 1 << 20;
 

@@ -4,7 +4,7 @@ use tonic::{Request, Status};
 use weir_access::{Principal, Role};
 use weir_proto::v1;
 
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 
 /// `None` without authentication.
 pub struct Sender(Option<Principal>);

@@ -7,7 +7,7 @@ use weir_proto::v1::{self, operator::Kind};
 use weir_session::SampleBuilder;
 
 use super::{Probed, probe, reason};
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 use crate::raft::meta::view::state_name;
 
 const DEFAULT_ROWS: u32 = 20;

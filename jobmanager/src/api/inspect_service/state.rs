@@ -8,7 +8,7 @@ use weir_session::{StoredTable, declare_state};
 use weir_state::reader::Contents;
 
 use crate::application::refused;
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 
 pub async fn tables(
     leader: &Leadership,

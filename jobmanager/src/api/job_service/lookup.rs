@@ -10,12 +10,12 @@ use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_snapshot::{Store, paths};
 
-use crate::cluster::leader::Leader;
-use crate::cluster::leadership::Leadership;
 use crate::error::{Undelivered, propose_status};
 use crate::job::driver::{JobHandle, Message, Reply};
 use crate::job::profile::Profile;
 use crate::job::visibility::check_job;
+use crate::leadership::Leadership;
+use crate::leadership::leader::Leader;
 use crate::raft::meta::view::{has_ended, state_name};
 
 /// The leadership, confirmed by a quorum, so that reads are linearizable.

@@ -10,9 +10,9 @@ use weir_proto::v1::job_operation::{Kind, Status as OperationStatus};
 
 use super::lookup::{active, ask, check_plain, ended, record, running, savepoint_folder};
 use crate::checkpoint::coordinator::Settings;
-use crate::cluster::leadership::Leadership;
 use crate::job::action::{Input, Stop};
 use crate::job::driver::{JobHandle, Message};
+use crate::leadership::Leadership;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::raft::meta::view::{has_ended, state_name};
 

@@ -8,8 +8,8 @@ use weir_common::storage_layout::{JOB_CHECKPOINTS, JOB_SAVEPOINTS};
 use weir_proto::v1;
 
 use super::program::{default_checkpoint_directory, default_savepoint_directory};
-use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
+use crate::leadership::Leadership;
 
 /// Replaces the cluster's default directories, which the profile's task managers cannot access.
 pub fn assign<'a>(

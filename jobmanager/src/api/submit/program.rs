@@ -7,8 +7,8 @@ use weir_proto::v1;
 use weir_sql::java::{HostedScript, requires_native};
 
 use super::{Recovery, unreadable};
-use crate::application::storage;
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
+use crate::storage::files;
 
 /// No application's directory has this name, because those end with an ID.
 const CHECKPOINTS: &str = weir_common::storage_layout::JOB_CHECKPOINTS;
@@ -40,7 +40,7 @@ pub fn default_checkpoint_directory(leader: &Leadership) -> Result<String, Statu
         .get(&leader.config.job_defaults)
         .unwrap_or_default();
     if configured.is_empty() {
-        return Ok(format!("{}/{CHECKPOINTS}", storage::root(leader)?));
+        return Ok(format!("{}/{CHECKPOINTS}", files::root(leader)?));
     }
     Ok(configured)
 }

@@ -14,8 +14,8 @@ use weir_proto::v1;
 use super::Report;
 use super::observe::{self, Readings};
 use crate::application;
-use crate::cluster::leadership::Leadership;
 use crate::cluster::provisioning;
+use crate::leadership::Leadership;
 use crate::monitor::samples::application_key;
 
 /// The `requested_by` of the autoscaler's operations.

@@ -2,9 +2,9 @@
 
 use weir_provisioner::{Limits, Obstacle, Pool, Sizing};
 
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::{Members, MemoryShortage, Tenant};
 use crate::cluster::scheduler::place::Shortage;
+use crate::leadership::Leadership;
 
 /// Why slots are not available, with the remedy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -94,7 +94,7 @@ fn obtainable_from(leader: &Leadership, members: &Members, tenant: Tenant) -> us
 }
 
 /// Checks that `needed` slots are [`obtainable`].
-pub(super) fn check(
+pub fn check(
     leader: &Leadership,
     members: &Members,
     tenant: Tenant,

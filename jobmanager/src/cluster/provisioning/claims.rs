@@ -5,8 +5,8 @@ use weir_common::settings::SCHEDULER_MODE;
 use weir_proto::v1;
 
 use crate::application;
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::Claim;
+use crate::leadership::Leadership;
 use crate::raft::meta::view::has_ended;
 
 /// Records the needs of a job before it first asks for slots.

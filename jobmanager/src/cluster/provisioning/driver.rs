@@ -10,9 +10,10 @@ use weir_provisioner::{
     Action, Backend, BackendError, Event, InstanceSpec, Limits, Planner, Sizing, Timing,
 };
 
-use super::{capacity, claims, isolation, takeover};
-use crate::cluster::leadership::Leadership;
+use super::{capacity, claims, takeover};
+use crate::application::isolation;
 use crate::cluster::members::Members;
+use crate::leadership::Leadership;
 
 /// The resolution of the planner's delays. Changes of supply and demand wake the driver earlier.
 const TICK: Duration = Duration::from_millis(250);

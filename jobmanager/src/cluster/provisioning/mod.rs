@@ -7,7 +7,6 @@
 mod capacity;
 mod claims;
 mod driver;
-mod isolation;
 mod reservation;
 mod takeover;
 
@@ -15,13 +14,13 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use weir_provisioner::{Planner, Sizing};
 
-pub use capacity::{check_dedicated, expects_slots, explain, explain_memory, obtainable};
+pub use capacity::{check, check_dedicated, expects_slots, explain, explain_memory, obtainable};
 pub use claims::admit;
 pub use driver::run;
 pub use reservation::{Reservation, acquire, check_memory, reserve};
 
-use crate::cluster::leadership::Surroundings;
 use crate::cluster::members::Members;
+use crate::leadership::Surroundings;
 
 /// The provisioner's state in one term of leadership.
 #[derive(Default)]

@@ -6,8 +6,8 @@ use std::time::Duration;
 use weir_provisioner::Obstacle;
 
 use super::capacity::{self, CapacityError};
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::{Applicant, Booking, MemoryShortage, Tenant};
+use crate::leadership::Leadership;
 
 /// Until it is dropped, the slots are provisioned and no other job gets them. Must not be dropped
 /// while `Leadership::members` is locked.

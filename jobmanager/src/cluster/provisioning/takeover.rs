@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 
-use crate::cluster::leadership::Leadership;
 use crate::cluster::watch::refuses_connections;
+use crate::leadership::Leadership;
 use crate::raft::meta::view::has_ended;
 
 const PROBES_AT_ONCE: usize = 64;

@@ -11,7 +11,7 @@ use weir_proto::v1::presence_client::PresenceClient;
 
 use super::choice::{self, Own};
 use super::{CONNECT_TIMEOUT, STORAGE_TIMEOUT, reads_storage};
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 use crate::raft::meta::view::has_ended;
 
 /// Task managers need this long to find a new leader.

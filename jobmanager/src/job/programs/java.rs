@@ -21,12 +21,12 @@ use super::planning::{Planner, inspect_java};
 use super::relay::{self, Request};
 use super::uploads::Uploads;
 use crate::application::planning_error;
-use crate::application::storage::copy_files;
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::Tenant;
 use crate::job::planning::plan_in_background;
 use crate::job::profile::Profile;
+use crate::leadership::Leadership;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
+use crate::storage::files::copy_files;
 
 /// On whose behalf a script is planned.
 pub enum Requester<'a> {

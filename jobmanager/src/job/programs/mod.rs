@@ -2,6 +2,7 @@
 //! manager, and the results of finished jobs.
 
 mod java;
+mod logs;
 mod object;
 mod planning;
 mod relay;
@@ -9,6 +10,7 @@ mod results;
 mod uploads;
 
 pub use java::{Java, Requester, java_resolver};
+pub use logs::PlanningLogs;
 pub use object::Object;
 pub use planning::{Planner, check_connections, compare, infer_table, inspect, plan, run_tests};
 pub use results::Results;

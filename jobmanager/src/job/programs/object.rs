@@ -13,8 +13,8 @@ use weir_snapshot::{SnapshotError, Store};
 
 use super::Uploads;
 use crate::application::{planning_error, planning_status};
-use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
+use crate::leadership::Leadership;
 
 /// For a script, or an object's size.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);

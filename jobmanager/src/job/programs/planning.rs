@@ -10,10 +10,10 @@ use weir_common::ids::JobId;
 use weir_job::validate::HOSTED_GRAPH_FORMAT;
 use weir_proto::v1;
 
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::Tenant;
 use crate::cluster::provisioning::{self, Reservation};
 use crate::cluster::task_managers::call;
+use crate::leadership::Leadership;
 use crate::monitor::applications::follow_planning;
 
 /// Includes the first download of a runtime library.

@@ -14,9 +14,9 @@ use weir_job::validate;
 use weir_proto::v1;
 use weir_snapshot::{SnapshotError, Store};
 
-use crate::application::storage::{self, StorageError};
-use crate::cluster::leadership::Leadership;
 use crate::job::profile::Profile;
+use crate::leadership::Leadership;
+use crate::storage::files::{self, StorageError};
 
 /// No application's directory has this name, because those end with an ID.
 const DIRECTORY: &str = weir_common::storage_layout::UPLOADS;
@@ -145,7 +145,7 @@ fn mismatch(artifact: &v1::Artifact) -> Failure {
 }
 
 fn directory(leader: &Leadership, profile: &str) -> Result<Store, StorageError> {
-    let root = weir_common::storage_layout::of_profile(&storage::root(leader)?, profile);
+    let root = weir_common::storage_layout::of_profile(&files::root(leader)?, profile);
     Ok(Store::open(&root, &leader.s3)?.child(DIRECTORY)?)
 }
 

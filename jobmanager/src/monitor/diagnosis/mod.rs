@@ -4,12 +4,10 @@
 
 mod bottleneck;
 mod checkpoint;
-mod failure;
 mod findings;
 mod row_problems;
 mod watermark;
 
-pub use failure::{last_failure, locate_failure};
 pub use findings::{findings, skewed_subtasks};
 pub use row_problems::take_row_problems;
 use weir_proto::v1;

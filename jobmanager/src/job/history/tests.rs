@@ -108,38 +108,6 @@ fn failures_are_bounded_and_keep_their_root_cause() {
 }
 
 #[test]
-fn older_metrics_are_downsampled() {
-    let mut history = Metrics::default();
-    let end_ms = 7_199_000;
-    for second in 0..7200_u32 {
-        history.add(&v1::MetricSample {
-            time_ms: i64::from(second) * 1000,
-            records_in_per_second: f64::from(second % 15),
-            lag_ms: (second % 15 == 3).then_some(900),
-            ..Default::default()
-        });
-    }
-    let read = |life, window_ms| history.read(life, window_ms, end_ms);
-    let shape = |it: v1::GetMetricHistoryResponse| (it.interval_ms, it.samples.len());
-    assert_eq!(shape(read(0..=i64::MAX, 300_000)), (1000, 300));
-    assert_eq!(shape(read(0..=i64::MAX, i64::MAX)), (300_000, 24));
-    // A job of the application that ended 20 minutes ago.
-    assert_eq!(shape(read(0..=6_000_000, 300_000)), (15_000, 20));
-    let hour = read(0..=i64::MAX, 3_600_000).samples;
-    assert_eq!(
-        (hour.len(), hour[0].lag_ms, hour[0].pending_records),
-        (240, Some(900), None)
-    );
-    assert!((hour[0].records_in_per_second - 7.0).abs() < 0.001);
-    let times: Vec<_> = history
-        .recent(3)
-        .iter()
-        .map(|it| end_ms - it.time_ms)
-        .collect();
-    assert_eq!(times, [30_000, 15_000, 0]);
-}
-
-#[test]
 fn only_ended_operations_are_forgotten() {
     let mut history = Operations::default();
     let operation = |id: u32| v1::JobOperation {

@@ -3,6 +3,7 @@
 //! Everything here is rebuilt by the next leader from the log and from what task managers say.
 
 mod cleanup;
+pub mod leader;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -33,8 +34,8 @@ use crate::cluster::task_managers::TaskManagers;
 use crate::job::Limits;
 use crate::job::action::Input;
 use crate::job::driver::{Driver, JobHandle};
+use crate::job::history::History;
 use crate::monitor::applications::ApplicationMonitor;
-use crate::monitor::history::History;
 use crate::raft::meta::view::{has_ended, newest_checkpoint_id, state_name};
 use crate::raft::meta::{Outcome, command};
 use crate::raft::network::Links;
@@ -86,7 +87,7 @@ pub struct Leadership {
     /// The tasks that drive applications.
     pub applications: Applications,
     /// Which directories in the storage this cluster owns.
-    pub backups: crate::backup::Backups,
+    pub backups: crate::storage::backup::Backups,
     /// The health and recent log lines of applications.
     pub application_monitor: ApplicationMonitor,
     /// The autoscaler's observations and decisions.
@@ -98,7 +99,7 @@ pub struct Leadership {
     /// The accumulators of Flink programs that have finished.
     pub program_results: crate::job::programs::Results,
     /// Checkpoints that queries of their state need. Lock it after the view of the log.
-    pub holds: Mutex<crate::checkpoint::holds::Holds>,
+    pub holds: Mutex<crate::storage::holds::Holds>,
     jobs: RwLock<HashMap<String, JobHandle>>,
     /// Ids of task managers to which a call is open.
     watched: Mutex<HashSet<String>>,
@@ -166,7 +167,7 @@ impl Leadership {
         leader.spawn(supervise::storage(Arc::clone(&leader)));
         leader.spawn(crate::monitor::run(Arc::clone(&leader)));
         leader.spawn(crate::monitor::applications::run(Arc::clone(&leader)));
-        leader.spawn(crate::backup::run(Arc::clone(&leader)));
+        leader.spawn(crate::storage::backup::run(Arc::clone(&leader)));
         leader.spawn(crate::application::run(Arc::clone(&leader)));
         leader.spawn(crate::application::autoscaling::run(Arc::clone(&leader)));
         leader.spawn(crate::cluster::provisioning::run(Arc::clone(&leader)));

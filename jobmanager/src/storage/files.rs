@@ -13,10 +13,10 @@ use weir_job::artifacts::sha256;
 use weir_planning::files::{Artifacts, StoredFiles};
 use weir_snapshot::{SnapshotError, Store};
 
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 
 /// Shorter than the time for which clients wait for a deployment.
-pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {

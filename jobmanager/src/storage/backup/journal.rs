@@ -142,7 +142,7 @@ pub async fn read_if_intact(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::scan::scan;
+    use crate::storage::backup::scan::scan;
 
     #[tokio::test]
     async fn only_the_successor_of_the_newest_entry_is_accepted() {

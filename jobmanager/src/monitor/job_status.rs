@@ -8,12 +8,11 @@ use weir_common::ids::SubtaskId;
 use weir_proto::v1;
 
 use crate::checkpoint::retention;
-use crate::cluster::leadership::Leadership;
 use crate::job::execution::vertex_name;
+use crate::job::failure::last_failure;
 use crate::job::status::JobStatus;
-use crate::monitor::diagnosis::{
-    Diagnosis, findings, last_failure, skewed_subtasks, take_row_problems,
-};
+use crate::leadership::Leadership;
+use crate::monitor::diagnosis::{Diagnosis, findings, skewed_subtasks, take_row_problems};
 use crate::raft::meta::vertices;
 
 /// One line of a list.

@@ -11,7 +11,7 @@ use super::content::BackupExt as _;
 use super::journal::Journal;
 use super::scan::{Found, Scan, Unreadable, scan};
 use super::selection;
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 use crate::raft::meta::references::Reference;
 
 /// How long a request waits for the storage to write or to find a reference.

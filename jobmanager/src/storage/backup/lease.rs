@@ -13,9 +13,9 @@ use weir_snapshot::{SnapshotError, Store};
 use super::content::{self, BackupExt as _};
 use super::guard::{self, Check};
 use super::{BackupError, journal};
-use crate::application::storage;
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
+use crate::storage::files;
 
 /// How often the lease is renewed, and the owners of running applications are checked.
 pub const RENEWAL: Duration = Duration::from_secs(5);
@@ -91,7 +91,7 @@ async fn is_copy(leader: &Leadership, own: &v1::LeaderSite) -> Result<bool, Snap
 }
 
 /// Whether a cluster is alive. Takes up to [`OBSERVATION`].
-pub(super) async fn is_renewed(
+pub async fn is_renewed(
     leader: &Leadership,
     root: &str,
     owner_id: &str,
@@ -116,7 +116,7 @@ pub(super) async fn is_renewed(
 /// `None` while there is nothing to back up.
 fn catalog_root(leader: &Leadership) -> Option<String> {
     let is_used = leader.raft.view().read().catalog.revision > 0;
-    is_used.then(|| storage::root(leader).ok()).flatten()
+    is_used.then(|| files::root(leader).ok()).flatten()
 }
 
 fn directories(leader: &Leadership) -> BTreeSet<String> {
@@ -186,7 +186,7 @@ async fn renew(leader: &Leadership, roots: &[String]) -> Result<(), BackupError>
 
 /// Completes when the storage has no lease of a cluster with the configured name.
 pub async fn until_unknown(config: Config) {
-    let Some(root) = storage::configured_root(&config) else {
+    let Some(root) = files::configured_root(&config) else {
         return;
     };
     loop {

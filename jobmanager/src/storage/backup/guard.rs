@@ -14,7 +14,7 @@ use super::borrowers::Neighbors;
 use super::content::{self, BackupExt as _};
 use super::journal::{Entry, Journal};
 use super::{BackupError, tombstone};
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
 use crate::raft::meta::MetaState;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 
@@ -28,7 +28,7 @@ pub struct Backups {
     /// The token of this leader's tenure, once the log has it.
     pub(super) token: watch::Sender<Option<u64>>,
     /// A recovery excludes other recoveries and the creation of applications.
-    pub(super) recovery: tokio::sync::RwLock<()>,
+    pub recovery: tokio::sync::RwLock<()>,
     pub(super) neighbors: Neighbors,
     directories: Mutex<HashMap<String, Arc<Directory>>>,
 }
@@ -119,7 +119,7 @@ pub(super) fn signed(leader: &Leadership, state: &MetaState) -> Result<v1::Backu
 }
 
 /// Waits for this leader's tenure. False during an upgrade, while an older leader could still take over and write no backups.
-pub(super) async fn has_tenure(leader: &Leadership) -> Result<bool, BackupError> {
+pub async fn has_tenure(leader: &Leadership) -> Result<bool, BackupError> {
     if leader.raft.view().read().cluster_version() < CLUSTER_VERSION_3 {
         return Ok(false);
     }
@@ -251,7 +251,7 @@ async fn check_not_deleted(
 }
 
 /// Takes a directory from its owner, whose last backup `convert` gets. Returns the new backup.
-pub(super) async fn seize(
+pub async fn seize(
     leader: &Leadership,
     directory: &str,
     convert: impl Fn(v1::Backup) -> Option<v1::backup::Content>,

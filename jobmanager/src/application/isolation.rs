@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use weir_provisioner::Culprit;
 
-use super::capacity;
 use crate::application;
-use crate::cluster::leadership::Leadership;
 use crate::cluster::members::Tenant;
+use crate::cluster::provisioning;
+use crate::leadership::Leadership;
 
 /// The culprit already runs apart. This makes that durable and visible.
-pub(super) async fn isolate(leader: Arc<Leadership>, Culprit { owner, crashes }: Culprit) {
+pub async fn isolate(leader: Arc<Leadership>, Culprit { owner, crashes }: Culprit) {
     let reason = format!(
         "task managers that ran it crashed {crashes} times, the last time with no other job on \
          the task manager"
@@ -26,7 +26,7 @@ pub(super) async fn isolate(leader: Arc<Leadership>, Culprit { owner, crashes }:
             is_dedicated: true,
             ..application::tenant(&record)
         };
-        capacity::check(&leader, &members, tenant, slots)
+        provisioning::check(&leader, &members, tenant, slots)
     };
     let isolated = match has_room {
         Ok(()) => application::isolate(&leader, &owner, reason.clone())

@@ -14,11 +14,12 @@ use weir_snapshot::store::CALL_TIMEOUT;
 use weir_snapshot::{SnapshotError, Store};
 
 use super::Leadership;
-use crate::backup::BackupError;
-use crate::backup::guard::{self, Check};
-use crate::checkpoint::{holds, retention, storage};
+use crate::checkpoint::{retention, storage};
 use crate::raft::ProposeError;
 use crate::raft::meta::view::has_ended;
+use crate::storage::backup::BackupError;
+use crate::storage::backup::guard::{self, Check};
+use crate::storage::holds;
 
 /// So long after the end of a job a write may still take effect that was under way: a manifest of this or an earlier leader, a file of a task
 /// manager that was cut off.

@@ -8,12 +8,12 @@ use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_planning::state::is_latest;
 use weir_proto::v1;
 
-use super::content::BackupExt as _;
-use super::scan::{Found, Scan, Unreadable, scan};
-use super::{BackupError, guard, lease};
 use crate::application::refusal_status;
-use crate::application::storage::{self, StorageError};
-use crate::cluster::leadership::Leadership;
+use crate::leadership::Leadership;
+use crate::storage::backup::content::BackupExt as _;
+use crate::storage::backup::scan::{Found, Scan, Unreadable, scan};
+use crate::storage::backup::{BackupError, guard, lease};
+use crate::storage::files::{self, StorageError};
 
 const TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -41,7 +41,7 @@ pub async fn check(
     if chosen.is_some() && request.owner.is_empty() {
         return Ok(None);
     }
-    let root = storage::root(leader)?;
+    let root = files::root(leader)?;
     let scan = tokio::time::timeout(TIMEOUT, scan(&root, is_named(name), &leader.s3)).await;
     let timed_out = weir_snapshot::SnapshotError::Timeout {
         action: "list",
@@ -126,7 +126,7 @@ fn outdated_choice(found: &[Found], controller: &str, restore: &v1::Restore) -> 
 
 /// Once a controller has created the application again, the state that its predecessor has kept is no longer the latest.
 pub async fn retire(leader: &Leadership, name: &str, controller: &str) -> Result<(), Status> {
-    let scan = scan(&storage::root(leader)?, is_named(name), &leader.s3).await;
+    let scan = scan(&files::root(leader)?, is_named(name), &leader.s3).await;
     for Found { directory, backup } in scan.map_err(BackupError::from)?.found {
         if backup
             .record()

@@ -4,15 +4,13 @@
 //! therefore matches the committed output, and a cluster that cannot replace it can do no harm.
 
 pub mod borrowers;
-mod content;
+pub mod content;
 mod error;
 pub mod guard;
 mod journal;
 pub mod lease;
-pub mod namesakes;
-pub mod recovery;
-mod scan;
-mod selection;
+pub mod scan;
+pub mod selection;
 mod tombstone;
 
 use std::sync::Arc;
@@ -20,7 +18,8 @@ use std::sync::Arc;
 pub use error::BackupError;
 pub use guard::Backups;
 
-use crate::cluster::leadership::Leadership;
+use crate::application::recovery;
+use crate::leadership::Leadership;
 
 /// Runs until the leadership ends.
 pub async fn run(leader: Arc<Leadership>) {

@@ -4,7 +4,6 @@
 
 pub mod checkpoints;
 mod failures;
-pub mod metrics;
 pub mod operations;
 
 use std::collections::HashMap;
@@ -13,10 +12,10 @@ use parking_lot::Mutex;
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 
+use crate::monitor::metrics::Metrics;
 use crate::raft::meta::view::has_ended;
 use checkpoints::Checkpoints;
 use failures::Failures;
-use metrics::Metrics;
 use operations::Operations;
 
 /// The histories of all jobs and applications.

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use weir_application::health::without_stack_frames;
 use weir_proto::v1;
 
-use crate::monitor::diagnosis::{last_failure, locate_failure};
+use crate::job::failure::{last_failure, locate_failure};
 
 /// As Flink's `web.exception-history-size`.
 pub(super) const KEPT: usize = 16;

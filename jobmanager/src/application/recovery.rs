@@ -12,16 +12,17 @@ use weir_proto::v1::backup::Content;
 use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::recovered_application::Action;
 
-use super::content::{self, BackupExt as _};
-use super::guard::{self, Check};
-use super::scan::{Found, Unreadable, scan};
-use super::selection::{Selection, Wanted, select};
-use super::{BackupError, lease};
-use crate::application::{RequestError, follow_ended_job, refusal_status, storage};
+use crate::application::{RequestError, follow_ended_job, refusal_status};
 use crate::checkpoint::unrecorded;
-use crate::cluster::leadership::Leadership;
 use crate::error::propose_status;
+use crate::leadership::Leadership;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
+use crate::storage::backup::content::{self, BackupExt as _};
+use crate::storage::backup::guard::{self, Check};
+use crate::storage::backup::scan::{Found, Unreadable, scan};
+use crate::storage::backup::selection::{Selection, Wanted, select};
+use crate::storage::backup::{BackupError, lease};
+use crate::storage::files;
 
 /// A previous owner that still runs needs this long to notice, and to stop writing to sinks without transactions.
 const HANDOVER: Duration = lease::RENEWAL.saturating_add(Duration::from_secs(2));
@@ -84,7 +85,7 @@ pub async fn on_request(
 }
 
 /// For `applications.recover`. Retries while the storage is unreachable.
-pub(super) async fn automatically(leader: &Arc<Leadership>) {
+pub async fn automatically(leader: &Arc<Leadership>) {
     while let Err(status) = recover_lost(leader).await {
         tracing::error!("failed to recover the applications: {}", status.message());
         if status.code() != tonic::Code::Unavailable {
@@ -156,7 +157,7 @@ async fn survey(
         Status::unavailable("timed out while checking which applications this cluster owns")
     })??;
     let mut response = v1::RecoverApplicationsResponse {
-        storage: storage::root(leader)?,
+        storage: files::root(leader)?,
         ..Default::default()
     };
     let mut found = Vec::new();

@@ -7,8 +7,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use weir_common::metric_names;
 
-use crate::cluster::leadership::{Leadership, Surroundings};
 use crate::error::not_leader;
+use crate::leadership::{Leadership, Surroundings};
 use crate::raft::{RaftHandle, RaftStatus};
 
 /// Who leads, for the services.
