@@ -55,11 +55,15 @@ fn a_running_job_accepts_maintenance_and_fails_if_rows_come_or_go() {
              ALTER TABLE t ATTACH PARTITION attached FOR VALUES FROM (40) TO (50); INSERT INTO t VALUES (41, 2)",
             "VACUUM FULL low",
             "DELETE FROM added",
-            "VACUUM FULL added",
+            "TRUNCATE unused",
             "ALTER TABLE high RENAME TO upper",
         ],
     );
     site.wait_for("total", "32");
+    site.execute("INSERT INTO t VALUES (21, 1)");
+    site.wait_for("total", "33");
+    while_stopped(&site, &["INSERT INTO t VALUES (22, 1)"]);
+    site.wait_for("total", "34");
 
     site.execute("ALTER TABLE t DETACH PARTITION upper");
     site.wait_for_failure("was dropped or detached");
@@ -93,14 +97,27 @@ fn a_partition_that_is_dropped_during_a_stop_fails_each_start_until_it_is_accept
 fn a_restore_notices_what_leaves_little_trace_in_the_catalog() {
     let site = site();
     let brief = partition("brief", 30) + "INSERT INTO t VALUES (31, 1)";
-    let cases: [(&[&str], &str); 6] = [
+    let cases: [(&[&str], &str); 8] = [
         (
             &["TRUNCATE low; ALTER TABLE low ALTER n SET DEFAULT 1; INSERT INTO t VALUES (2, 1)"],
             "public.low was truncated",
         ),
-        (&["TRUNCATE low", "ANALYZE t"], "public.low was truncated"),
         (
-            &["INSERT INTO t VALUES (21, 1); TRUNCATE unused"],
+            &["SELECT pg_stat_reset()", "BEGIN; DELETE FROM low; ROLLBACK", "TRUNCATE low", "ANALYZE t"],
+            "public.low was truncated",
+        ),
+        (
+            &["ALTER TABLE t ADD draw FLOAT DEFAULT random()"],
+            "was truncated or rewritten",
+        ),
+        (
+            &["CREATE TABLE nested (LIKE t); ALTER TABLE nested REPLICA IDENTITY FULL;
+               DO $$ BEGIN INSERT INTO nested VALUES (51, 1); EXCEPTION WHEN division_by_zero THEN END $$;
+               ALTER TABLE t ATTACH PARTITION nested FOR VALUES FROM (50) TO (60)"],
+            "public.nested was attached with rows",
+        ),
+        (
+            &["INSERT INTO t VALUES (21, 1); TRUNCATE unused", "ANALYZE t"],
             "public.unused was truncated",
         ),
         (&[&brief, "DROP TABLE brief"], "public.brief was dropped"),
@@ -120,4 +137,23 @@ fn a_restore_notices_what_leaves_little_trace_in_the_catalog() {
         while_stopped(&site, statements);
         site.wait_for_failure(cause);
     }
+}
+
+/// A job that starts with truncations ignored stores no list of partitions, like earlier releases.
+#[test]
+#[ignore = "long: make test-full"]
+fn a_snapshot_without_a_list_of_partitions_is_checked_from_the_position_of_the_slot() {
+    let site = site();
+    let unchecked = format!("{INCREMENTAL}, 'debezium.skipped.operations' = 't'");
+    let resume_checked = |statement: &str| {
+        start_anew(&site, &unchecked);
+        site.service.app(&["stop", "app"]).fine();
+        site.execute(statement);
+        let _ = site.deploy_changed(&sum(&site, INCREMENTAL));
+        let _ = site.service.app(&["start", "app"]);
+    };
+    resume_checked(&(partition("added", 30) + "INSERT INTO t VALUES (31, 1)"));
+    site.wait_for("total", "31");
+    resume_checked("TRUNCATE low");
+    site.wait_for_failure("public.low was truncated");
 }

@@ -48,8 +48,17 @@ abstract class Catalog implements AutoCloseable {
 
   abstract Inventory inventory() throws SQLException;
 
-  /** Refuses what has added or removed rows without a change in the log. */
-  final void compare(Inventory earlier, Inventory found) throws SQLException {
+  /** Stands in for the inventory of a snapshot that has none. */
+  Inventory reconstruct(Inventory found) throws SQLException {
+    return Inventory.EMPTY;
+  }
+
+  /**
+   * Refuses what has added or removed rows without a change in the log. Returns {@code found} with
+   * what the next comparison needs to know.
+   */
+  final Inventory compare(Inventory earlier, Inventory found) throws SQLException {
+    List<Captured> tables = new ArrayList<>(found.tables());
     for (Captured table : earlier.tables()) {
       // An update of the job may have left the table out.
       if (!filter.includes(table.schema(), table.table())) {
@@ -63,8 +72,12 @@ abstract class Catalog implements AutoCloseable {
                   () ->
                       SourceSettings.lostRows(
                           table.schema() + "." + table.table(), "dropped, detached or renamed"));
-      new Partitions(this, now, earlier.transaction()).compareWith(table.partitions());
+      Partitions partitions = new Partitions(this, now, earlier.transaction());
+      tables.set(
+          found.tables().indexOf(now),
+          now.withPartitions(partitions.compareWith(table.partitions())));
     }
+    return new Inventory(tables, found.transaction());
   }
 
   /** The log that the server keeps for the source's replication slot. */

@@ -17,7 +17,7 @@ import java.util.stream.Stream;
  */
 public final class ChangedPartitions {
   /** Any two tables that were described in a row. It counts if the first is partitioned. */
-  record Partition(String parent, String oid, String name) {}
+  record Partition(String parent, String oid, String name, int transaction) {}
 
   /** By the server and the slot. */
   private static final Map<List<Optional<String>>, ChangedPartitions> OPEN =
@@ -43,7 +43,8 @@ public final class ChangedPartitions {
     Object config = Reflection.call(Reflection.field(decoder, "decoderContext"), "getConfig");
     ChangedPartitions partitions = OPEN.get(slot(SourceSettings.ofConnectorConfig(config)));
     if (partitions != null) {
-      partitions.found.add(new Partition(PREVIOUS.get(), oid, name));
+      int transaction = ((Number) Reflection.field(decoder, "transactionId")).intValue();
+      partitions.found.add(new Partition(PREVIOUS.get(), oid, name, transaction));
     }
     PREVIOUS.set(oid);
   }

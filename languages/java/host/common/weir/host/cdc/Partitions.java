@@ -1,11 +1,16 @@
 package weir.host.cdc;
 
 import java.sql.SQLException;
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
 import weir.host.cdc.Inventory.Captured;
 import weir.host.cdc.Inventory.Partition;
+import weir.host.cdc.Inventory.Period;
 
 /**
  * Finds the partitions that have lost or gained rows without a change in the log. PostgreSQL
@@ -15,7 +20,9 @@ final class Partitions {
   /** The oldest rows of a rewritten table come first. */
   private static final int SAMPLE_ROWS = 10_000;
 
-  /** Takes no lock, so that it does not wait for the maintenance of a partition. */
+  private static final int MAX_REWRITES = 16;
+
+  /** Locks only partitions without known pages, so that it does not wait for long maintenance. */
   private static final String LEAVES =
       """
       WITH RECURSIVE tree(id, attachment) AS (
@@ -23,24 +30,38 @@ final class Partitions {
         UNION ALL
         SELECT inhrelid, attachment || ' ' || i.xmin::text FROM pg_inherits i JOIN tree ON inhparent = id)
       SELECT c.oid, format('%I.%I', nspname, relname), attachment, relfilenode,
-        (relpages > 0 OR pg_stat_get_tuples_inserted(c.oid) > 0)::text
+        (CASE WHEN relpages > 0 THEN true ELSE coalesce(pg_relation_size(c.oid), 1) > 0 END)::text
       FROM tree JOIN pg_class c ON c.oid = id JOIN pg_namespace n ON n.oid = relnamespace
       WHERE relkind = 'r'
       """;
 
   /**
-   * The recent commands that have attached a partition or an ancestor, and whether the transaction
-   * also created the partition. The row type is as old as the table.
+   * The recent commands that have attached a partition or an ancestor. If the same transaction has
+   * created the partition, also that command: the row type is as old as the table. Unlike ATTACH
+   * PARTITION, PARTITION OF leaves the columns as they were created.
    */
   private static final String ATTACHMENTS =
       """
-      SELECT i.xmin, i.cmin, (i.xmin = t.xmin)::text FROM pg_inherits i, pg_type t
+      SELECT i.xmin, i.cmin, CASE WHEN i.xmin = t.xmin THEN t.cmin END,
+        EXISTS (SELECT FROM pg_attribute a WHERE attrelid = inhrelid AND attnum > 0 AND a.xmin = i.xmin
+          AND a.cmin::text::bigint < i.cmin::text::bigint)::text
+      FROM pg_inherits i, pg_type t
       WHERE typrelid = ?::oid AND inhrelid IN (SELECT relid FROM pg_partition_ancestors(typrelid))
         AND age(i.xmin) BETWEEN 0 AND age(?::xid)
       """;
 
+  /** A new file also sets relfrozenxid. */
+  private static final String IS_REWRITTEN =
+      """
+      SELECT 1 FROM pg_class c, age(?::xid) since
+      WHERE oid = ?::oid AND relfilenode <> oid
+        AND age(c.xmin) BETWEEN 0 AND since AND age(relfrozenxid) <= since
+      """;
+
   private static final String IS_OLDER = "age(writer) NOT BETWEEN 0 AND age(?::xid)";
   private static final String IS_EARLIER_COMMAND = "writer = ?::xid AND command < ?::bigint";
+  private static final String IS_BETWEEN_COMMANDS = "command > ?::bigint AND command < ?::bigint";
+  private static final String IS_OTHER_WRITER = "NOT writer = ?::xid";
 
   private final Catalog catalog;
   private final Captured parent;
@@ -59,17 +80,32 @@ final class Partitions {
     Map<String, Partition> partitions = new HashMap<>();
     for (List<String> row : catalog.rows(LEAVES, parent)) {
       partitions.put(
-          row.get(0), new Partition(row.get(1), row.get(2), row.get(3), row.get(4).equals("true")));
+          row.get(0),
+          new Partition(row.get(1), row.get(2), row.get(3), row.get(4).equals("true"), List.of()));
     }
     return partitions;
   }
 
-  void compareWith(Map<String, Partition> earlier) throws SQLException {
+  /** The partitions at the earlier time, as far as the catalog shows. It omits dropped ones. */
+  Map<String, Partition> reconstruct() throws SQLException {
+    Map<String, Partition> earlier = new HashMap<>();
+    for (Map.Entry<String, Partition> entry : parent.partitions().entrySet()) {
+      Partition now = entry.getValue();
+      boolean isRewritten = !catalog.values(IS_REWRITTEN, since, entry.getKey()).isEmpty();
+      String file = isRewritten ? entry.getKey() : now.file();
+      earlier.put(entry.getKey(), new Partition(now.name(), "", file, true, List.of()));
+    }
+    return earlier;
+  }
+
+  /** Returns the current partitions, with the rewrites that the log has yet to confirm. */
+  Map<String, Partition> compareWith(Map<String, Partition> earlier) throws SQLException {
     for (Map.Entry<String, Partition> known : earlier.entrySet()) {
       if (!parent.partitions().containsKey(known.getKey())) {
         throw refusal(known.getValue(), "dropped or detached");
       }
     }
+    Map<String, Partition> compared = new HashMap<>();
     for (Map.Entry<String, Partition> entry : parent.partitions().entrySet()) {
       String oid = entry.getKey();
       Partition now = entry.getValue();
@@ -81,43 +117,71 @@ final class Partitions {
       } else if (now.isAttachedSince(before)) {
         throw refusal(now, "detached and attached again");
       }
-      if (!before.file().equals(now.file())
-          && !hasKeptRows(oid, before.hadRows() || now.hadRows())) {
-        throw refusal(now, "truncated or rewritten");
+      Set<Period> rewrites = new LinkedHashSet<>(before.rewrites());
+      rewrites.addAll(now.rewrites());
+      if (!before.file().equals(now.file())) {
+        if (!before.hadRows()) {
+          rewrites.add(untilNow());
+        } else if (before.file().isEmpty() || !hasKeptRows(oid)) {
+          throw refusal(now, "truncated or rewritten");
+        }
       }
+      compared.put(oid, now.withRewrites(limit(List.copyOf(rewrites))));
     }
+    return compared;
+  }
+
+  private Period untilNow() throws SQLException {
+    String next = catalog.values("SELECT txid_snapshot_xmax(txid_current_snapshot())").get(0);
+    return new Period(Integer.parseUnsignedInt(since), (int) Long.parseLong(next));
+  }
+
+  /** Joins the two oldest periods if there are too many. */
+  private static List<Period> limit(List<Period> periods) {
+    List<Period> limited = new ArrayList<>(periods);
+    limited.sort((left, right) -> left.start() - right.start());
+    while (limited.size() > MAX_REWRITES) {
+      Period first = limited.remove(0);
+      int end = limited.get(0).end();
+      limited.set(0, new Period(first.start(), first.contains(end) ? first.end() : end));
+    }
+    return limited;
   }
 
   /**
    * VACUUM FULL and CLUSTER also replace the file, but a row keeps its transaction. A rewrite by
    * ALTER TABLE cannot be told from a truncation and new rows.
    */
-  private boolean hasKeptRows(String oid, boolean hadRows) throws SQLException {
-    // A rewrite that finds no rows sets reltuples to 0. TRUNCATE sets it to -1, until an analysis.
-    String wasEmpty =
-        """
-        SELECT 1 FROM pg_class WHERE oid = ?::oid AND reltuples = 0 AND (NOT ?::boolean
-          OR pg_stat_get_tuples_deleted(oid) >= greatest(1, pg_stat_get_tuples_inserted(oid)))
-        """;
-    return !catalog.values(wasEmpty, oid, String.valueOf(hadRows)).isEmpty()
-        || (isReadable() && hasRow(oid, IS_OLDER, since));
+  private boolean hasKeptRows(String oid) throws SQLException {
+    return isReadable() && hasRow(oid, SAMPLE_ROWS, IS_OLDER, since);
   }
 
   private boolean wasAttachedWithRows(String oid, Partition partition) throws SQLException {
-    for (List<String> attachment : catalog.rows(ATTACHMENTS, oid, since)) {
-      String transaction = attachment.get(0);
-      // An older transaction can only have written to such a partition after its creation.
-      boolean isCreatedThen = attachment.get(2).equals("true");
-      boolean hasEarlierRows =
-          isReadable()
-              ? hasRow(oid, IS_EARLIER_COMMAND, transaction, attachment.get(1))
-                  || (!isCreatedThen && hasRow(oid, IS_OLDER, transaction))
-              : !isCreatedThen && partition.hadRows();
-      if (hasEarlierRows) {
+    for (List<String> row : catalog.rows(ATTACHMENTS, oid, since)) {
+      boolean isCreatedAsPartition = row.get(3).equals("true");
+      if (!isCreatedAsPartition
+          && (isReadable()
+              ? mayHaveEarlierRows(oid, row.get(0), row.get(1), Optional.ofNullable(row.get(2)))
+              : partition.hadRows())) {
         return true;
       }
     }
     return false;
+  }
+
+  /** A subtransaction or a concurrent one can have a newer ID, and yet precede the command. */
+  private boolean mayHaveEarlierRows(
+      String oid, String transaction, String command, Optional<String> creation)
+      throws SQLException {
+    if (hasRow(oid, SAMPLE_ROWS, IS_EARLIER_COMMAND, transaction, command)) {
+      return true;
+    }
+    if (creation.isPresent()) {
+      // Only subtransactions could see the table, and they share the numbering of commands.
+      return hasRow(oid, 1, IS_BETWEEN_COMMANDS, creation.get(), command);
+    }
+    boolean isFirstCommand = command.equals("0");
+    return hasRow(oid, SAMPLE_ROWS, isFirstCommand ? IS_OLDER : IS_OTHER_WRITER, transaction);
   }
 
   private boolean isReadable() throws SQLException {
@@ -127,7 +191,8 @@ final class Partitions {
   }
 
   /** Reads through the parent, because its privileges do not extend to the partition. */
-  private boolean hasRow(String oid, String condition, String... parameters) throws SQLException {
+  private boolean hasRow(String oid, int sampleRows, String condition, String... parameters)
+      throws SQLException {
     List<String> names =
         catalog
             .rows(
@@ -141,7 +206,7 @@ final class Partitions {
           SELECT xmin AS writer, cmin::text::bigint AS command FROM %s WHERE tableoid = %d AND %s LIMIT %d
         ) sample WHERE %s LIMIT 1
         """
-            .formatted(names.get(0), Long.parseLong(oid), names.get(1), SAMPLE_ROWS, condition);
+            .formatted(names.get(0), Long.parseLong(oid), names.get(1), sampleRows, condition);
     return !catalog.values(query, parameters).isEmpty();
   }
 

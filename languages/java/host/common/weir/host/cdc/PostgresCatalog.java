@@ -106,6 +106,24 @@ final class PostgresCatalog extends Catalog {
     return new Inventory(captured, transaction);
   }
 
+  @Override
+  Inventory reconstruct(Inventory found) throws SQLException {
+    // The slot has delivered all transactions before this one.
+    List<String> since =
+        values(
+            "SELECT catalog_xmin FROM pg_replication_slots"
+                + " WHERE slot_name = ? AND catalog_xmin IS NOT NULL",
+            source.replicationSlot().orElse(""));
+    if (since.isEmpty()) {
+      return Inventory.EMPTY;
+    }
+    List<Inventory.Captured> tables = new ArrayList<>();
+    for (Inventory.Captured table : found.tables()) {
+      tables.add(table.withPartitions(new Partitions(this, table, since.get(0)).reconstruct()));
+    }
+    return new Inventory(tables, since.get(0));
+  }
+
   /** A partitioned table counts unless its partitions are captured themselves. */
   private List<Table> capturedTables() throws SQLException {
     List<Table> matching = new ArrayList<>();

@@ -3,9 +3,11 @@ package weir.host.cdc;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.Predicate;
 import org.apache.flink.api.common.state.ListState;
 import org.apache.flink.api.common.state.ListStateDescriptor;
 import org.apache.flink.api.common.typeutils.base.StringSerializer;
+import org.apache.flink.runtime.jobgraph.OperatorID;
 import org.apache.flink.runtime.state.OperatorStateBackend;
 import org.apache.flink.streaming.api.operators.AbstractStreamOperator;
 import org.apache.flink.streaming.runtime.tasks.OperatorChain;
@@ -28,25 +30,30 @@ public final class StoredInventories {
   }
 
   /** Follows the restore of the operators. */
-  public void restore(OperatorChain<?, ?> chain) throws Exception {
+  public void restore(OperatorChain<?, ?> chain, Predicate<OperatorID> isRestored)
+      throws Exception {
     for (StreamOperatorWrapper<?, ?> wrapper : chain.getAllOperators()) {
       if (wrapper.getStreamOperator() instanceof AbstractStreamOperator<?> operator
           && monitor.sources().containsKey(operator.getOperatorID())) {
-        restore(operator.getOperatorStateBackend(), monitor.watch(operator.getOperatorID()));
+        OperatorID id = operator.getOperatorID();
+        restore(operator.getOperatorStateBackend(), id, isRestored.test(id));
       }
     }
   }
 
-  private void restore(OperatorStateBackend backend, Optional<TableWatch> watch) throws Exception {
+  /** The state is a union, because any subtask may be the next to read the log. */
+  private void restore(OperatorStateBackend backend, OperatorID operator, boolean isRestored)
+      throws Exception {
     ListStateDescriptor<String> descriptor =
         new ListStateDescriptor<>(STATE, StringSerializer.INSTANCE);
+    Optional<TableWatch> watch = monitor.watch(operator);
     if (watch.isPresent()) {
-      ListState<String> state = backend.getListState(descriptor);
-      watch.get().start(state.get());
+      ListState<String> state = backend.getUnionListState(descriptor);
+      watch.get().start(state.get(), isRestored);
       sources.add(new Source(watch.get(), state));
-    } else if (backend.getRegisteredStateNames().contains(STATE)) {
+    } else if (isRestored && monitor.sources().get(operator).settings().isTable()) {
       // The user has accepted the loss, also for a later run that is checked again.
-      backend.getListState(descriptor).clear();
+      backend.getUnionListState(descriptor).update(List.of(Inventory.EMPTY.toJson()));
     }
   }
 

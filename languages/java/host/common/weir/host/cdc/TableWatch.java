@@ -2,8 +2,7 @@ package weir.host.cdc;
 
 import java.io.IOException;
 import java.sql.SQLException;
-import java.util.ArrayList;
-import java.util.HashSet;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 
@@ -15,8 +14,6 @@ final class TableWatch {
   /** Held during the queries, for which a snapshot must not wait. */
   private final Object comparing = new Object();
 
-  private final Set<String> restored = new HashSet<>();
-
   /** Null until a subtask has started. */
   private volatile Inventory latest;
 
@@ -25,26 +22,26 @@ final class TableWatch {
     changed = ChangedPartitions.open(source.settings());
   }
 
-  /** Compares the database with the inventories of a subtask's state, before the subtask reads. */
-  void start(Iterable<String> stored) throws IOException {
+  /** Compares the database with the inventories of all subtasks, before the first one reads. */
+  void start(Iterable<String> stored, boolean isRestored) throws IOException {
     synchronized (comparing) {
-      List<Inventory> earlier = new ArrayList<>();
-      for (String json : stored) {
-        if (!restored.contains(json)) {
-          earlier.add(Inventory.parse(json));
-        }
-      }
-      if (isStarted() && earlier.isEmpty()) {
+      if (isStarted()) {
         return;
       }
+      Set<Inventory> earlier = new LinkedHashSet<>();
+      for (String json : stored) {
+        earlier.add(Inventory.parse(json));
+      }
       try (Catalog catalog = source.connect()) {
-        Catalog.confirm(() -> compare(catalog, earlier));
+        if (isRestored && earlier.isEmpty()) {
+          earlier.add(catalog.reconstruct(catalog.inventory()));
+        }
+        Catalog.confirm(() -> compare(catalog, List.copyOf(earlier)));
       } catch (CdcException refusal) {
         throw CdcChecks.about(source, refusal);
       } catch (SQLException failure) {
         throw CdcChecks.unavailable(source, failure);
       }
-      stored.forEach(restored::add);
     }
   }
 
@@ -74,10 +71,10 @@ final class TableWatch {
     List<ChangedPartitions.Partition> changes = changed.list();
     Inventory found = catalog.inventory();
     for (Inventory earlier : stored) {
-      catalog.compare(earlier, found);
+      found = catalog.compare(earlier, found);
     }
     if (isStarted()) {
-      catalog.compare(latest.withChangesIn(changes), found);
+      found = catalog.compare(latest.withChangesIn(changes), found);
     }
     synchronized (this) {
       latest = found;
