@@ -37,18 +37,17 @@ use crate::api::catalog_service::Catalogs;
 use crate::api::control_service::ControlService;
 use crate::api::forward::Forwarding;
 use crate::api::inspect_service::Inspector;
-use crate::api::job_service::Jobs;
-use crate::api::monitor_service::Monitor;
+use crate::api::job_service::JobApi;
+use crate::api::monitor_service::MonitorApi;
 use crate::api::presence_service::PresenceService;
 use crate::api::program_service::Programs;
 use crate::api::raft_service::RaftService;
 use crate::api::results::Results;
-use crate::cluster::members::Avoidance;
+use crate::cluster::Connections;
 use crate::cluster::reachability::Reach;
 use crate::cluster::task_managers::TaskManagers;
+use crate::environment::Environment;
 use crate::error::JobManagerError;
-use crate::job::Limits;
-use crate::leadership::Surroundings;
 use crate::leadership::leader::Leader;
 use crate::raft::network::Links;
 use crate::raft::{RaftHandle, RaftNode, Who, entry};
@@ -170,15 +169,18 @@ impl JobManager {
         };
         let has_state = log.has_state();
         let (node, raft) = RaftNode::start(log, who, links.clone())?;
-        let surroundings = surroundings(
-            &config,
-            connectors,
+        let env = Arc::new(Environment::new(&config, connectors, threads, is_embedded));
+        let connections = Connections {
+            links: links.clone(),
+            task_managers: Arc::new(TaskManagers::new(
+                access.credentials.clone(),
+                access.profile_tokens.clone(),
+            )),
+            reach: Arc::new(Reach::new(Duration::from_millis(
+                settings.step_down_cooldown_ms,
+            ))),
             backend,
-            is_embedded,
-            &raft,
-            &links,
-            &access,
-        );
+        };
         if !has_state {
             let now_ms = u64::try_from(Clock::System.now_ms()).unwrap_or(1).max(1);
             let coming_in = entry::come_in(
@@ -190,7 +192,11 @@ impl JobManager {
             tasks.spawn(stop.clone().run_until_cancelled_owned(coming_in));
         }
         let leader = Leader::new(raft.clone());
-        tasks.spawn(leader.clone().run(surroundings.clone(), stop.clone()));
+        tasks.spawn(
+            leader
+                .clone()
+                .run(Arc::clone(&env), connections.clone(), stop.clone()),
+        );
         let results = Arc::new(Results::new(&advertised, stop.clone()));
         let api = LocalApi::default();
         let services = Services {
@@ -202,13 +208,15 @@ impl JobManager {
                 cluster_id: config.cluster_id.clone(),
                 leader: leader.clone(),
                 heartbeat_interval_ms: settings.heartbeat_interval_ms,
-                reach: Arc::clone(&surroundings.reach),
+                reach: Arc::clone(&connections.reach),
             },
             presence: PresenceService {
-                process: surroundings,
+                env,
+                raft: raft.clone(),
+                connections,
                 leader: leader.clone(),
             },
-            jobs: Jobs {
+            jobs: JobApi {
                 cluster_id: config.cluster_id.clone(),
                 leader: leader.clone(),
                 job_defaults: config.job_defaults.clone(),
@@ -288,46 +296,6 @@ fn members(
     Ok((1..).zip(peers).collect())
 }
 
-fn surroundings(
-    config: &Config,
-    connectors: ConnectorRegistry,
-    backend: Option<Arc<dyn Backend>>,
-    is_embedded: bool,
-    raft: &RaftHandle,
-    links: &Links,
-    access: &ServerAccess,
-) -> Surroundings {
-    let settings = &config.jobmanager;
-    let ms = |value: u64| i64::try_from(value).unwrap_or(i64::MAX / 4);
-    Surroundings {
-        cluster_id: config.cluster_id.clone(),
-        config: Arc::new(config.clone()),
-        connectors,
-        backend,
-        is_embedded,
-        raft: raft.clone(),
-        links: links.clone(),
-        s3: config.s3.clone(),
-        task_managers: Arc::new(TaskManagers::new(
-            access.credentials.clone(),
-            access.profile_tokens.clone(),
-        )),
-        clock: Clock::System,
-        limits: Limits {
-            slot_timeout_ms: ms(settings.slot_timeout_ms),
-            reattach_timeout_ms: ms(settings.reattach_timeout_ms),
-            restarting_timeout_ms: ms(settings
-                .reattach_timeout_ms
-                .min(settings.heartbeat_timeout_ms)),
-        },
-        heartbeat_timeout_ms: ms(settings.heartbeat_timeout_ms),
-        avoidance: Avoidance::of(settings),
-        reach: Arc::new(Reach::new(Duration::from_millis(
-            settings.step_down_cooldown_ms,
-        ))),
-    }
-}
-
 /// Decoding the descriptors takes most of a start, and a simulation starts many job managers.
 static REFLECTION: LazyLock<Result<Routes, tonic_reflection::server::Error>> =
     LazyLock::new(|| {
@@ -342,7 +310,7 @@ struct Services {
     raft: RaftService,
     control: ControlService,
     presence: PresenceService,
-    jobs: Jobs,
+    jobs: JobApi,
     sql: SqlApi,
     results: Arc<Results>,
 }
@@ -367,7 +335,7 @@ impl Services {
             .max_encoding_message_size(bytes);
         let programs = Forwarding::new(programs, self.raft.raft.clone(), links.clone());
         let leader = self.jobs.leader.clone();
-        let monitor = MonitorServiceServer::new(Monitor { leader })
+        let monitor = MonitorServiceServer::new(MonitorApi { leader })
             .max_decoding_message_size(bytes)
             .max_encoding_message_size(bytes);
         let monitor = Forwarding::new(monitor, self.raft.raft.clone(), links.clone());

@@ -17,7 +17,8 @@ const CORE: [&str; 4] = [
 ];
 
 /// Their READMEs list their top-level modules in order.
-const LAYERED: [&str; 4] = [
+const LAYERED: [&str; 5] = [
+    "jobmanager",
     "engine/job",
     "engine/layout",
     "engine/edits",
@@ -169,7 +170,9 @@ fn a_crate_depends_only_on_crates_above_it() {
 
 /// A module's code, without comments and tests. In its top file, `super` is written as `crate`.
 fn module_code(path: &Path, depth: usize) -> String {
-    let text = std::fs::read_to_string(path.with_extension("rs")).unwrap();
+    let text = std::fs::read_to_string(path.with_extension("rs"))
+        .or_else(|_| std::fs::read_to_string(path.join("mod.rs")))
+        .unwrap();
     let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
     let lines = code
         .lines()

@@ -17,17 +17,19 @@ use weir_access::Principal;
 use weir_application::reconcile::{self, Command, RecordExt as _, Refusal, VersionExt as _};
 use weir_application::spec;
 use weir_application::spec::SpecError;
+use weir_common::problem::Problem;
 use weir_planning::storage::load_plan;
 use weir_proto::v1;
 use weir_proto::v1::application_service_server::ApplicationService;
 
-use super::request_id;
-use crate::application::{self, check_snapshot_name, refused};
-use crate::error::propose_status;
+use super::{errors, request_id};
+use crate::api::errors::propose_status;
+use crate::api::errors::{check_snapshot_name, refused};
+use crate::api::visibility::check_application;
+use crate::application;
 use crate::job::programs::Uploads;
 use crate::job::states::check_drainable;
-use crate::job::visibility::check_application;
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
 use crate::storage::files::StorageError;
@@ -46,7 +48,7 @@ pub struct ApplicationApi {
 
 /// A call that changes an application.
 struct Call {
-    leader: Arc<Leadership>,
+    leader: Arc<Layers>,
     name: String,
     request_id: String,
     caller: Principal,
@@ -87,14 +89,14 @@ impl Call {
         else {
             return Ok(());
         };
-        let graph = load_plan(&self.leader.s3, &record, version)
+        let graph = load_plan(&self.leader.env.s3, &record, version)
             .await
             .map_err(StorageError::from)?;
         check_drainable(&graph).map_err(|refusal| Status::failed_precondition(refusal.to_string()))
     }
 
-    fn uploads(&self) -> Result<Uploads, Status> {
-        Ok(Uploads::of(&self.leader, &self.caller)?)
+    fn uploads(&self) -> Result<Uploads, Problem> {
+        Ok(Uploads::of(&self.leader.storage, &self.caller)?)
     }
 
     fn request(&self, command: Command) -> reconcile::Request {
@@ -114,9 +116,9 @@ impl Call {
 
 impl ApplicationApi {
     /// The leadership, once its state is as new as the call.
-    async fn current(&self) -> Result<Arc<Leadership>, Status> {
+    async fn current(&self) -> Result<Arc<Layers>, Status> {
         let leader = self.leader.get()?;
-        let confirmed = leader.raft.read_barrier().await;
+        let confirmed = leader.term.raft.read_barrier().await;
         confirmed.map_err(|error| propose_status(&error))?;
         Ok(leader)
     }
@@ -125,11 +127,11 @@ impl ApplicationApi {
         check_application_name(name)?;
         request_id::check_length(request_id)?;
         let leader = self.current().await?;
-        let supported = leader.raft.view().read().require_version(CLUSTER_VERSION_2);
+        let supported = leader.term.view().require_version(CLUSTER_VERSION_2);
         supported.map_err(|error| {
             Status::failed_precondition(format!("applications are not available yet: {error}"))
         })?;
-        application::follow_ended_job(&leader, name)
+        application::follow_ended_job(&leader.applications, name)
             .await
             .map_err(|error| propose_status(&error))?;
         Ok(Call {
@@ -145,7 +147,7 @@ impl ApplicationApi {
     async fn poll<T>(
         &self,
         wait_ms: u64,
-        mut look: impl FnMut(&Leadership) -> Result<(T, bool), Status>,
+        mut look: impl FnMut(&Layers) -> Result<(T, bool), Status>,
     ) -> Answer<T> {
         let deadline = tokio::time::Instant::now() + Duration::from_millis(wait_ms).min(MAX_WAIT);
         let mut changes = self.current().await?.applications.changes();
@@ -274,10 +276,10 @@ impl ApplicationService for ApplicationApi {
             .await?;
         let call = call.requiring(request.precondition.clone());
         let record = call.find()?;
-        let context = application::planning::context(&call.leader, Some(&record));
+        let context = application::planning::context(&call.leader.applications, Some(&record));
         weir_planning::ledger::check_deletion(context, &record, &request)
             .await
-            .map_err(application::planning_status)?;
+            .map_err(errors::planning_status)?;
         snapshots::check_room_for_remainder(&call.leader, &call.name)?;
         let keep_snapshots = request.keep_snapshots;
         snapshots::check_not_borrowed(&call.leader, &call.name, keep_snapshots).await?;
@@ -288,10 +290,11 @@ impl ApplicationService for ApplicationApi {
                 ));
             }
             Box::pin(application::planning::drop_replication_slots(
-                &call.leader,
+                &call.leader.applications,
                 &record,
             ))
-            .await?;
+            .await
+            .map_err(errors::planning_status)?;
         }
         let operation = call.send(Command::Delete { keep_snapshots }).await?;
         Ok(Response::new(v1::DeleteApplicationResponse { operation }))
@@ -398,9 +401,10 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::RecoverApplicationsRequest>,
     ) -> Answer<v1::RecoverApplicationsResponse> {
         let (caller, request) = open(request)?;
-        crate::application::recovery::on_request(&self.current().await?, &request, &caller.name)
-            .await
-            .map(Response::new)
+        let leader = self.current().await?;
+        let recovered =
+            application::recovery::on_request(&leader.applications, &request, &caller.name);
+        Ok(Response::new(recovered.await?))
     }
 
     async fn list_standalone_snapshots(
@@ -443,7 +447,7 @@ impl ApplicationService for ApplicationApi {
         let record = find(&leader, &caller, &request.name)?;
         let mut details = read::details(&leader, &record, &caller);
         if request.with_replication_slots {
-            let context = application::planning::context(&leader, Some(&record));
+            let context = application::planning::context(&leader.applications, Some(&record));
             details.replication_slots =
                 weir_planning::cdc::slots(context, details.job.as_ref()).await;
         }
@@ -465,7 +469,7 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::GetOperationRequest>,
     ) -> Answer<v1::GetOperationResponse> {
         let (caller, request) = open(request)?;
-        let look = |leader: &Leadership| {
+        let look = |leader: &Layers| {
             let record = find(leader, &caller, &request.name)?;
             read::operation(leader, &record, &request)
         };
@@ -481,7 +485,7 @@ impl ApplicationService for ApplicationApi {
             .snapshots
             .clone();
         for snapshot in &mut snapshots {
-            leader.applications.exports.add_progress(snapshot);
+            leader.applications.exports().add_progress(snapshot);
         }
         Ok(Response::new(v1::ListSnapshotsResponse { snapshots }))
     }
@@ -491,7 +495,7 @@ impl ApplicationService for ApplicationApi {
         request: Request<v1::ReadLogsRequest>,
     ) -> Answer<v1::ReadLogsResponse> {
         let (caller, request) = open(request)?;
-        let look = |leader: &Leadership| {
+        let look = |leader: &Layers| {
             let record = find(leader, &caller, &request.name)?;
             let response = read::logs(leader, &record, &request)?;
             let is_ready = !response.lines.is_empty();
@@ -506,12 +510,12 @@ fn open<T>(request: Request<T>) -> Result<(Principal, T), Status> {
 }
 
 fn find(
-    leader: &Leadership,
+    leader: &Layers,
     caller: &Principal,
     name: &str,
 ) -> Result<Arc<v1::ApplicationRecord>, Status> {
     check_application_name(name)?;
-    let record = leader.raft.view().read().application(name);
+    let record = leader.term.view().application(name);
     let record = record.ok_or_else(|| refused(Refusal::NoApplication(name.to_owned())))?;
     check_application(caller, &record).map(|()| record)
 }
@@ -519,6 +523,6 @@ fn find(
 fn check_application_name(name: &str) -> Result<(), Status> {
     spec::check_name(name).map_err(|error| {
         let problem = SpecError::new(&["name"], error.to_string());
-        application::refusal_status(problem.into())
+        errors::refusal_status(problem.into())
     })
 }

@@ -11,9 +11,9 @@ use weir_proto::v1;
 use weir_proto::v1::catalog_service_server::CatalogService;
 use weir_proto::v1::meta_command::Command;
 
-use crate::error::propose_status;
+use crate::api::errors::propose_status;
 use crate::job::planning::is_shown;
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
 use crate::raft::meta::catalog::{self, UpdateError};
 use crate::raft::meta::version::CLUSTER_VERSION_2;
@@ -30,9 +30,9 @@ impl Catalogs {
     }
 
     /// The leadership, once it is confirmed that no newer leader has changed the catalog.
-    async fn current(&self) -> Result<Arc<Leadership>, Status> {
+    async fn current(&self) -> Result<Arc<Layers>, Status> {
         let leader = self.leader.get()?;
-        let confirmed = leader.raft.read_barrier().await;
+        let confirmed = leader.term.raft.read_barrier().await;
         confirmed.map_err(|error| propose_status(&error))?;
         Ok(leader)
     }
@@ -47,7 +47,7 @@ impl CatalogService for Catalogs {
         let caller = Principal::of(&request)?;
         let leader = self.current().await?;
         let (record, version) = {
-            let view = leader.raft.view().read();
+            let view = leader.term.view();
             let version = view.require_version(CLUSTER_VERSION_2);
             (Arc::clone(&view.catalog), version)
         };
@@ -58,11 +58,11 @@ impl CatalogService for Catalogs {
                 false if redacted => record
                     .entries
                     .iter()
-                    .map(|entry| weir_sql::catalog::redacted(entry, leader.connectors))
+                    .map(|entry| weir_sql::catalog::redacted(entry, leader.env.connectors))
                     .collect(),
                 false => record.entries.clone(),
             };
-        entries.retain(|entry| is_shown(&leader, &caller.profiles, &entry.name));
+        entries.retain(|entry| is_shown(&leader.jobs, &caller.profiles, &entry.name));
         let read_only_reason = match version {
             _ if redacted => format!("'{}' may not change the shared catalog", caller.name),
             Err(error) => format!("the shared catalog is not available yet: {error}"),
@@ -83,7 +83,7 @@ impl CatalogService for Catalogs {
         let leader = self.current().await?;
         let (caller, request) = (Principal::of(&request)?, request.into_inner());
         let mut names = request.changes.iter().map(|change| &change.name);
-        if let Some(name) = names.find(|name| !is_shown(&leader, &caller.profiles, name)) {
+        if let Some(name) = names.find(|name| !is_shown(&leader.jobs, &caller.profiles, name)) {
             return Err(Status::permission_denied(format!(
                 "permission denied: {} is in a catalog that belongs to no profile of '{}'",
                 name.join("."),
@@ -97,6 +97,7 @@ impl CatalogService for Catalogs {
         };
         if is_pending(&leader, &command)? {
             let proposed = leader
+                .term
                 .propose(Command::UpdateCatalog(command.clone()))
                 .await;
             // The log reports a refusal as text. Another update may have entered it first.
@@ -112,8 +113,8 @@ impl CatalogService for Catalogs {
 }
 
 /// Whether the update is acceptable and has not been applied yet.
-fn is_pending(leader: &Leadership, command: &v1::UpdateCatalogCommand) -> Result<bool, Status> {
-    let record = Arc::clone(&leader.raft.view().read().catalog);
+fn is_pending(leader: &Layers, command: &v1::UpdateCatalogCommand) -> Result<bool, Status> {
+    let record = Arc::clone(&leader.term.view().catalog);
     let entries = catalog::updated(&record, command).map_err(|error| match error {
         UpdateError::Conflict { .. } => Status::aborted(error.to_string()),
         UpdateError::TooLarge(_) | UpdateError::Full => {

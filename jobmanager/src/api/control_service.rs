@@ -5,6 +5,7 @@ mod sender;
 use std::sync::Arc;
 
 use tonic::{Request, Response, Status};
+use weir_common::ids::AttemptId;
 use weir_common::metric_names;
 use weir_proto::v1;
 use weir_proto::v1::job_manager_control_server::JobManagerControl;
@@ -13,9 +14,9 @@ use self::sender::Sender;
 use super::raft_service::check_cluster;
 use crate::checkpoint::coordinator::Event;
 use crate::cluster::reachability::Reach;
+use crate::job::JobHandle;
 use crate::job::action::Input;
-use crate::job::driver::{JobHandle, Message};
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
 use crate::monitor::applications::append_job_lines;
 
@@ -65,37 +66,29 @@ impl JobManagerControl for ControlService {
         request
             .running
             .retain(|attempt| may_report(&attempt.job_id));
-        let replaced =
-            leader
-                .members
-                .lock()
-                .register(&request, leader.lease_ms(), leader.clock.now_ms());
+        let replaced = leader.cluster.register(&request);
         tracing::info!(
             task_manager = %request.task_manager_id, address = %request.address, slots = request.slots,
             version = %request.version,
             "task manager registered"
         );
-        // A new process: the connection to its predecessor is dead.
-        leader.task_managers.forget(&request.address);
-        leader.lost(&replaced);
-        leader.watch(
-            &request.task_manager_id,
-            &request.address,
-            request.profile.clone(),
-        );
-        leader.heard(
+        leader.jobs.lost(&replaced);
+        leader.jobs.heard(
             &request.task_manager_id,
             &request.address,
             &request.running,
             may_report,
         );
-        let stale = leader.stale(&request.task_manager_id, &request.running);
+        let stale = leader
+            .jobs
+            .stale(&request.task_manager_id, &request.running);
         log_stale(&request.task_manager_id, &stale);
         Ok(Response::new(v1::RegisterTaskManagerResponse {
-            leader_term: leader.term,
+            leader_term: leader.term.number,
             cluster_identity,
             heartbeat_interval_ms: self.heartbeat_interval_ms,
-            heartbeat_timeout_ms: u64::try_from(leader.heartbeat_timeout_ms).unwrap_or_default(),
+            heartbeat_timeout_ms: u64::try_from(leader.cluster.heartbeat_timeout_ms)
+                .unwrap_or_default(),
             stale,
         }))
     }
@@ -116,17 +109,12 @@ impl JobManagerControl for ControlService {
             .retain(|attempt| may_report(&attempt.job_id));
         request.aligned.retain(|group| may_report(&group.job_id));
         request.logs.retain(|line| may_report(&line.job_id));
-        append_job_lines(&leader, std::mem::take(&mut request.logs));
-        let (known, address, aligned) = {
-            let mut members = leader.members.lock();
-            let now_ms = leader.lease_ms();
-            let known = members.heartbeat(&request, now_ms, leader.clock.now_ms());
-            let aligned = members.aligned(&request, now_ms);
-            (known, members.address_of(&request.task_manager_id), aligned)
-        };
-        match address {
+        append_job_lines(&leader.monitor, std::mem::take(&mut request.logs));
+        let renewal = leader.cluster.renew(&request);
+        let known = renewal.address.is_some();
+        match renewal.address {
             Some(address) => {
-                leader.heard(
+                leader.jobs.heard(
                     &request.task_manager_id,
                     &address,
                     &request.running,
@@ -142,22 +130,23 @@ impl JobManagerControl for ControlService {
                 );
             }
         }
-        let stale = leader.stale(&request.task_manager_id, &request.running);
+        let stale = leader
+            .jobs
+            .stale(&request.task_manager_id, &request.running);
         log_stale(&request.task_manager_id, &stale);
-        let is_dismissed = leader.members.lock().is_dismissed(&request.task_manager_id);
-        let (drained, cannot_drain) = if known && (request.draining || is_dismissed) {
-            leader.drained(&request.task_manager_id)
+        let (drained, cannot_drain) = if known && (request.draining || renewal.is_dismissed) {
+            leader.jobs.drained(&request.task_manager_id)
         } else {
             Default::default()
         };
         Ok(Response::new(v1::HeartbeatResponse {
-            leader_term: leader.term,
+            leader_term: leader.term.number,
             cluster_identity,
             register_again: !known,
             stale,
             drained,
             cannot_drain,
-            aligned,
+            aligned: renewal.aligned,
         }))
     }
 
@@ -185,7 +174,7 @@ impl JobManagerControl for ControlService {
                 error: report.error,
                 fatal: report.fatal,
             };
-            job.send(Message::Said(attempt, input)).await?;
+            job.report(AttemptId(attempt), input).await?;
         }
         Ok(Response::new(v1::ReportSubtaskResponse {}))
     }
@@ -203,8 +192,8 @@ impl JobManagerControl for ControlService {
         )?;
         let job_id = request.fence.map_or_else(String::new, |fence| fence.job_id);
         let leader = self.leader.get()?;
-        leader.history.update(&job_id, |history| {
-            let now_ms = leader.clock.now_ms();
+        leader.jobs.history().update(&job_id, |history| {
+            let now_ms = leader.env.clock.now_ms();
             for part in &request.subtasks {
                 history.checkpoints.acknowledge(part, now_ms);
             }
@@ -223,7 +212,7 @@ impl JobManagerControl for ControlService {
                 subtask: subtask.into(),
                 operators: acknowledgement.operators,
             };
-            deliver(&job, Input::Checkpoint(attempt, event)).await?;
+            job.acknowledge(AttemptId(attempt), event).await?;
         }
         Ok(Response::new(v1::AcknowledgeCheckpointResponse {}))
     }
@@ -254,7 +243,7 @@ impl JobManagerControl for ControlService {
             subtask: request.subtask.map(Into::into),
             reason: request.reason,
         };
-        deliver(&job, Input::Checkpoint(attempt, event)).await?;
+        job.acknowledge(AttemptId(attempt), event).await?;
         Ok(Response::new(v1::DeclineCheckpointResponse {}))
     }
 }
@@ -282,13 +271,13 @@ impl ControlService {
             );
             Err(Status::failed_precondition(format!("refused: {why}")))
         };
-        if fence.leader_term > leader.term {
+        if fence.leader_term > leader.term.number {
             return refuse(format!(
                 "the sender has seen leader term {}, which is newer than this leader's term {}",
-                fence.leader_term, leader.term
+                fence.leader_term, leader.term.number
             ));
         }
-        if !leader.members.lock().knows(task_manager_id) {
+        if !leader.cluster.members().knows(task_manager_id) {
             return refuse(format!(
                 "task manager {task_manager_id} is not registered with this leader"
             ));
@@ -298,8 +287,8 @@ impl ControlService {
 }
 
 /// Refuses a task manager that runs the subtasks of another cluster, which would be cancelled as stale. Returns this cluster's identity.
-fn check_identity(leader: &Leadership, bound_to: &str) -> Result<String, Status> {
-    let cluster = &leader.raft.view().read().cluster;
+fn check_identity(leader: &Layers, bound_to: &str) -> Result<String, Status> {
+    let cluster = &leader.term.view().cluster;
     if bound_to.is_empty()
         || bound_to == cluster.identity
         || cluster
@@ -327,11 +316,11 @@ fn log_stale(task_manager_id: &str, stale: &[v1::RunningAttempt]) {
 
 /// `what` may also be a report of an attempt that has just failed: other subtasks follow it, and the cause can be among them.
 fn current_attempt(
-    leader: &Leadership,
+    leader: &Layers,
     fence: &v1::Fence,
     what: &str,
 ) -> Result<(u64, JobHandle), String> {
-    let Some(job) = leader.job(&fence.job_id) else {
+    let Some(job) = leader.jobs.get(&fence.job_id) else {
         return Err(format!("job {} is not running", fence.job_id));
     };
     let status = job.status();
@@ -349,9 +338,4 @@ fn current_attempt(
             fence.attempt, fence.job_id
         )),
     }
-}
-
-async fn deliver(job: &JobHandle, input: Input) -> Result<(), Status> {
-    job.send(Message::Input(input)).await?;
-    Ok(())
 }

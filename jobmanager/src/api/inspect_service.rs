@@ -17,10 +17,10 @@ use weir_proto::v1;
 use weir_proto::v1::inspect_service_server::InspectService;
 
 use super::job_service::{active, current, requested};
-use crate::application::refused;
+use crate::api::errors::refused;
+use crate::api::visibility::check_application;
 use crate::cluster::task_managers::call;
-use crate::job::visibility::check_application;
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
 use crate::raft::meta::MetaState;
 
@@ -81,7 +81,7 @@ fn application(
 }
 
 fn active_job(
-    leader: &Leadership,
+    leader: &Layers,
     caller: &Principal,
     name: &str,
     job_id: &str,
@@ -101,7 +101,7 @@ fn active_job(
             "specify an application or a job_id",
         ));
     }
-    let record = application(&leader.raft.view().read(), caller, name)?;
+    let record = application(&leader.term.view(), caller, name)?;
     if !record.state().job_active {
         return Err(Status::failed_precondition(format!(
             "application '{name}' is not running; start it first"
@@ -117,13 +117,13 @@ struct Probed {
 
 /// Asks all task managers of the job at once.
 fn probe(
-    leader: &Leadership,
+    leader: &Layers,
     job: &v1::JobRecord,
     tap: Option<v1::RowTap>,
 ) -> FuturesUnordered<BoxFuture<'static, Probed>> {
     let timeout = PROBE_TIMEOUT + Duration::from_millis(tap.map_or(0, |tap| tap.duration_ms));
     let ask = |address: String| -> BoxFuture<'static, Probed> {
-        let client = leader.task_managers.client(&address, &job.profile);
+        let client = leader.cluster.task_managers.client(&address, &job.profile);
         let request = v1::ProbeRequest {
             job_id: job.job_id.clone(),
             tap,
@@ -147,7 +147,7 @@ fn reason(status: &Status) -> &str {
     }
 }
 
-async fn stacks(leader: &Leadership, job: &v1::JobRecord) -> Vec<v1::WorkerStacks> {
+async fn stacks(leader: &Layers, job: &v1::JobRecord) -> Vec<v1::WorkerStacks> {
     let (mut workers, mut bytes) = (Vec::new(), 0);
     let mut answers = probe(leader, job, None);
     while let Some(Probed { address, answer }) = answers.next().await {

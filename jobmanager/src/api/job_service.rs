@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 pub(super) use lookup::{active, current, requested};
-use lookup::{ask, check_plain, ended, record, running, savepoint_folder};
+use lookup::{check_plain, ended, record, running, savepoint_folder};
 use tonic::{Request, Response, Status, Streaming};
 use weir_access::Principal;
 use weir_proto::v1;
@@ -16,19 +16,18 @@ use weir_provisioner::PoolName;
 
 use super::results::{Parts, Results};
 use super::submit;
+use crate::api::errors::propose_status;
+use crate::api::visibility::check_job;
 use crate::checkpoint::retention;
 use crate::cluster::{membership, provisioning};
-use crate::error::propose_status;
-use crate::job::driver::Message;
-use crate::job::visibility::check_job;
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
 use crate::monitor::job_status;
 use crate::raft::meta::view::has_ended;
 use weir_job::rescale::Rescale;
 
 /// See the file's head.
-pub struct Jobs {
+pub struct JobApi {
     /// Name of the cluster.
     pub cluster_id: String,
     /// Who leads.
@@ -42,7 +41,7 @@ pub struct Jobs {
 }
 
 #[tonic::async_trait]
-impl JobService for Jobs {
+impl JobService for JobApi {
     async fn submit_job(
         &self,
         request: Request<v1::SubmitJobRequest>,
@@ -51,7 +50,7 @@ impl JobService for Jobs {
         let (caller, request) = (Principal::of(&request)?, request.into_inner());
         let (job_ids, verdict) =
             submit::submit(&leader, &caller, &self.job_defaults, request).await?;
-        let view = leader.raft.view();
+        let view = leader.term.raft.view();
         let records: Vec<_> = {
             let view = view.read();
             job_ids.iter().filter_map(|id| view.job(id)).collect()
@@ -74,12 +73,12 @@ impl JobService for Jobs {
     ) -> Result<Response<v1::ListJobsResponse>, Status> {
         let caller = Principal::of(&request)?;
         let leader = current(&self.leader).await?;
-        let records: Vec<_> = leader.raft.view().read().jobs().cloned().collect();
+        let records: Vec<_> = leader.term.view().jobs().cloned().collect();
         let jobs = records
             .iter()
             .filter(|record| check_job(&caller, record).is_ok())
             .map(|record| {
-                let status = leader.job(&record.job_id).map(|job| job.status());
+                let status = leader.jobs.get(&record.job_id).map(|job| job.status());
                 job_status::summary(record, status.as_ref())
             })
             .collect();
@@ -97,7 +96,7 @@ impl JobService for Jobs {
             return former_job(&leader, &record, profile).map(Response::new);
         }
         check_job(&caller, &record)?;
-        let details = job_status::details(&leader, &record);
+        let details = job_status::details(&leader.jobs, &record);
         Ok(Response::new(job_status::shown_to(&caller, details)))
     }
 
@@ -114,11 +113,11 @@ impl JobService for Jobs {
         check_plain(&record, |name| format!("`weir app stop {name} --force`"))?;
         if !has_ended(record.state()) {
             let job = running(&leader, &record)?;
-            ask(&job, Message::Cancel).await?;
+            job.cancel().await?;
         } else if record.state() != v1::JobState::Canceled {
             return Err(ended(&record));
         }
-        let cancelled = leader.raft.view().read().job(&record.job_id);
+        let cancelled = leader.term.view().job(&record.job_id);
         let checkpoint_path = cancelled.map(|job| retention::to_go_on_from(&job));
         Ok(Response::new(v1::CancelJobResponse {
             checkpoint_path: checkpoint_path.unwrap_or_default(),
@@ -144,8 +143,7 @@ impl JobService for Jobs {
         }
         let base = savepoint_folder(&leader, &record, &request.directory).await? + &suffix;
         let job = running(&leader, &record)?;
-        job.attached().await;
-        let path = ask(&job, |reply| Message::Savepoint(base, reply)).await?;
+        let path = job.savepoint(base).await?;
         Ok(Response::new(v1::TriggerSavepointResponse { path }))
     }
 
@@ -219,10 +217,10 @@ impl JobService for Jobs {
         let job = running(&leader, &record)?;
         // Its task managers are known then, too.
         job.attached().await;
-        let _reservation = provisioning::acquire(&leader, &record.job_id, needed)
+        let _reservation = provisioning::acquire(&leader.cluster, &record.job_id, needed)
             .await
             .map_err(|error| Status::failed_precondition(format!("cannot rescale: {error}")))?;
-        let restarted_because = ask(&job, |reply| Message::Rescale(rescale, reply)).await?;
+        let restarted_because = job.rescale(rescale).await?.unwrap_or_default();
         Ok(Response::new(v1::RescaleJobResponse { restarted_because }))
     }
 
@@ -232,14 +230,14 @@ impl JobService for Jobs {
     ) -> Result<Response<v1::GetClusterResponse>, Status> {
         let caller = Principal::of(&request)?;
         let leader = current(&self.leader).await?;
-        let job_managers = leader.raft.members();
-        let peers = leader.raft.peers().await;
+        let job_managers = leader.term.raft.members();
+        let peers = leader.term.raft.peers().await;
         let peers = peers.map_err(|error| propose_status(&error))?;
-        let cluster_version = leader.raft.view().read().cluster_version();
+        let cluster_version = leader.term.view().cluster_version();
         Ok(Response::new(v1::GetClusterResponse {
             cluster_id: self.cluster_id.clone(),
             leader: self.advertised.clone(),
-            leader_term: leader.term,
+            leader_term: leader.term.number,
             cluster_version,
             job_defaults: match caller.is_limited() {
                 true => BTreeMap::new(),
@@ -270,7 +268,7 @@ impl JobService for Jobs {
     ) -> Result<Response<v1::AddJobManagerResponse>, Status> {
         let request = request.into_inner();
         let leader = self.leader.get()?;
-        membership::add(&leader, request.id, &request.address).await?;
+        membership::add(&leader.cluster, request.id, &request.address).await?;
         Ok(Response::new(v1::AddJobManagerResponse {}))
     }
 
@@ -279,7 +277,7 @@ impl JobService for Jobs {
         request: Request<v1::RemoveJobManagerRequest>,
     ) -> Result<Response<v1::RemoveJobManagerResponse>, Status> {
         let leader = self.leader.get()?;
-        membership::remove(&leader, request.into_inner().id).await?;
+        membership::remove(&leader.cluster, request.into_inner().id).await?;
         Ok(Response::new(v1::RemoveJobManagerResponse {}))
     }
 
@@ -296,12 +294,12 @@ impl JobService for Jobs {
 
 /// All that a Kafka sink needs in order to end the transactions that its application has left in a former profile.
 fn former_job(
-    leader: &Leadership,
+    leader: &Layers,
     job: &v1::JobRecord,
     profile: &str,
 ) -> Result<v1::GetJobResponse, Status> {
-    let application = leader.raft.view().read().application(&job.application);
-    if application.is_none_or(|record| crate::application::tenant(&record).profile != profile) {
+    let application = leader.term.view().application(&job.application);
+    if application.is_none_or(|record| provisioning::tenant(&record).profile != profile) {
         return Err(Status::not_found(format!("job {} not found", job.job_id)));
     }
     Ok(v1::GetJobResponse {
@@ -314,13 +312,13 @@ fn former_job(
     })
 }
 
-fn task_managers(leader: &Leadership, caller: &Principal) -> Vec<v1::TaskManagerInfo> {
+fn task_managers(leader: &Layers, caller: &Principal) -> Vec<v1::TaskManagerInfo> {
     let visible_jobs: HashSet<String> = {
-        let view = leader.raft.view().read();
+        let view = leader.term.view();
         let visible = view.jobs().filter(|job| check_job(caller, job).is_ok());
         visible.map(|it| it.job_id.clone()).collect()
     };
-    let members = leader.members.lock();
+    let members = leader.cluster.members();
     let granted = members
         .iter()
         .filter(|(_, member)| caller.profiles.includes(&member.profile));

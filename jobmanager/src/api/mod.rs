@@ -3,6 +3,7 @@
 pub mod applications;
 pub mod catalog_service;
 pub mod control_service;
+mod errors;
 pub mod forward;
 pub mod inspect_service;
 pub mod job_service;
@@ -14,3 +15,4 @@ mod request_id;
 pub mod results;
 pub mod sql_sessions;
 pub mod submit;
+mod visibility;

@@ -12,9 +12,9 @@ use weir_proto::v1::monitor_service_server::MonitorService;
 use weir_proto::v1::presence_client::PresenceClient;
 
 use super::job_service::{current, requested};
+use crate::api::visibility::{check_application, check_job};
 use crate::cluster::reachability::CONNECT_TIMEOUT;
-use crate::job::visibility::{check_application, check_job};
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
 use crate::monitor::metrics::Metrics;
 use crate::monitor::samples::{application_key, job_key};
@@ -24,17 +24,17 @@ const DEFAULT_WINDOW_MS: i64 = 300_000;
 const MAX_RECENT_SAMPLES: u32 = 60;
 
 /// Implements the service.
-pub struct Monitor {
+pub struct MonitorApi {
     /// Who leads.
     pub leader: Leader,
 }
 
-impl Monitor {
+impl MonitorApi {
     async fn job(
         &self,
         caller: &Principal,
         job_id: &str,
-    ) -> Result<(Arc<Leadership>, Arc<v1::JobRecord>), Status> {
+    ) -> Result<(Arc<Layers>, Arc<v1::JobRecord>), Status> {
         let leader = current(&self.leader).await?;
         let job = requested(&leader, caller, job_id)?;
         Ok((leader, job))
@@ -42,7 +42,7 @@ impl Monitor {
 }
 
 #[tonic::async_trait]
-impl MonitorService for Monitor {
+impl MonitorService for MonitorApi {
     async fn list_checkpoints(
         &self,
         request: Request<v1::ListCheckpointsRequest>,
@@ -50,10 +50,11 @@ impl MonitorService for Monitor {
         let caller = Principal::of(&request)?;
         let (leader, job) = self.job(&caller, &request.get_ref().job_id).await?;
         let list = leader
-            .history
+            .jobs
+            .history()
             .read(&job, |history| v1::ListCheckpointsResponse {
                 config: history.config.checkpoint.clone(),
-                ..history.checkpoints.list(&job, leader.clock.now_ms())
+                ..history.checkpoints.list(&job, leader.env.clock.now_ms())
             });
         Ok(Response::new(list))
     }
@@ -65,7 +66,10 @@ impl MonitorService for Monitor {
         let caller = Principal::of(&request)?;
         let (leader, job) = self.job(&caller, &request.get_ref().job_id).await?;
         Ok(Response::new(
-            leader.history.read(&job, |it| it.failures.list(&job)),
+            leader
+                .jobs
+                .history()
+                .read(&job, |it| it.failures.list(&job)),
         ))
     }
 
@@ -76,7 +80,7 @@ impl MonitorService for Monitor {
         let caller = Principal::of(&request)?;
         let (leader, job) = self.job(&caller, &request.get_ref().job_id).await?;
         Ok(Response::new(
-            leader.history.read(&job, |it| it.config.clone()),
+            leader.jobs.history().read(&job, |it| it.config.clone()),
         ))
     }
 
@@ -93,13 +97,13 @@ impl MonitorService for Monitor {
                 } else {
                     i64::MAX
                 };
-                let key = job_key(&leader, &job);
+                let key = job_key(&leader.monitor, &job);
                 (leader, key, job.submitted_ms..=end_ms)
             }
             Some(Subject::Application(name)) => {
                 caller.check_access(name)?;
                 let leader = current(&self.leader).await?;
-                let application = leader.raft.view().read().application(name);
+                let application = leader.term.view().application(name);
                 let application = application
                     .ok_or_else(|| Status::not_found(format!("application '{name}' not found")))?;
                 check_application(&caller, &application)?;
@@ -115,13 +119,12 @@ impl MonitorService for Monitor {
             0 => DEFAULT_WINDOW_MS,
             ms => i64::try_from(ms).unwrap_or(i64::MAX),
         };
-        let (all, empty) = (leader.history.metrics.lock(), Metrics::default());
-        let metrics = key.and_then(|key| all.get(&key)).unwrap_or(&empty);
-        Ok(Response::new(metrics.read(
-            life,
-            window_ms,
-            leader.clock.now_ms(),
-        )))
+        let now_ms = leader.env.clock.now_ms();
+        let read = |metrics: &Metrics| metrics.read(life.clone(), window_ms, now_ms);
+        let history = key.and_then(|key| leader.monitor.read_metrics(&key, read));
+        Ok(Response::new(
+            history.unwrap_or_else(|| read(&Metrics::default())),
+        ))
     }
 
     async fn list_recent_metrics(
@@ -131,11 +134,13 @@ impl MonitorService for Monitor {
         let caller = Principal::of(&request)?;
         let count = request.get_ref().samples.clamp(1, MAX_RECENT_SAMPLES) as usize;
         let leader = current(&self.leader).await?;
-        let mut records: Vec<_> = leader.raft.view().read().jobs().cloned().collect();
+        let mut records: Vec<_> = leader.term.view().jobs().cloned().collect();
         records.retain(|it| !has_ended(it.state()) && check_job(&caller, it).is_ok());
         let recent = |job: &Arc<v1::JobRecord>| {
-            let key = job_key(&leader, job)?;
-            let samples = leader.history.metrics.lock().get(&key)?.recent(count);
+            let key = job_key(&leader.monitor, job)?;
+            let samples = leader
+                .monitor
+                .read_metrics(&key, |metrics| metrics.recent(count))?;
             Some(v1::RecentMetrics {
                 job_id: job.job_id.clone(),
                 application: job.application.clone(),
@@ -152,9 +157,9 @@ impl MonitorService for Monitor {
     ) -> Result<Response<v1::GetClusterMemoryResponse>, Status> {
         let caller = Principal::of(&request)?;
         let leader = current(&self.leader).await?;
-        let members = leader.raft.members();
+        let members = leader.term.raft.members();
         let answers = join_all(members.iter().map(|it| job_manager_memory(&leader, it))).await;
-        let task_managers = leader.members.lock();
+        let task_managers = leader.cluster.members();
         let task_managers = task_managers
             .iter()
             .filter(|(_, member)| caller.profiles.includes(&member.profile));
@@ -168,14 +173,14 @@ impl MonitorService for Monitor {
 }
 
 async fn job_manager_memory(
-    leader: &Leadership,
+    leader: &Layers,
     member: &v1::JobManagerMember,
 ) -> Option<(u64, v1::ProcessMemory)> {
-    if member.id == leader.raft.own().id {
+    if member.id == leader.term.raft.own().id {
         return Some((member.id, process_memory::own()));
     }
-    let mut client = PresenceClient::new(leader.links.channel(&member.address).ok()?);
-    let cluster_id = leader.cluster_id.clone();
+    let mut client = PresenceClient::new(leader.cluster.links.channel(&member.address).ok()?);
+    let cluster_id = leader.env.cluster_id.clone();
     let call = client.get_memory(v1::GetMemoryRequest { cluster_id });
     let answer = tokio::time::timeout(CONNECT_TIMEOUT, call)
         .await

@@ -1,5 +1,6 @@
 //! Presence: what every job manager answers, whether it leads or not.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::join_all;
@@ -8,15 +9,18 @@ use weir_proto::v1;
 use weir_proto::v1::presence_server::Presence;
 
 use super::raft_service::check_cluster;
+use crate::cluster::Connections;
 use crate::cluster::reachability::{CONNECT_TIMEOUT, reads_storage};
-use crate::leadership::Surroundings;
+use crate::environment::Environment;
 use crate::leadership::leader::Leader;
+use crate::raft::RaftHandle;
 use crate::raft::meta::view::has_ended;
 
 /// Implements the service.
 pub struct PresenceService {
-    /// The parts of this process.
-    pub process: Surroundings,
+    pub env: Arc<Environment>,
+    pub raft: RaftHandle,
+    pub connections: Connections,
     /// Who leads.
     pub leader: Leader,
 }
@@ -27,9 +31,9 @@ impl Presence for PresenceService {
         &self,
         request: Request<v1::AnnounceRequest>,
     ) -> Result<Response<v1::AnnounceResponse>, Status> {
-        let (request, raft) = (request.into_inner(), &self.process.raft);
+        let (request, raft) = (request.into_inner(), &self.raft);
         self.check_cluster(&request.cluster_id, "task manager")?;
-        self.process.reach.called_by(&request.task_manager_id);
+        self.connections.reach.called_by(&request.task_manager_id);
         let leader = raft.status().borrow().leader;
         let other = raft.address_of(leader).filter(|_| leader != raft.own().id);
         Ok(Response::new(v1::AnnounceResponse {
@@ -48,16 +52,16 @@ impl Presence for PresenceService {
             self.connect(to, profile.map_or("", String::as_str))
         });
         let connected = join_all(connecting).await.into_iter().flatten().collect();
-        let job = self.process.raft.view().read().job(&request.storage_job_id);
+        let job = self.raft.view().read().job(&request.storage_job_id);
         let reads_storage = match job {
-            Some(job) => reads_storage(&self.process.s3, &job.checkpoint_directory).await,
+            Some(job) => reads_storage(&self.env.s3, &job.checkpoint_directory).await,
             None => false,
         };
         Ok(Response::new(v1::GetReachResponse {
-            caller_ages_ms: self.process.reach.caller_ages_ms(Instant::now()),
+            caller_ages_ms: self.connections.reach.caller_ages_ms(Instant::now()),
             connected,
             reads_storage,
-            has_stepped_down: self.process.reach.has_stepped_down(),
+            has_stepped_down: self.connections.reach.has_stepped_down(),
         }))
     }
 
@@ -68,7 +72,7 @@ impl Presence for PresenceService {
         let request = request.into_inner();
         self.check_cluster(&request.cluster_id, "task manager")?;
         let leader = self.leader.get()?;
-        let view = leader.raft.view().read();
+        let view = leader.term.view();
         let mut job_ids = request.job_ids;
         job_ids.retain(|id| view.job(id).is_none_or(|job| has_ended(job.state())));
         Ok(Response::new(v1::FindEndedJobsResponse { job_ids }))
@@ -86,17 +90,17 @@ impl Presence for PresenceService {
 
 impl PresenceService {
     fn check_cluster(&self, other: &str, what: &str) -> Result<(), Status> {
-        check_cluster(&self.process.cluster_id, other, what)
+        check_cluster(&self.env.cluster_id, other, what)
     }
 
     /// Returns the task manager's ID if that process answers at the address.
     async fn connect(&self, to: v1::TaskManagerLocation, profile: &str) -> Option<String> {
-        let pool = &self.process.task_managers;
+        let pool = &self.connections.task_managers;
         let mut client = pool.client(&to.address, profile).ok()?;
         // A follower would never learn that the task manager is gone.
         pool.forget(&to.address);
         let request = v1::WatchRequest {
-            cluster_id: self.process.cluster_id.clone(),
+            cluster_id: self.env.cluster_id.clone(),
             task_manager_id: to.task_manager_id.clone(),
         };
         let answer = tokio::time::timeout(CONNECT_TIMEOUT, client.watch(request)).await;

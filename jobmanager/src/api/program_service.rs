@@ -13,6 +13,7 @@ use weir_proto::v1::program_service_server::ProgramService;
 use weir_proto::v1::upload_artifact_request::Part;
 
 use super::job_service::{active, requested};
+use crate::api::errors::planning_status;
 use crate::cluster::task_managers::call;
 use crate::job::programs::{Java, Uploads};
 use crate::leadership::leader::Leader;
@@ -52,7 +53,7 @@ impl ProgramService for Programs {
         request: Request<Streaming<v1::UploadArtifactRequest>>,
     ) -> Answer<v1::UploadArtifactResponse> {
         let caller = Principal::of(&request)?;
-        let uploads = Uploads::of(&*self.leader.get()?, &caller)?;
+        let uploads = Uploads::of(&self.leader.get()?.storage, &caller)?;
         // Never closed.
         let _permit = self.uploads.acquire().await;
         let messages = request.into_inner().timeout(CHUNK_TIMEOUT);
@@ -60,7 +61,9 @@ impl ProgramService for Programs {
         let Some(Some(Part::Artifact(artifact))) = parts.next().await.transpose()? else {
             return Err(out_of_order());
         };
-        uploads.receive(&artifact, parts.map(chunk_of)).await?;
+        uploads
+            .receive(&artifact, parts.map(|part| Ok(chunk_of(part)?)))
+            .await?;
         Ok(Response::new(v1::UploadArtifactResponse {}))
     }
 
@@ -74,8 +77,8 @@ impl ProgramService for Programs {
         let question = question.filter(|question| question.subject.is_some());
         let question = question
             .ok_or_else(|| Status::invalid_argument("question: set either 'call' or 'table'"))?;
-        let java = Java::of_caller(&leader, &caller, &profile, v1::JavaBundle::default());
-        let answer = Some(java.ask(question).await?);
+        let java = Java::of_caller(&leader.jobs, &caller, &profile, v1::JavaBundle::default());
+        let answer = Some(java.ask(question).await.map_err(planning_status)?);
         Ok(Response::new(v1::InspectJavaResponse { answer }))
     }
 
@@ -92,13 +95,14 @@ impl ProgramService for Programs {
             return Err(Status::invalid_argument(message));
         }
         let unavailable = |why: &str| Status::unavailable(format!("job {job_id} {why}; try again"));
-        let status = leader.job(&record.job_id).map(|job| job.status());
+        let status = leader.jobs.get(&record.job_id).map(|job| job.status());
         let status = status.unwrap_or_default();
         let (Some(attempt), Some(slot)) = (status.accepts, status.slots.first()) else {
             return Err(unavailable(&format!("is {}", state_name(record.state()))));
         };
-        let fence = Some(leader.fence(&record.job_id, attempt));
+        let fence = Some(leader.jobs.fence(&record.job_id, attempt));
         let mut client = leader
+            .cluster
             .task_managers
             .client(&slot.address, &record.profile)?;
         let called = client.call_hosted_job(v1::CallHostedJobRequest { fence, request });
@@ -132,7 +136,7 @@ impl ProgramService for Programs {
                 state_name(record.state())
             )));
         }
-        let accumulators = leader.program_results.get(job_id).ok_or_else(|| {
+        let accumulators = leader.jobs.program_results().get(job_id).ok_or_else(|| {
             Status::not_found(format!(
                 "the accumulators of job {job_id} are not available: only the job manager that led \
                  when a Flink program finished keeps them, and only the most recent ones"

@@ -6,7 +6,7 @@ use tonic::{Request, Response, Status};
 use weir_proto::v1;
 use weir_proto::v1::raft_transport_server::RaftTransport;
 
-use crate::error::{not_leader, propose_status};
+use crate::api::errors::{not_leader, propose_status};
 use crate::raft::RaftHandle;
 use crate::raft::entry::INCARNATION_KEY;
 use crate::raft::membership::Change;

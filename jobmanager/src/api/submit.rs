@@ -27,14 +27,16 @@ use weir_snapshot::Store;
 use weir_sql::java::{needs_flink, script_setting, stay_hosted};
 use weir_sql::{Environment, SessionDefaults, guarantee};
 
+use super::errors::planning_status;
 use super::request_id;
+use super::visibility;
+use crate::api::errors::propose_status;
 use crate::checkpoint::storage;
-use crate::error::propose_status;
+use crate::job::artifacts;
 use crate::job::planning::plan_in_background;
 use crate::job::profile::Profile;
 use crate::job::programs::Java;
-use crate::job::{artifacts, visibility};
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 use crate::raft::meta::{Outcome, version};
 
 /// Shorter than the time for which clients wait for a submission.
@@ -42,14 +44,14 @@ const WRITE_CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Makes the jobs of a submission; a repeated request gives the same jobs. Returns their IDs and, if it starts from a savepoint, the verdict.
 pub async fn submit(
-    leader: &Arc<Leadership>,
+    leader: &Arc<Layers>,
     caller: &Principal,
     job_defaults: &BTreeMap<String, String>,
     request: v1::SubmitJobRequest,
 ) -> Result<(Vec<String>, Option<v1::EditVerdict>), Status> {
     request_id::check_length(&request.request_id)?;
     let (request_id, digest) = (request.request_id.clone(), request_id::digest(&request));
-    let known = leader.raft.view().read().jobs_of_request(&request_id);
+    let known = leader.term.view().jobs_of_request(&request_id);
     if let Some(first) = known.first() {
         visibility::check_job(caller, first)?;
         if first.request_digest.is_empty() {
@@ -84,22 +86,22 @@ pub async fn submit(
                     &checkpoint.savepoint_directory,
                 )
                 .await?;
-            place_checkpoints(checkpoint, &leader.s3)?;
+            place_checkpoints(checkpoint, &leader.env.s3)?;
         }
-        let warning = guarantee::warning(graph, leader.connectors);
+        let warning = guarantee::warning(graph, leader.env.connectors);
         graph.warnings.splice(..0, warning);
     }
     let verdict = check_savepoint(leader, &mut graphs, &recovery).await?;
-    check_checkpoint_directories(&graphs, &leader.s3).await?;
+    check_checkpoint_directories(&graphs, &leader.env.s3).await?;
     let mut jobs = recovery.new_jobs(graphs);
     for job in &mut jobs {
-        artifacts::store(leader, caller, job).await?;
+        artifacts::store(&leader.jobs, caller, job).await?;
     }
     Ok((enter(leader, request_id, &digest, jobs).await?, verdict))
 }
 
 async fn plan(
-    leader: &Arc<Leadership>,
+    leader: &Arc<Layers>,
     caller: &Principal,
     job_defaults: &BTreeMap<String, String>,
     request: v1::SubmitJobRequest,
@@ -129,8 +131,8 @@ async fn plan(
     Ok((graphs, recovery))
 }
 
-fn check_cluster_version(leader: &Leadership, graph: &v1::JobGraph) -> Result<(), Status> {
-    let view = leader.raft.view().read();
+fn check_cluster_version(leader: &Layers, graph: &v1::JobGraph) -> Result<(), Status> {
+    let view = leader.term.view();
     view.require_version(version::required_by_graph(graph))
         .map_err(|error| {
             Status::failed_precondition(format!(
@@ -190,12 +192,12 @@ impl Recovery {
 }
 
 async fn enter(
-    leader: &Arc<Leadership>,
+    leader: &Arc<Layers>,
     request_id: String,
     digest: &[u8],
     jobs: Vec<v1::NewJob>,
 ) -> Result<Vec<String>, Status> {
-    let cluster_version = leader.raft.view().read().cluster_version();
+    let cluster_version = leader.term.view().cluster_version();
     let request_digest = match cluster_version >= version::CLUSTER_VERSION_2 {
         true => digest.to_vec(),
         false => Vec::new(),
@@ -206,6 +208,7 @@ async fn enter(
         request_digest,
     });
     let outcome = leader
+        .term
         .propose(command)
         .await
         .map_err(|error| propose_status(&error))?;
@@ -213,20 +216,20 @@ async fn enter(
         return Err(Status::internal("the submission created no jobs"));
     };
     for id in &ids {
-        let record = leader.raft.view().read().job(id);
+        let record = leader.term.view().job(id);
         if let Some(record) = record {
             tracing::info!(job = %id, name = %record.name, "job is submitted");
-            leader.open(&record);
+            leader.jobs.open(&record);
         }
     }
     // A concurrent request with the same ID may have entered the log first.
-    let created = leader.raft.view().read().jobs_of_request(&request_id);
+    let created = leader.term.view().jobs_of_request(&request_id);
     request_id::check_digest(&created, digest)?;
     Ok(ids)
 }
 
 async fn graphs(
-    leader: &Arc<Leadership>,
+    leader: &Arc<Layers>,
     caller: &Principal,
     job_defaults: &BTreeMap<String, String>,
     program: Option<Program>,
@@ -257,7 +260,7 @@ async fn graphs(
                 )));
             }
             let defaults = SessionDefaults {
-                connectors: leader.connectors,
+                connectors: leader.env.connectors,
                 default_parallelism: parallelism,
                 options: job_defaults.clone(),
             };
@@ -265,8 +268,8 @@ async fn graphs(
             let find_profile =
                 move |_| Ok(script_setting(&text, &settings, PROFILE.key).unwrap_or_default());
             let profile: String =
-                plan_in_background(leader, &caller.profiles, find_profile).await?;
-            let java = Java::of_caller(leader, caller, &profile, java);
+                plan_in_background(&leader.jobs, &caller.profiles, find_profile).await?;
+            let java = Java::of_caller(&leader.jobs, caller, &profile, java);
             let plan = move |environment: Environment| {
                 let environment = Environment {
                     python,
@@ -277,7 +280,10 @@ async fn graphs(
                     None => Ok(weir_sql::plan_script_in(&script, defaults, environment)?),
                 })
             };
-            let mut graphs: Vec<v1::JobGraph> = java.plan(&caller.profiles, plan).await??;
+            let mut graphs: Vec<v1::JobGraph> = java
+                .plan(&caller.profiles, plan)
+                .await
+                .map_err(planning_status)??;
             graphs.iter_mut().for_each(hosted::normalize);
             Ok(graphs)
         }
@@ -330,7 +336,7 @@ async fn check_checkpoint_directories(
 
 /// Refuses a savepoint that is not there, is damaged, or does not fit the job.
 async fn check_savepoint(
-    leader: &Leadership,
+    leader: &Layers,
     graphs: &mut [v1::JobGraph],
     recovery: &Recovery,
 ) -> Result<Option<v1::EditVerdict>, Status> {
@@ -345,27 +351,23 @@ async fn check_savepoint(
             graphs.len()
         )));
     };
-    Profile::recorded(leader, &graph.profile)?
+    Profile::recorded(&leader.storage, &graph.profile)?
         .check_snapshot(path)
         .await?;
     if program::restore_flink_savepoint(leader, graph, recovery).await? {
         return Ok(None);
     }
-    let opened = storage::open_savepoint(&leader.s3, path).await;
+    let opened = storage::open_savepoint(&leader.env.s3, path).await;
     let from = opened.map_err(|error| unreadable(path, &error))?;
     let manifest = from.manifest.unwrap_or_default();
     weir_edits::adopt(graph, &manifest);
     let needs_hosting = graph.hosted.is_none() && weir_layout::hosted::is_hosted(&manifest);
-    let is_latest = is_latest_state(
-        leader.raft.view().read().jobs().map(Arc::as_ref),
-        &manifest,
-        path,
-    );
+    let is_latest = is_latest_state(leader.term.view().jobs().map(Arc::as_ref), &manifest, path);
     let mut edit = judge(
         graph,
         manifest,
         recovery.allow_non_restored_state,
-        leader.connectors,
+        leader.env.connectors,
     )
     .map_err(|mut refusal| {
         if needs_hosting {

@@ -17,9 +17,7 @@ use weir_proto::v1;
 use super::effects::Setback;
 use super::planning::context;
 use super::prepare;
-use crate::job::Input;
-use crate::job::driver::Message;
-use crate::leadership::Leadership;
+use crate::application::Applications;
 use crate::storage::files::StorageError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -27,16 +25,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const GRAPH_BYTES_MAX: usize = CONTROL_MESSAGE_BYTES / 4;
 
 pub fn replay_job(
-    leader: &Leadership,
+    applications: &Applications,
     record: &v1::ApplicationRecord,
 ) -> Option<Arc<v1::JobRecord>> {
     let replay = record.state().replay.as_ref()?;
-    leader.raft.view().read().job(&replay.job_id)
+    applications.term.view().job(&replay.job_id)
 }
 
 /// See `Observation::follows_interruption`. Looked up only during a backfill.
 pub fn follows_interruption(
-    leader: &Leadership,
+    applications: &Applications,
     record: &v1::ApplicationRecord,
     job: Option<&v1::JobRecord>,
 ) -> bool {
@@ -46,19 +44,19 @@ pub fn follows_interruption(
         .iter()
         .any(|progress| progress.backfill.is_some());
     let graph = job.and_then(|job| job.graph.as_ref());
-    is_backfilling && graph.is_some_and(|graph| was_interrupted(leader, record, graph))
+    is_backfilling && graph.is_some_and(|graph| was_interrupted(applications, record, graph))
 }
 
 /// The reconciler abandons this when the job has begun the round, or after the step timeout.
 pub(super) async fn begin_round(
-    leader: &Leadership,
+    applications: &Applications,
     name: &str,
     round: &Round,
 ) -> Result<Outcome, Setback> {
-    let record = prepare::read(leader, name)
+    let record = prepare::read(applications, name)
         .0
         .ok_or_else(|| prepare::no_version(round.version))?;
-    let graph = Arc::new(graph(leader, &record, round).await?);
+    let graph = Arc::new(graph(applications, &record, round).await?);
     let Some(replay) = record.state().replay.as_ref().filter(|_| round.number > 1) else {
         return Ok(Outcome::Prepared {
             graph,
@@ -67,14 +65,12 @@ pub(super) async fn begin_round(
         });
     };
     // A job that restarts or changes its leader meanwhile ignores the graph.
-    while let Some(job) = leader
-        .job(&replay.job_id)
+    while let Some(job) = applications
+        .jobs
+        .get(&replay.job_id)
         .filter(|_| replay.operation_id == round.operation)
     {
-        let sent = job
-            .send(Message::Input(Input::NextRound(Arc::clone(&graph))))
-            .await;
-        sent.map_err(|error| Setback::Transient(error.to_string()))?;
+        job.next_round(Arc::clone(&graph)).await?;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(Setback::Transient(
@@ -84,20 +80,24 @@ pub(super) async fn begin_round(
 
 /// See `Effect::PrepareLedger`.
 pub(super) async fn next_ledger(
-    leader: &Leadership,
+    applications: &Applications,
     name: &str,
     round: &Round,
 ) -> Result<Outcome, Setback> {
-    if !leader.keeps_ledgers() {
+    if !applications.keeps_ledgers() {
         return Ok(Outcome::Ledger(None));
     }
-    let record = prepare::read(leader, name)
+    let record = prepare::read(applications, name)
         .0
         .ok_or_else(|| prepare::no_version(round.version))?;
-    let inputs = inputs(leader, &record, round).await?;
+    let inputs = inputs(applications, &record, round).await?;
     let ledger = inputs
-        .plan(leader, &record, round)?
-        .ledger(round.version, &inputs.manifest, leader.clock.now_ms())
+        .plan(applications, &record, round)?
+        .ledger(
+            round.version,
+            &inputs.manifest,
+            applications.env.clock.now_ms(),
+        )
         .map_err(|error| Setback::Final(error.into()))?;
     Ok(Outcome::Ledger(Some(ledger)))
 }
@@ -114,23 +114,26 @@ struct Inputs {
 impl Inputs {
     fn plan(
         &self,
-        leader: &Leadership,
+        applications: &Applications,
         record: &v1::ApplicationRecord,
         round: &Round,
     ) -> Result<Backfill<'_>, Setback> {
-        let (context, plans) = (context(leader, Some(record)), (&self.previous, &self.new));
+        let (context, plans) = (
+            context(applications, Some(record)),
+            (&self.previous, &self.new),
+        );
         plan(context, record, plans, &self.history, round.options).map_err(Setback::Final)
     }
 }
 
 async fn inputs(
-    leader: &Leadership,
+    applications: &Applications,
     record: &v1::ApplicationRecord,
     round: &Round,
 ) -> Result<Inputs, Setback> {
     let version = previous_version(record).map_err(Setback::Final)?;
     let new = prepare::graph(
-        leader,
+        applications,
         record,
         round.version,
         round.parallelism,
@@ -138,7 +141,7 @@ async fn inputs(
     )
     .await?;
     let mut previous = prepare::graph(
-        leader,
+        applications,
         record,
         version.number,
         version.parallelism,
@@ -152,19 +155,19 @@ async fn inputs(
     Ok(Inputs {
         previous,
         new,
-        manifest: newest_checkpoint(leader, record).await?,
-        history: weir_planning::ledger::history(context(leader, Some(record))).await?,
+        manifest: newest_checkpoint(applications, record).await?,
+        history: weir_planning::ledger::history(context(applications, Some(record))).await?,
     })
 }
 
 async fn graph(
-    leader: &Leadership,
+    applications: &Applications,
     record: &v1::ApplicationRecord,
     round: &Round,
 ) -> Result<v1::JobGraph, Setback> {
-    let inputs = inputs(leader, record, round).await?;
+    let inputs = inputs(applications, record, round).await?;
     let graph = inputs
-        .plan(leader, record, round)?
+        .plan(applications, record, round)?
         .graph(round.number, round.is_last, &inputs.manifest)
         .map_err(|error| Setback::Final(error.into()))?;
     let job = Job::try_from(graph).map_err(|reason| {
@@ -181,32 +184,35 @@ async fn graph(
 }
 
 async fn newest_checkpoint(
-    leader: &Leadership,
+    applications: &Applications,
     record: &v1::ApplicationRecord,
 ) -> Result<v1::Manifest, Setback> {
     let state = record.state();
     if !state.job_active {
         let path = state.resume.as_ref().map_or("", |point| &point.path);
-        return Ok(read_manifest(leader, path).await?);
+        return Ok(read_manifest(applications, path).await?);
     }
-    let path = take_checkpoint(leader, &state.job_id).await?;
+    let path = take_checkpoint(applications, &state.job_id).await?;
     // The job may have replaced the checkpoint meanwhile.
-    read_manifest(leader, &path)
+    read_manifest(applications, &path)
         .await
         .map_err(|error| Setback::Transient(error.to_string()))
 }
 
-async fn read_manifest(leader: &Leadership, path: &str) -> Result<v1::Manifest, StorageError> {
-    Ok(weir_snapshot::locate::manifest_with_status(path, &leader.s3).await?)
+async fn read_manifest(
+    applications: &Applications,
+    path: &str,
+) -> Result<v1::Manifest, StorageError> {
+    Ok(weir_snapshot::locate::manifest_with_status(path, &applications.env.s3).await?)
 }
 
 /// Returns the path of a checkpoint that has begun after this call.
-async fn take_checkpoint(leader: &Leadership, job_id: &str) -> Result<String, Setback> {
+async fn take_checkpoint(applications: &Applications, job_id: &str) -> Result<String, Setback> {
     let running = || {
-        let record = leader.raft.view().read().job(job_id);
+        let record = applications.term.view().job(job_id);
         let found = record
             .filter(|record| record.state() == v1::JobState::Running)
-            .zip(leader.job(job_id));
+            .zip(applications.jobs.get(job_id));
         found.ok_or_else(|| Setback::Transient("waiting for the current version to run".to_owned()))
     };
     let first_id = running()?.0.next_checkpoint_id;
@@ -219,8 +225,7 @@ async fn take_checkpoint(leader: &Leadership, job_id: &str) -> Result<String, Se
         {
             return Ok(checkpoint.path.clone());
         }
-        let sent = handle.send(Message::Input(Input::CheckpointNow)).await;
-        sent.map_err(|error| Setback::Transient(error.to_string()))?;
+        handle.checkpoint_now().await?;
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

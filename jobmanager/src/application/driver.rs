@@ -14,8 +14,8 @@ use weir_proto::v1::meta_command::Command;
 
 use super::Link;
 use super::effects::Effects;
+use crate::application::Applications;
 use crate::job::status::JobStatus;
-use crate::leadership::Leadership;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::raft::meta::view::has_ended;
 use crate::storage::backup::guard::{self, Check};
@@ -28,10 +28,10 @@ const IDLE_TICK: Duration = Duration::from_secs(1);
 const STOPPED_ROUNDS: u32 = 12;
 
 /// Ends when the application is deleted.
-pub(super) async fn run(leader: Arc<Leadership>, name: String, link: Arc<Link>) {
+pub(super) async fn run(applications: Arc<Applications>, name: String, link: Arc<Link>) {
     let mut driver = Driver {
-        effects: Effects::new(Arc::clone(&leader), name.clone(), Arc::clone(&link)),
-        leader: Arc::clone(&leader),
+        effects: Effects::new(Arc::clone(&applications), name.clone(), Arc::clone(&link)),
+        applications: Arc::clone(&applications),
         name: name.clone(),
         link: Arc::clone(&link),
         revision: 0,
@@ -41,12 +41,12 @@ pub(super) async fn run(leader: Arc<Leadership>, name: String, link: Arc<Link>) 
     };
     tokio::select! {
         () = async { while driver.step().await {} } => {}
-        () = keep_backup(&leader, &name, &link) => {}
+        () = keep_backup(&applications, &name, &link) => {}
     }
 }
 
 struct Driver {
-    leader: Arc<Leadership>,
+    applications: Arc<Applications>,
     name: String,
     link: Arc<Link>,
     effects: Effects,
@@ -64,26 +64,29 @@ impl Driver {
     /// Returns false once the application is gone.
     async fn step(&mut self) -> bool {
         let outcomes = self.effects.outcomes();
-        let (record, job) = super::prepare::read(&self.leader, &self.name);
+        let (record, job) = super::prepare::read(&self.applications, &self.name);
         self.follow_revision(record.as_ref().map_or(0, |record| record.revision));
         let Some(record) = record else {
             return !self.retire();
         };
         let status = self.status_of(job.as_deref());
-        let replay = super::backfill::replay_job(&self.leader, &record);
+        let replay = super::backfill::replay_job(&self.applications, &record);
         let replay_status = self.status_of(replay.as_deref());
-        let taken_by = self.leader.backups.taken_by(&record.state().directory);
-        let monotonic_ms = self.leader.monotonic_ms();
+        let taken_by = self
+            .applications
+            .storage
+            .taken_by(&record.state().directory);
+        let monotonic_ms = self.applications.term.monotonic_ms();
         let owned_since_ms = self.owned_since_ms.unwrap_or(monotonic_ms);
         self.owned_since_ms = record.state().taken_by.is_empty().then_some(owned_since_ms);
-        let has_profiles = !self.leader.config.profiles.is_empty()
-            && self.leader.raft.view().read().cluster_version() >= CLUSTER_VERSION_3;
+        let has_profiles = !self.applications.env.config.profiles.is_empty()
+            && self.applications.term.view().cluster_version() >= CLUSTER_VERSION_3;
         let new_job_id = JobId::random();
         let observation = Observation {
-            now_ms: self.leader.clock.now_ms(),
-            term: self.leader.term,
+            now_ms: self.applications.env.clock.now_ms(),
+            term: self.applications.term.number,
             leading_ms: monotonic_ms - owned_since_ms,
-            limits: limits(&self.leader),
+            limits: limits(&self.applications),
             job: job.as_deref(),
             job_waits: status.is_some_and(|status| {
                 !status.attaching && !status.waiting.is_empty() && status.waiting != HANDOVER
@@ -91,12 +94,18 @@ impl Driver {
             replay: replay.as_deref(),
             completed_round: replay_status.map_or(0, |status| status.completed_round),
             follows_interruption: super::backfill::follows_interruption(
-                &self.leader,
+                &self.applications,
                 &record,
                 job.as_deref(),
             ),
             has_profiles,
-            has_default_profile: self.leader.config.profiles.get(DEFAULT_PROFILE).is_ok(),
+            has_default_profile: self
+                .applications
+                .env
+                .config
+                .profiles
+                .get(DEFAULT_PROFILE)
+                .is_ok(),
             outcomes: &outcomes,
             taken_by: taken_by.as_deref(),
             new_job_id: new_job_id.as_str(),
@@ -118,15 +127,18 @@ impl Driver {
     /// Starts the job's task if it has none. `None` if the job has ended.
     fn status_of(&self, job: Option<&v1::JobRecord>) -> Option<JobStatus> {
         let job = job.filter(|job| !has_ended(job.state()))?;
-        if self.leader.job(&job.job_id).is_none() {
-            self.leader.open(job);
+        if self.applications.jobs.get(&job.job_id).is_none() {
+            self.applications.jobs.open(job);
         }
-        Some(self.leader.job(&job.job_id)?.status())
+        Some(self.applications.jobs.get(&job.job_id)?.status())
     }
 
     /// A change that fails, or takes effect later, does no harm: it is a compare-and-set.
     async fn write(&mut self, command: v1::ChangeApplicationCommand) {
-        let proposed = self.leader.propose(Command::ChangeApplication(command));
+        let proposed = self
+            .applications
+            .term
+            .propose(Command::ChangeApplication(command));
         match proposed.await {
             Ok(_) => self.failures = 0,
             Err(error) => {
@@ -145,28 +157,27 @@ impl Driver {
             return;
         }
         let pinned: BTreeSet<String> = {
-            let view = self.leader.raft.view().read();
+            let view = self.applications.term.view();
             let own = view.jobs().filter(|job| job.application == self.name);
             let pinned = own.filter(|job| job.pinned);
             pinned.map(|job| job.job_id.clone()).collect()
         };
         for job_id in self.pinned.difference(&pinned) {
-            self.leader.clean(job_id);
+            self.applications.jobs.clean(job_id);
         }
         self.pinned = pinned;
         self.link.revised.notify_one();
-        self.leader.applications.announce_change();
+        self.applications.announce_change();
     }
 
     /// Returns false if an application with the same name has been created meanwhile.
     fn retire(&mut self) -> bool {
         self.effects.run(Vec::new());
-        let mut drivers = self.leader.applications.drivers.lock();
+        let mut drivers = self.applications.drivers.lock();
         let is_gone = self
-            .leader
-            .raft
+            .applications
+            .term
             .view()
-            .read()
             .application(&self.name)
             .is_none();
         if is_gone {
@@ -177,16 +188,17 @@ impl Driver {
 }
 
 /// Backs up each revision, and looks for another owner.
-async fn keep_backup(leader: &Leadership, name: &str, link: &Link) {
+async fn keep_backup(applications: &Applications, name: &str, link: &Link) {
     let mut has_failed = false;
     for round in (0..STOPPED_ROUNDS).cycle() {
-        if let Some(record) = super::prepare::read(leader, name).0 {
+        if let Some(record) = super::prepare::read(applications, name).0 {
             let check = if record.state().job_active || round == 0 {
                 Check::Always
             } else {
                 Check::IfChanged
             };
-            let secured = guard::secure(leader, &record.state().directory, check).await;
+            let secured =
+                guard::secure(&applications.storage, &record.state().directory, check).await;
             match &secured {
                 Err(BackupError::Taken(_)) => link.wake.notify_one(),
                 Err(error) if !has_failed => {
@@ -200,8 +212,8 @@ async fn keep_backup(leader: &Leadership, name: &str, link: &Link) {
     }
 }
 
-fn limits(leader: &Leadership) -> Limits {
-    let config = &leader.config.applications;
+fn limits(applications: &Applications) -> Limits {
+    let config = &applications.env.config.applications;
     let ms = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
     Limits {
         rollback_window_ms: config.rollback_window_ms,

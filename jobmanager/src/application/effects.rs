@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use weir_application::reconcile::{Effect, Outcome, RecordExt as _, layout};
 use weir_common::backoff::Backoff;
@@ -13,14 +12,14 @@ use weir_job::rescale::Rescale;
 
 use super::planning::plan_stored;
 use super::{Link, backfill, copy, prepare};
+use crate::application::Applications;
 use crate::cluster::members::Tenant;
 use crate::cluster::provisioning::{self, Reservation};
 use crate::job::action::Stop;
-use crate::job::driver::{Message, Reply};
-use crate::leadership::Leadership;
-use crate::storage::backup::borrowers;
+use crate::job::{JobError, JobHandle};
 use crate::storage::backup::guard::{self, Check};
-use crate::storage::files::{self, StorageError};
+use crate::storage::files::StorageError;
+use crate::storage::{Candidate, CollectError};
 
 const RETRIES: Backoff = Backoff {
     max: Duration::from_secs(10),
@@ -38,6 +37,14 @@ impl Setback {
     /// A final one that has no code of its own.
     pub(super) fn failed(message: impl Into<String>) -> Self {
         Self::Final(Problem::new(ErrorCode::OperationFailed, message))
+    }
+
+    /// For planning that calls task managers, which may be unavailable.
+    pub(super) fn retrying_outages(error: weir_planning::Error) -> Self {
+        match error {
+            weir_planning::Error::Storage(error) => Problem::from(StorageError::from(error)).into(),
+            other => Problem::from(other).into(),
+        }
     }
 }
 
@@ -59,12 +66,19 @@ impl From<weir_planning::Error> for Setback {
     }
 }
 
-impl From<tonic::Status> for Setback {
-    fn from(status: tonic::Status) -> Self {
-        match status.code() {
-            tonic::Code::Unavailable => Self::Transient(status.message().to_owned()),
-            _ => Self::Final(status.into()),
+impl From<Problem> for Setback {
+    fn from(problem: Problem) -> Self {
+        if problem.status == ErrorCode::Unavailable.status() {
+            Self::Transient(problem.to_string())
+        } else {
+            Self::Final(problem)
         }
+    }
+}
+
+impl From<JobError> for Setback {
+    fn from(error: JobError) -> Self {
+        Self::Transient(error.to_string())
     }
 }
 
@@ -75,15 +89,19 @@ pub(super) struct Effects {
 }
 
 struct Site {
-    leader: Arc<Leadership>,
+    applications: Arc<Applications>,
     name: String,
     link: Arc<Link>,
 }
 
 impl Effects {
-    pub fn new(leader: Arc<Leadership>, name: String, link: Arc<Link>) -> Self {
+    pub fn new(applications: Arc<Applications>, name: String, link: Arc<Link>) -> Self {
         Self {
-            site: Arc::new(Site { leader, name, link }),
+            site: Arc::new(Site {
+                applications,
+                name,
+                link,
+            }),
             started: Vec::new(),
         }
     }
@@ -105,7 +123,7 @@ impl Effects {
             let task = Arc::clone(&self.site).carry_out(effect.clone(), Arc::clone(&outcome));
             let token = CancellationToken::new();
             let guard = token.clone().drop_guard();
-            self.site.leader.spawn(async move {
+            self.site.applications.term.spawn(async move {
                 token.run_until_cancelled(task).await;
             });
             self.started.push((effect, outcome, guard));
@@ -125,7 +143,7 @@ impl Site {
         let mut reservation = None;
         let mut failures = 0u32;
         let outcome = loop {
-            match self.try_once(&effect, &mut reservation).await {
+            match self.try_once(&effect, &shared, &mut reservation).await {
                 Ok(outcome) => break outcome,
                 Err(Setback::Final(error)) => break Outcome::Failed(error),
                 Err(Setback::Transient(cause)) => {
@@ -148,9 +166,10 @@ impl Site {
     async fn try_once(
         &self,
         effect: &Effect,
+        outcome: &Mutex<Outcome>,
         reservation: &mut Option<Reservation>,
     ) -> Result<Outcome, Setback> {
-        let s3 = &self.leader.s3;
+        let s3 = &self.applications.env.s3;
         if matches!(effect, Effect::Plan { .. } | Effect::Copy { .. }) {
             self.check_owner().await?;
         }
@@ -158,8 +177,10 @@ impl Site {
             Effect::Plan {
                 version, restore, ..
             } => {
-                let planned = plan_stored(&self.leader, &self.name, *version, restore);
-                return Ok(Outcome::Planned(Box::pin(planned).await?));
+                let planned = plan_stored(&self.applications, &self.name, *version, restore);
+                return Ok(Outcome::Planned(
+                    Box::pin(planned).await.map_err(Setback::retrying_outages)?,
+                ));
             }
             Effect::Prepare {
                 version,
@@ -169,7 +190,7 @@ impl Site {
                 ..
             } => {
                 return prepare::job(
-                    &self.leader,
+                    &self.applications,
                     &self.name,
                     *version,
                     *parallelism,
@@ -179,13 +200,13 @@ impl Site {
                 .await;
             }
             Effect::BeginRound(round) => {
-                return backfill::begin_round(&self.leader, &self.name, round).await;
+                return backfill::begin_round(&self.applications, &self.name, round).await;
             }
             Effect::PrepareLedger(round) => {
-                return backfill::next_ledger(&self.leader, &self.name, round).await;
+                return backfill::next_ledger(&self.applications, &self.name, round).await;
             }
             Effect::FindUncommitted { path } => {
-                return prepare::uncommitted_tables(&self.leader, path).await;
+                return prepare::uncommitted_tables(&self.applications, path).await;
             }
             Effect::Reserve {
                 slots,
@@ -208,31 +229,27 @@ impl Site {
                     request_id: self.name.clone(),
                     drain: *drain,
                 };
-                let stop = |reply| Message::Stop(request, reply);
-                self.ask(job_id, stop).await?.map_err(Setback::Transient)?;
+                self.job(job_id)?.stop(request).await?;
             }
             Effect::Cancel { job_id } | Effect::Suspend { job_id, .. } => {
-                let answer = self.ask(job_id, Message::Cancel).await?;
-                answer.map_err(Setback::Transient)?;
+                self.job(job_id)?.cancel().await?;
             }
             Effect::Rescale {
                 job_id,
                 parallelism,
                 ..
-            } => {
-                let rescale = |reply| Message::Rescale(Rescale::whole(*parallelism), reply);
-                self.ask(job_id, rescale).await?.map_err(Setback::failed)?;
-            }
+            } => match self
+                .job(job_id)?
+                .rescale(Rescale::whole(*parallelism))
+                .await
+            {
+                Err(JobError::Failed { reason }) => return Err(Setback::failed(reason)),
+                rescaled => drop(rescaled?),
+            },
             Effect::Savepoint { job_id, path } => {
                 // A directory is used for one try only.
-                let savepoint = |reply| Message::Savepoint(path.clone(), reply);
-                match self.ask(job_id, savepoint).await {
-                    Ok(Ok(_)) => {}
-                    Ok(Err(error)) | Err(Setback::Transient(error)) => {
-                        return Err(Setback::failed(error));
-                    }
-                    Err(setback) => return Err(setback),
-                }
+                let taken = async { self.job(job_id)?.savepoint(path.clone()).await }.await;
+                taken.map_err(|error| Setback::failed(error.to_string()))?;
             }
             Effect::Copy { from, to } => {
                 let homes = layout::homes(self.record()?.state());
@@ -243,19 +260,14 @@ impl Site {
                 };
                 copied.map_err(StorageError::from)?;
             }
-            Effect::Convert { from, to } => {
-                self.leader.applications.exports.run(s3, from, to).await?
-            }
-            Effect::Remove { path } => {
-                self.check_removable(path).await?;
-                files::remove(s3, path).await?;
-            }
+            Effect::Convert { from, to } => self.applications.exports.run(s3, from, to).await?,
+            Effect::Remove { path } => self.remove(path, outcome).await?,
         }
         Ok(Outcome::Done)
     }
 
     fn record(&self) -> Result<Arc<weir_proto::v1::ApplicationRecord>, Setback> {
-        let record = self.leader.raft.view().read().application(&self.name);
+        let record = self.applications.term.view().application(&self.name);
         record.ok_or_else(|| Setback::failed("the application was deleted"))
     }
 
@@ -263,36 +275,32 @@ impl Site {
         Ok(self.record()?.state().directory.clone())
     }
 
-    async fn check_removable(&self, path: &str) -> Result<(), Setback> {
-        let foreign = borrowers::references(&self.leader, &self.directory()?, path).await;
-        let mut references = foreign.map_err(|error| Setback::Transient(error.to_string()))?;
-        self.check_owner().await?;
-        // The log is read last, because a recovery moves applications into it.
-        references.extend(
-            self.leader
-                .raft
-                .view()
-                .read()
-                .references(path, Some(&self.name)),
-        );
-        match references.pop() {
-            Some(reference) => Err(Setback::Transient(format!(
-                "{} can still start from {}",
-                reference.user, reference.location
-            ))),
-            None => Ok(()),
-        }
+    async fn remove(&self, path: &str, outcome: &Mutex<Outcome>) -> Result<(), Setback> {
+        let files = Candidate::ApplicationFiles {
+            application: self.name.clone(),
+            directory: self.directory()?,
+            path: path.to_owned(),
+        };
+        let report = |reason| *outcome.lock() = Outcome::Pending(reason);
+        let collected = self.applications.storage.collect_reporting(&files, report);
+        let failed = |error: CollectError| Setback::failed(error.to_string());
+        collected.await.map(drop).map_err(failed)
     }
 
     /// The reconciler abandons the effect if another cluster is the owner.
     async fn check_owner(&self) -> Result<(), Setback> {
-        let secured = guard::secure(&self.leader, &self.directory()?, Check::Always).await;
+        let secured = guard::secure(
+            &self.applications.storage,
+            &self.directory()?,
+            Check::Always,
+        )
+        .await;
         secured.map_err(|error| Setback::Transient(error.to_string()))
     }
 
     /// Such a job has no checkpoint to stop at.
     fn is_batch(&self, job_id: &str) -> bool {
-        let job = self.leader.raft.view().read().job(job_id);
+        let job = self.applications.term.view().job(job_id);
         job.is_some_and(|job| job.graph.as_ref().is_some_and(weir_job::hosted::is_batch))
     }
 
@@ -302,34 +310,21 @@ impl Site {
         slot_bytes: Option<u64>,
         tenant: Tenant<'_>,
     ) -> Result<Reservation, Setback> {
-        let leader = &self.leader;
+        let applications = &self.applications;
         let reserved = async {
-            let reservation = provisioning::reserve(leader, tenant, slots, slot_bytes)?;
+            let reservation =
+                provisioning::reserve(&applications.cluster, tenant, slots, slot_bytes)?;
             reservation.ready().await.map(|()| reservation)
         };
         // A new leader has not heard from all task managers yet.
-        let is_new = leader.monotonic_ms() < leader.limits.restarting_timeout_ms;
+        let is_new = applications.jobs.is_settling();
         reserved.await.map_err(|error| match is_new {
             true => Setback::Transient(error.to_string()),
             false => Setback::failed(error.to_string()),
         })
     }
 
-    /// The inner result is the job's answer.
-    async fn ask<T>(
-        &self,
-        job_id: &str,
-        message: impl FnOnce(Reply<T>) -> Message,
-    ) -> Result<Result<T, String>, Setback> {
-        let unavailable = || Setback::Transient("the job is not available".to_owned());
-        let job = self.leader.job(job_id).ok_or_else(unavailable)?;
-        let (reply, answer) = oneshot::channel();
-        let message = message(reply);
-        if !matches!(message, Message::Cancel(_)) {
-            job.attached().await;
-        }
-        let sent = job.send(message).await;
-        sent.map_err(|error| Setback::Transient(error.to_string()))?;
-        answer.await.map_err(|_| unavailable())
+    fn job(&self, job_id: &str) -> Result<JobHandle, JobError> {
+        self.applications.jobs.get(job_id).ok_or(JobError::Gone)
     }
 }

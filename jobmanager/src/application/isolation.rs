@@ -5,31 +5,31 @@ use std::sync::Arc;
 use weir_provisioner::Culprit;
 
 use crate::application;
+use crate::application::Applications;
 use crate::cluster::members::Tenant;
 use crate::cluster::provisioning;
-use crate::leadership::Leadership;
 
 /// The culprit already runs apart. This makes that durable and visible.
-pub async fn isolate(leader: Arc<Leadership>, Culprit { owner, crashes }: Culprit) {
+pub(super) async fn isolate(applications: Arc<Applications>, Culprit { owner, crashes }: Culprit) {
     let reason = format!(
         "task managers that ran it crashed {crashes} times, the last time with no other job on \
          the task manager"
     );
-    let Some(record) = leader.raft.view().read().application(&owner) else {
+    let Some(record) = applications.term.view().application(&owner) else {
         tracing::warn!(job = %owner, "running the job on its own task managers: {reason}");
         return;
     };
     let has_room = {
-        let members = leader.members.lock();
+        let members = applications.cluster.members();
         let slots = members.slots_claimed_by(&owner);
         let tenant = Tenant {
             is_dedicated: true,
-            ..application::tenant(&record)
+            ..provisioning::tenant(&record)
         };
-        provisioning::check(&leader, &members, tenant, slots)
+        provisioning::check(&applications.cluster, &members, tenant, slots)
     };
     let isolated = match has_room {
-        Ok(()) => application::isolate(&leader, &owner, reason.clone())
+        Ok(()) => application::isolate(&applications, &owner, reason.clone())
             .await
             .map(drop)
             .map_err(|error| error.to_string()),

@@ -7,7 +7,7 @@ pub mod canonical;
 mod copy;
 mod driver;
 mod effects;
-pub mod isolation;
+mod isolation;
 pub mod namesakes;
 pub mod planning;
 mod prepare;
@@ -21,43 +21,90 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, RwLock, watch};
 use weir_application::reconcile::RecordExt as _;
-use weir_proto::v1;
 
 pub use prepare::origin_sha256;
-pub use refusal::{
-    RequestError, check_snapshot_name, planning_error, planning_status, refusal_status, refused,
-};
+pub use refusal::RequestError;
 pub use requests::{isolate, new_directory_id, request, submit};
 
-use crate::cluster::members::Tenant;
-use crate::leadership::Leadership;
-use crate::raft::ProposeError;
-use crate::raft::meta::MetaState;
+use crate::cluster::{Cluster, provisioning};
+use crate::environment::Environment;
+use crate::job::Jobs;
 use crate::raft::meta::view::has_ended;
+use crate::raft::{ProposeError, Term};
+use crate::storage::Storage;
+use autoscaling::Autoscaling;
+use canonical::Exports;
 
 /// Finds applications whose creation took effect after its proposer had given up.
 const ADOPT_EVERY: Duration = Duration::from_secs(1);
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The tasks that drive applications in one term of leadership.
-#[derive(Default)]
+/// The applications that the leader of one term runs.
 pub struct Applications {
+    pub env: Arc<Environment>,
+    pub term: Arc<Term>,
+    pub storage: Arc<Storage>,
+    pub cluster: Arc<Cluster>,
+    pub jobs: Arc<Jobs>,
     drivers: Mutex<HashMap<String, Arc<Link>>>,
     changes: watch::Sender<u64>,
-    pub exports: canonical::Exports,
+    exports: Exports,
+    autoscaling: Autoscaling,
+    /// A recovery excludes other recoveries and the creation of applications.
+    recovery: Arc<RwLock<()>>,
 }
 
 /// What the task of an application shares with others.
 #[derive(Default)]
 struct Link {
-    wake: Notify,
+    wake: Arc<Notify>,
     revised: Notify,
     waiting_for: Mutex<String>,
 }
 
 impl Applications {
+    /// Takes over the applications in the log.
+    pub fn start(jobs: Arc<Jobs>) -> Arc<Self> {
+        let applications = Arc::new(Self {
+            env: Arc::clone(&jobs.env),
+            term: Arc::clone(&jobs.term),
+            storage: Arc::clone(&jobs.storage),
+            cluster: Arc::clone(&jobs.cluster),
+            jobs,
+            drivers: Mutex::default(),
+            changes: watch::Sender::default(),
+            exports: Exports::default(),
+            autoscaling: Autoscaling::default(),
+            recovery: Arc::default(),
+        });
+        let term = &applications.term;
+        if applications.env.config.applications.recover {
+            // Locked before the first request can create an application.
+            let lock = Arc::clone(&applications.recovery).try_write_owned();
+            assert!(lock.is_ok(), "nobody else has the lock yet");
+            let recovering = Arc::clone(&applications);
+            term.spawn(async move {
+                if recovering.term.wait_for_tenure().await {
+                    recovery::automatically(&recovering).await;
+                }
+                drop(lock);
+            });
+        }
+        term.spawn(run(Arc::clone(&applications)));
+        term.spawn(autoscaling::run(Arc::clone(&applications)));
+        applications
+    }
+
+    pub fn exports(&self) -> &Exports {
+        &self.exports
+    }
+
+    pub fn autoscaling(&self) -> &Autoscaling {
+        &self.autoscaling
+    }
+
     /// Changes whenever the record of any application does.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
@@ -82,34 +129,41 @@ impl Applications {
 }
 
 /// Drives all applications until the leadership ends.
-pub async fn run(leader: Arc<Leadership>) {
+async fn run(applications: Arc<Applications>) {
     loop {
         let names: Vec<String> = {
-            let view = leader.raft.view().read();
+            let view = applications.term.view();
             view.application_records()
                 .map(|it| it.name.clone())
                 .collect()
         };
         for name in &names {
-            ensure_driver(&leader, name);
+            ensure_driver(&applications, name);
+        }
+        for culprit in provisioning::take_culprits(&applications.cluster) {
+            let isolating = isolation::isolate(Arc::clone(&applications), culprit);
+            applications.term.spawn(isolating);
         }
         tokio::time::sleep(ADOPT_EVERY).await;
     }
 }
 
 /// Waits until the record shows the end of a job that has ended. Before that, a start would find the application running.
-pub async fn follow_ended_job(leader: &Arc<Leadership>, name: &str) -> Result<(), ProposeError> {
+pub async fn follow_ended_job(
+    applications: &Arc<Applications>,
+    name: &str,
+) -> Result<(), ProposeError> {
     let is_current = || {
-        let (record, job) = prepare::read(leader, name);
+        let (record, job) = prepare::read(applications, name);
         record.is_none_or(|record| !record.state().job_active)
             || job.is_some_and(|job| !has_ended(job.state()))
     };
     if is_current() {
         return Ok(());
     }
-    let mut changes = leader.applications.changes();
-    ensure_driver(leader, name);
-    leader.applications.wake(name);
+    let mut changes = applications.changes();
+    ensure_driver(applications, name);
+    applications.wake(name);
     let followed = async { while !is_current() && changes.changed().await.is_ok() {} };
     tokio::time::timeout(FOLLOW_TIMEOUT, followed)
         .await
@@ -120,26 +174,14 @@ pub async fn follow_ended_job(leader: &Arc<Leadership>, name: &str) -> Result<()
         })
 }
 
-fn ensure_driver(leader: &Arc<Leadership>, name: &str) {
-    let mut drivers = leader.applications.drivers.lock();
+fn ensure_driver(applications: &Arc<Applications>, name: &str) {
+    let mut drivers = applications.drivers.lock();
     if !drivers.contains_key(name) {
         let link = Arc::new(Link::default());
+        applications.jobs.subscribe(name, &link.wake);
         drivers.insert(name.to_owned(), Arc::clone(&link));
-        leader.spawn(driver::run(Arc::clone(leader), name.to_owned(), link));
-    }
-}
-
-/// Whether the job belongs to an application that has task managers of its own.
-pub fn is_dedicated(view: &MetaState, job: &v1::JobRecord) -> bool {
-    let record = view.application(&job.application);
-    record.is_some_and(|record| record.is_dedicated())
-}
-
-/// What determines the pool of the application's current job.
-pub fn tenant(record: &v1::ApplicationRecord) -> Tenant<'_> {
-    Tenant {
-        owner: &record.name,
-        profile: &record.state().profile,
-        is_dedicated: record.is_dedicated(),
+        applications
+            .term
+            .spawn(driver::run(Arc::clone(applications), name.to_owned(), link));
     }
 }

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use tonic::Status;
 use weir_application::reconcile::{RecordExt as _, layout};
 use weir_common::problem::{Action, ErrorCode, Problem};
 use weir_planning::state::is_latest;
 use weir_proto::v1;
 
-use crate::application::refusal_status;
-use crate::leadership::Leadership;
+use super::RequestError;
+use crate::application::Applications;
 use crate::storage::backup::content::BackupExt as _;
 use crate::storage::backup::scan::{Found, Scan, Unreadable, scan};
 use crate::storage::backup::{BackupError, guard, lease};
@@ -19,20 +18,21 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Checks the creation of an application, and returns a warning if there is one.
 pub async fn check(
-    leader: &Leadership,
+    applications: &Applications,
     name: &str,
     request: &v1::DeployApplicationRequest,
-) -> Result<Option<String>, Status> {
-    if !guard::has_tenure(leader).await? {
+) -> Result<Option<String>, RequestError> {
+    if !guard::has_tenure(&applications.storage).await? {
         return Ok(None);
     }
-    let is_recovering = tokio::time::timeout(TIMEOUT, leader.backups.recovery.read())
+    let is_recovering = tokio::time::timeout(TIMEOUT, applications.recovery.read())
         .await
         .is_err();
-    if is_recovering || leader.raft.view().read().application(name).is_some() {
-        return Err(Status::unavailable(
+    if is_recovering || applications.term.view().application(name).is_some() {
+        return Err(RequestError::Failed(Problem::new(
+            ErrorCode::Unavailable,
             "applications are being recovered or created; try again",
-        ));
+        )));
     }
     let chosen = request
         .restore
@@ -41,8 +41,9 @@ pub async fn check(
     if chosen.is_some() && request.owner.is_empty() {
         return Ok(None);
     }
-    let root = files::root(leader)?;
-    let scan = tokio::time::timeout(TIMEOUT, scan(&root, is_named(name), &leader.s3)).await;
+    let root = files::root(&applications.storage)?;
+    let scan =
+        tokio::time::timeout(TIMEOUT, scan(&root, is_named(name), &applications.env.s3)).await;
     let timed_out = weir_snapshot::SnapshotError::Timeout {
         action: "list",
         url: root.clone(),
@@ -55,7 +56,7 @@ pub async fn check(
         .unwrap_or(Err(timed_out))
         .map_err(StorageError::NotWritable)?;
     if let Some(Unreadable { error, .. }) = unreadable.first().filter(|_| chosen.is_none()) {
-        return Err(refusal_status(refusal(&format!(
+        return Err(RequestError::Rejected(refusal(&format!(
             "the storage may have state of application '{name}': {error}"
         ))));
     }
@@ -79,13 +80,13 @@ pub async fn check(
                 let message = format!(
                     "the deleted application '{name}' has left its state in {path}; to continue from that snapshot, {remedy}"
                 );
-                return Err(refusal_status(refusal(&message).marking(remedy)));
+                return Err(RequestError::Rejected(refusal(&message).marking(remedy)));
             }
         } else if backup.latest_state().is_some()
-            && (backup.is_recovering || !leader.raft.view().read().continues(backup))
+            && (backup.is_recovering || !applications.term.view().continues(backup))
         {
             let (own_id, owner_id) = (
-                leader.raft.view().read().cluster.owner_id.clone(),
+                applications.term.view().cluster.owner_id.clone(),
                 &backup.owner().owner_id,
             );
             let message = format!(
@@ -93,11 +94,11 @@ pub async fn check(
                 backup.describe_owner(&own_id)
             );
             if *owner_id == own_id
-                || !lease::is_renewed(leader, &root, owner_id)
+                || !lease::is_renewed(&applications.storage, &root, owner_id)
                     .await
                     .map_err(BackupError::from)?
             {
-                return Err(refusal_status(refusal(&format!(
+                return Err(RequestError::Rejected(refusal(&format!(
                     "{message}; to continue from it, run `weir recover`"
                 ))));
             }
@@ -125,14 +126,23 @@ fn outdated_choice(found: &[Found], controller: &str, restore: &v1::Restore) -> 
 }
 
 /// Once a controller has created the application again, the state that its predecessor has kept is no longer the latest.
-pub async fn retire(leader: &Leadership, name: &str, controller: &str) -> Result<(), Status> {
-    let scan = scan(&files::root(leader)?, is_named(name), &leader.s3).await;
+pub async fn retire(
+    applications: &Applications,
+    name: &str,
+    controller: &str,
+) -> Result<(), RequestError> {
+    let scan = scan(
+        &files::root(&applications.storage)?,
+        is_named(name),
+        &applications.env.s3,
+    )
+    .await;
     for Found { directory, backup } in scan.map_err(BackupError::from)?.found {
         if backup
             .record()
             .is_some_and(|record| record.is_removing() && record.state().owner == controller)
         {
-            guard::seize(leader, &directory, |_| None).await?;
+            guard::seize(&applications.storage, &directory, |_| None).await?;
         }
     }
     Ok(())

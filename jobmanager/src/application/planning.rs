@@ -4,72 +4,76 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tonic::Status;
 use weir_application::reconcile::{PlannedVersion, RecordExt as _, Refusal};
 use weir_application::spec::SpecExt as _;
 use weir_common::job_memory::Need;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_job::hosted;
 use weir_planning::Result;
 use weir_planning::context::{Candidate, Cluster, Context, Download, Inspector, RecordingPlanner};
 use weir_planning::files::StoredFiles;
 use weir_proto::v1;
 
-use super::{RequestError, planning_error, planning_status, refused};
+use crate::application::Applications;
 use crate::cluster::members::{Booking, Tenant};
 use crate::cluster::provisioning;
 use crate::job::profile::Profile;
-use crate::job::programs::{self, Java, Object, Planner, Requester, Uploads};
-use crate::leadership::Leadership;
+use crate::job::programs::{self, Java, Object, Planner, Requester, Uploads, planning_error};
 use crate::raft::meta::version::{CLUSTER_VERSION_3, CLUSTER_VERSION_4};
 use crate::storage::files::{copy_files, store_artifacts};
 
 /// `record` is `None` for a new application.
 pub fn context<'a>(
-    leader: &'a Leadership,
+    applications: &'a Applications,
     record: Option<&'a v1::ApplicationRecord>,
 ) -> Context<'a> {
     Context {
         record,
-        config: &leader.config,
-        connectors: leader.connectors,
-        storage: &leader.s3,
-        cluster: leader,
+        config: &applications.env.config,
+        connectors: applications.env.connectors,
+        storage: &applications.env.s3,
+        cluster: applications,
     }
 }
 
 #[async_trait]
-impl Cluster for Leadership {
+impl Cluster for Applications {
     fn now_ms(&self) -> i64 {
-        self.clock.now_ms()
+        self.env.clock.now_ms()
     }
 
     fn job(&self, id: &str) -> Option<Arc<v1::JobRecord>> {
-        self.raft.view().read().job(id)
+        self.term.view().job(id)
     }
 
     fn jobs(&self) -> Vec<Arc<v1::JobRecord>> {
-        self.raft.view().read().jobs().cloned().collect()
+        self.term.view().jobs().cloned().collect()
     }
 
     fn applications(&self) -> Vec<Arc<v1::ApplicationRecord>> {
-        self.raft.view().read().applications().cloned().collect()
+        self.term.view().applications().cloned().collect()
     }
 
     fn require_version_3(&self) -> Result<()> {
-        let supported = self.raft.view().read().require_version(CLUSTER_VERSION_3);
-        supported.map_err(|error| planning_error(RequestError::from(error)))
+        let supported = self.term.view().require_version(CLUSTER_VERSION_3);
+        supported.map_err(|error| {
+            planning_error(Problem::new(
+                ErrorCode::FailedPrecondition,
+                error.to_string(),
+            ))
+        })
     }
 
     fn keeps_ledgers(&self) -> bool {
-        self.raft.view().read().cluster_version() >= CLUSTER_VERSION_4
+        self.term.view().cluster_version() >= CLUSTER_VERSION_4
     }
 
     fn check_memory(&self, spec: &v1::ApplicationSpec, graph: &v1::JobGraph) -> Result<()> {
-        let record = self.raft.view().read().application(&spec.name);
+        let record = self.term.view().application(&spec.name);
         let slots = graph.vertices.iter().map(|vertex| vertex.parallelism).max();
         let booking = Booking {
             owner: spec.name.clone(),
-            profile: self.config.profiles.effective(&spec.profile).to_owned(),
+            profile: self.env.config.profiles.effective(&spec.profile).to_owned(),
             is_dedicated: spec.is_dedicated()
                 || record.is_some_and(|record| record.state().dedicated),
             // An adaptive job takes what there is.
@@ -81,10 +85,11 @@ impl Cluster for Leadership {
         if booking.slot_bytes.is_none() {
             return Ok(());
         }
-        provisioning::check_memory(self, &booking).map_err(|shortage| {
-            planning_error(Status::failed_precondition(format!(
-                "nothing was changed: {shortage}"
-            )))
+        provisioning::check_memory(&self.cluster, &booking).map_err(|shortage| {
+            planning_error(Problem::new(
+                ErrorCode::FailedPrecondition,
+                format!("nothing was changed: {shortage}"),
+            ))
         })
     }
 
@@ -94,11 +99,14 @@ impl Cluster for Leadership {
         }
         let tenant = Tenant {
             owner: &spec.name,
-            profile: self.config.profiles.effective(&spec.profile),
+            profile: self.env.config.profiles.effective(&spec.profile),
             is_dedicated: true,
         };
-        provisioning::check_dedicated(self, tenant).map_err(|error| {
-            planning_error(Status::failed_precondition(format!("isolation: {error}")))
+        provisioning::check_dedicated(&self.cluster, tenant).map_err(|error| {
+            planning_error(Problem::new(
+                ErrorCode::FailedPrecondition,
+                format!("isolation: {error}"),
+            ))
         })
     }
 
@@ -107,40 +115,43 @@ impl Cluster for Leadership {
         version: &v1::ApplicationVersion,
         graph: &v1::JobGraph,
     ) -> Result<()> {
-        let profile = Profile::of_version(self, version).map_err(planning_error)?;
+        let profile = Profile::of_version(&self.storage, version).map_err(planning_error)?;
         profile.check_graph(graph).await.map_err(planning_error)
     }
 }
 
 /// A spec that is planned with the storage and the task managers of its profile.
 pub struct Workspace<'a> {
-    pub leader: &'a Arc<Leadership>,
+    pub applications: &'a Arc<Applications>,
     pub record: Option<&'a v1::ApplicationRecord>,
     pub spec: &'a v1::ApplicationSpec,
     pub profile: Profile<'a>,
     /// A native script without jars does not need them.
-    pub uploads: std::result::Result<Uploads, Status>,
+    pub uploads: std::result::Result<Uploads, Problem>,
 }
 
 impl<'a> Workspace<'a> {
     fn of_version(
-        leader: &'a Arc<Leadership>,
+        applications: &'a Arc<Applications>,
         record: &'a v1::ApplicationRecord,
         version: &v1::ApplicationVersion,
         spec: &'a v1::ApplicationSpec,
-    ) -> std::result::Result<Self, Status> {
+    ) -> std::result::Result<Self, Problem> {
         Ok(Self {
-            leader,
+            applications,
             record: Some(record),
             spec,
-            profile: Profile::of_version(leader, version)?,
-            uploads: Ok(Uploads::in_version(leader, &record.directory_of(version))?),
+            profile: Profile::of_version(&applications.storage, version)?,
+            uploads: Ok(Uploads::in_version(
+                &applications.storage,
+                &record.directory_of(version),
+            )?),
         })
     }
 
     pub fn candidate(&self) -> Candidate<'_> {
         Candidate {
-            context: context(self.leader, self.record),
+            context: context(self.applications, self.record),
             spec: self.spec,
             uploads: self,
             inspector: self,
@@ -151,7 +162,7 @@ impl<'a> Workspace<'a> {
     pub fn task_managers(&self) -> Planner<'_> {
         let is_isolated = self.record.is_some_and(|record| record.state().dedicated);
         Planner {
-            leader: self.leader,
+            jobs: &self.applications.jobs,
             tenant: Tenant {
                 owner: &self.spec.name,
                 profile: &self.profile.name,
@@ -163,13 +174,11 @@ impl<'a> Workspace<'a> {
     fn uploads(&self) -> Result<&Uploads> {
         self.uploads
             .as_ref()
-            .map_err(|status| planning_error(status.clone()))
+            .map_err(|problem| planning_error(problem.clone()))
     }
 
     async fn open<'u>(&self, url: &'u str, version: &str) -> Result<Object<'u>> {
-        Object::open(self.leader, &self.profile, url, version)
-            .await
-            .map_err(planning_error)
+        Object::open(&self.applications.jobs, &self.profile, url, version).await
     }
 }
 
@@ -186,20 +195,12 @@ impl weir_planning::context::Uploads for Workspace<'_> {
                 bytes: object.size_bytes,
             });
         }
-        object
-            .content()
-            .await
-            .map(Download::Content)
-            .map_err(planning_error)
+        object.content().await.map(Download::Content)
     }
 
     async fn add_object(&self, url: &str, version: &str) -> Result<(v1::Artifact, String)> {
         let uploads = self.uploads()?;
-        self.open(url, version)
-            .await?
-            .upload(uploads)
-            .await
-            .map_err(planning_error)
+        self.open(url, version).await?.upload(uploads).await
     }
 
     async fn add(&self, artifacts: Vec<&mut v1::Artifact>) -> Result<()> {
@@ -210,7 +211,7 @@ impl weir_planning::context::Uploads for Workspace<'_> {
     }
 
     async fn add_stored(&self, files: &StoredFiles) -> Result<()> {
-        copy_files(&self.leader.s3, files, self.uploads()?.url())
+        copy_files(&self.applications.env.s3, files, self.uploads()?.url())
             .await
             .map_err(planning_error)
     }
@@ -223,7 +224,7 @@ impl Inspector for Workspace<'_> {
             tenant: self.task_managers().tenant,
             uploads: &self.uploads,
         };
-        Box::new(Java::new(self.leader, requester, java, files))
+        Box::new(Java::new(&self.applications.jobs, requester, java, files))
     }
 
     async fn inspect_python(&self, sources: v1::PythonSources) -> Result<v1::PythonBundle> {
@@ -240,7 +241,7 @@ impl Inspector for Workspace<'_> {
             .for_task_managers(&self.profile)
             .map_err(planning_error)?;
         let code = StoredFiles::new(own.url(), program.code.iter().chain(&program.jars));
-        copy_files(&self.leader.s3, &code, shared.url())
+        copy_files(&self.applications.env.s3, &code, shared.url())
             .await
             .map_err(planning_error)?;
         shared.url().clone_into(&mut program.location);
@@ -273,8 +274,13 @@ impl Inspector for Workspace<'_> {
             tenant: self.task_managers().tenant,
             uploads: &self.uploads,
         };
-        let java = Java::new(self.leader, requester, v1::JavaBundle::default(), files);
-        java.ask(question).await.map_err(planning_error)
+        let java = Java::new(
+            &self.applications.jobs,
+            requester,
+            v1::JavaBundle::default(),
+            files,
+        );
+        java.ask(question).await
     }
 
     async fn check_connections(
@@ -286,7 +292,8 @@ impl Inspector for Workspace<'_> {
         let checked = tokio::time::timeout(timeout, checking).await;
         checked
             .unwrap_or_else(|_| {
-                Err(Status::deadline_exceeded(
+                Err(Problem::new(
+                    ErrorCode::Timeout,
                     "no task manager has answered in time",
                 ))
             })
@@ -296,42 +303,43 @@ impl Inspector for Workspace<'_> {
 
 /// Plans a stored version, and stores the result. Safe to repeat: files are named by their hashes.
 pub(super) async fn plan_stored(
-    leader: &Arc<Leadership>,
+    applications: &Arc<Applications>,
     name: &str,
     number: u64,
     restore: &v1::Restore,
-) -> std::result::Result<PlannedVersion, Status> {
-    let record = leader.raft.view().read().application(name);
+) -> Result<PlannedVersion> {
+    let record = applications.term.view().application(name);
     let found = record
         .as_deref()
         .and_then(|record| Some((record, record.version(number)?)));
-    let (record, version) = found.ok_or_else(|| refused(Refusal::NoVersion(number)))?;
+    let (record, version) = found.ok_or(Refusal::NoVersion(number))?;
     let (directory, spec) = (
         record.directory_of(version),
         version.spec.clone().unwrap_or_default(),
     );
-    let workspace = Workspace::of_version(leader, record, version, &spec)?;
-    let planned = weir_planning::resume::plan_stored(workspace.candidate(), number, restore)
-        .await
-        .map_err(planning_status)?;
+    let workspace =
+        Workspace::of_version(applications, record, version, &spec).map_err(planning_error)?;
+    let planned =
+        weir_planning::resume::plan_stored(workspace.candidate(), number, restore).await?;
     for warning in &planned.warnings {
         tracing::warn!(application = name, "version {number}: {warning}");
     }
-    store_artifacts(&leader.s3, &planned.artifacts, &directory).await?;
+    store_artifacts(&applications.env.s3, &planned.artifacts, &directory)
+        .await
+        .map_err(planning_error)?;
     Ok(planned.summary)
 }
 
 /// Of the current version of a stopped application.
 pub async fn drop_replication_slots(
-    leader: &Arc<Leadership>,
+    applications: &Arc<Applications>,
     record: &v1::ApplicationRecord,
-) -> std::result::Result<(), Status> {
+) -> Result<()> {
     let Some(version) = record.current_version() else {
         return Ok(());
     };
     let spec = version.spec.clone().unwrap_or_default();
-    let workspace = Workspace::of_version(leader, record, version, &spec)?;
-    weir_planning::cdc::drop_slots(workspace.candidate())
-        .await
-        .map_err(planning_status)
+    let workspace =
+        Workspace::of_version(applications, record, version, &spec).map_err(planning_error)?;
+    weir_planning::cdc::drop_slots(workspace.candidate()).await
 }

@@ -14,9 +14,8 @@ use weir_snapshot::locate::manifest_with_status;
 
 use super::effects::Setback;
 use super::planning::context;
-use super::planning_status;
+use crate::application::Applications;
 use crate::job::profile::Profile;
-use crate::leadership::Leadership;
 use crate::raft::meta::version::required_by_graph;
 use crate::storage::files::StorageError;
 
@@ -26,40 +25,41 @@ type Records = (
 );
 
 /// An application and its current or last job, from the same log index.
-pub(super) fn read(leader: &Leadership, name: &str) -> Records {
-    let view = leader.raft.view().read();
+pub(super) fn read(applications: &Applications, name: &str) -> Records {
+    let view = applications.term.view();
     let record = view.application(name);
     let job = record.as_ref().and_then(|it| view.job(&it.state().job_id));
     (record, job)
 }
 
 pub(super) async fn job(
-    leader: &Leadership,
+    applications: &Applications,
     name: &str,
     number: u64,
     parallelism: u32,
     profile: &str,
     restore: &v1::Restore,
 ) -> Result<Outcome, Setback> {
-    let record = read(leader, name).0.ok_or_else(|| no_version(number))?;
+    let record = read(applications, name)
+        .0
+        .ok_or_else(|| no_version(number))?;
     let version = record.version(number).ok_or_else(|| no_version(number))?;
-    let profile = Profile::recorded(leader, profile)?.limited_by(version);
-    let mut graph = graph(leader, &record, number, parallelism, &profile.name).await?;
+    let profile = Profile::recorded(&applications.storage, profile)?.limited_by(version);
+    let mut graph = graph(applications, &record, number, parallelism, &profile.name).await?;
     profile.check_graph(&graph).await?;
     inherit_allowances(
-        context(leader, Some(&record)),
+        context(applications, Some(&record)),
         &record,
         version,
         restore,
         &mut graph,
     )
     .await
-    .map_err(planning_status)?;
-    let launch = check_state(leader, name, number, &mut graph, restore).await?;
-    let supported = leader
-        .raft
+    .map_err(Setback::retrying_outages)?;
+    let launch = check_state(applications, name, number, &mut graph, restore).await?;
+    let supported = applications
+        .term
         .view()
-        .read()
         .require_version(required_by_graph(&graph));
     supported.map_err(|error| Setback::failed(error.to_string()))?;
     Ok(Outcome::Prepared {
@@ -71,15 +71,15 @@ pub(super) async fn job(
 
 /// See `Effect::FindUncommitted`.
 pub(super) async fn uncommitted_tables(
-    leader: &Leadership,
+    applications: &Applications,
     path: &str,
 ) -> Result<Outcome, Setback> {
-    let manifest = manifest_with_status(path, &leader.s3)
+    let manifest = manifest_with_status(path, &applications.env.s3)
         .await
         .map_err(StorageError::from)?;
     Ok(Outcome::Uncommitted(weir_edits::uncommitted_tables(
         &manifest,
-        leader.connectors,
+        applications.env.connectors,
     )))
 }
 
@@ -89,14 +89,14 @@ pub(super) fn no_version(number: u64) -> Setback {
 
 /// A version's plan with this parallelism, and the application's directories and skipped records.
 pub(super) async fn graph(
-    leader: &Leadership,
+    applications: &Applications,
     record: &v1::ApplicationRecord,
     number: u64,
     parallelism: u32,
     profile: &str,
 ) -> Result<v1::JobGraph, Setback> {
     let version = record.version(number).ok_or_else(|| no_version(number))?;
-    let mut graph = load_plan(&leader.s3, record, version)
+    let mut graph = load_plan(&applications.env.s3, record, version)
         .await
         .map_err(StorageError::from)?;
     if parallelism != version.parallelism {
@@ -108,10 +108,10 @@ pub(super) async fn graph(
                 ))
             })?;
     }
-    skip_records(leader, &record.state().skipped_records, &mut graph);
+    skip_records(applications, &record.state().skipped_records, &mut graph);
     profile.clone_into(&mut graph.profile);
     let directory = &layout::home(&record.state().directory, profile);
-    let code = super::profile_code::provide(leader, record, version, &mut graph).await?;
+    let code = super::profile_code::provide(applications, record, version, &mut graph).await?;
     if let Some(environment) = &mut graph.python {
         environment.location.clone_from(&code);
     }
@@ -136,7 +136,11 @@ pub fn origin_sha256(source: &v1::Source, connectors: ConnectorRegistry) -> Stri
     weir_job::artifacts::sha256(weir_edits::source_origin(source, connectors).as_bytes())
 }
 
-fn skip_records(leader: &Leadership, records: &[v1::SkippedRecord], graph: &mut v1::JobGraph) {
+fn skip_records(
+    applications: &Applications,
+    records: &[v1::SkippedRecord],
+    graph: &mut v1::JobGraph,
+) {
     for operator in graph
         .vertices
         .iter_mut()
@@ -145,14 +149,15 @@ fn skip_records(leader: &Leadership, records: &[v1::SkippedRecord], graph: &mut 
         let Some(v1::operator::Kind::Source(source)) = &mut operator.kind else {
             continue;
         };
-        let origin = origin_sha256(source, leader.connectors);
+        let origin = origin_sha256(source, applications.env.connectors);
         source.skipped_records = records
             .iter()
             .filter(|record| record.table == source.table && record.origin_sha256 == origin)
             .filter_map(|record| record.position.clone())
             // In this version, the table may have another format.
             .filter(|position| {
-                leader
+                applications
+                    .env
                     .connectors
                     .check_skipped_record(source, position)
                     .is_ok()
@@ -166,32 +171,37 @@ fn skip_records(leader: &Leadership, records: &[v1::SkippedRecord], graph: &mut 
 
 /// Adapts the graph to the state.
 async fn check_state(
-    leader: &Leadership,
+    applications: &Applications,
     name: &str,
     number: u64,
     graph: &mut v1::JobGraph,
     restore: &v1::Restore,
 ) -> Result<Launch, Setback> {
-    let point = restore_point(leader, name, restore)?;
+    let point = restore_point(applications, name, restore)?;
     let restored = match &point {
-        Some(point) => read_state(leader, name, graph, (restore, point)).await?,
+        Some(point) => read_state(applications, name, graph, (restore, point)).await?,
         None => None,
     };
-    let record = read(leader, name).0;
-    let prepared =
-        launch::prepare(context(leader, record.as_deref()), number, graph, restored).await;
+    let record = read(applications, name).0;
+    let prepared = launch::prepare(
+        context(applications, record.as_deref()),
+        number,
+        graph,
+        restored,
+    )
+    .await;
     prepared.map_err(Setback::from)
 }
 
 /// Reads only the manifest, because task managers verify the files that they load. `None` for a savepoint of Flink.
 async fn read_state<'a>(
-    leader: &Leadership,
+    applications: &Applications,
     name: &str,
     graph: &mut v1::JobGraph,
     (restore, point): (&v1::Restore, &'a v1::RestorePoint),
 ) -> Result<Option<Restored<'a>>, Setback> {
     if let Some(program) = &mut graph.hosted {
-        let id = weir_snapshot::flink::checkpoint_id(&point.path, &leader.s3).await;
+        let id = weir_snapshot::flink::checkpoint_id(&point.path, &applications.env.s3).await;
         if let Some(checkpoint_id) = id.map_err(StorageError::from)? {
             let savepoint = v1::FlinkSavepoint {
                 path: point.path.clone(),
@@ -202,12 +212,12 @@ async fn read_state<'a>(
             return Ok(None);
         }
     }
-    let mut manifest = match manifest_with_status(&point.path, &leader.s3).await {
+    let mut manifest = match manifest_with_status(&point.path, &applications.env.s3).await {
         Ok(manifest) => manifest,
         Err(error) => {
             let error = StorageError::from(error);
             // The running job may have replaced the checkpoint meanwhile.
-            let has_moved = restore_point(leader, name, restore)?.as_ref() != Some(point);
+            let has_moved = restore_point(applications, name, restore)?.as_ref() != Some(point);
             return Err(if has_moved || error.is_transient() {
                 Setback::Transient(error.to_string())
             } else {
@@ -216,7 +226,7 @@ async fn read_state<'a>(
         }
     };
     // A running job commits its output before it stops, and the check is repeated then.
-    let record = read(leader, name).0;
+    let record = read(applications, name).0;
     if record.is_some_and(|record| record.state().job_active)
         && weir_planning::state::is_latest(restore)
     {
@@ -226,11 +236,11 @@ async fn read_state<'a>(
 }
 
 fn restore_point(
-    leader: &Leadership,
+    applications: &Applications,
     name: &str,
     restore: &v1::Restore,
 ) -> Result<Option<v1::RestorePoint>, Setback> {
-    let (Some(record), job) = read(leader, name) else {
+    let (Some(record), job) = read(applications, name) else {
         return Ok(None);
     };
     let point = record.restore_point(restore, job.as_deref());

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tonic::Status;
 use weir_application::reconcile::{self, RecordExt as _};
 use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
@@ -12,10 +11,9 @@ use weir_proto::v1::backup::Content;
 use weir_proto::v1::meta_command::Command;
 use weir_proto::v1::recovered_application::Action;
 
-use crate::application::{RequestError, follow_ended_job, refusal_status};
+use crate::application::Applications;
+use crate::application::{RequestError, follow_ended_job};
 use crate::checkpoint::unrecorded;
-use crate::error::propose_status;
-use crate::leadership::Leadership;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::backup::content::{self, BackupExt as _};
 use crate::storage::backup::guard::{self, Check};
@@ -38,30 +36,36 @@ struct Intent<'a> {
 }
 
 pub async fn on_request(
-    leader: &Arc<Leadership>,
+    applications: &Arc<Applications>,
     request: &v1::RecoverApplicationsRequest,
     caller: &str,
-) -> Result<v1::RecoverApplicationsResponse, Status> {
-    let supported = leader.raft.view().read().require_version(CLUSTER_VERSION_3);
+) -> Result<v1::RecoverApplicationsResponse, RequestError> {
+    let supported = applications.term.view().require_version(CLUSTER_VERSION_3);
     supported.map_err(RequestError::from)?;
-    guard::has_tenure(leader).await?;
-    let _recovering = leader.backups.recovery.write().await;
+    guard::has_tenure(&applications.storage).await?;
+    let _recovering = applications.recovery.write().await;
     let wanted = match request.from_cluster.as_str() {
         "" => Wanted::Obvious {
-            name: &leader.cluster_id,
+            name: &applications.env.cluster_id,
         },
         id => Wanted::Cluster { id },
     };
-    let (selection, mut response) = survey(leader, wanted).await?;
+    let (selection, mut response) = survey(applications, wanted).await?;
     let intent = Intent {
         caller,
         may_start: !request.no_start,
     };
     if request.dry_run {
         for found in &selection.applications {
-            let later = later_checkpoint(leader, found).await?;
+            let later = later_checkpoint(applications, found).await?;
             let backup = v1::Backup {
-                content: convert(leader, found, found.backup.clone(), later.as_ref(), intent),
+                content: convert(
+                    applications,
+                    found,
+                    found.backup.clone(),
+                    later.as_ref(),
+                    intent,
+                ),
                 ..Default::default()
             };
             response.applications.push(v1::RecoveredApplication {
@@ -70,13 +74,13 @@ pub async fn on_request(
             });
         }
     } else {
-        check_lost(leader, &selection, &response.storage, |owner| {
-            request.from_cluster.is_empty() && owner.name != leader.cluster_id
+        check_lost(applications, &selection, &response.storage, |owner| {
+            request.from_cluster.is_empty() && owner.name != applications.env.cluster_id
         })
         .await?;
         response
             .applications
-            .extend(take_over(leader, &selection, intent).await?);
+            .extend(take_over(applications, &selection, intent).await?);
     }
     response
         .applications
@@ -85,51 +89,53 @@ pub async fn on_request(
 }
 
 /// For `applications.recover`. Retries while the storage is unreachable.
-pub async fn automatically(leader: &Arc<Leadership>) {
-    while let Err(status) = recover_lost(leader).await {
-        tracing::error!("failed to recover the applications: {}", status.message());
-        if status.code() != tonic::Code::Unavailable {
+pub(super) async fn automatically(applications: &Arc<Applications>) {
+    while let Err(error) = recover_lost(applications).await {
+        tracing::error!("failed to recover the applications: {error}");
+        if !error.may_pass() {
             return;
         }
         tokio::time::sleep(lease::RENEWAL).await;
     }
 }
 
-async fn recover_lost(leader: &Arc<Leadership>) -> Result<(), Status> {
+async fn recover_lost(applications: &Arc<Applications>) -> Result<(), RequestError> {
     let (selection, response) = survey(
-        leader,
+        applications,
         Wanted::Named {
-            name: &leader.cluster_id,
+            name: &applications.env.cluster_id,
         },
     )
     .await?;
-    check_lost(leader, &selection, &response.storage, |_| true).await?;
+    check_lost(applications, &selection, &response.storage, |_| true).await?;
     let intent = Intent {
         caller: "recovery",
         may_start: true,
     };
-    take_over(leader, &selection, intent).await?;
-    response
-        .errors
-        .first()
-        .map_or(Ok(()), |error| Err(Status::data_loss(error)))
+    take_over(applications, &selection, intent).await?;
+    response.errors.first().map_or(Ok(()), |error| {
+        Err(RequestError::Failed(Problem::new(
+            ErrorCode::Internal,
+            error,
+        )))
+    })
 }
 
 /// Fails if the selected cluster is alive and may be a mere neighbor in the bucket.
 async fn check_lost(
-    leader: &Leadership,
+    applications: &Applications,
     selection: &Selection,
     root: &str,
     may_be_neighbor: impl Fn(&v1::BackupOwner) -> bool,
-) -> Result<(), Status> {
-    let own_id = leader.raft.view().read().cluster.owner_id.clone();
+) -> Result<(), RequestError> {
+    let own_id = applications.term.view().cluster.owner_id.clone();
     for Found { backup, .. } in selection.applications.iter().chain(&selection.catalogs) {
         let id = &backup.owner().owner_id;
         if *id == own_id {
             continue;
         }
         if may_be_neighbor(backup.owner())
-            && lease::is_renewed(leader, root, id)
+            && lease::is_renewed(&applications.storage, root, id)
                 .await
                 .map_err(BackupError::from)?
         {
@@ -137,7 +143,7 @@ async fn check_lost(
                 "{} is still running; to take over anyway, run `weir recover --from-cluster {id}`",
                 backup.describe_owner(&own_id)
             );
-            return Err(refusal_status(Problem::new(
+            return Err(RequestError::Rejected(Problem::new(
                 ErrorCode::OtherCluster,
                 message,
             )));
@@ -149,15 +155,18 @@ async fn check_lost(
 
 /// The response lacks the selected applications.
 async fn survey(
-    leader: &Leadership,
+    applications: &Applications,
     wanted: Wanted<'_>,
-) -> Result<(Selection, v1::RecoverApplicationsResponse), Status> {
-    let settled = tokio::time::timeout(SETTLE_TIMEOUT, settle(leader)).await;
+) -> Result<(Selection, v1::RecoverApplicationsResponse), RequestError> {
+    let settled = tokio::time::timeout(SETTLE_TIMEOUT, settle(applications)).await;
     settled.map_err(|_| {
-        Status::unavailable("timed out while checking which applications this cluster owns")
+        RequestError::Failed(Problem::new(
+            ErrorCode::Unavailable,
+            "timed out while checking which applications this cluster owns",
+        ))
     })??;
     let mut response = v1::RecoverApplicationsResponse {
-        storage: files::root(leader)?,
+        storage: files::root(&applications.storage)?,
         ..Default::default()
     };
     let mut found = Vec::new();
@@ -167,7 +176,7 @@ async fn survey(
         let is_wanted = |directory: &str| {
             *parent == clusters || reconcile::layout::is_application_directory(directory)
         };
-        let scan = scan(parent, is_wanted, &leader.s3)
+        let scan = scan(parent, is_wanted, &applications.env.s3)
             .await
             .map_err(BackupError::from)?;
         found.extend(scan.found);
@@ -179,9 +188,10 @@ async fn survey(
             });
         }
     }
-    let selection = select(&leader.raft.view().read(), found, wanted);
-    let selection = selection
-        .map_err(|error| refusal_status(Problem::new(ErrorCode::Invalid, error.to_string())))?;
+    let selection = select(&applications.term.view(), found, wanted);
+    let selection = selection.map_err(|error| {
+        RequestError::Rejected(Problem::new(ErrorCode::Invalid, error.to_string()))
+    })?;
     response.catalog_entries = selection
         .catalogs
         .iter()
@@ -199,24 +209,29 @@ async fn survey(
 }
 
 /// Waits until the log says which applications this cluster has lost, and their jobs have ended.
-async fn settle(leader: &Leadership) -> Result<(), BackupError> {
-    let records: Vec<_> = leader
-        .raft
+async fn settle(applications: &Applications) -> Result<(), BackupError> {
+    let records: Vec<_> = applications
+        .term
         .view()
-        .read()
         .application_records()
         .cloned()
         .collect();
     for record in records {
         let is_pending = || {
-            let current = leader.raft.view().read().application(&record.name);
+            let current = applications.term.view().application(&record.name);
             current.is_some_and(|current| {
                 current.state().taken_by.is_empty()
                     || current.state().job_active
                     || current.state().replay.is_some()
             })
         };
-        match guard::secure(leader, &record.state().directory, Check::Always).await {
+        match guard::secure(
+            &applications.storage,
+            &record.state().directory,
+            Check::Always,
+        )
+        .await
+        {
             Err(BackupError::Taken(_)) => {
                 while is_pending() {
                     tokio::time::sleep(SETTLE_INTERVAL).await;
@@ -229,16 +244,16 @@ async fn settle(leader: &Leadership) -> Result<(), BackupError> {
 }
 
 async fn take_over(
-    leader: &Arc<Leadership>,
+    applications: &Arc<Applications>,
     selection: &Selection,
     intent: Intent<'_>,
-) -> Result<Vec<v1::RecoveredApplication>, Status> {
+) -> Result<Vec<v1::RecoveredApplication>, RequestError> {
     let mut later_checkpoints = Vec::new();
     for found in &selection.applications {
-        later_checkpoints.push(later_checkpoint(leader, found).await?);
+        later_checkpoints.push(later_checkpoint(applications, found).await?);
     }
     for found in &selection.catalogs {
-        merge_catalog(leader, found).await?;
+        merge_catalog(applications, found).await?;
     }
     let all = selection.applications.iter().chain(&selection.catalogs);
     let predecessors: BTreeSet<String> = all
@@ -246,7 +261,7 @@ async fn take_over(
         .collect();
     for predecessor in predecessors {
         propose(
-            leader,
+            applications,
             Command::Recover(v1::RecoverCommand {
                 predecessor,
                 application: None,
@@ -256,8 +271,8 @@ async fn take_over(
     }
     let (mut backups, mut summaries) = (Vec::new(), Vec::new());
     for (found, later) in selection.applications.iter().zip(later_checkpoints) {
-        let backup = guard::seize(leader, &found.directory, |newest| {
-            convert(leader, found, newest, later.as_ref(), intent)
+        let backup = guard::seize(&applications.storage, &found.directory, |newest| {
+            convert(applications, found, newest, later.as_ref(), intent)
         })
         .await?;
         summaries.push(summary(found, &backup));
@@ -281,7 +296,7 @@ async fn take_over(
     });
     for backup in &backups {
         propose(
-            leader,
+            applications,
             Command::Recover(v1::RecoverCommand {
                 application: Some(backup.clone()),
                 ..Default::default()
@@ -294,22 +309,23 @@ async fn take_over(
         .flat_map(|backup| &backup.jobs)
         .filter(|job| job.cleaning)
     {
-        leader.clean(&job.job_id);
+        applications.jobs.clean(&job.job_id);
     }
     for summary in &summaries {
         // A delay is no failure: the application is in the log, and requests wait for it too.
-        let _ = follow_ended_job(leader, &summary.name).await;
+        let _ = follow_ended_job(applications, &summary.name).await;
         tracing::info!(application = %summary.name, "recovered from cluster {}", summary.cluster);
     }
     Ok(summaries)
 }
 
-async fn propose(leader: &Leadership, command: Command) -> Result<(), Status> {
-    leader
+async fn propose(applications: &Applications, command: Command) -> Result<(), RequestError> {
+    applications
+        .term
         .propose(command)
         .await
         .map(drop)
-        .map_err(|error| propose_status(&error))
+        .map_err(RequestError::from)
 }
 
 fn entries(found: &Found) -> &[v1::CatalogEntry] {
@@ -319,21 +335,24 @@ fn entries(found: &Found) -> &[v1::CatalogEntry] {
     }
 }
 
-async fn merge_catalog(leader: &Leadership, found: &Found) -> Result<(), Status> {
+async fn merge_catalog(applications: &Applications, found: &Found) -> Result<(), RequestError> {
     let change = |entry: &v1::CatalogEntry| v1::CatalogChange {
         name: entry.name.clone(),
         entry: Some(entry.clone()),
     };
     let update = v1::UpdateCatalogCommand {
         request_id: uuid::Uuid::new_v4().to_string(),
-        expected_revision: leader.raft.view().read().catalog.revision,
+        expected_revision: applications.term.view().catalog.revision,
         changes: entries(found).iter().map(change).collect(),
     };
     if !update.changes.is_empty() {
-        propose(leader, Command::UpdateCatalog(update)).await?;
+        propose(applications, Command::UpdateCatalog(update)).await?;
     }
-    if found.backup.owner().owner_id == leader.raft.view().read().cluster.owner_id {
-        guard::seize(leader, &found.directory, |newest| newest.content).await?;
+    if found.backup.owner().owner_id == applications.term.view().cluster.owner_id {
+        guard::seize(&applications.storage, &found.directory, |newest| {
+            newest.content
+        })
+        .await?;
     }
     Ok(())
 }
@@ -347,18 +366,18 @@ fn active_job(application: &mut v1::ApplicationBackup) -> Option<&mut v1::JobRec
 
 /// A committed checkpoint that the backup lacks, because a later backup was damaged or not copied.
 async fn later_checkpoint(
-    leader: &Leadership,
+    applications: &Applications,
     found: &Found,
 ) -> Result<Option<v1::CheckpointInfo>, BackupError> {
     let mut application = found.relocated().unwrap_or_default();
     match active_job(&mut application) {
-        Some(job) => Ok(unrecorded::find(&leader.s3, job).await?),
+        Some(job) => Ok(unrecorded::find(&applications.env.s3, job).await?),
         None => Ok(None),
     }
 }
 
 fn convert(
-    leader: &Leadership,
+    applications: &Applications,
     found: &Found,
     newest: v1::Backup,
     later: Option<&v1::CheckpointInfo>,
@@ -380,7 +399,7 @@ fn convert(
         application.record.as_ref()?,
         intent.may_start && !found.is_copy(),
         intent.caller,
-        leader.clock.now_ms(),
+        applications.env.clock.now_ms(),
     ));
     Some(Content::Application(application))
 }

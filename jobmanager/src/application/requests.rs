@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use weir_access::Principal;
 use weir_application::reconcile::{self, Accepted, Command, RecordExt as _, Refusal, Request};
 use weir_application::spec::check_name;
+use weir_common::problem::Problem;
 use weir_planning::files::Artifacts;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command as MetaCommand;
 
 use super::RequestError;
-use crate::job::visibility::check_application;
-use crate::leadership::Leadership;
+use crate::application::Applications;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
+use crate::storage::Candidate;
 use crate::storage::backup::guard::{self, Check};
 use crate::storage::backup::{BackupError, borrowers};
 use crate::storage::files;
@@ -25,46 +25,51 @@ const CONFLICTS_MAX: u32 = 50;
 type Answer = Result<Option<v1::ApplicationOperation>, RequestError>;
 
 /// Returns once the operation is in the log.
-pub async fn request(leader: &Arc<Leadership>, name: &str, request: Request) -> Answer {
-    Ok(submit(leader, name, request, None, None).await?.operation)
+pub async fn request(applications: &Arc<Applications>, name: &str, request: Request) -> Answer {
+    Ok(submit(applications, name, request, None, |_| Ok(()))
+        .await?
+        .operation)
 }
 
 /// Like [`request`]. A deployment with a new version needs its artifacts.
 pub async fn submit(
-    leader: &Arc<Leadership>,
+    applications: &Arc<Applications>,
     name: &str,
     request: Request,
     artifacts: Option<Artifacts>,
-    caller: Option<&Principal>,
+    authorize: impl Fn(&v1::ApplicationRecord) -> Result<(), Problem>,
 ) -> Result<Accepted, RequestError> {
-    leader
-        .raft
+    applications
+        .term
         .view()
-        .read()
         .require_version(CLUSTER_VERSION_2)?;
     // A request that changes nothing is answered from the local state, which must be current.
-    leader.raft.read_barrier().await?;
+    applications.term.raft.read_barrier().await?;
     let mut stored = None;
     for _ in 0..CONFLICTS_MAX {
-        let record = leader.raft.view().read().application(name);
+        let record = applications.term.view().application(name);
         // Another team may have created the application while the request was planned.
-        if let Some((caller, record)) = caller.zip(record.as_ref()) {
-            check_application(caller, record).map_err(RequestError::Denied)?;
+        if let Some(record) = &record {
+            authorize(record).map_err(RequestError::Failed)?;
         }
-        let profile = leader.config.profiles.effective(request.command.profile());
+        let profile = applications
+            .env
+            .config
+            .profiles
+            .effective(request.command.profile());
         let record = match (record, &artifacts) {
             (Some(record), _) => record,
-            (None, None) if matches!(request.command, Command::ImportSnapshot { .. }) => {
-                Arc::new(blank_at(leader, name, &name.replace('/', "-"), profile)?)
-            }
+            (None, None) if matches!(request.command, Command::ImportSnapshot { .. }) => Arc::new(
+                blank_at(applications, name, &name.replace('/', "-"), profile)?,
+            ),
             (None, None) => return Err(Refusal::NoApplication(name.to_owned()).into()),
-            (None, Some(_)) => Arc::new(blank(leader, name, profile)?),
+            (None, Some(_)) => Arc::new(blank(applications, name, profile)?),
         };
-        let mut accepted = reconcile::accept(&record, &request, leader.clock.now_ms())?;
+        let mut accepted = reconcile::accept(&record, &request, applications.env.clock.now_ms())?;
         let Some(change) = accepted.change.take() else {
             return Ok(accepted);
         };
-        let conflict = leader.raft.view().read().snapshot_conflict(&change);
+        let conflict = applications.term.view().snapshot_conflict(&change);
         if let Some(snapshot) = conflict {
             return Err(Refusal::SnapshotExists(snapshot.to_owned()).into());
         }
@@ -72,27 +77,27 @@ pub async fn submit(
         if let Some((version, artifacts)) = change.versions.last().zip(artifacts.as_ref()) {
             let url = record.directory_of(version);
             if stored.as_ref() != Some(&url) {
-                check_owner(leader, &record).await?;
-                files::store_artifacts(&leader.s3, artifacts, &url).await?;
+                check_owner(applications, &record).await?;
+                files::store_artifacts(&applications.env.s3, artifacts, &url).await?;
                 stored = Some(url);
             }
         }
         // The state may have been released since the request has read it.
         if let Some(location) = request.command.savepoint() {
-            leader.raft.view().read().check_retained(location)?;
+            applications.term.view().check_retained(location)?;
         }
         let command = MetaCommand::ChangeApplication(v1::ChangeApplicationCommand {
             change: Some(change),
             ..Default::default()
         });
-        match leader.propose(command).await {
+        match applications.term.propose(command).await {
             Ok(_) => {
-                super::ensure_driver(leader, name);
-                leader.applications.wake(name);
-                leader.applications.announce_change();
+                super::ensure_driver(applications, name);
+                applications.wake(name);
+                applications.announce_change();
                 if request.command.savepoint().is_some() {
                     // Other clusters find the reference in the backup. After a failure, the driver writes it.
-                    let secured = guard::secure(leader, directory, Check::IfChanged);
+                    let secured = guard::secure(&applications.storage, directory, Check::IfChanged);
                     let _ = tokio::time::timeout(borrowers::TIMEOUT, secured).await;
                 }
                 return Ok(accepted);
@@ -101,7 +106,12 @@ pub async fn submit(
             Err(error) => {
                 if record.revision == 0 {
                     // No record will ever refer to this directory.
-                    let _ = files::remove(&leader.s3, directory).await;
+                    let path = directory.clone();
+                    applications
+                        .storage
+                        .collect(&Candidate::UnusedDirectory { path })
+                        .await
+                        .ok();
                 }
                 if !matches!(error, ProposeError::Refused(_)) {
                     return Err(error.into());
@@ -113,8 +123,15 @@ pub async fn submit(
 }
 
 /// Unreachable storage is left to the write that follows, which reports it.
-async fn check_owner(leader: &Leadership, record: &v1::ApplicationRecord) -> Result<(), Refusal> {
-    let secured = guard::secure(leader, &record.state().directory, Check::Always);
+async fn check_owner(
+    applications: &Applications,
+    record: &v1::ApplicationRecord,
+) -> Result<(), Refusal> {
+    let secured = guard::secure(
+        &applications.storage,
+        &record.state().directory,
+        Check::Always,
+    );
     if record.revision > 0
         && let Ok(Err(BackupError::Taken(owner))) =
             tokio::time::timeout(files::WRITE_TIMEOUT, secured).await
@@ -128,7 +145,7 @@ async fn check_owner(leader: &Leadership, record: &v1::ApplicationRecord) -> Res
 }
 
 /// Gives an application task managers of its own from now on.
-pub async fn isolate(leader: &Arc<Leadership>, name: &str, reason: String) -> Answer {
+pub async fn isolate(applications: &Arc<Applications>, name: &str, reason: String) -> Answer {
     let isolation = Request {
         request_id: String::new(),
         requested_by: "provisioner".to_owned(),
@@ -136,18 +153,18 @@ pub async fn isolate(leader: &Arc<Leadership>, name: &str, reason: String) -> An
         precondition: None,
         command: Command::Isolate,
     };
-    request(leader, name, isolation).await
+    request(applications, name, isolation).await
 }
 
 /// The record of an application that does not exist yet.
 fn blank(
-    leader: &Leadership,
+    applications: &Applications,
     name: &str,
     profile: &str,
 ) -> Result<v1::ApplicationRecord, RequestError> {
     check_name(name).map_err(|error| Refusal::Invalid(format!("name: {error}")))?;
     blank_at(
-        leader,
+        applications,
         name,
         &format!("{name}-{}", new_directory_id()),
         profile,
@@ -160,12 +177,12 @@ pub fn new_directory_id() -> String {
 }
 
 fn blank_at(
-    leader: &Leadership,
+    applications: &Applications,
     name: &str,
     directory: &str,
     profile: &str,
 ) -> Result<v1::ApplicationRecord, RequestError> {
-    let root = files::root(leader)?;
+    let root = files::root(&applications.storage)?;
     Ok(v1::ApplicationRecord {
         name: name.to_owned(),
         state: Some(v1::ApplicationState {

@@ -52,6 +52,14 @@ pub fn running(job: &v1::JobRecord) -> Option<gc::Running> {
     })
 }
 
+/// Whether a recovery has removed an ended job's record, or replaced it with a newer one.
+pub fn was_replaced(job: &v1::JobRecord, current: Option<&v1::JobRecord>) -> bool {
+    !job.application.is_empty()
+        && current.is_none_or(|current| {
+            current.checkpoints != job.checkpoints || (job.cleaning && !current.cleaning)
+        })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

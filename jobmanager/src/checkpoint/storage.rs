@@ -1,19 +1,14 @@
-//! Snapshots on the object store, as the leader needs them: publish, choose what to restore, check a savepoint, delete what is retained no longer.
-
-use std::ops::Range;
+//! Snapshots on the object store, as the leader needs them: publish, choose what to restore, and check a savepoint.
 
 use weir_common::config::S3Config;
 use weir_common::ids::{CheckpointId, JobId};
 use weir_connectors_api::ConnectorRegistry;
 use weir_edits::fit;
 use weir_proto::v1;
-use weir_snapshot::recovery::{self, Candidate, Verify, examine};
-use weir_snapshot::{
-    Publication, SnapshotError, Store, commit, gc, locate, paths, publish, read_manifest,
-};
+use weir_snapshot::recovery::{Candidate, Verify, examine};
+use weir_snapshot::{Publication, SnapshotError, Store, commit, locate, paths, publish};
 
 use super::fall_back::{FallBack, Next};
-use super::retention;
 
 /// Folder in whose terms a snapshot's files are named, and its manifest in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -256,76 +251,6 @@ async fn open_named(
     })
 }
 
-/// Deletes checkpoints that are retained no longer, as far as no retained one needs their files, and what is left of those that were given up.
-pub async fn collect(
-    s3: &S3Config,
-    checkpoint_base: &str,
-    dropped: &[CheckpointId],
-    given_up: &Range<u64>,
-    retained: &[CheckpointId],
-) -> Result<(), SnapshotError> {
-    let store = Store::open(checkpoint_base, s3)?;
-    let mut kept = Vec::new();
-    for id in retained {
-        let path = paths::checkpoint_manifest(*id);
-        kept.push(read_manifest(&store, &path).await?);
-    }
-    let kept: Vec<&v1::Manifest> = kept.iter().collect();
-    for id in dropped {
-        let path = paths::checkpoint_manifest(*id);
-        let manifest = match read_manifest(&store, &path).await {
-            // An earlier try got that far; what it left is swept.
-            Err(SnapshotError::NotFound { .. }) => continue,
-            manifest => manifest?,
-        };
-        gc::drop_checkpoint(&store, &manifest, &kept).await?;
-    }
-    if !given_up.is_empty() {
-        gc::drop_given_up(&store, &kept, given_up).await?;
-    }
-    Ok(())
-}
-
-/// Deletes a snapshot that a job had claimed, as far as no other checkpoint beside it names its files; gives the number of objects. One
-/// that is not there any more is none.
-pub async fn delete_claimed(s3: &S3Config, path: &str) -> Result<usize, SnapshotError> {
-    let located = match locate(path, s3).await {
-        Err(SnapshotError::NoSnapshot { .. }) => return Ok(0),
-        located => located?,
-    };
-    let mut beside = Vec::new();
-    if located.manifest.kind() == v1::SnapshotKind::Checkpoint {
-        for candidate in recovery::candidates(&located.base).await? {
-            if candidate.manifest_path != located.candidate.manifest_path {
-                beside.push(read_manifest(&located.base, &candidate.manifest_path).await?);
-            }
-        }
-    }
-    let beside: Vec<&v1::Manifest> = beside.iter().collect();
-    gc::drop_located(&located, &beside).await
-}
-
-/// Deletes what is retained no longer, what earlier attempts left behind, and what failed checkpoints did: before an attempt is deployed, and
-/// when the job has ended.
-pub async fn sweep(
-    s3: &S3Config,
-    job: &v1::JobRecord,
-    checkpoint_base: &str,
-) -> Result<usize, SnapshotError> {
-    let store = Store::open(checkpoint_base, s3)?;
-    let mut kept = Vec::new();
-    for id in retention::retained(job) {
-        let path = paths::checkpoint_manifest(id);
-        match read_manifest(&store, &path).await {
-            Ok(manifest) => kept.push(manifest),
-            // What cannot be read may name anything: nothing is swept.
-            Err(error) => return Err(error),
-        }
-    }
-    let kept: Vec<&v1::Manifest> = kept.iter().collect();
-    gc::sweep(&store, &kept, retention::running(job)).await
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::PathBuf;
@@ -446,129 +371,5 @@ mod tests {
             assert_eq!(reason.matches(SHARED).count(), 2, "{reason}");
             assert_eq!(reason.matches(words).count(), 2, "{reason}");
         }
-    }
-
-    #[tokio::test]
-    async fn what_given_up_checkpoints_left_goes_while_the_job_runs() {
-        let folder = Folder::new().await;
-        let s3 = S3Config::default();
-        let base = folder.dir.path().to_string_lossy().into_owned();
-        let store = Store::open(&base, &s3).unwrap();
-        let whole = left(&store).await;
-        for orphan in ["chk-3/1-u-MANIFEST-1", "shared/1-4-u-1.sst"] {
-            file(&store, orphan).await;
-        }
-        let under_way = "shared/1-6-u-1.sst";
-        file(&store, under_way).await;
-        let retained = retention::retained(&folder.job);
-        collect(&s3, &base, &[], &(3..5), &retained).await.unwrap();
-        let mut expected = whole;
-        expected.push(under_way.to_owned());
-        assert_eq!(left(&store).await, expected);
-    }
-
-    #[tokio::test]
-    async fn what_an_earlier_leader_had_not_deleted_yet_goes_with_the_next_checkpoint() {
-        let mut folder = Folder::new().await;
-        let base = folder.dir.path().to_string_lossy().into_owned();
-        let s3 = S3Config::default();
-        // The log has forgotten the first one.
-        folder.job.checkpoints.remove(0);
-        let retained = retention::retained(&folder.job);
-        let older = retention::given_up(0, 2);
-        collect(&s3, &base, &[], &older, &retained).await.unwrap();
-        let store = Store::open(&base, &s3).unwrap();
-        let expected = [own(2), "chk-2/_metadata".to_owned(), SHARED.to_owned()];
-        assert_eq!(left(&store).await, expected);
-    }
-
-    async fn write(store: &Store, manifest_path: &str, files: &[&str], kind: v1::SnapshotKind) {
-        let mut named = Vec::new();
-        for file in files {
-            let info = store.put(file, Bytes::from_static(b"x")).await.unwrap();
-            named.push(v1::FileRef {
-                path: (*file).to_owned(),
-                size_bytes: info.size_bytes,
-                checksum: info.checksum,
-                ..v1::FileRef::default()
-            });
-        }
-        let manifest = v1::Manifest {
-            kind: kind.into(),
-            operators: vec![v1::OperatorSnapshot {
-                keyed: Some(v1::KeyedState {
-                    files: named,
-                    ..Default::default()
-                }),
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        publish(store, manifest_path, &manifest).await.unwrap();
-    }
-
-    async fn left(store: &Store) -> Vec<String> {
-        let listed = store.list("").await.unwrap();
-        listed.into_iter().map(|object| object.path).collect()
-    }
-
-    #[tokio::test]
-    async fn of_a_failed_job_nothing_but_its_checkpoints_is_left_and_of_a_cancelled_one_nothing() {
-        let folder = Folder::new().await;
-        let s3 = S3Config::default();
-        let base = folder.dir.path().to_string_lossy().into_owned();
-        let store = Store::open(&base, &s3).unwrap();
-        let whole = left(&store).await;
-        for orphan in [
-            "chk-3/1-u-MANIFEST-1",
-            "chk-3/_metadata",
-            "shared/1-3-u-1.sst",
-        ] {
-            file(&store, orphan).await;
-        }
-        let mut job = folder.job;
-        job.set_state(v1::JobState::Failed);
-        assert_eq!(sweep(&s3, &job, &base).await.unwrap(), 3);
-        assert_eq!(left(&store).await, whole);
-        job.set_state(v1::JobState::Canceled);
-        job.cleaning = true;
-        assert_eq!(sweep(&s3, &job, &base).await.unwrap(), whole.len());
-        assert_eq!(left(&store).await, [""; 0]);
-    }
-
-    #[tokio::test]
-    async fn a_claimed_savepoint_is_deleted_without_what_else_lies_there() {
-        let dir = tempfile::tempdir().unwrap();
-        let s3 = S3Config::default();
-        let store = Store::open(&dir.path().to_string_lossy(), &s3).unwrap();
-        write(
-            &store,
-            "_metadata",
-            &["files/a", "files/b"],
-            v1::SnapshotKind::Savepoint,
-        )
-        .await;
-        store
-            .put("notes.txt", Bytes::from_static(b"mine"))
-            .await
-            .unwrap();
-        assert_eq!(delete_claimed(&s3, store.url()).await.unwrap(), 3);
-        assert_eq!(left(&store).await, ["notes.txt"]);
-        // A new leader tries again what an old one may have done.
-        assert_eq!(delete_claimed(&s3, store.url()).await.unwrap(), 0);
-    }
-
-    #[tokio::test]
-    async fn files_of_a_claimed_checkpoint_that_another_one_names_stay() {
-        let dir = tempfile::tempdir().unwrap();
-        let s3 = S3Config::default();
-        let store = Store::open(&dir.path().to_string_lossy(), &s3).unwrap();
-        let kind = v1::SnapshotKind::Checkpoint;
-        let (own, shared) = ("shared/1-1-u-a.sst", "shared/1-1-u-b.sst");
-        write(&store, "chk-1/_metadata", &[own, shared], kind).await;
-        write(&store, "chk-2/_metadata", &[shared], kind).await;
-        let claimed = store.url_of("chk-1");
-        assert_eq!(delete_claimed(&s3, &claimed).await.unwrap(), 2);
-        assert_eq!(left(&store).await, ["chk-2/_metadata", shared]);
     }
 }

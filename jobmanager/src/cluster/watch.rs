@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 use weir_common::backoff::Backoff;
 use weir_proto::v1;
 
-use crate::leadership::Leadership;
+use crate::cluster::Cluster;
 
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -24,21 +24,21 @@ enum Fate {
 }
 
 /// Until the task manager is dead, or unknown to this leader for another reason.
-pub async fn watch(leader: Arc<Leadership>, id: String, address: String, profile: String) {
+pub async fn watch(cluster: Arc<Cluster>, id: String, address: String, profile: String) {
     let mut failures = 0;
-    while leader.members.lock().knows(&id) {
+    while cluster.members.lock().knows(&id) {
         let opened = tokio::time::Instant::now();
-        let refusal = stay_open(&leader, &id, &address, &profile).await;
+        let refusal = stay_open(&cluster, &id, &address, &profile).await;
         if refusal.as_ref().map(Status::code) == Some(Code::Unimplemented) {
             // An older version: its lease has to do.
             return;
         }
         if fate(refusal.as_ref(), &address).await == Fate::Dead {
-            leader.dead(&id, &address);
+            cluster.dead(&id, &address);
             return;
         }
         if refusal.is_some() {
-            leader.members.lock().set_connectable(&id, false);
+            cluster.members.lock().set_connectable(&id, false);
         }
         if opened.elapsed() > CALM {
             failures = 0;
@@ -49,18 +49,18 @@ pub async fn watch(leader: Arc<Leadership>, id: String, address: String, profile
 }
 
 /// Until the call ends; the error if it could not even be opened.
-async fn stay_open(leader: &Leadership, id: &str, address: &str, profile: &str) -> Option<Status> {
+async fn stay_open(cluster: &Cluster, id: &str, address: &str, profile: &str) -> Option<Status> {
     let request = v1::WatchRequest {
-        cluster_id: leader.cluster_id.clone(),
+        cluster_id: cluster.env.cluster_id.clone(),
         task_manager_id: id.to_owned(),
     };
-    let mut client = match leader.task_managers.client(address, profile) {
+    let mut client = match cluster.task_managers.client(address, profile) {
         Ok(client) => client,
         Err(status) => return Some(status),
     };
     match tokio::time::timeout(OPEN_TIMEOUT, client.watch(request)).await {
         Ok(Ok(answer)) => {
-            leader.members.lock().set_connectable(id, true);
+            cluster.members.lock().set_connectable(id, true);
             let mut open = answer.into_inner();
             while let Ok(Some(_)) = open.message().await {}
             None

@@ -21,40 +21,36 @@ use crate::checkpoint::takeover::announcements;
 use crate::checkpoint::{storage, unrecorded};
 use crate::cluster::members::{Members, Wanted};
 use crate::cluster::scheduler::place::Shortage;
-use crate::leadership::Leadership;
+use crate::job::Jobs;
 use crate::raft::ProposeError;
 use crate::raft::meta::version::CLUSTER_VERSION_2;
-use crate::raft::meta::view::newest_checkpoint_id;
+use crate::raft::meta::view::{has_ended, newest_checkpoint_id};
 use crate::raft::rebuild::SKIPPED_CHECKPOINTS;
 use crate::storage::backup::guard::{self, Check};
 
-/// Why an input does not come.
-pub(super) enum Gone {
-    /// Another leads.
-    Deposed,
-    /// Only the log knows what became of it.
+/// Why the driver stops its state machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Interruption {
+    /// The job or the term has ended.
+    End,
+    /// The outcome of a proposal is unknown, so the job must be read from the log again.
     Reload,
 }
 
-pub(super) type Outgoing = Result<Option<Input>, Gone>;
+pub(super) type Outgoing = Result<Option<Input>, Interruption>;
 
 type Call = BoxFuture<'static, Outgoing>;
 
 /// `None` for what takes no time. `base`: the job's checkpoint folder.
-pub(super) fn of(
-    leader: Arc<Leadership>,
-    context: &Context,
-    base: String,
-    action: Action,
-) -> Option<Call> {
+pub(super) fn of(jobs: Arc<Jobs>, context: &Context, base: String, action: Action) -> Option<Call> {
     let (job_id, number) = (context.job_id.clone(), context.attempt);
     let attempt = Attempt {
-        fence: leader.fence(&job_id, number),
+        fence: jobs.fence(&job_id, number),
         slots: Arc::clone(&context.slots),
         profile: context.graph.profile.clone(),
     };
     Some(match action {
-        Action::ChooseRestore(verify) => choose_restore(leader, job_id, base, verify).boxed(),
+        Action::ChooseRestore(verify) => choose_restore(jobs, job_id, base, verify).boxed(),
         Action::StartAttempt {
             attempt,
             slots,
@@ -70,33 +66,33 @@ pub(super) fn of(
                 restored_checkpoint_id: choice.restore.checkpoint_id,
                 parallelism: rescale.parallelism,
                 vertices: rescale.vertices,
-                fallback: match leader.raft.view().read().cluster_version() >= CLUSTER_VERSION_2 {
+                fallback: match jobs.term.view().cluster_version() >= CLUSTER_VERSION_2 {
                     true => choice.restore.fallback.clone(),
                     false => String::new(),
                 },
             };
-            start_attempt(leader, start, choice).boxed()
+            start_attempt(jobs, start, choice).boxed()
         }
-        Action::Record(state, command) => record(leader, job_id, number, state, *command).boxed(),
-        Action::Deploy(restore) => deploy(leader, context, attempt, restore.from, base),
-        Action::HandOver(step) => hand_over(leader, context, attempt, step),
-        Action::TearDown => tear_down(leader, context, attempt),
+        Action::Record(state, command) => record(jobs, job_id, number, state, *command).boxed(),
+        Action::Deploy(restore) => deploy(jobs, context, attempt, restore.from, base),
+        Action::HandOver(step) => hand_over(jobs, context, attempt, step),
+        Action::TearDown => tear_down(jobs, context, attempt),
         Action::Prepare(rescale) => {
             let mut graph = v1::JobGraph::clone(&context.graph);
             rescale.apply(&mut graph);
-            let places = successors(&leader.members.lock(), context, Some(&rescale));
+            let places = successors(&jobs.cluster.members(), context, Some(&rescale));
             Box::pin(async move {
-                prepare(&leader, attempt.fence, graph, places, &base).await;
+                prepare(&jobs, attempt.fence, graph, places, &base).await;
                 Ok(Some(Input::Prepared(number)))
             })
         }
-        Action::Finish => finish(leader, context, attempt),
+        Action::Finish => finish(jobs, context, attempt),
         Action::Checkpoint(request) => {
             let (graph, commits) = (Arc::clone(&context.graph), context.is_transactional);
             let descriptions = Arc::clone(&context.descriptions);
             Box::pin(async move {
                 let event = snapshots::carry_out(
-                    leader,
+                    jobs,
                     attempt,
                     graph,
                     descriptions,
@@ -135,34 +131,31 @@ pub(super) fn successors(
 }
 
 /// A refusal is an answer; everything else means that this leader knows no more.
-pub(super) fn answered<T>(result: Result<T, ProposeError>) -> Result<Result<T, String>, Gone> {
+pub(super) fn answered<T>(
+    result: Result<T, ProposeError>,
+) -> Result<Result<T, String>, Interruption> {
     match result {
         Ok(value) => Ok(Ok(value)),
         Err(ProposeError::Refused(refusal)) => Ok(Err(refusal.0)),
-        Err(ProposeError::NotLeader) => Err(Gone::Deposed),
+        Err(ProposeError::NotLeader) => Err(Interruption::End),
         // Never said of a command about a job.
         Err(ProposeError::Membership(refusal)) => Ok(Err(refusal.to_string())),
         Err(ProposeError::Unknown(why)) => {
             tracing::warn!("the outcome of a Raft proposal is unknown, reloading the job: {why}");
-            Err(Gone::Reload)
+            Err(Interruption::Reload)
         }
     }
 }
 
-async fn choose_restore(
-    leader: Arc<Leadership>,
-    job_id: String,
-    base: String,
-    verify: Verify,
-) -> Outgoing {
-    let Some(mut job) = leader.raft.view().read().job(&job_id) else {
-        return Err(Gone::Reload);
+async fn choose_restore(jobs: Arc<Jobs>, job_id: String, base: String, verify: Verify) -> Outgoing {
+    let Some(mut job) = jobs.term.view().job(&job_id) else {
+        return Err(Interruption::Reload);
     };
-    if let Err(error) = guard::secure_job(&leader, &job_id, Check::Always).await {
+    if let Err(error) = guard::secure_job(&jobs.storage, &job_id, Check::Always).await {
         return Ok(Some(Input::RestoreChosen(Err((error.to_string(), true)))));
     }
-    if may_lack_checkpoint(&leader, &job) {
-        match unrecorded::find(&leader.s3, &job).await {
+    if may_lack_checkpoint(&jobs, &job) {
+        match unrecorded::find(&jobs.env.s3, &job).await {
             Ok(None) => {}
             Ok(checkpoint) => {
                 let complete = Command::CompleteCheckpoint(v1::CompleteCheckpointCommand {
@@ -171,14 +164,15 @@ async fn choose_restore(
                     checkpoint,
                 });
                 // If it is refused, the log has it by now or the job is ending.
-                let _ = answered(leader.propose(complete).await)?;
-                job = leader.raft.view().read().job(&job_id).ok_or(Gone::Reload)?;
+                let _ = answered(jobs.term.propose(complete).await)?;
+                job = jobs.term.view().job(&job_id).ok_or(Interruption::Reload)?;
             }
             Err(error) => return Ok(Some(Input::RestoreChosen(Err((error.to_string(), true))))),
         }
     }
     let newest_checkpoint_id = newest_checkpoint_id(&job);
-    let chosen = storage::choose_restore(&leader.s3, leader.connectors, &job, &base, verify).await;
+    let chosen =
+        storage::choose_restore(&jobs.env.s3, jobs.env.connectors, &job, &base, verify).await;
     Ok(Some(Input::RestoreChosen(chosen.map(|restore| Choice {
         restore,
         newest_checkpoint_id,
@@ -188,23 +182,23 @@ async fn choose_restore(
 
 /// A rebuilt quorum can lack the last entries of the log, and skips checkpoint IDs. The backup of an application reveals that, but
 /// a plain job has none.
-fn may_lack_checkpoint(leader: &Leadership, job: &v1::JobRecord) -> bool {
-    let commits = |graph| weir_sql::guarantee::commits_output(graph, leader.connectors);
+fn may_lack_checkpoint(jobs: &Jobs, job: &v1::JobRecord) -> bool {
+    let commits = |graph| weir_sql::guarantee::commits_output(graph, jobs.env.connectors);
     job.application.is_empty()
         && job.next_checkpoint_id > newest_checkpoint_id(job) + SKIPPED_CHECKPOINTS
         && job.graph.as_ref().is_some_and(commits)
 }
 
 async fn start_attempt(
-    leader: Arc<Leadership>,
+    jobs: Arc<Jobs>,
     start: v1::StartAttemptCommand,
     choice: Choice,
 ) -> Outgoing {
     let (job_id, attempt, slots) = (start.job_id.clone(), start.attempt, start.slots.len());
-    let result = leader.propose(Command::StartAttempt(start)).await;
+    let result = jobs.term.propose(Command::StartAttempt(start)).await;
     let result = answered(result)?.map(drop);
     if result.is_ok() {
-        remember_start(&leader, &job_id, &choice.restore);
+        remember_start(&jobs, &job_id, &choice.restore);
         // From the start, so that a rate over the first failure can be computed.
         for name in [metric_names::JOB_RESTARTS, metric_names::CHECKPOINTS_FAILED] {
             metrics::counter!(name, "job" => job_id.clone()).increment(0);
@@ -226,19 +220,19 @@ async fn start_attempt(
     Ok(Some(Input::AttemptStarted(result)))
 }
 
-fn remember_start(leader: &Leadership, job_id: &str, restore: &storage::Restore) {
-    let Some(job) = leader.raft.view().read().job(job_id) else {
+fn remember_start(jobs: &Jobs, job_id: &str, restore: &storage::Restore) {
+    let Some(job) = jobs.term.view().job(job_id) else {
         return;
     };
-    let now_ms = leader.clock.now_ms();
-    leader.history.update(job_id, |history| {
+    let now_ms = jobs.env.clock.now_ms();
+    jobs.history().update(job_id, |history| {
         history.enter(v1::JobState::Scheduling, now_ms);
         history.checkpoints.restore(restore, &job, now_ms);
     });
 }
 
 async fn record(
-    leader: Arc<Leadership>,
+    jobs: Arc<Jobs>,
     job_id: String,
     attempt: u64,
     state: v1::JobState,
@@ -249,10 +243,10 @@ async fn record(
         Command::EndJob(command) => (command.error.clone(), false),
         _ => (String::new(), false),
     };
-    let result = answered(leader.propose(command).await)?.map(drop);
+    let result = answered(jobs.term.propose(command).await)?.map(drop);
     if result.is_ok() {
-        let (now_ms, is_fatal) = (leader.clock.now_ms(), state == v1::JobState::Failed);
-        leader.history.update(&job_id, |history| {
+        let (now_ms, is_fatal) = (jobs.env.clock.now_ms(), state == v1::JobState::Failed);
+        jobs.history().update(&job_id, |history| {
             history.enter(state, now_ms);
             if counts || is_fatal {
                 history.failures.add(&error, attempt, is_fatal, now_ms);
@@ -272,7 +266,7 @@ async fn record(
 }
 
 fn deploy(
-    leader: Arc<Leadership>,
+    jobs: Arc<Jobs>,
     context: &Context,
     attempt: Attempt,
     restore: Option<v1::RestoreFrom>,
@@ -280,7 +274,7 @@ fn deploy(
 ) -> Call {
     // What runs on writes files in the name of an older attempt.
     if context.kept.is_empty() {
-        leader.sweep(&context.job_id, &checkpoint_base);
+        jobs.sweep(&context.job_id, &checkpoint_base);
     }
     let common = v1::DeployRequest {
         fence: Some(attempt.fence.clone()),
@@ -295,11 +289,12 @@ fn deploy(
         ..Default::default()
     };
     Box::pin(async move {
-        let deployed = io::deploy(&leader.task_managers, &attempt, common).await;
+        let deployed = io::deploy(&jobs.cluster.task_managers, &attempt, common).await;
         let result = deployed.map_err(|error| {
-            leader.not_reached(&error.unreached);
+            jobs.cluster.not_reached(&error.unreached);
             if error.passing {
-                leader.suspect(&attempt.fence.job_id, &error.failed, 1);
+                jobs.cluster
+                    .suspect(&attempt.fence.job_id, &error.failed, 1);
             }
             (error.reason, error.passing)
         });
@@ -307,41 +302,37 @@ fn deploy(
     })
 }
 
-fn hand_over(
-    leader: Arc<Leadership>,
-    context: &Context,
-    mut on: Attempt,
-    step: HandoverStep,
-) -> Call {
+fn hand_over(jobs: Arc<Jobs>, context: &Context, mut on: Attempt, step: HandoverStep) -> Call {
     if let (Some(former), HandoverStep::Switch | HandoverStep::Release) = (&context.former, step) {
         on.slots = Arc::clone(&former.slots);
     }
     Box::pin(async move {
         let (job, attempt) = (&on.fence.job_id, on.fence.attempt);
         tracing::info!(%job, "handover to attempt {attempt}: {step:?}");
-        let result = io::hand_over(&leader.task_managers, &on, step).await;
+        let result = io::hand_over(&jobs.cluster.task_managers, &on, step).await;
         Ok(Some(Input::HandedOver(attempt, step, result)))
     })
 }
 
-fn finish(leader: Arc<Leadership>, context: &Context, attempt: Attempt) -> Call {
+fn finish(jobs: Arc<Jobs>, context: &Context, attempt: Attempt) -> Call {
     let (is_hosted, keeps_copies) = (context.graph.has_hosted_vertices(), context.has_successor);
     let flushes =
         context.capabilities().commits_at_end_of_input || !context.has_checkpoint_directory();
     Box::pin(async move {
         if flushes
             && let Err(error) =
-                guard::before_commit(&leader, &attempt.fence.job_id, Check::Always).await
+                guard::before_commit(&jobs.storage, &attempt.fence.job_id, Check::Always).await
         {
             return Ok(Some(Input::Finished(
                 attempt.fence.attempt,
                 Err(error.to_string()),
             )));
         }
-        let finished = io::finish(&leader.task_managers, &attempt, flushes, keeps_copies).await;
+        let finished =
+            io::finish(&jobs.cluster.task_managers, &attempt, flushes, keeps_copies).await;
         let subtasks = finished.map(|answer| {
             if is_hosted {
-                (leader.program_results).insert(&attempt.fence.job_id, answer.accumulators);
+                (jobs.program_results()).insert(&attempt.fence.job_id, answer.accumulators);
             }
             answer.subtasks
         });
@@ -349,28 +340,39 @@ fn finish(leader: Arc<Leadership>, context: &Context, attempt: Attempt) -> Call 
     })
 }
 
-fn tear_down(leader: Arc<Leadership>, context: &Context, mut attempt: Attempt) -> Call {
+fn tear_down(jobs: Arc<Jobs>, context: &Context, mut attempt: Attempt) -> Call {
     if let Some(former) = &context.former {
         let both = context.slots.iter().chain(former.slots.iter());
         attempt.slots = Arc::new(Placement::new(both.cloned().collect()));
     }
     let (kept, is_hosted) = (context.kept.vertices(), context.graph.has_hosted_vertices());
-    let last = leader.last_snapshot_of_ended(&context.job_id);
+    let last = last_snapshot_of_ended(&jobs, &context.job_id);
     let retention = context.graph.checkpoint.as_ref().map(|it| it.retention());
     let is_retained = retention == Some(v1::CheckpointRetention::OnCancellation);
     let retained = last.filter(|id| *id > 0 && is_retained && context.is_transactional);
     let commit = retained.map(|id| (id, Commit::new(attempt.clone(), &context.graph, true)));
     Box::pin(async move {
         let may_settle =
-            last.is_some() && super::commit::may_settle(&leader, &attempt.fence.job_id).await;
+            last.is_some() && super::commit::may_settle(&jobs, &attempt.fence.job_id).await;
         let last = last.filter(|_| may_settle);
         if let Some((id, commit)) = commit.filter(|_| may_settle) {
-            commit.before_cancel(&leader, id).await;
+            commit.before_cancel(&jobs, id).await;
         }
-        let lives = |id: &str| leader.members.lock().knows(id);
-        let pool = &leader.task_managers;
+        let lives = |id: &str| jobs.cluster.members().knows(id);
+        let pool = &jobs.cluster.task_managers;
         let unreached = io::tear_down(pool, &attempt, &kept, last, is_hosted, lives).await;
-        leader.not_reached(&unreached);
+        jobs.cluster.not_reached(&unreached);
         Ok(Some(Input::TornDown(attempt.fence.attempt)))
     })
+}
+
+/// The newest checkpoint or savepoint of a job that has no further attempt, or 0. `None` if the job continues.
+fn last_snapshot_of_ended(jobs: &Jobs, job_id: &str) -> Option<u64> {
+    let job = jobs.term.view().job(job_id)?;
+    let is_ending = job.state() == v1::JobState::Cancelling || has_ended(job.state());
+    let ids = job
+        .checkpoints
+        .iter()
+        .map(|snapshot| snapshot.checkpoint_id);
+    is_ending.then(|| ids.max().unwrap_or(0))
 }

@@ -7,7 +7,7 @@ use weir_proto::v1;
 use super::execution::subtasks_of;
 use super::io::{self, Attempt};
 use crate::checkpoint::storage;
-use crate::leadership::Leadership;
+use crate::job::Jobs;
 use crate::storage::backup::guard::{self, Check};
 
 /// A commit usually fails because a subtask or its task manager has failed. The report of that names
@@ -17,8 +17,8 @@ const REPORT_DELAY: Duration = Duration::from_secs(2);
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Whether the sinks of a cancelled job may commit its last snapshot and discard what follows. Otherwise the next restore does that.
-pub(super) async fn may_settle(leader: &Leadership, job_id: &str) -> bool {
-    let secured = guard::secure_job(leader, job_id, Check::IfChanged);
+pub(super) async fn may_settle(jobs: &Jobs, job_id: &str) -> bool {
+    let secured = guard::secure_job(&jobs.storage, job_id, Check::IfChanged);
     matches!(
         tokio::time::timeout(CANCEL_TIMEOUT, secured).await,
         Ok(Ok(()))
@@ -42,11 +42,11 @@ impl Commit {
     }
 
     /// Commits a snapshot that the log has. Idempotent.
-    pub(super) async fn run(&self, leader: &Leadership, id: u64) -> Result<(), String> {
-        guard::before_commit(leader, &self.attempt.fence.job_id, Check::IfChanged)
+    pub(super) async fn run(&self, jobs: &Jobs, id: u64) -> Result<(), String> {
+        guard::before_commit(&jobs.storage, &self.attempt.fence.job_id, Check::IfChanged)
             .await
             .map_err(|error| error.to_string())?;
-        let reason = match self.commit(leader, id).await {
+        let reason = match self.commit(jobs, id).await {
             Ok(None) => return Ok(()),
             Ok(Some(missing)) => format!("{missing} subtasks are not running"),
             Err(reason) => reason,
@@ -57,36 +57,37 @@ impl Commit {
 
     /// Completes a commit that cancelling has interrupted, so that a retained checkpoint can be
     /// restored after its transactions have expired.
-    pub(super) async fn before_cancel(&self, leader: &Leadership, id: u64) {
+    pub(super) async fn before_cancel(&self, jobs: &Jobs, id: u64) {
         // Without a marker the checkpoint is still valid: a restore commits it.
-        let _ = tokio::time::timeout(CANCEL_TIMEOUT, self.commit(leader, id)).await;
+        let _ = tokio::time::timeout(CANCEL_TIMEOUT, self.commit(jobs, id)).await;
     }
 
     /// Returns the number of subtasks that did not commit, if there are any.
-    async fn commit(&self, leader: &Leadership, id: u64) -> Result<Option<usize>, String> {
-        let notified = io::notify(&leader.task_managers, &self.attempt, id, true).await;
+    async fn commit(&self, jobs: &Jobs, id: u64) -> Result<Option<usize>, String> {
+        let notified = io::notify(&jobs.cluster.task_managers, &self.attempt, id, true).await;
         let committed = notified.map_err(|error| {
-            leader.suspect(&self.attempt.fence.job_id, &error.unreached, 1);
+            jobs.cluster
+                .suspect(&self.attempt.fence.job_id, &error.unreached, 1);
             error.reason
         })?;
         match committed {
             Some(committed) if committed != self.subtasks => {
                 return Ok(Some(self.subtasks.abs_diff(committed)));
             }
-            Some(_) if self.has_marker => self.write_marker(leader, id).await,
+            Some(_) if self.has_marker => self.write_marker(jobs, id).await,
             // Task managers of release 0.1.0 do not report who has committed.
             Some(_) | None => {}
         }
         Ok(None)
     }
 
-    async fn write_marker(&self, leader: &Leadership, id: u64) {
+    async fn write_marker(&self, jobs: &Jobs, id: u64) {
         let job_id = &self.attempt.fence.job_id;
-        let job = leader.raft.view().read().job(job_id);
+        let job = jobs.term.view().job(job_id);
         let mut snapshots = job.iter().flat_map(|job| &job.checkpoints);
         let snapshot = snapshots.find(|it| it.checkpoint_id == id).cloned();
         if let Some(snapshot) = snapshot
-            && let Err(error) = storage::confirm_commit(&leader.s3, job_id, &snapshot).await
+            && let Err(error) = storage::confirm_commit(&jobs.env.s3, job_id, &snapshot).await
         {
             tracing::warn!(
                 job = %job_id, checkpoint = id,

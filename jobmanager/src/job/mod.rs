@@ -1,22 +1,21 @@
-//! The life of a job under one leader.
-//!
-//! `Job` is pure: it takes one [`Input`] at a time and gives the [`Action`]s that follow; `driver.rs` carries them out. One file a state in
-//! `states/`. Invariant: nothing is told to a task manager before the log has taken the step that it follows from, so a deposed leader,
-//! whose entries are refused, cannot disturb an attempt of its successor.
+//! Runs jobs. `machine` decides what a job does next, and its `driver` carries that out.
 
 pub mod action;
 mod adaptive;
 pub mod artifacts;
 mod calls;
 mod checkpoint_watch;
+mod cleanup;
 mod commit;
 mod deployment;
-pub mod driver;
+mod driver;
 pub mod execution;
 pub mod failure;
+mod handle;
 pub mod history;
 mod io;
 mod kept;
+mod machine;
 pub mod placement;
 pub mod planning;
 mod prepare;
@@ -24,323 +23,165 @@ mod probation;
 pub mod profile;
 pub mod programs;
 mod relocation;
+mod reports;
+mod requests;
 pub mod restart_policy;
 mod snapshots;
 pub mod states;
 pub mod status;
+mod supervision;
 mod suspects;
-pub mod visibility;
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
 
-use weir_connectors_api::ConnectorRegistry;
-use weir_job::Capabilities;
+use parking_lot::{Mutex, MutexGuard, RwLock};
+use tokio::sync::Notify;
+use weir_common::ids::JobId;
 use weir_proto::v1;
-use weir_snapshot::recovery::Verify;
 
 pub use action::{Action, Input, Output};
-use execution::Execution;
-use kept::{Hit, Kept};
-use placement::Placement;
-use states::State;
+pub use handle::JobHandle;
+use machine::{Context, Descriptions, Former, Job, Limits, slots_of};
+pub use requests::JobError;
 
-use crate::cluster::members::{Applicant, Resources, Wanted};
-use crate::job::restart_policy::RestartPolicy;
-use weir_job::rescale::Rescale;
+use crate::cluster::{Cluster, provisioning};
+use crate::environment::Environment;
+use crate::raft::Term;
+use crate::raft::meta::view::has_ended;
+use crate::storage::Storage;
+use cleanup::Cleanup;
+use driver::Driver;
+use history::History;
+use programs::{PlanningLogs, Results};
 
-/// Times that the configuration gives.
-#[derive(Debug, Clone, Copy)]
-pub struct Limits {
-    /// How long a job waits for slots.
-    pub slot_timeout_ms: i64,
-    /// How long a new leader waits for the task managers of a running job.
-    pub reattach_timeout_ms: i64,
-    /// The same for a job that was only being started when the old leader went; all task managers that live have registered by then.
-    pub restarting_timeout_ms: i64,
+/// The jobs that the leader of one term runs.
+pub struct Jobs {
+    pub env: Arc<Environment>,
+    pub term: Arc<Term>,
+    pub storage: Arc<Storage>,
+    pub cluster: Arc<Cluster>,
+    limits: Limits,
+    handles: RwLock<HashMap<JobId, JobHandle>>,
+    /// By the name of the application.
+    subscribers: Mutex<HashMap<String, Weak<Notify>>>,
+    history: History,
+    program_results: Results,
+    planning_logs: Mutex<PlanningLogs>,
+    cleanup: Cleanup,
 }
 
-/// Slots that a graph needs: slot k runs subtask k of every vertex.
-fn slots_of(graph: &v1::JobGraph) -> usize {
-    let widths = graph
-        .vertices
-        .iter()
-        .map(|vertex| vertex.parallelism as usize);
-    widths.max().unwrap_or(0)
-}
-
-/// An attempt that runs on until it has handed over to the next one.
-#[derive(Debug, Clone)]
-pub struct Former {
-    pub graph: Arc<v1::JobGraph>,
-    pub slots: Arc<Placement>,
-}
-
-type Descriptions = Arc<std::sync::OnceLock<Vec<v1::OperatorDescription>>>;
-
-/// What all states share.
-#[derive(Debug)]
-pub struct Context {
-    /// The job.
-    pub job_id: String,
-    /// What it runs.
-    pub graph: Arc<v1::JobGraph>,
-    /// Times that the configuration gives.
-    pub limits: Limits,
-    /// Monotonic time of the input being handled.
-    pub now_ms: i64,
-    /// Uniform in 0.0..1.0, for the input being handled.
-    pub random: f64,
-    /// The current attempt, 0 before the first.
-    pub attempt: u64,
-    pub slots: Arc<Placement>,
-    /// Task managers may have something of the current attempt.
-    pub deployed: bool,
-    /// How closely the next choice of a restore point looks at its files. Task managers compare the checksums of all that they load
-    /// in any case; reading everything beforehand, to be able to take an older one, is for when that may have failed.
-    pub verify: Verify,
-    /// The job has exactly-once sinks.
-    is_transactional: bool,
-    /// Filled by the first checkpoint. Neither a rescale nor the next round of a replay changes them.
-    descriptions: Descriptions,
-    /// The attempt takes a checkpoint as soon as it runs; see [`Restore::needs_checkpoint`].
-    ///
-    /// [`Restore::needs_checkpoint`]: crate::checkpoint::storage::Restore::needs_checkpoint
-    needs_checkpoint: bool,
-    /// Keeps the job from committing while its application can still roll it back.
-    first_checkpoint_delay_ms: i64,
-    /// The job belongs to an application, whose next job may restore its last checkpoint.
-    has_successor: bool,
-    /// Where the job before it ran, and left local copies of its state.
-    preferred_slots: Vec<v1::SlotPlace>,
-    /// How often [`Action::TearDown`] was asked for and is not done.
-    tear_downs: u32,
-    /// What runs on while the rest of the job starts anew; nothing while all of it runs.
-    pub kept: Kept,
-    /// A user waits for the job to run at another parallelism.
-    pub rescaling: bool,
-    /// Why that takes a restart, if it does.
-    restarted_because: String,
-    /// The attempt before the current one, as long as task managers may have something of it.
-    pub former: Option<Former>,
-    /// What there is for the job.
-    pub resources: Resources,
-    /// When to give up.
-    pub policy: RestartPolicy,
-    /// Why the job does not go on, for people.
-    pub waiting: String,
-    /// Failed checkpoints of former attempts under this leader.
-    pub failed_checkpoints: u64,
-    /// The last one's reason.
-    pub last_checkpoint_failure: String,
-    out: Vec<Action>,
-}
-
-impl Context {
-    /// Asks the driver for something.
-    pub fn ask(&mut self, action: Action) {
-        self.tear_downs += u32::from(matches!(action, Action::TearDown));
-        self.out.push(action);
-    }
-
-    /// The job, as the slot allocation sees it.
-    pub fn applicant(&self) -> Applicant<'_> {
-        Applicant::new(&self.job_id, &self.graph)
-    }
-
-    /// Slots that the job needs.
-    pub fn slots_needed(&self) -> usize {
-        slots_of(&self.graph)
-    }
-
-    /// Slots that the next attempt may have.
-    pub fn slots_wanted(&self) -> Wanted {
-        let Some(scheduler) = &self.graph.adaptive else {
-            return Wanted::exactly(self.slots_needed());
-        };
-        let fixed = self.graph.vertices.iter().filter(|v| v.fixed_parallelism);
-        let least = fixed.map(|v| v.parallelism as usize).max().unwrap_or(1);
-        Wanted {
-            least,
-            most: least.max(scheduler.upper_bound as usize),
-        }
-    }
-
-    /// What so many slots make of the parallelism, if it follows them.
-    fn adapted_to(&self, slots: usize) -> Option<Rescale> {
-        let most = self.graph.adaptive.as_ref()?.upper_bound;
-        let parallelism = u32::try_from(slots).map_or(most, |slots| slots.min(most));
-        Some(Rescale::whole(parallelism))
-    }
-
-    /// Whether this attempt hands over to the current one.
-    fn hands_over(&self, attempt: u64) -> bool {
-        self.former.is_some() && attempt < self.attempt
-    }
-
-    /// The log has the next attempt.
-    fn attempt_started(&mut self, slots: Vec<v1::SlotPlace>, rescale: Option<Rescale>) {
-        self.attempt += 1;
-        if let Some(rescale) = rescale {
-            rescale.apply(Arc::make_mut(&mut self.graph));
-        }
-        self.slots = Arc::new(Placement::new(slots));
-    }
-
-    /// Tells the user who waits for a rescale, if there is one.
-    pub fn answer_rescale(&mut self, result: Result<(), String>) {
-        let why = std::mem::take(&mut self.restarted_because);
-        if std::mem::take(&mut self.rescaling) {
-            self.ask(Action::Answer(Output::Rescaled(result.map(|()| why))));
-        }
-    }
-
-    /// What of the current attempt can run on after a failure.
-    fn kept_after(&self, execution: &Execution, hit: &Hit) -> Kept {
-        Kept::after(&self.graph, &self.slots, self.attempt, execution, hit)
-    }
-
-    /// Something was hit: whether it was to run on.
-    fn lose(&mut self, hit: &Hit) -> bool {
-        self.kept.lose(&self.slots, hit)
-    }
-
-    /// The slots that the next attempt should get if they are free.
-    pub fn former_slots(&self) -> &[v1::SlotPlace] {
-        match self.attempt {
-            0 => &self.preferred_slots,
-            _ => &self.slots,
-        }
-    }
-
-    /// Slots of what runs on after a failure.
-    pub fn slots_kept(&self) -> &[v1::SlotPlace] {
-        self.slots.get(..self.kept.slots()).unwrap_or_default()
-    }
-
-    /// Whether snapshots can be taken without being asked for.
-    pub fn has_checkpoint_directory(&self) -> bool {
-        self.graph
-            .checkpoint
-            .as_ref()
-            .is_some_and(|checkpoint| !checkpoint.directory.is_empty())
-    }
-
-    /// Whether a checkpoint commits the last output. Flink's sinks commit at the end of their input
-    /// if the program has no checkpoints, and its operators need not support any.
-    pub fn takes_final_checkpoint(&self) -> bool {
-        let is_periodic = (self.graph.checkpoint.as_ref()).is_some_and(|it| it.interval_ms > 0);
-        self.has_checkpoint_directory()
-            && (is_periodic || self.capabilities().unscheduled_checkpoints)
-    }
-
-    pub fn capabilities(&self) -> Capabilities {
-        Capabilities::of(&self.graph)
-    }
-
-    /// A new leader does not know all task managers before each has had the time to register.
-    pub fn knows_all_task_managers(&self) -> bool {
-        self.now_ms >= self.limits.restarting_timeout_ms
-    }
-
-    /// The first of these task managers that the current attempt runs on.
-    pub fn uses_any<'a>(
-        &self,
-        task_managers: impl IntoIterator<Item = &'a String>,
-    ) -> Option<String> {
-        let mut used = task_managers.into_iter().filter(|id| self.slots.uses(id));
-        used.next().cloned()
-    }
-}
-
-/// A job that has not ended, see the file's head.
-pub struct Job {
-    context: Context,
-    state: Option<State>,
-}
-
-impl Job {
-    /// Takes over a job as the log has it.
-    pub fn open(
-        record: &v1::JobRecord,
-        limits: Limits,
-        connectors: ConnectorRegistry,
-        now_ms: i64,
-    ) -> (Self, Vec<Action>) {
-        let graph = Arc::new(record.graph.clone().unwrap_or_default());
-        let mut context = Context {
-            job_id: record.job_id.clone(),
-            policy: RestartPolicy::of(&graph),
-            is_transactional: weir_sql::guarantee::commits_output(&graph, connectors),
-            descriptions: Descriptions::default(),
-            needs_checkpoint: record.checkpoints.last().is_none_or(|last| last.savepoint),
-            graph,
-            limits,
-            now_ms,
-            random: 0.5,
-            attempt: record.attempt,
-            slots: Arc::new(Placement::new(record.slots.clone())),
-            deployed: record.attempt > 0,
-            // An application has no older state to fall back to, and its output is paused.
-            verify: match record.pinned && record.attempt == 0 {
-                true => Verify::Sizes,
-                false => Verify::Checksums,
-            },
-            first_checkpoint_delay_ms: match record.checkpoints.is_empty() {
-                true => adaptive::milliseconds(record.first_checkpoint_delay_ms),
-                false => 0,
-            },
-            has_successor: record.pinned,
-            preferred_slots: record.preferred_slots.clone(),
-            tear_downs: 0,
-            kept: Kept::default(),
-            rescaling: false,
-            restarted_because: String::new(),
-            former: None,
-            resources: Resources::default(),
-            waiting: String::new(),
-            failed_checkpoints: 0,
-            last_checkpoint_failure: String::new(),
-            out: Vec::new(),
-        };
-        let state = State::open(&mut context, record);
-        let actions = std::mem::take(&mut context.out);
-        let job = Self {
-            context,
-            state: Some(state),
-        };
-        (job, actions)
-    }
-
-    /// Takes one input and gives what follows.
-    pub fn step(&mut self, now_ms: i64, random: f64, input: Input) -> Vec<Action> {
-        self.context.now_ms = now_ms;
-        self.context.random = random;
-        match &input {
-            Input::Resources(resources) => self.context.resources.clone_from(resources),
-            Input::TornDown(_) => {
-                self.context.tear_downs = self.context.tear_downs.saturating_sub(1);
+impl Jobs {
+    /// Takes over the jobs in the log.
+    pub fn start(storage: Arc<Storage>, cluster: Arc<Cluster>) -> Arc<Self> {
+        let env = Arc::clone(&storage.env);
+        let jobs = Arc::new(Self {
+            term: Arc::clone(&storage.term),
+            limits: Limits::of(&env.config.jobmanager),
+            history: History::new(env.connectors),
+            env,
+            storage,
+            cluster,
+            handles: RwLock::default(),
+            subscribers: Mutex::default(),
+            program_results: Results::default(),
+            planning_logs: Mutex::default(),
+            cleanup: Cleanup::default(),
+        });
+        let records = Vec::from_iter(jobs.term.view().jobs().cloned());
+        for record in records {
+            if !has_ended(record.state()) {
+                jobs.open(&record);
+            } else if record.cleaning {
+                jobs.clean(&record.job_id);
+            } else {
+                jobs.delete_subsumed(&record);
             }
-            _ => {}
         }
-        if let Some(state) = self.state.take() {
-            self.state = Some(state.on(&mut self.context, input));
+        artifacts::adopt(&jobs);
+        supervision::start(&jobs);
+        jobs.term
+            .spawn(programs::delete_expired(Arc::clone(&jobs.storage)));
+        jobs
+    }
+
+    /// Call after the end of the term.
+    pub fn close(&self) {
+        self.handles.write().clear();
+    }
+
+    /// Starts the driver of a job in the log, unless it has one.
+    pub fn open(self: &Arc<Self>, record: &v1::JobRecord) {
+        let Ok(job_id) = record.job_id.parse::<JobId>() else {
+            tracing::error!(job = %record.job_id, "ignoring a job with an invalid ID");
+            return;
+        };
+        provisioning::admit(&self.cluster, record);
+        self.history.open(record);
+        let mut handles = self.handles.write();
+        if handles.contains_key(&job_id) {
+            return;
         }
-        std::mem::take(&mut self.context.out)
+        let (driver, handle) = Driver::new(Arc::clone(self), job_id.clone(), record);
+        handles.insert(job_id.clone(), handle);
+        drop(handles);
+        let jobs = Arc::clone(self);
+        self.term.spawn(async move {
+            driver.run().await;
+            // If only the term has ended, the job's subtasks must not count as stale.
+            let record = jobs.term.view().job(job_id.as_str());
+            if record.is_none_or(|record| has_ended(record.state())) {
+                jobs.handles.write().remove(&job_id);
+                jobs.cleanup.forget(job_id.as_str());
+            }
+        });
     }
 
-    /// Whether it runs with no snapshot in progress.
-    pub fn is_quiet(&self) -> bool {
-        matches!(&self.state, Some(State::Running(running)) if running.is_quiet())
+    /// `None` unless the job has a driver.
+    pub fn get(&self, job_id: &str) -> Option<JobHandle> {
+        let job_id: JobId = job_id.parse().ok()?;
+        self.handles.read().get(&job_id).cloned()
     }
 
-    /// What an observer sees.
-    pub fn status(&self) -> status::JobStatus {
-        status::of(&self.context, self.state.as_ref())
+    /// The fencing token of every call about an attempt.
+    pub fn fence(&self, job_id: &str, attempt: u64) -> v1::Fence {
+        v1::Fence {
+            cluster_id: self.env.cluster_id.clone(),
+            job_id: job_id.to_owned(),
+            attempt,
+            leader_term: self.term.number,
+        }
     }
 
-    /// Of the current attempt.
-    pub fn context(&self) -> &Context {
-        &self.context
+    /// Whether task managers may still be looking for this new leader.
+    pub fn is_settling(&self) -> bool {
+        self.term.monotonic_ms() < self.limits.restarting_timeout_ms
+    }
+
+    /// Notifies the subscriber whenever the record of one of the application's jobs changes.
+    pub fn subscribe(&self, application: &str, subscriber: &Arc<Notify>) {
+        let mut subscribers = self.subscribers.lock();
+        subscribers.retain(|_, known| known.strong_count() > 0);
+        subscribers.insert(application.to_owned(), Arc::downgrade(subscriber));
+    }
+
+    pub fn history(&self) -> &History {
+        &self.history
+    }
+
+    pub fn program_results(&self) -> &Results {
+        &self.program_results
+    }
+
+    pub fn planning_logs(&self) -> MutexGuard<'_, PlanningLogs> {
+        self.planning_logs.lock()
+    }
+
+    fn notify(&self, application: &str) {
+        let subscribers = self.subscribers.lock();
+        if let Some(subscriber) = subscribers.get(application).and_then(Weak::upgrade) {
+            subscriber.notify_one();
+        }
     }
 }
 

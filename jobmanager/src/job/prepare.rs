@@ -10,20 +10,20 @@ use super::io::Attempt;
 use super::placement::Placement;
 use crate::checkpoint::storage;
 use crate::cluster::scheduler::place::Shortage;
-use crate::leadership::Leadership;
+use crate::job::Jobs;
 
 /// `fence` is that of the attempt that runs, `places` are where the next one would run. Without it that one has more to download, no more: what
 /// goes wrong is only told.
 pub async fn prepare(
-    leader: &Leadership,
+    jobs: &Jobs,
     fence: v1::Fence,
     graph: v1::JobGraph,
     places: Result<Vec<v1::SlotPlace>, Shortage>,
     base: &str,
 ) {
-    let job = leader.raft.view().read().job(&fence.job_id);
+    let job = jobs.term.view().job(&fence.job_id);
     if let (Some(job), Ok(places)) = (job, places) {
-        match storage::choose_restore(&leader.s3, leader.connectors, &job, base, Verify::Sizes)
+        match storage::choose_restore(&jobs.env.s3, jobs.env.connectors, &job, base, Verify::Sizes)
             .await
         {
             Ok(restore) => {
@@ -32,7 +32,7 @@ pub async fn prepare(
                     slots: Arc::new(Placement::new(places)),
                     profile: job.profile.clone(),
                 };
-                io::fetch_state(&leader.task_managers, &next, graph, restore.from).await;
+                io::fetch_state(&jobs.cluster.task_managers, &next, graph, restore.from).await;
             }
             Err((reason, _)) => {
                 tracing::info!(job = %fence.job_id, "failed to prefetch state for the next attempt: {reason}");

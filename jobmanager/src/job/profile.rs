@@ -1,20 +1,20 @@
 //! Refuses what a job may not use: by its profile, and by the paths that no job may use. Task
 //! managers check paths again, because their files and configuration can differ.
 
-use tonic::Status;
 use weir_common::config::{DEFAULT_PROFILE, ProfileConfig, ProfileGrant};
 use weir_common::local_paths::{LocalPaths, is_within};
+use weir_common::problem::{ErrorCode, Problem};
 use weir_common::settings::PROFILE;
 use weir_common::storage_layout;
 use weir_connectors_api::LocalPath;
 use weir_proto::v1;
 
-use crate::leadership::Leadership;
+use crate::storage::Storage;
 use crate::storage::files::{self, StorageError};
 
 /// The rules for one job.
 pub struct Profile<'a> {
-    leader: &'a Leadership,
+    storage: &'a Storage,
     /// Empty outside of all profiles.
     pub name: String,
     rules: Option<&'a ProfileConfig>,
@@ -23,16 +23,16 @@ pub struct Profile<'a> {
 
 impl<'a> Profile<'a> {
     /// For a new job. The name can be empty.
-    pub fn named(leader: &'a Leadership, name: &str) -> Result<Self, Status> {
-        Self::recorded(leader, leader.config.profiles.effective(name))
+    pub fn named(storage: &'a Storage, name: &str) -> Result<Self, Problem> {
+        Self::recorded(storage, storage.env.config.profiles.effective(name))
     }
 
     pub fn of_version(
-        leader: &'a Leadership,
+        storage: &'a Storage,
         version: &v1::ApplicationVersion,
-    ) -> Result<Self, Status> {
+    ) -> Result<Self, Problem> {
         let name = version.spec.as_ref().map_or("", |spec| &spec.profile);
-        Ok(Self::named(leader, name)?.limited_by(version))
+        Ok(Self::named(storage, name)?.limited_by(version))
     }
 
     /// Adds the limit of the version's author.
@@ -42,14 +42,18 @@ impl<'a> Profile<'a> {
     }
 
     /// For a job in the log, which may have started before there were profiles.
-    pub fn recorded(leader: &'a Leadership, name: &str) -> Result<Self, Status> {
-        let rules = leader.config.profiles.get(name);
+    pub fn recorded(storage: &'a Storage, name: &str) -> Result<Self, Problem> {
+        let rules = storage.env.config.profiles.get(name);
         Ok(Self {
-            leader,
+            storage,
             name: name.to_owned(),
-            rules: rules
-                .map_err(|error| advised(name, Status::failed_precondition(error.to_string())))?,
-            paths: LocalPaths::of_profile(&leader.config, name),
+            rules: rules.map_err(|error| {
+                advised(
+                    name,
+                    Problem::new(ErrorCode::FailedPrecondition, error.to_string()),
+                )
+            })?,
+            paths: LocalPaths::of_profile(&storage.env.config, name),
         })
     }
 
@@ -60,18 +64,18 @@ impl<'a> Profile<'a> {
     /// The part of the applications' storage that its task managers can access.
     pub fn storage(&self) -> Result<String, StorageError> {
         Ok(storage_layout::of_profile(
-            &files::root(self.leader)?,
+            &files::root(self.storage)?,
             &self.name,
         ))
     }
 
-    pub fn check_caller(&self, caller: &weir_access::Principal) -> Result<(), Status> {
+    pub fn check_caller(&self, caller: &weir_access::Principal) -> Result<(), Problem> {
         caller
             .check_profile(&self.name)
-            .map_err(|status| advised(&self.name, status))
+            .map_err(|denial| advised(&self.name, denial.into()))
     }
 
-    pub fn check_namespace(&self, namespace: &str) -> Result<(), Status> {
+    pub fn check_namespace(&self, namespace: &str) -> Result<(), Problem> {
         if self
             .rules
             .is_none_or(|rules| rules.allows_namespace(namespace))
@@ -84,7 +88,7 @@ impl<'a> Profile<'a> {
         ))
     }
 
-    pub fn check_user_code(&self) -> Result<(), Status> {
+    pub fn check_user_code(&self) -> Result<(), Problem> {
         if self.rules.is_none_or(|rules| rules.user_code) {
             return Ok(());
         }
@@ -95,37 +99,44 @@ impl<'a> Profile<'a> {
     }
 
     /// The job manager reads code with its own credentials.
-    pub fn check_code_location(&self, url: &str) -> Result<(), Status> {
-        let outside_storage = LocalPaths::new(&self.leader.config).check_s3(url);
-        outside_storage.map_err(|error| Status::invalid_argument(format!("code: {error}")))?;
+    pub fn check_code_location(&self, url: &str) -> Result<(), Problem> {
+        let outside_storage = LocalPaths::new(&self.storage.env.config).check_s3(url);
+        outside_storage
+            .map_err(|error| Problem::new(ErrorCode::Invalid, format!("code: {error}")))?;
         match self.rules {
             Some(rules) if !is_within(&rules.code_locations, url) => {
                 let (name, listed) = (&self.name, rules.code_locations.join(", "));
-                Err(Status::invalid_argument(format!(
-                    "code: {url} is outside of the code locations of profile '{name}' ({}); use one \
+                Err(Problem::new(
+                    ErrorCode::Invalid,
+                    format!(
+                        "code: {url} is outside of the code locations of profile '{name}' ({}); use one \
                      of them, or ask the administrator to add this one",
-                    if listed.is_empty() {
-                        "it has none"
-                    } else {
-                        &listed
-                    }
-                )))
+                        if listed.is_empty() {
+                            "it has none"
+                        } else {
+                            &listed
+                        }
+                    ),
+                ))
             }
             _ => Ok(()),
         }
     }
 
     /// Checks the code, the size and the tables of a job.
-    pub async fn check_graph(&self, graph: &v1::JobGraph) -> Result<(), Status> {
+    pub async fn check_graph(&self, graph: &v1::JobGraph) -> Result<(), Problem> {
         if graph.has_user_code() {
             self.check_user_code()?;
         }
         if let Some(named) = graph.options.get(PROFILE.key)
-            && self.leader.config.profiles.effective(named) != self.name
+            && self.storage.env.config.profiles.effective(named) != self.name
         {
-            return Err(Status::invalid_argument(format!(
-                "'{PROFILE}' is '{named}', but an application selects its profile with the field 'profile'"
-            )));
+            return Err(Problem::new(
+                ErrorCode::Invalid,
+                format!(
+                    "'{PROFILE}' is '{named}', but an application selects its profile with the field 'profile'"
+                ),
+            ));
         }
         let slots = graph.vertices.iter().map(|vertex| vertex.parallelism).max();
         if let Some((slots, quota)) = slots.zip(self.rules.and_then(|rules| rules.max_slots))
@@ -137,29 +148,29 @@ impl<'a> Profile<'a> {
                 "max_slots",
             ));
         }
-        let (graph, connectors) = (graph.clone(), self.leader.connectors);
+        let (graph, connectors) = (graph.clone(), self.storage.env.connectors);
         self.blocking(move |paths| {
             let tables = weir_sql::check_table_paths(&graph, connectors, paths);
-            tables.map_err(|error| Status::invalid_argument(error.to_string()))
+            tables.map_err(|error| Problem::new(ErrorCode::Invalid, error.to_string()))
         })
         .await
     }
 
     /// Checks a directory for checkpoints or savepoints. An empty or malformed URL is left to the code that opens it.
-    pub async fn check_directory(&self, subject: &'static str, url: &str) -> Result<(), Status> {
+    pub async fn check_directory(&self, subject: &'static str, url: &str) -> Result<(), Problem> {
         let path = LocalPath::Snapshot(url.to_owned());
         self.blocking(move |paths| {
             let checked = path.check(paths);
-            checked.map_err(|error| Status::invalid_argument(format!("{subject}: {error}")))
+            checked.map_err(|error| Problem::new(ErrorCode::Invalid, format!("{subject}: {error}")))
         })
         .await
     }
 
     /// Checks a checkpoint or savepoint that is to be read.
-    pub async fn check_snapshot(&self, url: &str) -> Result<(), Status> {
+    pub async fn check_snapshot(&self, url: &str) -> Result<(), Problem> {
         self.check_directory("savepoint", url).await?;
         let store =
-            weir_snapshot::Store::open(weir_snapshot::locate::directory(url), &self.leader.s3);
+            weir_snapshot::Store::open(weir_snapshot::locate::directory(url), &self.storage.env.s3);
         // The manifest of a checkpoint names files in the parent directory.
         match store
             .as_ref()
@@ -174,32 +185,38 @@ impl<'a> Profile<'a> {
         }
     }
 
-    fn refusal(&self, fact: &str, key: &str) -> Status {
+    fn refusal(&self, fact: &str, key: &str) -> Problem {
         let name = &self.name;
-        Status::failed_precondition(format!(
-            "profile '{name}' {fact}; choose another profile, or ask the administrator to change profiles.{name}.{key}"
-        ))
+        Problem::new(
+            ErrorCode::FailedPrecondition,
+            format!(
+                "profile '{name}' {fact}; choose another profile, or ask the administrator to change profiles.{name}.{key}"
+            ),
+        )
     }
 
     async fn blocking(
         &self,
-        check: impl FnOnce(&LocalPaths) -> Result<(), Status> + Send + 'static,
-    ) -> Result<(), Status> {
+        check: impl FnOnce(&LocalPaths) -> Result<(), Problem> + Send + 'static,
+    ) -> Result<(), Problem> {
         let paths = self.paths.clone();
-        let checked = self.leader.links.threads.run(move || check(&paths)).await;
+        let checked = self.storage.env.threads.run(move || check(&paths)).await;
         checked.map_err(|error| {
-            Status::internal(format!("the check of local paths failed: {error}"))
+            Problem::new(
+                ErrorCode::Internal,
+                format!("the check of local paths failed: {error}"),
+            )
         })?
     }
 }
 
 /// Whoever is refused `default` has probably named no profile.
-fn advised(profile: &str, status: Status) -> Status {
+fn advised(profile: &str, problem: Problem) -> Problem {
     if profile != DEFAULT_PROFILE {
-        return status;
+        return problem;
     }
     let advice = format!(
         "select a profile with an application's field 'profile', or a job's setting '{PROFILE}'"
     );
-    Status::new(status.code(), format!("{}\n{advice}", status.message()))
+    problem.wrapped(|message| format!("{message}\n{advice}"))
 }

@@ -7,37 +7,38 @@ use weir_job::Capabilities;
 use weir_proto::v1;
 use weir_proto::v1::meta_command::Command;
 
-use super::calls::{Gone, answered};
+use super::calls::{Interruption, answered};
 use super::commit::Commit;
 use super::io::Attempt;
 use super::{Descriptions, io};
 use crate::checkpoint::coordinator::{Event, Request};
 use crate::checkpoint::storage;
-use crate::leadership::Leadership;
+use crate::job::Jobs;
 use crate::raft::meta::Outcome;
 use crate::storage::backup::guard;
 
 /// Does one thing and gives what came of it.
 pub(super) async fn carry_out(
-    leader: Arc<Leadership>,
+    jobs: Arc<Jobs>,
     attempt: Attempt,
     graph: Arc<v1::JobGraph>,
     descriptions: Descriptions,
     base: String,
     is_transactional: bool,
     request: Request,
-) -> Result<Option<Event>, Gone> {
+) -> Result<Option<Event>, Interruption> {
     let fence = &attempt.fence;
     match request {
         Request::Allocate => {
-            if let Err(error) = guard::before_checkpoint(&leader, &fence.job_id, &graph).await {
+            if let Err(error) = guard::before_checkpoint(&jobs.storage, &fence.job_id, &graph).await
+            {
                 return Ok(Some(Event::Allocated(Err(error.to_string()))));
             }
             let begin = v1::BeginCheckpointCommand {
                 job_id: fence.job_id.clone(),
                 attempt: fence.attempt,
             };
-            let result = leader.propose(Command::BeginCheckpoint(begin)).await;
+            let result = jobs.term.propose(Command::BeginCheckpoint(begin)).await;
             let id = answered(result)?.and_then(|outcome| match outcome {
                 Outcome::CheckpointId(id) => Ok(id),
                 other => Err(format!("expected a checkpoint ID, got {other:?}")),
@@ -57,18 +58,18 @@ pub(super) async fn carry_out(
                 fence: Some(fence.clone()),
                 checkpoint_id: id,
                 kind: kind.into(),
-                timestamp_ms: leader.clock.now_ms(),
+                timestamp_ms: jobs.env.clock.now_ms(),
                 savepoint_base,
                 stop_sources,
                 drain,
                 unaligned_after_ms,
                 begins_journals: begins_journals && Capabilities::of(&graph).live_rescale,
             };
-            let triggered = io::trigger(&leader.task_managers, &attempt, trigger).await;
+            let triggered = io::trigger(&jobs.cluster.task_managers, &attempt, trigger).await;
             let Err(error) = triggered else {
                 return Ok(None);
             };
-            leader.suspect(&fence.job_id, &error.unreached, 1);
+            jobs.cluster.suspect(&fence.job_id, &error.unreached, 1);
             Ok(Some(Event::Declined {
                 id,
                 subtask: None,
@@ -83,7 +84,7 @@ pub(super) async fn carry_out(
         } => {
             // Without descriptions a snapshot can be restored, but not read.
             let describe = || {
-                weir_edits::describe(&graph, leader.connectors).unwrap_or_else(|error| {
+                weir_edits::describe(&graph, jobs.env.connectors).unwrap_or_else(|error| {
                 tracing::warn!(job = %fence.job_id, checkpoint = id, "failed to describe the state schema: {error}");
                 Vec::new()
             })
@@ -98,15 +99,21 @@ pub(super) async fn carry_out(
                 checkpoint_id: id,
                 kind: kind.into(),
                 operators,
-                ..manifest_of(&leader, fence, &graph)
+                ..manifest_of(&jobs, fence, &graph)
             };
             let place = storage::place_of(&base, &savepoint_base, id);
-            let result = storage::publish_manifest(&leader.s3, &place, &manifest).await;
+            let result = storage::publish_manifest(&jobs.env.s3, &place, &manifest).await;
             Ok(Some(Event::Published { id, result }))
         }
-        Request::Record(info) => {
+        Request::Record(mut info) => {
             let id = info.checkpoint_id;
-            let result = leader.complete_checkpoint(fence, info, &base).await;
+            info.completed_ms = jobs.env.clock.now_ms();
+            let result = jobs.complete_checkpoint(fence, &info, &base).await;
+            if result.is_ok() {
+                report(&fence.job_id, fence.attempt, &info);
+                jobs.history
+                    .update(&fence.job_id, |history| history.checkpoints.complete(&info));
+            }
             let result = answered(result)?;
             Ok(Some(Event::Recorded { id, result }))
         }
@@ -115,7 +122,7 @@ pub(super) async fn carry_out(
             completed: true,
         } => {
             let commit = Commit::new(attempt.clone(), &graph, is_transactional);
-            let result = commit.run(&leader, id).await;
+            let result = commit.run(&jobs, id).await;
             Ok(Some(Event::Committed { id, result }))
         }
         Request::Notify { id, .. } => {
@@ -123,7 +130,7 @@ pub(super) async fn carry_out(
             metrics::counter!(metric_names::CHECKPOINTS_FAILED, "job" => job).increment(1);
             tracing::info!(job = %fence.job_id, attempt = fence.attempt, checkpoint = id, "checkpoint aborted");
             // A subtask that misses this aborts the checkpoint at the next barrier.
-            let _ = io::notify(&leader.task_managers, &attempt, id, false).await;
+            let _ = io::notify(&jobs.cluster.task_managers, &attempt, id, false).await;
             Ok(None)
         }
         Request::Answer(..)
@@ -134,18 +141,41 @@ pub(super) async fn carry_out(
 }
 
 /// What a manifest says about its job.
-fn manifest_of(leader: &Leadership, fence: &v1::Fence, graph: &v1::JobGraph) -> v1::Manifest {
+fn manifest_of(jobs: &Jobs, fence: &v1::Fence, graph: &v1::JobGraph) -> v1::Manifest {
     v1::Manifest {
         cluster_id: fence.cluster_id.clone(),
         job_id: fence.job_id.clone(),
         job_name: graph.name.clone(),
         attempt: fence.attempt,
         leader_term: fence.leader_term,
-        created_ms: leader.clock.now_ms(),
+        created_ms: jobs.env.clock.now_ms(),
         max_parallelism: graph.max_parallelism,
         flink_version: (graph.hosted.as_ref())
             .map(|it| it.flink_version.clone())
             .unwrap_or_default(),
         ..Default::default()
     }
+}
+
+fn report(job_id: &str, attempt: u64, info: &v1::CheckpointInfo) {
+    let job = || job_id.to_owned();
+    metrics::counter!(metric_names::CHECKPOINTS_COMPLETED, "job" => job()).increment(1);
+    metrics::histogram!(metric_names::CHECKPOINT_DURATION, "job" => job())
+        .record(info.duration_ms as f64);
+    metrics::gauge!(metric_names::CHECKPOINT_SIZE, "job" => job()).set(info.state_bytes as f64);
+    metrics::gauge!(metric_names::CHECKPOINT_UPLOADED, "job" => job())
+        .set(info.uploaded_bytes as f64);
+    metrics::gauge!(metric_names::CHECKPOINT_IN_FLIGHT, "job" => job())
+        .set(info.in_flight_bytes as f64);
+    let what = if info.savepoint {
+        "savepoint"
+    } else {
+        "checkpoint"
+    };
+    tracing::info!(
+        job = %job_id, attempt, checkpoint = info.checkpoint_id, path = %info.path,
+        duration_ms = info.duration_ms, state_bytes = info.state_bytes, uploaded_bytes = info.uploaded_bytes,
+        in_flight_bytes = info.in_flight_bytes,
+        "{what} is complete"
+    );
 }

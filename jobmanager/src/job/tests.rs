@@ -1,10 +1,12 @@
 use weir_job::testing::two_vertices;
 use weir_proto::v1;
+use weir_snapshot::recovery::Verify;
 
 use super::action::Choice;
 use super::*;
 use crate::checkpoint::coordinator::{Event, Request, Ticket};
 use crate::checkpoint::storage::Restore;
+use crate::cluster::members::{Resources, Wanted};
 use crate::cluster::scheduler::place::Shortage;
 use crate::job::action::Stop;
 use crate::job::execution::subtasks_of;

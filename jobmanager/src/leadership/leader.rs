@@ -4,17 +4,24 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
 use weir_common::metric_names;
 
-use crate::error::not_leader;
-use crate::leadership::{Leadership, Surroundings};
+use super::{Layers, Leadership};
+use crate::cluster::Connections;
+use crate::environment::Environment;
 use crate::raft::{RaftHandle, RaftStatus};
+
+#[derive(Debug, thiserror::Error)]
+#[error("this job manager is not the leader")]
+pub struct NotLeader {
+    /// The leader's address, if it is known.
+    pub leader: Option<String>,
+}
 
 /// Who leads, for the services.
 #[derive(Clone)]
 pub struct Leader {
-    current: Arc<watch::Sender<Option<Arc<Leadership>>>>,
+    current: Arc<watch::Sender<Option<Arc<Layers>>>>,
     raft: RaftHandle,
 }
 
@@ -27,12 +34,14 @@ impl Leader {
         }
     }
 
-    /// This member's leadership, or the refusal that names who leads.
-    pub fn get(&self) -> Result<Arc<Leadership>, Status> {
-        if let Some(leadership) = self.current.borrow().as_ref() {
-            return Ok(Arc::clone(leadership));
+    /// The layers of the current term, if this job manager leads.
+    pub fn get(&self) -> Result<Arc<Layers>, NotLeader> {
+        if let Some(layers) = self.current.borrow().as_ref() {
+            return Ok(Arc::clone(layers));
         }
-        Err(not_leader(self.address_of_other().as_deref()))
+        Err(NotLeader {
+            leader: self.address_of_other(),
+        })
     }
 
     /// Succeeds if this member leads or is in step with the leader; otherwise returns the reason.
@@ -77,13 +86,31 @@ impl Leader {
             .flatten()
     }
 
-    /// Until `stop`: leads whenever Raft says so.
-    pub async fn run(self, surroundings: Surroundings, stop: CancellationToken) {
+    /// Leads whenever Raft says so, until `stop` is cancelled.
+    pub async fn run(
+        self,
+        env: Arc<Environment>,
+        connections: Connections,
+        stop: CancellationToken,
+    ) {
         let mut status = self.raft.status();
+        let mut leadership: Option<Leadership> = None;
         loop {
             let seen = *status.borrow_and_update();
-            self.follow(&surroundings, seen.leading.then_some(seen.term))
+            let term = seen.leading.then_some(seen.term);
+            self.end(leadership.take_if(|current| Some(current.layers.term.number) != term))
                 .await;
+            if let Some(term) = term.filter(|_| leadership.is_none()) {
+                tracing::info!(term, "this job manager leads");
+                let begun = Leadership::begin(
+                    Arc::clone(&env),
+                    self.raft.clone(),
+                    connections.clone(),
+                    term,
+                );
+                self.current.send_replace(Some(Arc::clone(&begun.layers)));
+                leadership = Some(begun);
+            }
             metrics::gauge!(metric_names::RAFT_LEADER).set(f64::from(u8::from(seen.leading)));
             metrics::gauge!(metric_names::RAFT_TERM).set(seen.term as f64);
             tokio::select! {
@@ -93,24 +120,15 @@ impl Leader {
                 },
             }
         }
-        self.follow(&surroundings, None).await;
+        self.end(leadership).await;
     }
 
-    /// Ends a leadership that is over, begins a new one.
-    async fn follow(&self, surroundings: &Surroundings, term: Option<u64>) {
-        let current = self.current.borrow().clone();
-        if current.as_ref().map(|leadership| leadership.term) == term {
-            return;
-        }
-        if let Some(old) = current {
+    async fn end(&self, leadership: Option<Leadership>) {
+        if let Some(leadership) = leadership {
             self.current.send_replace(None);
-            tracing::warn!(term = old.term, "this job manager lost leadership");
-            old.end().await;
-        }
-        if let Some(term) = term {
-            tracing::info!(term, "this job manager leads");
-            let leadership = Leadership::begin(surroundings.clone(), term);
-            self.current.send_replace(Some(leadership));
+            let term = leadership.layers.term.number;
+            tracing::warn!(term, "this job manager lost leadership");
+            leadership.end().await;
         }
     }
 }

@@ -10,7 +10,6 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::job::programs::PlanningLogs;
 use log::ApplicationLog;
 pub use log::Cursor;
 use parking_lot::Mutex;
@@ -23,8 +22,7 @@ use weir_proto::v1;
 use weir_proto::v1::application_health::Condition;
 
 use super::{INTERVAL, checkpoint_interval_ms};
-use crate::cluster::members::Tenant;
-use crate::leadership::Leadership;
+use crate::monitor::Monitor;
 use crate::monitor::job_status;
 use crate::raft::meta::view::has_ended;
 
@@ -37,7 +35,6 @@ pub struct ApplicationMonitor {
     health: Mutex<HashMap<String, JobHealth>>,
     /// By the application's directory, which tells it from a deleted one with the same name.
     logs: Mutex<HashMap<String, ApplicationLog>>,
-    planning: Mutex<PlanningLogs>,
 }
 
 struct JobHealth {
@@ -47,35 +44,40 @@ struct JobHealth {
 }
 
 /// Runs until the leadership ends.
-pub async fn run(leader: Arc<Leadership>) {
-    let began_ms = leader.clock.now_ms();
+pub async fn run(monitor: Arc<Monitor>) {
+    let began_ms = monitor.env.clock.now_ms();
     let mut all_series: HashMap<String, ApplicationSeries> = HashMap::new();
     loop {
-        let records: Vec<_> = leader.raft.view().read().applications().cloned().collect();
+        let records: Vec<_> = monitor.term.view().applications().cloned().collect();
         let mut former = std::mem::take(&mut all_series);
         for record in &records {
             let directory = &record.state().directory;
             let known = former.remove(directory);
             let mut series = known.unwrap_or_else(|| ApplicationSeries::new(record, began_ms));
-            let summary = summarize(&leader, record);
-            series.update(record, &summary, max_lag(record), leader.clock.now_ms());
+            let summary = summarize(&monitor, record);
+            series.update(
+                record,
+                &summary,
+                max_lag(record),
+                monitor.env.clock.now_ms(),
+            );
             all_series.insert(directory.clone(), series);
         }
         drop((former, records));
-        collect_own_lines(&leader);
-        forget_deleted(&leader);
+        collect_own_lines(&monitor);
+        forget_deleted(&monitor);
         tokio::time::sleep(INTERVAL).await;
     }
 }
 
 /// The application's record with its current health and lag.
-pub fn summarize(leader: &Leadership, record: &v1::ApplicationRecord) -> v1::ApplicationSummary {
+pub fn summarize(monitor: &Monitor, record: &v1::ApplicationRecord) -> v1::ApplicationSummary {
     let state = record.state();
-    let report = leader.autoscaling.report(&record.name);
+    let report = monitor.applications.autoscaling().report(&record.name);
     let report = report.filter(|_| state.job_active).unwrap_or_default();
-    let job = leader.raft.view().read().job(&state.job_id);
+    let job = monitor.term.view().job(&state.job_id);
     let health = match job.filter(|job| !has_ended(job.state())) {
-        Some(job) => health_of_job(leader, record, &job, &report),
+        Some(job) => health_of_job(monitor, record, &job, &report),
         None => health::without_job(&record.name, state),
     };
     v1::ApplicationSummary {
@@ -96,19 +98,19 @@ pub fn summarize(leader: &Leadership, record: &v1::ApplicationRecord) -> v1::App
 }
 
 fn health_of_job(
-    leader: &Leadership,
+    monitor: &Monitor,
     record: &v1::ApplicationRecord,
     job: &v1::JobRecord,
     report: &crate::application::autoscaling::Report,
 ) -> v1::ApplicationHealth {
     // The tracker needs its observations in order, so they are taken under the lock.
-    let mut all = leader.application_monitor.health.lock();
-    let latest = leader.raft.view().read().job(&job.job_id);
+    let mut all = monitor.logs_and_health.health.lock();
+    let latest = monitor.term.view().job(&job.job_id);
     let job = latest.as_deref().unwrap_or(job);
-    let details = job_status::details(leader, job);
+    let details = job_status::details(&monitor.jobs, job);
     let capacity_obstacle = match details.waiting.is_empty() {
         true => None,
-        false => crate::cluster::provisioning::explain(leader, &job.job_id),
+        false => crate::cluster::provisioning::explain(&monitor.jobs.cluster, &job.job_id),
     };
     let new = || JobHealth {
         job_id: job.job_id.clone(),
@@ -121,7 +123,7 @@ fn health_of_job(
     }
     let health = own.tracker.observe(&Observation {
         application: &record.name,
-        now_ms: leader.monotonic_ms(),
+        now_ms: monitor.term.monotonic_ms(),
         job: &details,
         checkpoint_interval_ms: checkpoint_interval_ms(job).unwrap_or(0),
         lag_ms: report.lag_ms,
@@ -164,51 +166,45 @@ fn bare_name(name: &'static str, prefix: &str) -> &'static str {
 }
 
 /// Adds lines from a heartbeat to the logs of their jobs' applications.
-pub fn append_job_lines(leader: &Leadership, lines: Vec<v1::LogLine>) {
+pub fn append_job_lines(monitor: &Monitor, lines: Vec<v1::LogLine>) {
     for line in lines {
-        let of_job = leader.application_monitor.planning.lock().offer(line);
+        let of_job = monitor.jobs.planning_logs().offer(line);
         if let Some(line) = of_job {
-            append(leader, &Subject::Job(line.job_id.clone()), line);
+            append(monitor, &Subject::Job(line.job_id.clone()), line);
         }
     }
 }
 
-/// Adds what a program's main() logs under `log_id` to the application's log.
-pub fn follow_planning(leader: &Leadership, log_id: &str, tenant: Tenant) {
-    let mut planning = leader.application_monitor.planning.lock();
-    planning.follow(log_id, tenant.owner, tenant.profile);
-}
-
 /// The lines after `cursor`, oldest first, and the cursor for the next call.
 pub fn read_log(
-    leader: &Leadership,
+    monitor: &Monitor,
     record: &v1::ApplicationRecord,
     cursor: Option<Cursor>,
 ) -> (Vec<v1::LogLine>, Cursor) {
-    collect_own_lines(leader);
-    let mut logs = leader.application_monitor.logs.lock();
+    collect_own_lines(monitor);
+    let mut logs = monitor.logs_and_health.logs.lock();
     let log = logs.entry(record.state().directory.clone()).or_default();
     log.add_operations(&record.operations);
-    log.read(leader.term, cursor)
+    log.read(monitor.term.number, cursor)
 }
 
-fn collect_own_lines(leader: &Leadership) {
+fn collect_own_lines(monitor: &Monitor) {
     let exists = |name: &str, profile: &str| {
-        let record = leader.raft.view().read().application(name);
+        let record = monitor.term.view().application(name);
         record.is_some_and(|record| record.profiles().any(|own| own == profile))
     };
-    let planned = leader.application_monitor.planning.lock().take(exists);
+    let planned = monitor.jobs.planning_logs().take(exists);
     for (application, line) in planned {
-        append(leader, &Subject::Application(application), line);
+        append(monitor, &Subject::Application(application), line);
     }
     for line in job_logs::drain(usize::MAX) {
-        append(leader, &line.subject.clone(), line.into_proto(ORIGIN));
+        append(monitor, &line.subject.clone(), line.into_proto(ORIGIN));
     }
 }
 
-fn append(leader: &Leadership, subject: &Subject, line: v1::LogLine) {
+fn append(monitor: &Monitor, subject: &Subject, line: v1::LogLine) {
     let record = {
-        let view = leader.raft.view().read();
+        let view = monitor.term.view();
         match subject {
             Subject::Application(name) => view.application(name),
             Subject::Job(id) => view
@@ -217,17 +213,17 @@ fn append(leader: &Leadership, subject: &Subject, line: v1::LogLine) {
         }
     };
     if let Some(record) = record {
-        let mut logs = leader.application_monitor.logs.lock();
+        let mut logs = monitor.logs_and_health.logs.lock();
         let log = logs.entry(record.state().directory.clone()).or_default();
         log.add(line);
     }
 }
 
-fn forget_deleted(leader: &Leadership) {
-    let records: Vec<_> = leader.raft.view().read().applications().cloned().collect();
+fn forget_deleted(monitor: &Monitor) {
+    let records: Vec<_> = monitor.term.view().applications().cloned().collect();
     let names: HashSet<_> = records.iter().map(|it| &it.name).collect();
     let directories: HashSet<_> = records.iter().map(|it| &it.state().directory).collect();
-    let monitor = &leader.application_monitor;
+    let monitor = &monitor.logs_and_health;
     (monitor.logs.lock()).retain(|directory, _| directories.contains(directory));
     (monitor.health.lock()).retain(|name, _| names.contains(name));
 }

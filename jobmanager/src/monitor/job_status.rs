@@ -8,10 +8,10 @@ use weir_common::ids::SubtaskId;
 use weir_proto::v1;
 
 use crate::checkpoint::retention;
+use crate::job::Jobs;
 use crate::job::execution::vertex_name;
 use crate::job::failure::last_failure;
 use crate::job::status::JobStatus;
-use crate::leadership::Leadership;
 use crate::monitor::diagnosis::{Diagnosis, findings, skewed_subtasks, take_row_problems};
 use crate::raft::meta::vertices;
 
@@ -77,26 +77,27 @@ pub fn shown_to(caller: &Principal, mut details: v1::GetJobResponse) -> v1::GetJ
 }
 
 /// Everything about a job. Pass it through [`shown_to`] before it leaves the process.
-pub fn details(leader: &Leadership, record: &v1::JobRecord) -> v1::GetJobResponse {
-    let mut status = leader.job(&record.job_id).map(|job| job.status());
+pub fn details(jobs: &Jobs, record: &v1::JobRecord) -> v1::GetJobResponse {
+    let mut status = jobs.get(&record.job_id).map(|job| job.status());
     // For an application, the provisioner's reason is the next step of its health.
     if let Some(status) = status
         .as_mut()
         .filter(|it| it.accepts.is_none() && !it.waiting.is_empty())
         && record.application.is_empty()
-        && let Some(reason) = match leader.backend {
-            Some(_) => crate::cluster::provisioning::explain(leader, &record.job_id),
-            None => crate::cluster::provisioning::explain_memory(leader, &record.job_id),
+        && let Some(reason) = if jobs.cluster.has_provisioner() {
+            crate::cluster::provisioning::explain(&jobs.cluster, &record.job_id)
+        } else {
+            crate::cluster::provisioning::explain_memory(&jobs.cluster, &record.job_id)
         }
     {
         status.waiting = reason;
     }
     let subtasks = match (&status, &record.graph) {
-        (Some(status), Some(graph)) => subtasks(leader, graph, &record.job_id, status),
+        (Some(status), Some(graph)) => subtasks(jobs, graph, &record.job_id, status),
         _ => record.subtasks.clone(),
     };
-    let (activity, diagnosis) = diagnose(leader, record, status.as_ref());
-    let (state_times, batch, failed_in_row) = leader.history.read(record, |it| {
+    let (activity, diagnosis) = diagnose(jobs, record, status.as_ref());
+    let (state_times, batch, failed_in_row) = jobs.history().read(record, |it| {
         (
             it.state_times.clone(),
             it.is_batch,
@@ -105,7 +106,7 @@ pub fn details(leader: &Leadership, record: &v1::JobRecord) -> v1::GetJobRespons
     });
     let mut details = v1::GetJobResponse {
         job: Some(summary(record, status.as_ref())),
-        now_ms: leader.clock.now_ms(),
+        now_ms: jobs.env.clock.now_ms(),
         waiting: status
             .as_ref()
             .map(|it| it.waiting.clone())
@@ -151,7 +152,7 @@ pub fn restored_from(record: &v1::JobRecord) -> &str {
 
 /// The recent activity of a job's subtasks, in their order, and what follows from it.
 pub fn diagnose(
-    leader: &Leadership,
+    jobs: &Jobs,
     record: &v1::JobRecord,
     status: Option<&JobStatus>,
 ) -> (Vec<v1::SubtaskActivity>, Diagnosis) {
@@ -159,25 +160,30 @@ pub fn diagnose(
         return Default::default();
     };
     let mut activity: Vec<_> = {
-        let members = leader.members.lock();
+        let members = jobs.cluster.members();
         let running = members.iter().flat_map(|(_, member)| &member.running);
         let own = running.filter(|it| it.attempt == status.attempt && it.job_id == record.job_id);
         own.flat_map(|it| it.activity.iter().cloned()).collect()
     };
     activity.sort_by_key(|it| it.subtask.map(SubtaskId::from));
-    let diagnosis = Diagnosis::new(graph, &activity, status.checkpoint, leader.monotonic_ms());
+    let diagnosis = Diagnosis::new(
+        graph,
+        &activity,
+        status.checkpoint,
+        jobs.term.monotonic_ms(),
+    );
     (activity, diagnosis)
 }
 
 fn subtasks(
-    leader: &Leadership,
+    jobs: &Jobs,
     graph: &v1::JobGraph,
     job_id: &str,
     status: &JobStatus,
 ) -> Vec<v1::SubtaskInfo> {
-    let said: BTreeMap<SubtaskId, v1::SubtaskStatus> = leader
-        .members
-        .lock()
+    let said: BTreeMap<SubtaskId, v1::SubtaskStatus> = jobs
+        .cluster
+        .members()
         .subtasks(job_id, status.attempt)
         .into_iter()
         .filter_map(|(_, said)| said.subtask.map(|subtask| (subtask.into(), said)))

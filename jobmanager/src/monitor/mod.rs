@@ -17,34 +17,75 @@ use std::time::Duration;
 
 use weir_proto::v1;
 
-use crate::leadership::Leadership;
+use crate::application::Applications;
+use crate::environment::Environment;
+use crate::job::Jobs;
+use crate::raft::Term;
 use crate::raft::meta::view::has_ended;
+use applications::ApplicationMonitor;
 use log::JobLog;
+use metrics::Metrics;
+use parking_lot::Mutex;
 use series::{JobSeries, export_latest_failure};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs until the leadership ends.
-pub async fn run(leader: Arc<Leadership>) {
+/// What the leader of one term has observed of jobs and applications.
+pub struct Monitor {
+    env: Arc<Environment>,
+    term: Arc<Term>,
+    jobs: Arc<Jobs>,
+    applications: Arc<Applications>,
+    logs_and_health: ApplicationMonitor,
+    /// By the ID of a plain job, or by the directory of an application.
+    metrics: Mutex<HashMap<String, Metrics>>,
+}
+
+impl Monitor {
+    pub fn start(applications: Arc<Applications>) -> Arc<Self> {
+        let monitor = Arc::new(Self {
+            env: Arc::clone(&applications.env),
+            term: Arc::clone(&applications.term),
+            jobs: Arc::clone(&applications.jobs),
+            applications,
+            logs_and_health: ApplicationMonitor::default(),
+            metrics: Mutex::default(),
+        });
+        monitor.term.spawn(run(Arc::clone(&monitor)));
+        monitor.term.spawn(applications::run(Arc::clone(&monitor)));
+        monitor
+    }
+
+    /// Reads the metric history that has a key from [`samples`], if there is one.
+    pub fn read_metrics<T>(&self, key: &str, read: impl FnOnce(&Metrics) -> T) -> Option<T> {
+        samples::record_decisions(self);
+        self.metrics.lock().get(key).map(read)
+    }
+}
+
+/// Runs until the term ends.
+async fn run(monitor: Arc<Monitor>) {
     let mut jobs: HashMap<String, (JobSeries, JobLog)> = HashMap::new();
     loop {
-        let records: Vec<_> = leader.raft.view().read().jobs().cloned().collect();
-        let now_ms = leader.clock.now_ms();
+        let records: Vec<_> = monitor.term.view().jobs().cloned().collect();
+        let now_ms = monitor.env.clock.now_ms();
         export_latest_failure(&records, now_ms);
         let mut former = std::mem::take(&mut jobs);
         for record in records.iter().filter(|it| !has_ended(it.state())) {
             let known = former.remove(&record.job_id);
             let (mut series, mut log) =
                 known.unwrap_or_else(|| (JobSeries::new(record), JobLog::default()));
-            let status = leader.job(&record.job_id).map(|job| job.status());
-            let (activity, diagnosis) = job_status::diagnose(&leader, record, status.as_ref());
+            let status = monitor.jobs.get(&record.job_id).map(|job| job.status());
+            let (activity, diagnosis) =
+                job_status::diagnose(&monitor.jobs, record, status.as_ref());
             series.update(record, &diagnosis, now_ms);
             log.update(record, &diagnosis);
-            samples::record(&leader, record, &activity, now_ms);
+            samples::record(&monitor, record, &activity, now_ms);
             jobs.insert(record.job_id.clone(), (series, log));
         }
         drop((former, records));
-        samples::forget_removed(&leader);
+        samples::record_decisions(&monitor);
+        samples::forget_removed(&monitor);
         tokio::time::sleep(INTERVAL).await;
     }
 }

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use weir_common::ids::is_replay;
 use weir_proto::v1;
 
-use crate::leadership::Leadership;
+use crate::monitor::Monitor;
 use weir_application::reconcile::RecordExt;
 
 /// The key of an application's history. It tells the application from a deleted one of the same name.
@@ -14,49 +14,53 @@ pub fn application_key(application: &v1::ApplicationRecord) -> String {
 }
 
 /// The key of the history that has a job's samples. The jobs of an application share one, except for replays.
-pub fn job_key(leader: &Leadership, job: &v1::JobRecord) -> Option<String> {
+pub fn job_key(monitor: &Monitor, job: &v1::JobRecord) -> Option<String> {
     if job.application.is_empty() || is_replay(&job.application, &job.name) {
         return Some(job.job_id.clone());
     }
-    let application = leader.raft.view().read().application(&job.application)?;
+    let application = monitor.term.view().application(&job.application)?;
     Some(application_key(&application))
 }
 
 /// Adds the current sample of an active job.
 pub(super) fn record(
-    leader: &Leadership,
+    monitor: &Monitor,
     job: &v1::JobRecord,
     activity: &[v1::SubtaskActivity],
     now_ms: i64,
 ) {
-    let (Some(graph), Some(key)) = (&job.graph, job_key(leader, job)) else {
+    let (Some(graph), Some(key)) = (&job.graph, job_key(monitor, job)) else {
         return;
     };
     let mut sample = summarize(graph, activity, now_ms);
-    if let Some(report) = leader.autoscaling.report(&job.application) {
+    if let Some(report) = monitor.applications.autoscaling().report(&job.application) {
         sample.lag_ms = report.lag_ms;
     }
-    let mut all = leader.history.metrics.lock();
+    let mut all = monitor.metrics.lock();
     all.entry(key).or_default().add(&sample);
 }
 
+pub(super) fn record_decisions(monitor: &Monitor) {
+    let mut all = monitor.metrics.lock();
+    for (application, decision) in monitor.applications.autoscaling().take_decisions() {
+        let metrics = all.entry(application_key(&application)).or_default();
+        metrics.add_decision(decision);
+    }
+}
+
 /// Drops the histories of forgotten jobs and deleted applications.
-pub(super) fn forget_removed(leader: &Leadership) {
+pub(super) fn forget_removed(monitor: &Monitor) {
     let keys: HashSet<String> = {
-        let view = leader.raft.view().read();
+        let view = monitor.term.view();
         let applications = view.applications().map(|it| application_key(it));
         view.jobs()
             .map(|it| it.job_id.clone())
             .chain(applications)
             .collect()
     };
-    leader
-        .history
-        .metrics
-        .lock()
-        .retain(|key, _| keys.contains(key));
-    let exists = |id: &str| keys.contains(id) || leader.raft.view().read().job(id).is_some();
-    leader.history.retain_jobs(exists);
+    monitor.metrics.lock().retain(|key, _| keys.contains(key));
+    let exists = |id: &str| keys.contains(id) || monitor.term.view().job(id).is_some();
+    monitor.jobs.history().retain_jobs(exists);
 }
 
 fn summarize(

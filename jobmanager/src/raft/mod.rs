@@ -17,10 +17,12 @@ pub mod node;
 mod reads;
 pub mod rebuild;
 mod snapshot;
+mod term;
 pub mod upgrade;
 
 pub use handle::{ProposeError, RaftHandle, RaftStatus};
 pub use node::{RaftNode, Who};
+pub use term::Term;
 
 #[cfg(test)]
 mod tests;

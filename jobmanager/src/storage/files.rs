@@ -6,14 +6,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tonic::Status;
 use weir_common::config::{Config, S3Config};
+use weir_common::problem::{ErrorCode, Problem};
 use weir_common::settings::CHECKPOINT_DIRECTORY;
 use weir_job::artifacts::sha256;
 use weir_planning::files::{Artifacts, StoredFiles};
 use weir_snapshot::{SnapshotError, Store};
 
-use crate::leadership::Leadership;
+use crate::storage::Storage;
 
 /// Shorter than the time for which clients wait for a deployment.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -44,17 +44,19 @@ impl StorageError {
     }
 }
 
-impl From<StorageError> for Status {
+impl From<StorageError> for Problem {
     fn from(error: StorageError) -> Self {
-        // Clients retry UNAVAILABLE, which would hide a directory that is not writable.
+        // Clients retry an outage, which would hide a directory that is not writable.
         let is_local = matches!(
             error,
             StorageError::NotWritable(SnapshotError::Local { .. } | SnapshotError::NoSpace { .. })
         );
-        match error.is_transient() && !is_local {
-            true => Self::unavailable(error.to_string()),
-            false => Self::failed_precondition(error.to_string()),
-        }
+        let code = if error.is_transient() && !is_local {
+            ErrorCode::Unavailable
+        } else {
+            ErrorCode::FailedPrecondition
+        };
+        Self::new(code, error.to_string())
     }
 }
 
@@ -68,41 +70,58 @@ pub fn configured_root(config: &Config) -> Option<String> {
 }
 
 /// The URL under which new applications get their directories.
-pub fn root(leader: &Leadership) -> Result<String, StorageError> {
-    let config = &leader.config;
+pub fn root(storage: &Storage) -> Result<String, StorageError> {
+    let config = &storage.env.config;
     let location = match configured_root(config) {
         Some(location) => location,
-        None if is_one_machine(leader) => {
+        None if is_one_machine(storage) => {
             let directory = config.jobmanager.data_dir.join("applications");
             directory.to_string_lossy().into_owned()
         }
         None => return Err(StorageError::NotConfigured),
     };
-    let store = Store::open(&location, &leader.s3).map_err(StorageError::NotWritable)?;
+    let store = Store::open(&location, &storage.env.s3).map_err(StorageError::NotWritable)?;
     Ok(store.url().trim_end_matches('/').to_owned())
 }
 
-fn is_one_machine(leader: &Leadership) -> bool {
-    fn host(address: &str) -> &str {
-        address.rsplit_once(':').map_or(address, |(host, _)| host)
+/// Where the registered task managers are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Locality {
+    NoTaskManager,
+    Local,
+    Remote,
+}
+
+impl Locality {
+    pub(super) fn of<'a>(own_address: &str, addresses: impl Iterator<Item = &'a str>) -> Self {
+        fn host(address: &str) -> &str {
+            address.rsplit_once(':').map_or(address, |(host, _)| host)
+        }
+        let is_local = |address: &str| {
+            let parsed = address.parse::<SocketAddr>();
+            parsed.is_ok_and(|socket| socket.ip().is_loopback())
+                || ["localhost", host(own_address)].contains(&host(address))
+        };
+        let mut addresses = addresses.peekable();
+        if addresses.peek().is_none() {
+            Self::NoTaskManager
+        } else if addresses.all(is_local) {
+            Self::Local
+        } else {
+            Self::Remote
+        }
     }
-    let own = host(&leader.raft.own().address);
-    let is_here = |address: &str| {
-        let is_loopback = address
-            .parse::<SocketAddr>()
-            .is_ok_and(|it| it.ip().is_loopback());
-        is_loopback || host(address) == "localhost" || host(address) == own
-    };
-    if leader.raft.members().len() > 1 {
-        return false;
-    }
-    let members = leader.members.lock();
-    let addresses: Vec<&str> = members.iter().map(|(_, it)| it.address.as_str()).collect();
-    match addresses.is_empty() {
-        // Task managers that come later may be anywhere, unless they cannot reach this process.
-        true => leader.config.jobmanager.bind.ip().is_loopback(),
-        false => addresses.into_iter().all(is_here),
-    }
+}
+
+fn is_one_machine(storage: &Storage) -> bool {
+    let locality = *storage.task_managers.lock();
+    storage.term.raft.members().len() <= 1
+        && match locality {
+            // Task managers that come later may be anywhere, unless they cannot reach this process.
+            Locality::NoTaskManager => storage.env.config.jobmanager.bind.ip().is_loopback(),
+            Locality::Local => true,
+            Locality::Remote => false,
+        }
 }
 
 /// Gives a version's directory its files.
@@ -141,21 +160,4 @@ pub async fn store_files(s3: &S3Config, url: &str, files: &[Bytes]) -> Result<()
     };
     let written = written.unwrap_or_else(|_| Err(timed_out()));
     written.map_err(StorageError::NotWritable)
-}
-
-/// Deletes a directory with all its content. An absent one is no error.
-pub async fn remove(s3: &S3Config, url: &str) -> Result<(), StorageError> {
-    let store = Store::open(url, s3)?;
-    if let Some(folder) = store.local_folder() {
-        return match tokio::fs::remove_dir_all(folder).await {
-            Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
-                let context = format!("cannot delete {}", folder.display());
-                Err(SnapshotError::Local { context, source }.into())
-            }
-            _ => Ok(()),
-        };
-    }
-    let listed = store.list("").await?;
-    let paths: Vec<String> = listed.into_iter().map(|object| object.path).collect();
-    Ok(store.delete(&paths).await?)
 }

@@ -19,6 +19,13 @@ struct Hold {
     until_ms: i64,
 }
 
+#[derive(Debug, Clone)]
+pub struct Held {
+    pub path: String,
+    /// Otherwise the query is only expected.
+    pub is_read: bool,
+}
+
 impl Holds {
     pub fn add(&mut self, application: &str, path: &str, now_ms: i64) {
         self.0.retain(|hold| hold.path != path);
@@ -30,8 +37,8 @@ impl Holds {
         self.0.insert(0, hold);
     }
 
-    /// Forgets the holds that have ended, and returns the paths of the others.
-    pub fn paths(&mut self, now_ms: i64, is_read: impl Fn(&str) -> bool) -> Vec<String> {
+    /// Forgets the holds that have ended, and returns the others.
+    pub fn current(&mut self, now_ms: i64, is_read: impl Fn(&str) -> bool) -> Vec<Held> {
         let mut idle: HashMap<String, usize> = HashMap::new();
         self.0.retain(|hold| {
             if is_read(&hold.path) {
@@ -41,7 +48,11 @@ impl Holds {
             *count += 1;
             *count <= MAX_IDLE && now_ms < hold.until_ms
         });
-        self.0.iter().map(|hold| hold.path.clone()).collect()
+        let held = |hold: &Hold| Held {
+            path: hold.path.clone(),
+            is_read: is_read(&hold.path),
+        };
+        self.0.iter().map(held).collect()
     }
 }
 
@@ -74,8 +85,10 @@ mod tests {
             holds.add("orders", &format!("orders/{checkpoint}"), 0);
         }
         let is_read = |path: &str| path == "orders/0";
-        assert_eq!(holds.paths(1, is_read).len(), MAX_IDLE + 2);
-        assert_eq!(holds.paths(HOLD_MS, is_read), ["orders/0", "other/1"]);
-        assert!(holds.paths(HOLD_MS + 1, |_| false).is_empty());
+        assert_eq!(holds.current(1, is_read).len(), MAX_IDLE + 2);
+        let held = holds.current(HOLD_MS, is_read);
+        let paths = Vec::from_iter(held.iter().map(|held| (held.path.as_str(), held.is_read)));
+        assert_eq!(paths, [("orders/0", true), ("other/1", false)]);
+        assert!(holds.current(HOLD_MS + 1, |_| false).is_empty());
     }
 }

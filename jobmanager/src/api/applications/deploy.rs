@@ -7,11 +7,12 @@ use weir_proto::v1;
 use weir_proto::v1::deploy_application_response::Change;
 
 use super::{Call, snapshots};
+use crate::api::errors::planning_status;
+use crate::api::visibility::{check_application, check_job};
+use crate::application;
 use crate::application::namesakes;
 use crate::application::planning::Workspace;
-use crate::application::{self, planning_status};
 use crate::job::profile::Profile;
-use crate::job::visibility::{check_application, check_job};
 use crate::storage::files;
 
 pub async fn deploy(
@@ -20,11 +21,11 @@ pub async fn deploy(
     mut request: v1::DeployApplicationRequest,
 ) -> Result<v1::DeployApplicationResponse, Status> {
     let leader = &call.leader;
-    planning::check_request(&spec, &request, leader.clock.now_ms()).map_err(planning_status)?;
-    let record = leader.raft.view().read().application(&spec.name);
+    planning::check_request(&spec, &request, leader.env.clock.now_ms()).map_err(planning_status)?;
+    let record = leader.term.view().application(&spec.name);
     let record = record.as_deref();
     let workspace = Workspace {
-        leader,
+        applications: &leader.applications,
         record,
         spec: &spec,
         profile: select_profile(call, record, &spec, &request.owner)?,
@@ -43,8 +44,8 @@ pub async fn deploy(
         planning::check_preconditions(&call.name, record, call.precondition.as_ref(), &request)
             .map_err(planning_status)?;
     if record.is_none() {
-        files::root(leader)?;
-        warning = namesakes::check(leader, &spec.name, &request).await?;
+        files::root(&leader.storage)?;
+        warning = namesakes::check(&leader.applications, &spec.name, &request).await?;
     }
     request.restore = Some(snapshots::resolve(call, &spec.profile, request.restore.take()).await?);
     let controller = request.owner.clone();
@@ -63,9 +64,9 @@ pub async fn deploy(
     let response = propose(call, deployment).await?;
     if record.is_none()
         && !controller.is_empty()
-        && let Err(status) = namesakes::retire(leader, &call.name, &controller).await
+        && let Err(error) = namesakes::retire(&leader.applications, &call.name, &controller).await
     {
-        tracing::warn!(application = %call.name, "failed to mark its predecessor's state as replaced: {}", status.message());
+        tracing::warn!(application = %call.name, "failed to mark its predecessor's state as replaced: {error}");
     }
     Ok(response)
 }
@@ -95,7 +96,7 @@ fn select_profile<'a>(
     owner: &str,
 ) -> Result<Profile<'a>, Status> {
     record.map_or(Ok(()), |record| check_application(&call.caller, record))?;
-    let profile = Profile::named(&call.leader, &spec.profile)?;
+    let profile = Profile::named(&call.leader.storage, &spec.profile)?;
     profile.check_caller(&call.caller)?;
     // The operator acts for all namespaces.
     let resource = owner.strip_prefix("kubernetes/");
@@ -103,7 +104,7 @@ fn select_profile<'a>(
         profile.check_namespace(namespace)?;
         // It also needs the profile that has the state, if that is still defined.
         if let Some(Ok(former)) =
-            record.map(|record| Profile::recorded(&call.leader, &record.state().profile))
+            record.map(|record| Profile::recorded(&call.leader.storage, &record.state().profile))
         {
             former.check_namespace(namespace)?;
         }
@@ -112,7 +113,7 @@ fn select_profile<'a>(
 }
 
 fn author(call: &Call, only_profile: Option<&str>) -> Author {
-    let view = call.leader.raft.view().read();
+    let view = call.leader.term.view();
     let others = view
         .jobs()
         .filter(|job| job.application != call.name && check_job(&call.caller, job).is_ok());
@@ -137,11 +138,11 @@ async fn propose(
     let is_new = command.version.is_some();
     let request = call.request(Command::Deploy(Box::new(command)));
     let accepted = application::submit(
-        &call.leader,
+        &call.leader.applications,
         &call.name,
         request,
         artifacts,
-        Some(&call.caller),
+        |record| Ok(check_application(&call.caller, record)?),
     )
     .await?;
     response.operation = accepted.operation;

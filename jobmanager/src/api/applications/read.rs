@@ -13,9 +13,9 @@ use weir_proto::v1::application_operation::Status as OperationStatus;
 use weir_proto::v1::pending_checkpoint::Phase;
 
 use super::refused;
-use crate::application::planning_status;
-use crate::job::visibility::check_application;
-use crate::leadership::Leadership;
+use crate::api::errors::planning_status;
+use crate::api::visibility::check_application;
+use crate::leadership::Layers;
 use crate::monitor::applications::{Cursor, read_log, summarize};
 use crate::monitor::job_status;
 use crate::storage::files::StorageError;
@@ -23,11 +23,11 @@ use crate::storage::files::StorageError;
 const HIDDEN: &str = "******";
 
 pub fn list(
-    leader: &Leadership,
+    leader: &Layers,
     caller: &Principal,
     with_target_versions: bool,
 ) -> v1::ListApplicationsResponse {
-    let records: Vec<_> = leader.raft.view().read().applications().cloned().collect();
+    let records: Vec<_> = leader.term.view().applications().cloned().collect();
     let visible = records
         .iter()
         .filter(|record| check_application(caller, record).is_ok());
@@ -44,7 +44,7 @@ pub fn list(
     }
 }
 
-fn summary(leader: &Leadership, record: &v1::ApplicationRecord) -> v1::ApplicationSummary {
+fn summary(leader: &Layers, record: &v1::ApplicationRecord) -> v1::ApplicationSummary {
     let (state, version) = (record.state(), record.current_version());
     let spec = version.and_then(|it| it.spec.as_ref());
     v1::ApplicationSummary {
@@ -55,27 +55,27 @@ fn summary(leader: &Leadership, record: &v1::ApplicationRecord) -> v1::Applicati
         restore: state.requested_restore.clone(),
         description: spec.map(|it| it.description.clone()).unwrap_or_default(),
         code_kind: version.map(code_kind).unwrap_or_default().into(),
-        ..summarize(leader, record)
+        ..summarize(&leader.monitor, record)
     }
 }
 
 pub fn details(
-    leader: &Leadership,
+    leader: &Layers,
     record: &v1::ApplicationRecord,
     caller: &Principal,
 ) -> v1::GetApplicationResponse {
-    let job = leader.raft.view().read().job(&record.state().job_id);
+    let job = leader.term.view().job(&record.state().job_id);
     let ready = record.snapshots.iter();
     let ready = ready.filter(|it| it.status() == v1::application_snapshot::Status::Ready);
     let operation = record.active_operation().or(record.operations.last());
-    let report = leader.autoscaling.report(&record.name);
+    let report = leader.applications.autoscaling().report(&record.name);
     v1::GetApplicationResponse {
         application: Some(summary(leader, record)),
         version: record
             .current_version()
             .map(|it| shown_to(leader, caller, it)),
         operation: operation.cloned(),
-        job: job.map(|job| job_status::shown_to(caller, job_status::details(leader, &job))),
+        job: job.map(|job| job_status::shown_to(caller, job_status::details(&leader.jobs, &job))),
         latest_snapshot: ready.max_by_key(|it| it.created_ms).cloned(),
         autoscaling: report.map(|it| it.decision).unwrap_or_default(),
         progress: record
@@ -84,7 +84,7 @@ pub fn details(
             .unwrap_or_default(),
         uncommitted_tables: record.uncommitted_tables().to_vec(),
         replication_slots: Vec::new(),
-        now_ms: leader.clock.now_ms(),
+        now_ms: leader.env.clock.now_ms(),
         target_version: record
             .target_version()
             .map(|it| shown_to(leader, caller, it)),
@@ -92,7 +92,7 @@ pub fn details(
 }
 
 pub async fn code(
-    leader: &Leadership,
+    leader: &Layers,
     record: &v1::ApplicationRecord,
     number: u64,
     caller: &Principal,
@@ -105,7 +105,7 @@ pub async fn code(
     let version = record.version(number);
     let version = version.ok_or_else(|| refused(Refusal::NoVersion(number)))?;
     let directory = record.directory_of(version);
-    let code = describe_code(&leader.s3, &directory, version)
+    let code = describe_code(&leader.env.s3, &directory, version)
         .await
         .map_err(planning_status)?
         .unwrap_or_default();
@@ -119,7 +119,7 @@ pub async fn code(
         .as_ref()
         .filter(|_| code.kind() == v1::program::Kind::Sql)
     {
-        let content = load_file(&leader.s3, &directory, &file.sha256)
+        let content = load_file(&leader.env.s3, &directory, &file.sha256)
             .await
             .map_err(StorageError::from)?;
         response.sql = match String::from_utf8(content.to_vec()) {
@@ -128,7 +128,7 @@ pub async fn code(
         };
     }
     if !caller.has_role(Role::Operator) {
-        let redacted = weir_sql::redact_script(&response.sql, leader.connectors);
+        let redacted = weir_sql::redact_script(&response.sql, leader.env.connectors);
         response.masked = redacted != response.sql;
         response.sql = redacted;
     }
@@ -136,7 +136,7 @@ pub async fn code(
 }
 
 pub fn history(
-    leader: &Leadership,
+    leader: &Layers,
     record: &v1::ApplicationRecord,
     caller: &Principal,
 ) -> v1::GetHistoryResponse {
@@ -151,7 +151,7 @@ pub fn history(
 /// Code can use any property or argument as a password, so viewers see no such values other than
 /// secret references.
 fn shown_to(
-    leader: &Leadership,
+    leader: &Layers,
     caller: &Principal,
     version: &v1::ApplicationVersion,
 ) -> v1::ApplicationVersion {
@@ -166,7 +166,7 @@ fn shown_to(
             HIDDEN.clone_into(value);
         }
         for (key, value) in &mut spec.settings {
-            *value = leader.connectors.redact_option(key, value);
+            *value = leader.env.connectors.redact_option(key, value);
         }
     }
     version
@@ -174,7 +174,7 @@ fn shown_to(
 
 /// Also returns whether the operation has advanced beyond what the caller knows.
 pub fn operation(
-    leader: &Leadership,
+    leader: &Layers,
     record: &v1::ApplicationRecord,
     request: &v1::GetOperationRequest,
 ) -> Result<(v1::GetOperationResponse, bool), Status> {
@@ -200,22 +200,23 @@ pub fn operation(
     Ok((response, has_ended || has_new_steps))
 }
 
-fn progress(leader: &Leadership, record: &v1::ApplicationRecord) -> String {
+fn progress(leader: &Layers, record: &v1::ApplicationRecord) -> String {
     let waiting = leader.applications.waiting_for(&record.name);
     let state = record.state();
-    let job = leader.raft.view().read().job(&state.job_id);
+    let job = leader.term.view().job(&state.job_id);
     let is_stopping = state
         .queue
         .first()
         .is_some_and(|first| first.step() == v1::operation_progress::Step::CutOver);
-    let replay = crate::application::backfill::replay_job(leader, record).filter(|_| !is_stopping);
+    let replay = crate::application::backfill::replay_job(&leader.applications, record)
+        .filter(|_| !is_stopping);
     let job = replay.or(job.filter(|_| state.job_active));
     let Some(job) = job.filter(|_| waiting.is_empty()) else {
         return waiting;
     };
-    let details = job_status::details(leader, &job);
+    let details = job_status::details(&leader.jobs, &job);
     if !details.waiting.is_empty() {
-        return crate::cluster::provisioning::explain(leader, &job.job_id)
+        return crate::cluster::provisioning::explain(&leader.cluster, &job.job_id)
             .unwrap_or(details.waiting);
     }
     if let Some(progress) = super::backfill::progress(&job, &details) {
@@ -245,14 +246,14 @@ fn progress(leader: &Leadership, record: &v1::ApplicationRecord) -> String {
 }
 
 pub fn logs(
-    leader: &Leadership,
+    leader: &Layers,
     record: &v1::ApplicationRecord,
     request: &v1::ReadLogsRequest,
 ) -> Result<v1::ReadLogsResponse, Status> {
     let cursor = (!request.cursor.is_empty()).then(|| request.cursor.parse::<Cursor>());
     let cursor = cursor.transpose();
     let cursor = cursor.map_err(|error| Status::invalid_argument(error.to_string()))?;
-    let (mut lines, next) = read_log(leader, record, cursor);
+    let (mut lines, next) = read_log(&leader.monitor, record, cursor);
     if cursor.is_none() && request.tail > 0 {
         lines.drain(..lines.len().saturating_sub(request.tail as usize));
     }

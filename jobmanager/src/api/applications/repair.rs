@@ -13,7 +13,8 @@ use weir_proto::v1;
 use weir_proto::v1::repair::{Kind as Repair, ResetEventTime};
 
 use super::{Call, refused};
-use crate::application::{self, origin_sha256};
+use crate::application::origin_sha256;
+use crate::cluster::provisioning;
 use crate::job::programs::{Planner, check_connections};
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::files::StorageError;
@@ -63,6 +64,7 @@ pub async fn skip_record(
         }
         let checked = call
             .leader
+            .env
             .connectors
             .check_skipped_record(source, &position);
         checked.map_err(|error| Refusal::Invalid(error.to_string()))
@@ -80,7 +82,7 @@ pub async fn skip_record(
     };
     let record = v1::SkippedRecord {
         origin_sha256: chosen
-            .map(|(_, source)| origin_sha256(source, call.leader.connectors))
+            .map(|(_, source)| origin_sha256(source, call.leader.env.connectors))
             .unwrap_or_default(),
         table,
         position: Some(v1::RecordPosition {
@@ -104,13 +106,13 @@ async fn topic_id(
     position: &v1::RecordPosition,
 ) -> Option<String> {
     let (topic, _) = position.split.rsplit_once(':')?;
-    if !source.connector.ends_with("kafka") || !call.leader.keeps_ledgers() {
+    if !source.connector.ends_with("kafka") || !call.leader.applications.keeps_ledgers() {
         return None;
     }
     let record = call.find().ok()?;
     let planner = Planner {
-        leader: &call.leader,
-        tenant: application::tenant(&record),
+        jobs: &call.leader.jobs,
+        tenant: provisioning::tenant(&record),
     };
     let table = v1::TableUse {
         table: source.table.clone(),
@@ -132,18 +134,13 @@ async fn topic_id(
 /// The plan that a repair applies to.
 async fn native_plan(call: &Call, action: &str) -> Result<v1::JobGraph, Status> {
     let (record, name) = (call.find()?, &call.name);
-    let supported = call
-        .leader
-        .raft
-        .view()
-        .read()
-        .require_version(CLUSTER_VERSION_3);
+    let supported = call.leader.term.view().require_version(CLUSTER_VERSION_3);
     supported.map_err(|error| Status::failed_precondition(error.to_string()))?;
     let version = record
         .target_version()
         .filter(|version| version.is_planned());
     let version = version.ok_or_else(|| refused(Refusal::NotRunning(name.clone())))?;
-    let plan = load_plan(&call.leader.s3, &record, version)
+    let plan = load_plan(&call.leader.env.s3, &record, version)
         .await
         .map_err(StorageError::from)?;
     if plan.hosted.is_some() {

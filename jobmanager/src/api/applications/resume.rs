@@ -6,8 +6,8 @@ use weir_planning::resume::{self as planning, Rollback};
 use weir_proto::v1;
 
 use super::{Call, refused, snapshots};
+use crate::api::errors::planning_status;
 use crate::application::planning::context;
-use crate::application::planning_status;
 use crate::job::profile::Profile;
 
 pub async fn start(
@@ -20,7 +20,7 @@ pub async fn start(
     }
     check_owned(&record).map_err(refused)?;
     let restore = snapshots::resolve(call, record.target_profile(true), request.restore).await?;
-    let context = context(&call.leader, Some(&record));
+    let context = context(&call.leader.applications, Some(&record));
     let restore = planning::start(context, &record, restore, request.defer_checks)
         .await
         .map_err(planning_status)?;
@@ -43,9 +43,9 @@ pub async fn rollback(
         (request.to_version, Rollback::default())
     } else {
         let version = planning::rollback_target(&record, request).map_err(planning_status)?;
-        Profile::of_version(&call.leader, version)?.check_caller(&call.caller)?;
+        Profile::of_version(&call.leader.storage, version)?.check_caller(&call.caller)?;
         let checked = planning::rollback(
-            context(&call.leader, Some(&record)),
+            context(&call.leader.applications, Some(&record)),
             &record,
             version,
             request,

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
+use std::time::Duration;
+
 use tonic::Status;
 use weir_access::Principal;
 use weir_application::reconcile::{
@@ -14,11 +16,11 @@ use weir_proto::v1;
 use weir_proto::v1::application_snapshot::Status as SnapshotStatus;
 
 use super::{Call, check_snapshot_name, refused};
+use crate::api::errors::planning_status;
+use crate::api::visibility::check_application;
 use crate::application;
-use crate::application::planning_status;
 use crate::job::profile::Profile;
-use crate::job::visibility::check_application;
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 use crate::raft::meta::references::Reference;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::backup::borrowers;
@@ -70,8 +72,8 @@ pub async fn delete(
 
 /// A running job needs a snapshot only until its first checkpoint, and the deletion
 /// waits for that. A stopped application would keep it waiting indefinitely.
-async fn check_unused(leader: &Leadership, record: &str, name: &str) -> Result<(), Status> {
-    let Some(holder) = leader.raft.view().read().application(record) else {
+async fn check_unused(leader: &Layers, record: &str, name: &str) -> Result<(), Status> {
+    let Some(holder) = leader.term.view().application(record) else {
         return Ok(());
     };
     let Some(snapshot) = holder
@@ -87,11 +89,11 @@ async fn check_unused(leader: &Leadership, record: &str, name: &str) -> Result<(
 
 /// Fails if the deletion of an application would take the state of another.
 pub async fn check_not_borrowed(
-    leader: &Leadership,
+    leader: &Layers,
     name: &str,
     keep_snapshots: bool,
 ) -> Result<(), Status> {
-    let record = leader.raft.view().read().application(name);
+    let record = leader.term.view().application(name);
     let Some(record) = record.filter(|record| record.state().taken_by.is_empty()) else {
         return Ok(());
     };
@@ -111,14 +113,19 @@ pub async fn check_not_borrowed(
 
 /// Unreachable storage does not refuse a deletion, which checks again before it removes files.
 async fn references(
-    leader: &Leadership,
+    leader: &Layers,
     holder: &v1::ApplicationRecord,
     path: &str,
     ignored: Option<&str>,
 ) -> Vec<Reference> {
-    let foreign = borrowers::references(leader, &holder.state().directory, path);
+    let foreign = borrowers::references(
+        &leader.storage,
+        &holder.state().directory,
+        path,
+        Duration::ZERO,
+    );
     let foreign = tokio::time::timeout(borrowers::TIMEOUT, foreign).await;
-    let mut references = leader.raft.view().read().references(path, ignored);
+    let mut references = leader.term.view().references(path, ignored);
     if let Ok(Ok(foreign)) = foreign {
         references.extend(foreign);
     }
@@ -157,17 +164,11 @@ pub async fn update_metadata(
 }
 
 pub async fn list_standalone(
-    leader: &Leadership,
+    leader: &Layers,
     caller: &Principal,
     name: &str,
 ) -> v1::ListStandaloneSnapshotsResponse {
-    let records: Vec<_> = leader
-        .raft
-        .view()
-        .read()
-        .application_records()
-        .cloned()
-        .collect();
+    let records: Vec<_> = leader.term.view().application_records().cloned().collect();
     let mut listed = Vec::new();
     for record in records
         .iter()
@@ -177,7 +178,7 @@ pub async fn list_standalone(
         let wanted = standalone.filter(|it| name.is_empty() || it.name == name);
         listed.extend(wanted.map(|snapshot| describe(leader, record, snapshot)));
     }
-    leader.applications.exports.retain(&records);
+    leader.applications.exports().retain(&records);
     let mut snapshots: Vec<_> = stream::iter(listed)
         .buffered(PARALLEL_READS)
         .collect()
@@ -187,21 +188,22 @@ pub async fn list_standalone(
 }
 
 async fn describe(
-    leader: &Leadership,
+    leader: &Layers,
     record: &v1::ApplicationRecord,
     snapshot: &v1::ApplicationSnapshot,
 ) -> v1::StandaloneSnapshot {
-    let (exports, mut snapshot) = (&leader.applications.exports, snapshot.clone());
+    let (exports, mut snapshot) = (&leader.applications.exports(), snapshot.clone());
     exports.add_progress(&mut snapshot);
     let can_convert = leader
-        .raft
+        .term
         .view()
-        .read()
         .require_version(CLUSTER_VERSION_3)
         .is_ok();
     v1::StandaloneSnapshot {
         has_flink_state: can_convert
-            && exports.has_flink_state(&leader.s3, record, &snapshot).await,
+            && exports
+                .has_flink_state(&leader.env.s3, record, &snapshot)
+                .await,
         snapshot: Some(snapshot),
         application: record.application_name().to_owned(),
         application_created_ms: record.state().created_ms,
@@ -215,19 +217,14 @@ pub async fn resolve(
     profile: &str,
     restore: Option<v1::Restore>,
 ) -> Result<v1::Restore, Status> {
-    let profile = Profile::named(&call.leader, profile)?;
+    let profile = Profile::named(&call.leader.storage, profile)?;
     let mut restore = restore.unwrap_or_default();
     restore.resolved_path.clear();
     check_restore(&restore).map_err(planning_status)?;
     match restore.kind() {
         v1::restore::Kind::Savepoint => {
             profile.check_snapshot(&restore.source).await?;
-            let retained = call
-                .leader
-                .raft
-                .view()
-                .read()
-                .check_retained(&restore.source);
+            let retained = call.leader.term.view().check_retained(&restore.source);
             retained.map_err(refused)?;
         }
         v1::restore::Kind::StandaloneSnapshot => {
@@ -251,8 +248,8 @@ pub async fn resolve(
 }
 
 /// Fails if deleting the application would leave one record too many behind.
-pub fn check_room_for_remainder(leader: &Leadership, name: &str) -> Result<(), Status> {
-    let record = leader.raft.view().read().application(name);
+pub fn check_room_for_remainder(leader: &Layers, name: &str) -> Result<(), Status> {
+    let record = leader.term.view().application(name);
     let leaves_one = record.is_some_and(|it| it.snapshots.iter().any(|it| it.standalone));
     if leaves_one {
         check_room(leader)
@@ -262,8 +259,8 @@ pub fn check_room_for_remainder(leader: &Leadership, name: &str) -> Result<(), S
 }
 
 /// Fails if there is no room for another record without an application.
-pub(super) fn check_room(leader: &Leadership) -> Result<(), Status> {
-    let view = leader.raft.view().read();
+pub(super) fn check_room(leader: &Layers) -> Result<(), Status> {
+    let view = leader.term.view();
     let remainders = view.application_records().filter(|it| it.is_remainder());
     if remainders.count() >= REMAINDERS_MAX {
         return Err(refused(Refusal::Limit(format!(
@@ -294,7 +291,7 @@ fn holder(
     snapshot: &str,
     is_allowed: impl Fn(&str) -> bool,
 ) -> Result<Arc<v1::ApplicationRecord>, Status> {
-    let holder = call.leader.raft.view().read().holder_of(snapshot);
+    let holder = call.leader.term.view().holder_of(snapshot);
     let allowed = holder.filter(|record| {
         is_allowed(record.application_name()) && check_application(&call.caller, record).is_ok()
     });
@@ -303,11 +300,11 @@ fn holder(
 
 pub(super) async fn send(call: &Call, record: &str, command: Command) -> Result<Accepted, Status> {
     Ok(application::submit(
-        &call.leader,
+        &call.leader.applications,
         record,
         call.request(command),
         None,
-        Some(&call.caller),
+        |record| Ok(check_application(&call.caller, record)?),
     )
     .await?)
 }

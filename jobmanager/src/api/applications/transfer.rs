@@ -28,7 +28,7 @@ pub async fn export(
     if request.canonical {
         require_version_3(call)?;
         if let Some(manifest) = sql_manifest(call, &record, &request.snapshot).await? {
-            return positions(&manifest, call.leader.connectors);
+            return positions(&manifest, call.leader.env.connectors);
         }
     }
     let command = Command::ExportSnapshot {
@@ -52,7 +52,7 @@ async fn sql_manifest(
     record: &str,
     name: &str,
 ) -> Result<Option<v1::Manifest>, Status> {
-    let record = call.leader.raft.view().read().application(record);
+    let record = call.leader.term.view().application(record);
     let snapshots = record.iter().flat_map(|record| &record.snapshots);
     let mut ready = snapshots.filter(|snapshot| snapshot.status() == SnapshotStatus::Ready);
     let Some(snapshot) = ready.find(|snapshot| snapshot.name == name) else {
@@ -60,7 +60,7 @@ async fn sql_manifest(
     };
     let content = probe(
         &snapshot.path,
-        Content::read(&call.leader.s3, &snapshot.path),
+        Content::read(&call.leader.env.s3, &snapshot.path),
     )
     .await?;
     Ok(match content.map_err(StorageError::from)? {
@@ -124,16 +124,15 @@ async fn check_destination(call: &Call, record: &str, destination: &str) -> Resu
     let store = open(call, "destination", destination)?;
     let record = call
         .leader
-        .raft
+        .term
         .view()
-        .read()
         .application(record)
         .unwrap_or_default();
     // The users of `default` also see what has no profile, but keep that profile's limits.
     let profile = if call.caller.profiles == weir_common::config::ProfileGrant::All {
-        Profile::recorded(&call.leader, &record.state().profile)?
+        Profile::recorded(&call.leader.storage, &record.state().profile)?
     } else {
-        Profile::named(&call.leader, &record.state().profile)?
+        Profile::named(&call.leader.storage, &record.state().profile)?
     };
     profile.check_directory("destination", store.url()).await?;
     let writable = probe(store.url(), store.check_writable()).await?;
@@ -147,8 +146,8 @@ pub async fn import(
 ) -> Result<v1::ImportSnapshotResponse, Status> {
     check_snapshot_name(&request.snapshot)?;
     require_version_3(call)?;
-    let holder = call.leader.raft.view().read().holder_of(&request.snapshot);
-    let profile = Profile::named(&call.leader, &request.profile)?;
+    let holder = call.leader.term.view().holder_of(&request.snapshot);
+    let profile = Profile::named(&call.leader.storage, &request.profile)?;
     call.caller.check_profile(&profile.name)?;
     let holder = holder.filter(|record| record.state().profile == profile.name);
     let snapshots = holder.iter().flat_map(|record| &record.snapshots);
@@ -169,7 +168,7 @@ pub async fn import(
     )?;
     profile.check_snapshot(source.url()).await?;
     let size = async {
-        if let Content::FlinkSavepoint = Content::read(&call.leader.s3, source.url()).await? {
+        if let Content::FlinkSavepoint = Content::read(&call.leader.env.s3, source.url()).await? {
             weir_snapshot::flink::check_canonical(&source).await?;
         }
         let files = source.list("").await?;
@@ -196,7 +195,8 @@ fn open(call: &Call, field: &str, location: &str) -> Result<Store, Status> {
     if !location.contains("://") && !location.starts_with('/') {
         return Err(invalid(field, &"expected an s3:// URL or an absolute path"));
     }
-    let store = Store::open(location, &call.leader.s3).map_err(|error| invalid(field, &error))?;
+    let store =
+        Store::open(location, &call.leader.env.s3).map_err(|error| invalid(field, &error))?;
     if store.local_folder().is_some() {
         call.caller.check_unlimited("export to a local directory")?;
     }
@@ -214,11 +214,6 @@ fn invalid(field: &str, cause: &dyn std::fmt::Display) -> Status {
 }
 
 fn require_version_3(call: &Call) -> Result<(), Status> {
-    let supported = call
-        .leader
-        .raft
-        .view()
-        .read()
-        .require_version(CLUSTER_VERSION_3);
+    let supported = call.leader.term.view().require_version(CLUSTER_VERSION_3);
     supported.map_err(|error| Status::failed_precondition(error.to_string()))
 }

@@ -10,31 +10,31 @@ use weir_common::ids::JobId;
 use weir_planning::trial::plan_for_tests;
 use weir_proto::v1;
 
+use crate::api::errors::planning_status;
+use crate::api::visibility::check_application;
 use crate::application::planning::Workspace;
-use crate::application::planning_status;
 use crate::job::profile::Profile;
 use crate::job::programs::{self, Uploads};
-use crate::job::visibility::check_application;
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 
 const TESTS_BYTES: usize = 1 << 20;
 
 pub async fn infer_table(
-    leader: &Arc<Leadership>,
+    leader: &Arc<Layers>,
     caller: &Principal,
     request: v1::InferTableRequest,
 ) -> Result<v1::InferTableResponse, Status> {
     if request.source.is_empty() {
         return Err(Status::invalid_argument("source: the field is required"));
     }
-    let record = leader.raft.view().read().application(&request.name);
+    let record = leader.term.view().application(&request.name);
     let spec = spec_of(record.as_deref(), &request.name, &request.profile);
     let workspace = workspace_of(leader, caller, record.as_deref(), &spec)?;
-    programs::infer_table(workspace.task_managers(), request).await
+    Ok(programs::infer_table(workspace.task_managers(), request).await?)
 }
 
 pub async fn test_script(
-    leader: &Arc<Leadership>,
+    leader: &Arc<Layers>,
     caller: &Principal,
     request: v1::TestScriptRequest,
 ) -> Result<v1::TestScriptResponse, Status> {
@@ -47,7 +47,7 @@ pub async fn test_script(
             TESTS_BYTES >> 20
         )));
     }
-    let record = leader.raft.view().read().application(&request.name);
+    let record = leader.term.view().application(&request.name);
     let mut spec = spec_of(record.as_deref(), &request.name, &request.profile);
     spec.properties = request.properties;
     let workspace = workspace_of(leader, caller, record.as_deref(), &spec)?;
@@ -59,7 +59,7 @@ pub async fn test_script(
         tests: request.tests,
         comparison: None,
     };
-    programs::run_tests(workspace.task_managers(), tests).await
+    Ok(programs::run_tests(workspace.task_managers(), tests).await?)
 }
 
 /// That of the application's latest version, if there is one.
@@ -86,20 +86,20 @@ fn spec_of(
 
 /// The caller needs the rights to deploy `spec`.
 fn workspace_of<'a>(
-    leader: &'a Arc<Leadership>,
+    leader: &'a Arc<Layers>,
     caller: &Principal,
     record: Option<&'a v1::ApplicationRecord>,
     spec: &'a v1::ApplicationSpec,
 ) -> Result<Workspace<'a>, Status> {
     record.map_or(Ok(()), |record| check_application(caller, record))?;
     spec::validate(spec).map_err(|error| planning_status(error.into()))?;
-    let profile = Profile::named(leader, &spec.profile)?;
+    let profile = Profile::named(&leader.storage, &spec.profile)?;
     profile.check_caller(caller)?;
     Ok(Workspace {
-        leader,
+        applications: &leader.applications,
         profile,
         record,
-        uploads: Uploads::of(leader, caller).map_err(Status::from),
+        uploads: Uploads::of(&leader.storage, caller).map_err(Into::into),
         spec,
     })
 }

@@ -4,7 +4,7 @@ use tonic::{Request, Status};
 use weir_access::{Principal, Role};
 use weir_proto::v1;
 
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 
 /// `None` without authentication.
 pub struct Sender(Option<Principal>);
@@ -20,7 +20,7 @@ impl Sender {
 
     pub fn check_registration(
         &self,
-        leader: &Leadership,
+        leader: &Layers,
         request: &v1::RegisterTaskManagerRequest,
     ) -> Result<(), Status> {
         let is_member = self
@@ -34,7 +34,7 @@ impl Sender {
                 request.profile
             )));
         }
-        let defined = leader.config.profiles.get(&request.profile);
+        let defined = leader.env.config.profiles.get(&request.profile);
         defined.map_err(|error| Status::failed_precondition(error.to_string()))?;
         if request.pool.contains('@') {
             return Err(Status::invalid_argument(
@@ -44,9 +44,9 @@ impl Sender {
         self.check_task_manager(leader, &request.task_manager_id)
     }
 
-    pub fn check_task_manager(&self, leader: &Leadership, id: &str) -> Result<(), Status> {
+    pub fn check_task_manager(&self, leader: &Layers, id: &str) -> Result<(), Status> {
         match self.profile() {
-            Some(profile) if leader.members.lock().is_foreign(id, profile) => {
+            Some(profile) if leader.cluster.members().is_foreign(id, profile) => {
                 Err(self.denial("task manager", id))
             }
             _ => Ok(()),
@@ -54,14 +54,14 @@ impl Sender {
     }
 
     /// True for an unknown job, which the task manager has to be told to cancel.
-    pub fn may_report(&self, leader: &Leadership, job_id: &str) -> bool {
+    pub fn may_report(&self, leader: &Layers, job_id: &str) -> bool {
         self.profile().is_none_or(|profile| {
-            let job = leader.raft.view().read().job(job_id);
+            let job = leader.term.view().job(job_id);
             job.is_none_or(|job| job.profile == profile)
         })
     }
 
-    pub fn check_job(&self, leader: &Leadership, job_id: &str) -> Result<(), Status> {
+    pub fn check_job(&self, leader: &Layers, job_id: &str) -> Result<(), Status> {
         if self.may_report(leader, job_id) {
             return Ok(());
         }

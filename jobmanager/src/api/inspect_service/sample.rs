@@ -7,7 +7,7 @@ use weir_proto::v1::{self, operator::Kind};
 use weir_session::SampleBuilder;
 
 use super::{Probed, probe, reason};
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 use crate::raft::meta::view::state_name;
 
 const DEFAULT_ROWS: u32 = 20;
@@ -27,7 +27,7 @@ struct Point<'a> {
 }
 
 pub async fn take(
-    leader: &Leadership,
+    leader: &Layers,
     job: &v1::JobRecord,
     request: &v1::SampleRowsRequest,
 ) -> Result<Vec<v1::OperatorSample>, Status> {
@@ -67,7 +67,7 @@ pub async fn take(
 }
 
 async fn gather(
-    leader: &Leadership,
+    leader: &Layers,
     job: &v1::JobRecord,
     tap: v1::RowTap,
     mut builder: SampleBuilder,

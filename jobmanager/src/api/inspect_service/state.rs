@@ -7,16 +7,16 @@ use weir_proto::v1;
 use weir_session::{StoredTable, declare_state};
 use weir_state::reader::Contents;
 
-use crate::application::refused;
-use crate::leadership::Leadership;
+use crate::api::errors::refused;
+use crate::leadership::Layers;
 
 pub async fn tables(
-    leader: &Leadership,
+    leader: &Layers,
     caller: &Principal,
     request: &v1::GetStateTablesRequest,
 ) -> Result<v1::GetStateTablesResponse, Status> {
     let (point, profile) = hold(leader, caller, request)?;
-    let located = weir_snapshot::locate(&point.path, &leader.s3).await;
+    let located = weir_snapshot::locate(&point.path, &leader.env.s3).await;
     let manifest = located.map_err(unreadable)?.manifest;
     if weir_layout::hosted::is_hosted(&manifest) {
         return Err(Status::failed_precondition(
@@ -42,13 +42,13 @@ fn unreadable(error: impl std::fmt::Display) -> Status {
 
 /// Returns the state and its profile.
 fn hold(
-    leader: &Leadership,
+    leader: &Layers,
     caller: &Principal,
     request: &v1::GetStateTablesRequest,
 ) -> Result<(v1::RestorePoint, String), Status> {
     let name = &request.application;
     // While the view is locked, no later checkpoint can replace this one.
-    let view = leader.raft.view().read();
+    let view = leader.term.view();
     let record = super::application(&view, caller, name)?;
     let point = if request.snapshot.is_empty() {
         record.latest_restore_point(view.job(&record.state().job_id).as_deref())
@@ -65,7 +65,6 @@ fn hold(
             "application '{name}' has no checkpoint; wait for its first one, or take a snapshot"
         ))
     })?;
-    let now_ms = leader.monotonic_ms();
-    leader.holds.lock().add(name, &point.path, now_ms);
+    leader.storage.hold(name, &point.path);
     Ok((point, record.state().profile.clone()))
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use tokio::sync::oneshot;
 use tonic::Status;
 use weir_access::Principal;
 use weir_common::ids::JobId;
@@ -10,18 +9,18 @@ use weir_common::problem::{ErrorCode, Problem};
 use weir_proto::v1;
 use weir_snapshot::{Store, paths};
 
-use crate::error::{Undelivered, propose_status};
-use crate::job::driver::{JobHandle, Message, Reply};
+use crate::api::errors::propose_status;
+use crate::api::visibility::check_job;
 use crate::job::profile::Profile;
-use crate::job::visibility::check_job;
-use crate::leadership::Leadership;
+use crate::job::{JobError, JobHandle};
+use crate::leadership::Layers;
 use crate::leadership::leader::Leader;
 use crate::raft::meta::view::{has_ended, state_name};
 
 /// The leadership, confirmed by a quorum, so that reads are linearizable.
-pub async fn current(leader: &Leader) -> Result<Arc<Leadership>, Status> {
+pub async fn current(leader: &Leader) -> Result<Arc<Layers>, Status> {
     let leader = leader.get()?;
-    let confirmed = leader.raft.read_barrier().await;
+    let confirmed = leader.term.raft.read_barrier().await;
     confirmed.map_err(|error| propose_status(&error))?;
     Ok(leader)
 }
@@ -39,23 +38,22 @@ pub fn check_plain(record: &v1::JobRecord, command: fn(&str) -> String) -> Resul
     )))
 }
 
-pub fn record(leader: &Leadership, job_id: &str) -> Result<Arc<v1::JobRecord>, Status> {
+pub fn record(leader: &Layers, job_id: &str) -> Result<Arc<v1::JobRecord>, Status> {
     let id: JobId = job_id
         .parse()
         .map_err(|error: weir_common::ids::InvalidJobId| {
             Status::invalid_argument(error.to_string())
         })?;
     leader
-        .raft
+        .term
         .view()
-        .read()
         .job(id.as_str())
         .ok_or_else(|| Problem::new(ErrorCode::NoJob, format!("job {id} not found")).into())
 }
 
 /// The job that a user's request names.
 pub fn requested(
-    leader: &Leadership,
+    leader: &Layers,
     caller: &Principal,
     job_id: &str,
 ) -> Result<Arc<v1::JobRecord>, Status> {
@@ -79,17 +77,18 @@ pub fn ended(record: &v1::JobRecord) -> Status {
     ))
 }
 
-pub fn running(leader: &Arc<Leadership>, record: &v1::JobRecord) -> Result<JobHandle, Status> {
+pub fn running(leader: &Arc<Layers>, record: &v1::JobRecord) -> Result<JobHandle, Status> {
     leader
-        .job(&record.job_id)
-        .ok_or_else(|| Status::from(crate::error::Undelivered::Gone))
+        .jobs
+        .get(&record.job_id)
+        .ok_or_else(|| Status::from(JobError::Gone))
 }
 
 /// The new folder for a savepoint: below the one of the request, else the job's.
 ///
 /// Whether that can be written is tried first: a job whose sources have stopped for a savepoint that fails has to restart.
 pub async fn savepoint_folder(
-    leader: &Leadership,
+    leader: &Layers,
     record: &v1::JobRecord,
     directory: &str,
 ) -> Result<String, Status> {
@@ -110,10 +109,10 @@ pub async fn savepoint_folder(
              for the job",
         ));
     }
-    Profile::recorded(leader, &record.profile)?
+    Profile::recorded(&leader.storage, &record.profile)?
         .check_directory("savepoint", directory)
         .await?;
-    let store = Store::open(directory, &leader.s3)
+    let store = Store::open(directory, &leader.env.s3)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     store.check_writable().await.map_err(|error| {
         Status::invalid_argument(format!(
@@ -127,16 +126,4 @@ pub async fn savepoint_folder(
         .parse()
         .map_err(|_| Status::internal("the stored job ID is corrupt"))?;
     Ok(paths::new_savepoint_folder(store.url(), &id))
-}
-
-pub async fn ask<T>(
-    job: &JobHandle,
-    message: impl FnOnce(Reply<T>) -> Message,
-) -> Result<T, Status> {
-    let (reply, answer) = oneshot::channel();
-    job.send(message(reply)).await?;
-    match answer.await {
-        Ok(result) => result.map_err(Status::failed_precondition),
-        Err(_) => Err(Undelivered::Gone.into()),
-    }
 }

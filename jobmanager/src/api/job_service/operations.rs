@@ -8,11 +8,11 @@ use weir_proto::v1;
 use weir_proto::v1::checkpoint_stats::Status as CheckpointStatus;
 use weir_proto::v1::job_operation::{Kind, Status as OperationStatus};
 
-use super::lookup::{active, ask, check_plain, ended, record, running, savepoint_folder};
+use super::lookup::{active, check_plain, ended, record, running, savepoint_folder};
 use crate::checkpoint::coordinator::Settings;
-use crate::job::action::{Input, Stop};
-use crate::job::driver::{JobHandle, Message};
-use crate::leadership::Leadership;
+use crate::job::JobHandle;
+use crate::job::action::Stop;
+use crate::leadership::Layers;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::raft::meta::view::{has_ended, state_name};
 
@@ -22,7 +22,7 @@ const LOG_POLLS: u32 = 100;
 
 /// Checks the request and starts its operation, unless the trigger ID is known.
 pub async fn trigger(
-    leader: &Arc<Leadership>,
+    leader: &Arc<Layers>,
     request: v1::TriggerJobOperationRequest,
 ) -> Result<v1::JobOperation, Status> {
     let job = record(leader, &request.job_id)?;
@@ -47,16 +47,18 @@ pub async fn trigger(
     };
     let handle = running(leader, &job)?;
     {
-        let mut operations = leader.history.operations.lock();
-        if let Some(known) =
-            operations.get(&job.job_id, &operation.trigger_id, leader.monotonic_ms())
-        {
+        let mut operations = leader.jobs.history().operations.lock();
+        if let Some(known) = operations.get(
+            &job.job_id,
+            &operation.trigger_id,
+            leader.term.monotonic_ms(),
+        ) {
             return repeated(known, &operation);
         }
         let begun = operations.begin(&job.job_id, operation.clone());
         begun.map_err(|error| Status::resource_exhausted(error.to_string()))?;
     }
-    leader.spawn(run(
+    leader.term.spawn(run(
         Arc::clone(leader),
         job,
         handle,
@@ -68,7 +70,7 @@ pub async fn trigger(
 }
 
 pub fn get(
-    leader: &Leadership,
+    leader: &Layers,
     request: &v1::GetJobOperationRequest,
 ) -> Result<v1::JobOperation, Status> {
     let job = record(leader, &request.job_id)?;
@@ -83,7 +85,7 @@ pub fn get(
 
 /// Stops the job and returns its savepoint. A repeated request gets the outcome of the first.
 pub async fn stop(
-    leader: &Arc<Leadership>,
+    leader: &Arc<Layers>,
     job: &v1::JobRecord,
     request: v1::StopJobRequest,
 ) -> Result<String, Status> {
@@ -98,13 +100,12 @@ pub async fn stop(
         check_drain(leader, request.drain)?;
         let base = savepoint_folder(leader, job, &request.savepoint_directory).await?;
         let handle = running(leader, job)?;
-        handle.attached().await;
         let stop = Stop {
             base,
             request_id: request_id.clone(),
             drain: request.drain,
         };
-        ask(&handle, |reply| Message::Stop(stop, reply)).await
+        Ok(handle.stop(stop).await?)
     };
     let refusal = match attempt.await {
         Err(status) if status.code() == Code::FailedPrecondition => status,
@@ -124,11 +125,11 @@ pub async fn stop(
 }
 
 /// A stop that the log refuses would restart the job.
-fn check_drain(leader: &Leadership, drain: bool) -> Result<(), Status> {
+fn check_drain(leader: &Layers, drain: bool) -> Result<(), Status> {
     if !drain {
         return Ok(());
     }
-    let supported = leader.raft.view().read().require_version(CLUSTER_VERSION_3);
+    let supported = leader.term.view().require_version(CLUSTER_VERSION_3);
     supported.map_err(|error| Status::failed_precondition(error.to_string()))
 }
 
@@ -168,10 +169,11 @@ fn repeated(known: v1::JobOperation, new: &v1::JobOperation) -> Result<v1::JobOp
 }
 
 /// The log outranks the leader's memory, because a stop outlives a lost answer and a leader change.
-fn find(leader: &Leadership, job: &v1::JobRecord, trigger_id: &str) -> Option<v1::JobOperation> {
-    let now_ms = leader.monotonic_ms();
+fn find(leader: &Layers, job: &v1::JobRecord, trigger_id: &str) -> Option<v1::JobOperation> {
+    let now_ms = leader.term.monotonic_ms();
     let remembered = leader
-        .history
+        .jobs
+        .history()
         .operations
         .lock()
         .get(&job.job_id, trigger_id, now_ms);
@@ -208,7 +210,7 @@ fn recorded_stop(job: &v1::JobRecord, trigger_id: &str) -> Option<v1::JobOperati
 }
 
 async fn run(
-    leader: Arc<Leadership>,
+    leader: Arc<Layers>,
     job: Arc<v1::JobRecord>,
     handle: JobHandle,
     mut operation: v1::JobOperation,
@@ -228,9 +230,9 @@ async fn run(
                 request_id: trigger_id,
                 drain,
             };
-            ask(&handle, |reply| Message::Stop(stop, reply)).await
+            handle.stop(stop).await.map_err(Status::from)
         }
-        _ => ask(&handle, |reply| Message::Savepoint(folder, reply)).await,
+        _ => handle.savepoint(folder).await.map_err(Status::from),
     };
     match outcome {
         Ok(path) => {
@@ -242,9 +244,10 @@ async fn run(
             operation.error = status.message().to_owned();
         }
     }
-    let now_ms = leader.monotonic_ms();
+    let now_ms = leader.term.monotonic_ms();
     leader
-        .history
+        .jobs
+        .history()
         .operations
         .lock()
         .end(&job.job_id, operation, now_ms);
@@ -262,17 +265,19 @@ fn check_periodic(job: &v1::JobRecord) -> Result<(), Status> {
 
 /// Hastens the next checkpoint and waits for its end, which the checkpoint timeout bounds.
 async fn checkpoint(
-    leader: &Leadership,
+    leader: &Layers,
     job_id: &str,
     handle: &JobHandle,
 ) -> Result<v1::CheckpointStats, Status> {
     let newest_id = leader
-        .history
+        .jobs
+        .history()
         .read(&*record(leader, job_id)?, |it| it.checkpoints.newest_id());
     loop {
         let job = record(leader, job_id)?;
         let next = leader
-            .history
+            .jobs
+            .history()
             .read(&job, |it| it.checkpoints.after(newest_id).cloned());
         match next {
             Some(next) if next.status() == CheckpointStatus::Completed => return Ok(next),
@@ -281,9 +286,7 @@ async fn checkpoint(
             }
             Some(_) => drop(active(record(leader, job_id)?)?),
             // Repeated, because the end of a checkpoint in progress schedules the next one anew.
-            None if job.state() == v1::JobState::Running => {
-                handle.send(Message::Input(Input::CheckpointNow)).await?
-            }
+            None if job.state() == v1::JobState::Running => handle.checkpoint_now().await?,
             None => {
                 return Err(Status::failed_precondition(format!(
                     "the job is {}; checkpoints need a running job",

@@ -9,20 +9,20 @@ use weir_proto::v1;
 
 use super::program::{default_checkpoint_directory, default_savepoint_directory};
 use crate::job::profile::Profile;
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 
 /// Replaces the cluster's default directories, which the profile's task managers cannot access.
 pub fn assign<'a>(
-    leader: &'a Leadership,
+    leader: &'a Layers,
     caller: &Principal,
     graph: &mut v1::JobGraph,
 ) -> Result<Profile<'a>, Status> {
     // The same script runs on a cluster and locally.
-    if leader.is_embedded {
+    if leader.env.is_embedded {
         graph.options.remove(PROFILE.key);
     }
     let named = graph.options.get(PROFILE.key);
-    let profile = Profile::named(leader, named.map_or("", String::as_str))?;
+    let profile = Profile::named(&leader.storage, named.map_or("", String::as_str))?;
     profile.check_caller(caller)?;
     graph.profile.clone_from(&profile.name);
     let Some(checkpoint) = graph

@@ -7,14 +7,14 @@ use weir_proto::v1;
 use weir_sql::java::{HostedScript, requires_native};
 
 use super::{Recovery, unreadable};
-use crate::leadership::Leadership;
+use crate::leadership::Layers;
 use crate::storage::files;
 
 /// No application's directory has this name, because those end with an ID.
 const CHECKPOINTS: &str = weir_common::storage_layout::JOB_CHECKPOINTS;
 
 /// Programs written for a managed service leave these directories to the cluster.
-pub fn fill_directories(leader: &Leadership, graph: &mut v1::JobGraph) -> Result<(), Status> {
+pub fn fill_directories(leader: &Layers, graph: &mut v1::JobGraph) -> Result<(), Status> {
     // A table program that has chosen Weir's planner.
     let planner = graph.options.get(PLANNER.key);
     let is_native_program = planner.is_some_and(|planner| requires_native(planner));
@@ -35,27 +35,27 @@ pub fn fill_directories(leader: &Leadership, graph: &mut v1::JobGraph) -> Result
     Ok(())
 }
 
-pub fn default_checkpoint_directory(leader: &Leadership) -> Result<String, Status> {
+pub fn default_checkpoint_directory(leader: &Layers) -> Result<String, Status> {
     let configured = CHECKPOINT_DIRECTORY
-        .get(&leader.config.job_defaults)
+        .get(&leader.env.config.job_defaults)
         .unwrap_or_default();
     if configured.is_empty() {
-        return Ok(format!("{}/{CHECKPOINTS}", files::root(leader)?));
+        return Ok(format!("{}/{CHECKPOINTS}", files::root(&leader.storage)?));
     }
     Ok(configured)
 }
 
 /// Can be empty.
-pub fn default_savepoint_directory(leader: &Leadership) -> String {
+pub fn default_savepoint_directory(leader: &Layers) -> String {
     SAVEPOINT_DIRECTORY
-        .get(&leader.config.job_defaults)
+        .get(&leader.env.config.job_defaults)
         .unwrap_or_default()
 }
 
 /// If Flink wrote the snapshot, makes a hosted job start from it and returns true. Whether its state
 /// fits the job is checked in the JVM.
 pub async fn restore_flink_savepoint(
-    leader: &Leadership,
+    leader: &Layers,
     graph: &mut v1::JobGraph,
     recovery: &Recovery,
 ) -> Result<bool, Status> {
@@ -63,7 +63,7 @@ pub async fn restore_flink_savepoint(
         return Ok(false);
     };
     let (given, path) = (job.flink_savepoint.take(), recovery.path.clone());
-    let id = weir_snapshot::flink::checkpoint_id(&path, &leader.s3).await;
+    let id = weir_snapshot::flink::checkpoint_id(&path, &leader.env.s3).await;
     let Some(checkpoint_id) = id.map_err(|error| unreadable(&path, &error))? else {
         return Ok(false);
     };

@@ -14,9 +14,8 @@ use weir_proto::v1;
 use super::Report;
 use super::observe::{self, Readings};
 use crate::application;
+use crate::application::Applications;
 use crate::cluster::provisioning;
-use crate::leadership::Leadership;
-use crate::monitor::samples::application_key;
 
 /// The `requested_by` of the autoscaler's operations.
 const PRINCIPAL: &str = "autoscaler";
@@ -66,42 +65,51 @@ impl Tracked {
 }
 
 /// Runs until the leadership ends.
-pub async fn run(leader: Arc<Leadership>) {
-    let interval_ms = (leader.config.autoscaler.window_ms / STEPS_PER_WINDOW).min(MAX_INTERVAL_MS);
+pub async fn run(applications: Arc<Applications>) {
+    let interval_ms =
+        (applications.env.config.autoscaler.window_ms / STEPS_PER_WINDOW).min(MAX_INTERVAL_MS);
     let mut jobs = HashMap::new();
     loop {
-        let rescales = step(&leader, &mut jobs);
+        let rescales = step(&applications, &mut jobs);
         let requests = rescales
             .iter()
-            .map(|(name, decision)| request(&leader, name, decision));
+            .map(|(name, decision)| request(&applications, name, decision));
         futures::future::join_all(requests).await;
         tokio::time::sleep(Duration::from_millis(interval_ms)).await;
     }
 }
 
 /// Returns the applications to rescale. `jobs` is keyed by job ID.
-fn step(leader: &Leadership, jobs: &mut HashMap<String, Tracked>) -> Vec<(String, Decision)> {
-    let silence_ms = leader
+fn step(
+    applications: &Applications,
+    jobs: &mut HashMap<String, Tracked>,
+) -> Vec<(String, Decision)> {
+    let silence_ms = applications
+        .env
         .config
         .jobmanager
         .heartbeat_interval_ms
         .saturating_mul(MISSED_HEARTBEATS);
-    let heard_since_ms = leader.lease_ms().saturating_sub_unsigned(silence_ms);
-    let mut readings = observe::readings(&leader.members.lock(), heard_since_ms);
+    let heard_since_ms = applications
+        .cluster
+        .lease_ms()
+        .saturating_sub_unsigned(silence_ms);
+    let mut readings = observe::readings(&applications.cluster.members(), heard_since_ms);
     let mut former = std::mem::take(jobs);
     let (mut reports, mut rescales) = (HashMap::new(), Vec::new());
-    for (application, job) in active_jobs(leader) {
+    for (application, job) in active_jobs(applications) {
         let readings = readings
             .remove(&(job.job_id.clone(), job.attempt))
             .unwrap_or_default();
-        let Some(observation) = observation(leader, &application, &job, &readings) else {
+        let Some(observation) = observation(applications, &application, &job, &readings) else {
             continue;
         };
         let known = former.remove(&job.job_id);
-        let mut tracked = known.unwrap_or_else(|| Tracked::new(&leader.config.autoscaler));
+        let mut tracked =
+            known.unwrap_or_else(|| Tracked::new(&applications.env.config.autoscaler));
         let decision = tracked.autoscaler.step(&observation);
         if tracked.log(&application.name, &decision, observation.now_ms) {
-            remember(leader, &application, &decision);
+            remember(applications, &application, &decision);
         }
         jobs.insert(job.job_id.clone(), tracked);
         reports.insert(application.name.clone(), report(&observation, &decision));
@@ -109,23 +117,29 @@ fn step(leader: &Leadership, jobs: &mut HashMap<String, Tracked>) -> Vec<(String
             rescales.push((application.name.clone(), decision));
         }
     }
-    *leader.autoscaling.reports.lock() = reports;
+    *applications.autoscaling.reports.lock() = reports;
     rescales
 }
 
-fn remember(leader: &Leadership, application: &v1::ApplicationRecord, decision: &Decision) {
-    let mut all = leader.history.metrics.lock();
-    let metrics = all.entry(application_key(application)).or_default();
-    metrics.add_decision(v1::ScalingDecision {
-        time_ms: leader.clock.now_ms(),
+fn remember(
+    applications: &Applications,
+    application: &Arc<v1::ApplicationRecord>,
+    decision: &Decision,
+) {
+    let made = v1::ScalingDecision {
+        time_ms: applications.env.clock.now_ms(),
         from_parallelism: decision.from,
         to_parallelism: decision.to,
         description: decision.to_string(),
-    });
+    };
+    let mut decisions = applications.autoscaling.decisions.lock();
+    decisions.push((Arc::clone(application), made));
 }
 
-fn active_jobs(leader: &Leadership) -> Vec<(Arc<v1::ApplicationRecord>, Arc<v1::JobRecord>)> {
-    let view = leader.raft.view();
+fn active_jobs(
+    applications: &Applications,
+) -> Vec<(Arc<v1::ApplicationRecord>, Arc<v1::JobRecord>)> {
+    let view = applications.term.raft.view();
     let view = view.read();
     let active = view.applications().filter(|it| it.state().job_active);
     active
@@ -135,7 +149,7 @@ fn active_jobs(leader: &Leadership) -> Vec<(Arc<v1::ApplicationRecord>, Arc<v1::
 
 /// `None` if the job has ended.
 fn observation(
-    leader: &Leadership,
+    applications: &Applications,
     application: &v1::ApplicationRecord,
     job: &v1::JobRecord,
     readings: &Readings,
@@ -146,10 +160,11 @@ fn observation(
     let policy = spec
         .autoscaling_policy()
         .filter(|_| graph.adaptive.is_none());
-    let obtainable = |_| provisioning::obtainable(leader, crate::application::tenant(application));
+    let obtainable =
+        |_| provisioning::obtainable(&applications.cluster, provisioning::tenant(application));
     let is_running = job.state() == v1::JobState::Running;
     Some(Observation {
-        now_ms: u64::try_from(leader.monotonic_ms()).unwrap_or(0),
+        now_ms: u64::try_from(applications.term.monotonic_ms()).unwrap_or(0),
         attempt: job.attempt,
         parallelism: observe::parallelism(graph).unwrap_or(1),
         objective: policy.map(|policy| observe::objective(policy, graph)),
@@ -173,7 +188,7 @@ fn report(observation: &Observation, decision: &Decision) -> Report {
 }
 
 /// The policy notices a rescale that has not taken place, and repeats it later.
-async fn request(leader: &Arc<Leadership>, application: &str, decision: &Decision) {
+async fn request(applications: &Arc<Applications>, application: &str, decision: &Decision) {
     let request = Request {
         request_id: uuid::Uuid::now_v7().simple().to_string(),
         requested_by: PRINCIPAL.to_owned(),
@@ -181,7 +196,7 @@ async fn request(leader: &Arc<Leadership>, application: &str, decision: &Decisio
         command: Command::Rescale(decision.to),
         precondition: None,
     };
-    if let Err(error) = application::request(leader, application, request).await {
+    if let Err(error) = application::request(applications, application, request).await {
         tracing::warn!(application = %application, %error, "autoscaler: the rescale was refused");
     }
 }

@@ -7,8 +7,10 @@ mod driver;
 mod observe;
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
+use weir_proto::v1;
 
 pub use driver::run;
 
@@ -29,9 +31,16 @@ pub struct Report {
 #[derive(Debug, Default)]
 pub struct Autoscaling {
     reports: Mutex<HashMap<String, Report>>,
+    /// The monitor takes them every second.
+    decisions: Mutex<Vec<(Arc<v1::ApplicationRecord>, v1::ScalingDecision)>>,
 }
 
 impl Autoscaling {
+    /// The decisions worth recording that were made since the last call.
+    pub fn take_decisions(&self) -> Vec<(Arc<v1::ApplicationRecord>, v1::ScalingDecision)> {
+        std::mem::take(&mut *self.decisions.lock())
+    }
+
     /// `None` unless the application has a job that has not ended.
     pub fn report(&self, application: &str) -> Option<Report> {
         self.reports.lock().get(application).cloned()

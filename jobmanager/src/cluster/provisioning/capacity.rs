@@ -2,9 +2,9 @@
 
 use weir_provisioner::{Limits, Obstacle, Pool, Sizing};
 
+use crate::cluster::Cluster;
 use crate::cluster::members::{Members, MemoryShortage, Tenant};
 use crate::cluster::scheduler::place::Shortage;
-use crate::leadership::Leadership;
 
 /// Why slots are not available, with the remedy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -52,14 +52,14 @@ pub enum CapacityError {
     TimedOut { needed: usize, seconds: u64 },
 }
 
-pub(super) fn limits(leader: &Leadership) -> Option<Limits> {
-    let backend = leader.backend.as_ref()?;
-    Some(Limits::new(&leader.config, backend.slots()))
+pub(super) fn limits(cluster: &Cluster) -> Option<Limits> {
+    let backend = cluster.backend.as_ref()?;
+    Some(Limits::new(&cluster.env.config, backend.slots()))
 }
 
 /// Whether task managers may still be on their way to this new leader.
-pub(super) fn is_settling(leader: &Leadership) -> bool {
-    leader.monotonic_ms() < leader.heartbeat_timeout_ms
+pub(super) fn is_settling(cluster: &Cluster) -> bool {
+    cluster.term.monotonic_ms() < cluster.heartbeat_timeout_ms
 }
 
 fn pool(name: &str) -> Pool {
@@ -67,21 +67,21 @@ fn pool(name: &str) -> Pool {
 }
 
 /// The most slots that an application or plain job can have in total, now or by provisioning.
-pub fn obtainable(leader: &Leadership, tenant: Tenant) -> usize {
-    let members = leader.members.lock();
+pub fn obtainable(cluster: &Cluster, tenant: Tenant) -> usize {
+    let members = cluster.members.lock();
     let (owner, name) = (tenant.owner, &*members.pool_for(tenant));
     // Asked for every application every second, so it uses the driver's latest result.
-    let slots = match &*leader.provisioning.sizing.lock() {
+    let slots = match &*cluster.provisioning.sizing.lock() {
         Some(sizing) => sizing.obtainable(owner, &pool(name)),
-        None => obtainable_from(leader, &members, tenant),
+        None => obtainable_from(cluster, &members, tenant),
     };
     slots.min(members.quota_of_owner(owner, tenant.profile))
 }
 
 /// As of now, if the owner gave up what it has in other pools.
-fn obtainable_from(leader: &Leadership, members: &Members, tenant: Tenant) -> usize {
+fn obtainable_from(cluster: &Cluster, members: &Members, tenant: Tenant) -> usize {
     let (owner, name) = (tenant.owner, &*members.pool_for(tenant));
-    let Some(limits) = limits(leader) else {
+    let Some(limits) = limits(cluster) else {
         return members.available(owner, name);
     };
     let mut cluster = members.cluster(false);
@@ -95,7 +95,7 @@ fn obtainable_from(leader: &Leadership, members: &Members, tenant: Tenant) -> us
 
 /// Checks that `needed` slots are [`obtainable`].
 pub fn check(
-    leader: &Leadership,
+    cluster: &Cluster,
     members: &Members,
     tenant: Tenant,
     needed: usize,
@@ -115,11 +115,11 @@ pub fn check(
             profile,
         });
     }
-    let obtainable = obtainable_from(leader, members, tenant);
+    let obtainable = obtainable_from(cluster, members, tenant);
     if needed <= obtainable {
         return Ok(());
     }
-    Err(match limits(leader) {
+    Err(match limits(cluster) {
         Some(limits) => CapacityError::Limit {
             needed,
             obtainable,
@@ -146,8 +146,8 @@ fn has_pool(members: &Members, tenant: Tenant) -> bool {
 }
 
 /// Checks that an application can have task managers of its own.
-pub fn check_dedicated(leader: &Leadership, tenant: Tenant) -> Result<(), CapacityError> {
-    match leader.backend.is_some() || has_pool(&leader.members.lock(), tenant) {
+pub fn check_dedicated(cluster: &Cluster, tenant: Tenant) -> Result<(), CapacityError> {
+    match cluster.backend.is_some() || has_pool(&cluster.members.lock(), tenant) {
         true => Ok(()),
         false => Err(CapacityError::NoDedicatedTaskManager(
             tenant.owner.to_owned(),
@@ -155,28 +155,28 @@ pub fn check_dedicated(leader: &Leadership, tenant: Tenant) -> Result<(), Capaci
     }
 }
 
-pub(super) fn obstacle(leader: &Leadership, pool_name: &str) -> Option<Obstacle> {
-    let planner = leader.provisioning.planner.lock();
+pub(super) fn obstacle(cluster: &Cluster, pool_name: &str) -> Option<Obstacle> {
+    let planner = cluster.provisioning.planner.lock();
     planner.as_ref()?.obstacle(&pool(pool_name))
 }
 
 /// Why a job does not have its slots, with the remedy. `None` if nothing is in its way.
-pub fn explain(leader: &Leadership, job_id: &str) -> Option<String> {
-    let profile = leader.members.lock().claim(job_id)?.profile.clone();
-    if let Err(error) = leader.config.profiles.get(&profile) {
+pub fn explain(cluster: &Cluster, job_id: &str) -> Option<String> {
+    let profile = cluster.members.lock().claim(job_id)?.profile.clone();
+    if let Err(error) = cluster.env.config.profiles.get(&profile) {
         return Some(format!(
             "{error}; restore the profile, or deploy to another one"
         ));
     }
-    explain_memory(leader, job_id).or_else(|| explain_slots(leader, job_id))
+    explain_memory(cluster, job_id).or_else(|| explain_slots(cluster, job_id))
 }
 
 /// Like [`explain`], if the reason is memory.
-pub fn explain_memory(leader: &Leadership, job_id: &str) -> Option<String> {
-    let members = leader.members.lock();
+pub fn explain_memory(cluster: &Cluster, job_id: &str) -> Option<String> {
+    let members = cluster.members.lock();
     let claim = members.claim(job_id)?;
-    let shortage = members.memory_shortage(job_id, claim.slots, leader.backend.is_some())?;
-    let obstacle = obstacle(leader, &members.pool_for(claim.tenant()));
+    let shortage = members.memory_shortage(job_id, claim.slots, cluster.backend.is_some())?;
+    let obstacle = obstacle(cluster, &members.pool_for(claim.tenant()));
     Some(match (shortage, obstacle) {
         (MemoryShortage::TooLarge { .. }, _) | (_, None) => shortage.to_string(),
         (_, Some(Obstacle::Starting(_))) => {
@@ -188,17 +188,17 @@ pub fn explain_memory(leader: &Leadership, job_id: &str) -> Option<String> {
     })
 }
 
-fn explain_slots(leader: &Leadership, job_id: &str) -> Option<String> {
-    let members = leader.members.lock();
+fn explain_slots(cluster: &Cluster, job_id: &str) -> Option<String> {
+    let members = cluster.members.lock();
     let claim = members.claim(job_id)?;
     let pool = &*members.pool_for(claim.tenant());
     if members.available(&claim.owner, pool) >= claim.slots {
         return None;
     }
-    if let Err(error) = check(leader, &members, claim.tenant(), claim.slots) {
+    if let Err(error) = check(cluster, &members, claim.tenant(), claim.slots) {
         return Some(error.to_string());
     }
-    Some(match obstacle(leader, pool)? {
+    Some(match obstacle(cluster, pool)? {
         Obstacle::Failing(reason) => CapacityError::Failing(reason).to_string(),
         Obstacle::Starting(1) => "waiting for a task manager to start".to_owned(),
         Obstacle::Starting(count) => format!("waiting for {count} task managers to start"),
@@ -206,15 +206,15 @@ fn explain_slots(leader: &Leadership, job_id: &str) -> Option<String> {
 }
 
 /// Whether the provisioner will supply the slots that a job needs to leave a task manager.
-pub fn expects_slots(leader: &Leadership, job_id: &str) -> bool {
-    let members = leader.members.lock();
-    let (Some(limits), Some(claim)) = (limits(leader), members.claim(job_id)) else {
+pub fn expects_slots(cluster: &Cluster, job_id: &str) -> bool {
+    let members = cluster.members.lock();
+    let (Some(limits), Some(claim)) = (limits(cluster), members.claim(job_id)) else {
         return false;
     };
     let pool = &*members.pool_for(claim.tenant());
-    let planner = leader.provisioning.planner.lock();
+    let planner = cluster.provisioning.planner.lock();
     let has_room =
         (planner.as_ref()).is_some_and(|it| it.instance_count() < limits.max_task_managers);
     drop(planner);
-    claim.is_movable && (has_room || matches!(obstacle(leader, pool), Some(Obstacle::Starting(_))))
+    claim.is_movable && (has_room || matches!(obstacle(cluster, pool), Some(Obstacle::Starting(_))))
 }

@@ -1,37 +1,52 @@
 //! Derives the needs of jobs from the log.
 
+use weir_application::reconcile::RecordExt as _;
 use weir_common::job_memory::Need;
 use weir_common::settings::SCHEDULER_MODE;
 use weir_proto::v1;
 
-use crate::application;
-use crate::cluster::members::Claim;
-use crate::leadership::Leadership;
+use crate::cluster::Cluster;
+use crate::cluster::members::{Claim, Tenant};
+use crate::raft::meta::MetaState;
 use crate::raft::meta::view::has_ended;
 
 /// Records the needs of a job before it first asks for slots.
-pub fn admit(leader: &Leadership, record: &v1::JobRecord) {
-    let is_dedicated = application::is_dedicated(&leader.raft.view().read(), record);
+pub fn admit(cluster: &Cluster, record: &v1::JobRecord) {
+    let is_dedicated = has_own_task_managers(&cluster.term.view(), record);
     let claim = claim_of(record, is_dedicated);
-    leader.members.lock().set_claim(&record.job_id, claim);
-    leader.provisioning.demand_changed.notify_one();
+    cluster.members.lock().set_claim(&record.job_id, claim);
+    cluster.provisioning.demand_changed.notify_one();
 }
 
 /// Follows rescales, changes of isolation and the end of jobs.
-pub(super) fn refresh(leader: &Leadership) {
-    let job_ids = leader.members.lock().claimants();
+pub(super) fn refresh(cluster: &Cluster) {
+    let job_ids = cluster.members.lock().claimants();
     let claims: Vec<_> = {
-        let view = leader.raft.view();
+        let view = cluster.term.raft.view();
         let view = view.read();
         let current = |job_id: &String| {
             let record = view.job(job_id)?;
-            claim_of(&record, application::is_dedicated(&view, &record))
+            claim_of(&record, has_own_task_managers(&view, &record))
         };
         job_ids.iter().map(current).collect()
     };
-    let mut members = leader.members.lock();
+    let mut members = cluster.members.lock();
     for (job_id, claim) in job_ids.iter().zip(claims) {
         members.set_claim(job_id, claim);
+    }
+}
+
+fn has_own_task_managers(view: &MetaState, job: &v1::JobRecord) -> bool {
+    let record = view.application(&job.application);
+    record.is_some_and(|record| record.is_dedicated())
+}
+
+/// What determines the pool of the application's current job.
+pub fn tenant(record: &v1::ApplicationRecord) -> Tenant<'_> {
+    Tenant {
+        owner: &record.name,
+        profile: &record.state().profile,
+        is_dedicated: record.is_dedicated(),
     }
 }
 

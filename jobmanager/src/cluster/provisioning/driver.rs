@@ -11,9 +11,8 @@ use weir_provisioner::{
 };
 
 use super::{capacity, claims, takeover};
-use crate::application::isolation;
+use crate::cluster::Cluster;
 use crate::cluster::members::Members;
-use crate::leadership::Leadership;
 
 /// The resolution of the planner's delays. Changes of supply and demand wake the driver earlier.
 const TICK: Duration = Duration::from_millis(250);
@@ -23,19 +22,21 @@ const LIST_INTERVAL_STEADY: Duration = Duration::from_secs(5);
 const BACKEND_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs for one term of leadership.
-pub async fn run(leader: Arc<Leadership>) {
-    let mut driver = Driver::new(&leader);
+pub async fn run(cluster: Arc<Cluster>) {
+    let mut driver = Driver::new(&cluster);
     if driver.is_some() {
-        leader.spawn(takeover::report_dead_task_managers(Arc::clone(&leader)));
+        cluster
+            .term
+            .spawn(takeover::report_dead_task_managers(Arc::clone(&cluster)));
     }
-    let mut resources = leader.resources();
+    let mut resources = cluster.resources();
     loop {
-        claims::refresh(&leader);
+        claims::refresh(&cluster);
         if let Some(driver) = &mut driver {
             driver.turn().await;
         }
         tokio::select! {
-            () = leader.provisioning.demand_changed.notified() => {}
+            () = cluster.provisioning.demand_changed.notified() => {}
             Ok(()) = resources.changed() => {}
             () = tokio::time::sleep(TICK) => {}
         }
@@ -43,7 +44,7 @@ pub async fn run(leader: Arc<Leadership>) {
 }
 
 struct Driver {
-    leader: Arc<Leadership>,
+    cluster: Arc<Cluster>,
     backend: Arc<dyn Backend>,
     limits: Limits,
     listed_at: Option<Instant>,
@@ -53,13 +54,13 @@ struct Driver {
 }
 
 impl Driver {
-    fn new(leader: &Arc<Leadership>) -> Option<Self> {
-        let (backend, limits) = (leader.backend.clone()?, capacity::limits(leader)?);
+    fn new(cluster: &Arc<Cluster>) -> Option<Self> {
+        let (backend, limits) = (cluster.backend.clone()?, capacity::limits(cluster)?);
         let prefix = format!("tm-{:08x}", rand::random::<u32>());
-        let planner = Planner::new(limits, Timing::new(&leader.config), prefix);
-        *leader.provisioning.planner.lock() = Some(planner);
+        let planner = Planner::new(limits, Timing::new(&cluster.env.config), prefix);
+        *cluster.provisioning.planner.lock() = Some(planner);
         Some(Self {
-            leader: Arc::clone(leader),
+            cluster: Arc::clone(cluster),
             backend,
             limits,
             listed_at: None,
@@ -77,23 +78,18 @@ impl Driver {
         }
         let actions = self.observe();
         self.carry_out(actions).await;
-        let culprits = self.leader.members.lock().take_culprits();
-        for culprit in culprits {
-            let isolating = isolation::isolate(Arc::clone(&self.leader), culprit);
-            self.leader.spawn(isolating);
-        }
-        let planner = self.leader.provisioning.planner.lock();
+        let planner = self.cluster.provisioning.planner.lock();
         let counts = (planner.as_ref()).map(|it| (it.instance_count(), it.missing_slots()));
         report(counts.unwrap_or_default());
     }
 
     fn is_list_due(&mut self) -> bool {
-        let members = self.leader.members.lock();
+        let members = self.cluster.members.lock();
         let provisioned = members.iter().filter(|(_, it)| !it.instance.is_empty());
         let registered = provisioned.count();
         // A prompt list lets the successor of a crashed instance reuse what it left.
         let has_lost_one = registered < std::mem::replace(&mut self.registered, registered);
-        let planner = self.leader.provisioning.planner.lock();
+        let planner = self.cluster.provisioning.planner.lock();
         let interval = match planner.as_ref().is_some_and(Planner::is_steady) {
             true => LIST_INTERVAL_STEADY,
             false => LIST_INTERVAL_CHANGING,
@@ -113,21 +109,24 @@ impl Driver {
     }
 
     fn step(&self, event: Event) -> Vec<Action> {
-        let now_ms = u64::try_from(self.leader.monotonic_ms()).unwrap_or_default();
-        let mut planner = self.leader.provisioning.planner.lock();
+        let now_ms = u64::try_from(self.cluster.term.monotonic_ms()).unwrap_or_default();
+        let mut planner = self.cluster.provisioning.planner.lock();
         (planner.as_mut()).map_or_else(Vec::new, |planner| planner.step(now_ms, event))
     }
 
     /// Decides under the lock of the members, so that no job lands on a task manager that was
     /// just found idle.
     fn observe(&self) -> Vec<Action> {
-        let (is_settling, now_ms) = (capacity::is_settling(&self.leader), self.leader.lease_ms());
-        let mut members = self.leader.members.lock();
+        let (is_settling, now_ms) = (
+            capacity::is_settling(&self.cluster),
+            self.cluster.lease_ms(),
+        );
+        let mut members = self.cluster.members.lock();
         let cluster = members.cluster(is_settling);
         // A suspect for which there is no task manager is better off in the shared pool.
         let sizing = Sizing::new(self.limits, &cluster);
         members.clear_suspects(now_ms, |owner| !sizing.is_refused(owner));
-        *self.leader.provisioning.sizing.lock() = Some(sizing);
+        *self.cluster.provisioning.sizing.lock() = Some(sizing);
         let actions = self.step(Event::Observed(&cluster));
         actions.iter().for_each(|action| mark(&mut members, action));
         actions
@@ -176,12 +175,12 @@ impl Driver {
     fn failed(&self, instance: &str, reason: &str) {
         tracing::warn!(instance, "a provisioned task manager failed: {reason}");
         metrics::counter!(metric_names::PROVISIONER_FAILURES).increment(1);
-        let registered = self.leader.members.lock().find_instance(instance);
+        let registered = self.cluster.members.lock().find_instance(instance);
         if let Some((id, address)) = registered {
-            self.leader.dead(&id, &address);
+            self.cluster.dead(&id, &address);
         }
-        let now_ms = self.leader.lease_ms();
-        self.leader.members.lock().blame(instance, now_ms);
+        let now_ms = self.cluster.lease_ms();
+        self.cluster.members.lock().blame(instance, now_ms);
     }
 }
 

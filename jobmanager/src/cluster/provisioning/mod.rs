@@ -12,32 +12,39 @@ mod takeover;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use weir_provisioner::{Planner, Sizing};
+use weir_common::config::Config;
+use weir_provisioner::{Culprit, Planner, Sizing};
 
 pub use capacity::{check, check_dedicated, expects_slots, explain, explain_memory, obtainable};
-pub use claims::admit;
-pub use driver::run;
+pub use claims::{admit, tenant};
+pub(super) use driver::run;
 pub use reservation::{Reservation, acquire, check_memory, reserve};
 
-use crate::cluster::members::Members;
-use crate::leadership::Surroundings;
+use crate::cluster::Cluster;
+use crate::cluster::members::{Avoidance, Members};
 
 /// The provisioner's state in one term of leadership.
 #[derive(Default)]
 pub struct Provisioning {
-    /// Absent without a backend. Never locked before `Leadership::members`.
+    /// Absent without a backend. Never locked before `Cluster::members`.
     planner: Mutex<Option<Planner>>,
-    /// As of the driver's latest turn. Never locked before `Leadership::members`.
+    /// As of the driver's latest turn. Never locked before `Cluster::members`.
     sizing: Mutex<Option<Sizing>>,
     /// Wakes the driver when demand has grown.
     demand_changed: Notify,
 }
 
 /// The empty set of task managers with which a leader begins.
-pub fn members(surroundings: &Surroundings) -> Members {
-    let members = Members::new(surroundings.avoidance).with_quotas(&surroundings.config.profiles);
-    match surroundings.backend {
-        Some(_) => members.isolating_after(surroundings.config.provisioner.isolate_after_crashes),
-        None => members,
+pub(super) fn members(config: &Config, has_backend: bool) -> Members {
+    let members = Members::new(Avoidance::of(&config.jobmanager)).with_quotas(&config.profiles);
+    if has_backend {
+        members.isolating_after(config.provisioner.isolate_after_crashes)
+    } else {
+        members
     }
+}
+
+/// The applications and plain jobs that have crashed shared task managers since the last call.
+pub fn take_culprits(cluster: &Cluster) -> Vec<Culprit> {
+    cluster.members.lock().take_culprits()
 }

@@ -6,23 +6,23 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 
+use crate::cluster::Cluster;
 use crate::cluster::watch::refuses_connections;
-use crate::leadership::Leadership;
 use crate::raft::meta::view::has_ended;
 
 const PROBES_AT_ONCE: usize = 64;
 
-pub(super) async fn report_dead_task_managers(leader: Arc<Leadership>) {
-    let expected: BTreeMap<String, String> = (leader.raft.view().read().jobs())
+pub(super) async fn report_dead_task_managers(cluster: Arc<Cluster>) {
+    let expected: BTreeMap<String, String> = (cluster.term.view().jobs())
         .filter(|job| !has_ended(job.state()))
         .flat_map(|job| &job.slots)
         .map(|slot| (slot.task_manager_id.clone(), slot.address.clone()))
         .collect();
     let probe = |(id, address): (String, String)| {
-        let leader = Arc::clone(&leader);
+        let cluster = Arc::clone(&cluster);
         async move {
-            if refuses_connections(&address).await && !leader.members.lock().knows(&id) {
-                leader.lost(&[id]);
+            if refuses_connections(&address).await && !cluster.members.lock().knows(&id) {
+                cluster.report_lost(&[id]);
             }
         }
     };

@@ -1,6 +1,6 @@
 //! The leader's tasks that compare its connectivity with that of its followers.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,13 +11,11 @@ use weir_proto::v1::presence_client::PresenceClient;
 
 use super::choice::{self, Own};
 use super::{CONNECT_TIMEOUT, STORAGE_TIMEOUT, reads_storage};
-use crate::leadership::Leadership;
-use crate::raft::meta::view::has_ended;
+use crate::cluster::Cluster;
 
 /// Task managers need this long to find a new leader.
 const SETTLE: Duration = Duration::from_secs(3);
 const COMPARE_EVERY: Duration = Duration::from_millis(250);
-const STORAGE_EVERY: Duration = Duration::from_secs(3);
 /// A follower must stay better connected for this long.
 const CONFIRM: Duration = Duration::from_secs(1);
 /// Added to the time that a follower spends on its probes.
@@ -27,40 +25,40 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// Transfers the leadership when a follower reaches task managers that this leader does not.
-pub async fn task_managers(leader: Arc<Leadership>) {
+pub async fn task_managers(cluster: Arc<Cluster>) {
     tokio::time::sleep(SETTLE).await;
     let mut followers = Followers::default();
     let mut better_since = None;
     loop {
         tokio::time::sleep(COMPARE_EVERY).await;
         let asked_at = Instant::now();
-        let request = leader.members.lock().unconnectable();
-        let answers = followers.ask(&leader, request).await;
-        let Some(successor) = choice::successor(&own(&leader, asked_at), &answers) else {
+        let request = cluster.members.lock().unconnectable();
+        let answers = followers.ask(&cluster, request).await;
+        let Some(successor) = choice::successor(&own(&cluster, asked_at), &answers) else {
             better_since = None;
-            leader.members.lock().spare(BTreeSet::new());
+            cluster.members.lock().spare(BTreeSet::new());
             continue;
         };
         let count = successor.gained.len();
         // Their jobs would restart if their heartbeats timed out before the transfer.
-        leader.members.lock().spare(successor.gained);
+        cluster.members.lock().spare(successor.gained);
         if better_since.get_or_insert(asked_at).elapsed() >= CONFIRM {
-            transfer(&leader, successor.id, &format!("{count} task manager(s)")).await;
+            transfer(&cluster, successor.id, &format!("{count} task manager(s)")).await;
             better_since = None;
-            leader.members.lock().spare(BTreeSet::new());
+            cluster.members.lock().spare(BTreeSet::new());
             tokio::time::sleep(RETRY_AFTER).await;
         }
     }
 }
 
-fn own(leader: &Leadership, at: Instant) -> Own {
+fn own(cluster: &Cluster, at: Instant) -> Own {
     let is_waiting = |job: &v1::JobRecord| {
         use v1::JobState::{Created, Restarting, Scheduling};
         matches!(job.state(), Created | Scheduling | Restarting)
     };
-    let has_waiting_job = leader.raft.view().read().jobs().any(|job| is_waiting(job));
-    let caller_ages_ms = leader.reach.caller_ages_ms(at);
-    let members = leader.members.lock();
+    let has_waiting_job = cluster.term.view().jobs().any(|job| is_waiting(job));
+    let caller_ages_ms = cluster.reach.caller_ages_ms(at);
+    let members = cluster.members.lock();
     Own {
         caller_ages_ms,
         registered: members.iter().map(|(id, _)| id.clone()).collect(),
@@ -69,69 +67,39 @@ fn own(leader: &Leadership, at: Instant) -> Own {
     }
 }
 
-/// Transfers the leadership when a job is in trouble and only a follower can read its checkpoint
-/// directory.
-pub async fn storage(leader: Arc<Leadership>) {
-    let mut followers = Followers::default();
-    let mut failed_checkpoints = HashMap::new();
-    loop {
-        tokio::time::sleep(STORAGE_EVERY).await;
-        if leader.raft.members().len() < 2 {
-            continue;
+/// Compares the leader's access to checkpoint directories with that of its followers.
+#[derive(Default)]
+pub struct StorageProbe(Followers);
+
+impl StorageProbe {
+    /// Transfers the leadership if only a follower can read the job's checkpoint directory.
+    pub async fn check(&mut self, cluster: &Cluster, job_id: String, directory: &str) {
+        if reads_storage(&cluster.env.s3, directory).await {
+            return;
         }
-        for (directory, job_id) in troubled(&leader, &mut failed_checkpoints) {
-            if reads_storage(&leader.s3, &directory).await {
-                continue;
-            }
-            let request = v1::GetReachRequest {
-                storage_job_id: job_id,
-                ..Default::default()
-            };
-            let answers = followers.ask(&leader, request).await;
-            let mut answers = answers.into_iter();
-            let better = answers.find(|(_, reach)| reach.reads_storage && !reach.has_stepped_down);
-            // An outage of the storage itself may have ended between the two probes.
-            if let Some((id, _)) = better
-                && !reads_storage(&leader.s3, &directory).await
-            {
-                transfer(&leader, id, &directory).await;
-                tokio::time::sleep(RETRY_AFTER).await;
-            }
+        let request = v1::GetReachRequest {
+            storage_job_id: job_id,
+            ..Default::default()
+        };
+        let mut answers = self.0.ask(cluster, request).await.into_iter();
+        let better = answers.find(|(_, reach)| reach.reads_storage && !reach.has_stepped_down);
+        // An outage of the storage itself may have ended between the two probes.
+        if let Some((id, _)) = better
+            && !reads_storage(&cluster.env.s3, directory).await
+        {
+            transfer(cluster, id, directory).await;
+            tokio::time::sleep(RETRY_AFTER).await;
         }
     }
 }
 
-/// The checkpoint directories, with one job each, of the jobs that are not running or have failed a
-/// checkpoint since the last call.
-fn troubled(
-    leader: &Leadership,
-    failed_checkpoints: &mut HashMap<String, u64>,
-) -> BTreeMap<String, String> {
-    let before = std::mem::take(failed_checkpoints);
-    let records: Vec<_> = leader.raft.view().read().jobs().cloned().collect();
-    let mut troubled = BTreeMap::new();
-    for record in records {
-        if has_ended(record.state()) || record.checkpoint_directory.is_empty() {
-            continue;
-        }
-        let job = leader.job(&record.job_id);
-        let failed = job.map_or(0, |job| job.status().failed_checkpoints);
-        failed_checkpoints.insert(record.job_id.clone(), failed);
-        let has_failed = failed > before.get(&record.job_id).copied().unwrap_or(0);
-        if has_failed || record.state() != v1::JobState::Running {
-            troubled.insert(record.checkpoint_directory.clone(), record.job_id.clone());
-        }
-    }
-    troubled
-}
-
-async fn transfer(leader: &Leadership, to: u64, unreached: &str) {
+async fn transfer(cluster: &Cluster, to: u64, unreached: &str) {
     tracing::warn!(
         "this job manager cannot reach {unreached}, but job manager {to} can; transferring \
          leadership to it"
     );
-    leader.reach.step_down();
-    leader.raft.yield_to(Some(to), TRANSFER_TIMEOUT).await;
+    cluster.reach.step_down();
+    cluster.term.raft.yield_to(Some(to), TRANSFER_TIMEOUT).await;
 }
 
 /// Connections to the followers by address.
@@ -142,27 +110,27 @@ impl Followers {
     /// Asks the active voters, and returns the answers that arrive in time by follower ID.
     async fn ask(
         &mut self,
-        leader: &Leadership,
+        cluster: &Cluster,
         mut request: v1::GetReachRequest,
     ) -> Vec<(u64, v1::GetReachResponse)> {
-        let mut voters = leader.raft.members();
+        let mut voters = cluster.term.raft.members();
         voters.retain(|member| {
-            member.id != leader.raft.own().id && member.role() == v1::JobManagerRole::Voter
+            member.id != cluster.term.raft.own().id && member.role() == v1::JobManagerRole::Voter
         });
         if voters.is_empty() {
             return Vec::new();
         }
-        let Ok(peers) = leader.raft.peers().await else {
+        let Ok(peers) = cluster.term.raft.peers().await else {
             return Vec::new();
         };
         voters.retain(|member| peers.active.contains(&member.id));
-        request.cluster_id.clone_from(&leader.cluster_id);
+        request.cluster_id.clone_from(&cluster.env.cluster_id);
         let limit = ANSWER_TIMEOUT + probing_time(&request);
 
         let mut known = std::mem::take(&mut self.0);
         let mut calls = Vec::new();
         for voter in voters {
-            let connect = || leader.links.channel(&voter.address).ok();
+            let connect = || cluster.links.channel(&voter.address).ok();
             let client = known.remove(&voter.address);
             let Some(mut client) = client.or_else(|| connect().map(PresenceClient::new)) else {
                 continue;

@@ -1,4 +1,4 @@
-//! What the leader remembers about jobs beyond the Raft log: checkpoints, failures and metrics.
+//! What the leader remembers about jobs beyond the Raft log: checkpoints, failures and operations.
 //!
 //! Everything is bounded and in memory. A job's history lasts as long as its record.
 
@@ -12,18 +12,15 @@ use parking_lot::Mutex;
 use weir_connectors_api::ConnectorRegistry;
 use weir_proto::v1;
 
-use crate::monitor::metrics::Metrics;
 use crate::raft::meta::view::has_ended;
 use checkpoints::Checkpoints;
 use failures::Failures;
 use operations::Operations;
 
-/// The histories of all jobs and applications.
+/// The histories of all jobs.
 pub struct History {
     connectors: ConnectorRegistry,
     jobs: Mutex<HashMap<String, JobHistory>>,
-    /// By the ID of a plain job, or by the directory of an application.
-    pub metrics: Mutex<HashMap<String, Metrics>>,
     /// Savepoints, stops and checkpoints that were requested asynchronously.
     pub operations: Mutex<Operations>,
 }
@@ -46,7 +43,6 @@ impl History {
         Self {
             connectors,
             jobs: Mutex::default(),
-            metrics: Mutex::default(),
             operations: Mutex::default(),
         }
     }

@@ -6,25 +6,25 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use tokio::sync::{Mutex, Semaphore};
-use tonic::Status;
 use weir_access::Principal;
 use weir_common::config::ProfileGrant;
 use weir_common::ids::JobId;
+use weir_common::problem::{ErrorCode, Problem};
+use weir_planning::Error as PlanningError;
 use weir_planning::context::{PlannerTask, RecordingPlanner, SqlPlanner};
 use weir_planning::files::{StoredFiles, s3_path};
 use weir_proto::v1;
 use weir_sql::Environment;
 use weir_sql::java::{JavaResolver, question_key};
 
-use super::object::{self, Object};
+use super::object::{self, Object, failed, planning_error};
 use super::planning::{Planner, inspect_java};
 use super::relay::{self, Request};
 use super::uploads::Uploads;
-use crate::application::planning_error;
 use crate::cluster::members::Tenant;
+use crate::job::Jobs;
 use crate::job::planning::plan_in_background;
 use crate::job::profile::Profile;
-use crate::leadership::Leadership;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
 use crate::storage::files::copy_files;
 
@@ -38,13 +38,13 @@ pub enum Requester<'a> {
     /// Its right to the profile is already checked.
     Application {
         tenant: Tenant<'a>,
-        uploads: &'a Result<Uploads, Status>,
+        uploads: &'a Result<Uploads, Problem>,
     },
 }
 
 /// The Java code of one script. Nothing is checked, read or started until the planner asks.
 pub struct Java<'a> {
-    leader: &'a Arc<Leadership>,
+    jobs: &'a Arc<Jobs>,
     requester: Requester<'a>,
     earlier_answers: BTreeMap<String, v1::JavaAnswer>,
     known: Mutex<Known>,
@@ -63,14 +63,14 @@ struct Known {
 impl<'a> Java<'a> {
     /// Jars that `files` lacks are looked for among the requester's uploads.
     pub fn new(
-        leader: &'a Arc<Leadership>,
+        jobs: &'a Arc<Jobs>,
         requester: Requester<'a>,
         mut bundle: v1::JavaBundle,
         files: StoredFiles,
     ) -> Self {
         let earlier_answers = std::mem::take(&mut bundle.answers);
         Self {
-            leader,
+            jobs,
             requester,
             earlier_answers,
             known: Mutex::new(Known {
@@ -82,16 +82,16 @@ impl<'a> Java<'a> {
     }
 
     pub fn of_caller(
-        leader: &'a Arc<Leadership>,
+        jobs: &'a Arc<Jobs>,
         principal: &'a Principal,
         profile: &'a str,
         mut bundle: v1::JavaBundle,
     ) -> Self {
         bundle.answers.clear();
         // The same script runs on a cluster and locally.
-        let profile = if leader.is_embedded { "" } else { profile };
+        let profile = if jobs.env.is_embedded { "" } else { profile };
         Self::new(
-            leader,
+            jobs,
             Requester::Caller { principal, profile },
             bundle,
             StoredFiles::default(),
@@ -103,7 +103,7 @@ impl<'a> Java<'a> {
         &self,
         grant: &ProfileGrant,
         plan: impl FnOnce(Environment) -> weir_sql::Result<T> + Send + 'static,
-    ) -> Result<T, Status> {
+    ) -> Result<T, PlanningError> {
         let (resolver, mut requests) = relay::channel();
         // Until a rolling upgrade is complete, a script that needs Java is hosted.
         let java = self.check_cluster_version().is_ok().then_some(resolver);
@@ -113,52 +113,56 @@ impl<'a> Java<'a> {
                 ..environment
             })
         };
-        let mut planning = pin!(plan_in_background(self.leader, grant, plan));
+        let mut planning = pin!(plan_in_background(self.jobs, grant, plan));
         loop {
             let request = tokio::select! {
                 biased;
-                planned = &mut planning => return planned,
+                planned = &mut planning => return planned.map_err(planning_error),
                 Some(request) = requests.recv() => request,
             };
             Box::pin(self.serve(request)).await?;
         }
     }
 
-    async fn serve(&self, request: Request) -> Result<(), Status> {
+    async fn serve(&self, request: Request) -> Result<(), PlanningError> {
         match request {
             Request::Jar(path, reply) => reply.send(self.jar(&path).await),
             Request::Question(question, reply) => reply.send(self.ask(*question).await),
         }
     }
 
-    async fn jar(&self, path: &str) -> Result<v1::Artifact, Status> {
+    async fn jar(&self, path: &str) -> Result<v1::Artifact, PlanningError> {
         let mut known = self.known.lock().await;
         if let Some(jar) = known.bundle.jars.get(path) {
             return Ok(jar.clone());
         }
-        let profile = self.profile()?;
+        let profile = self.profile().map_err(planning_error)?;
         if s3_path(path).is_none() {
             let reason = format!(
                 "the script needs the jar '{path}', which was not sent with it; name the jar by an s3:// URL"
             );
             return Err(match self.requester {
-                Requester::Caller { .. } => Status::invalid_argument(format!(
-                    "{reason}, or submit it with `weir run SCRIPT`"
-                )),
+                Requester::Caller { .. } => failed(
+                    ErrorCode::Invalid,
+                    format!("{reason}, or submit it with `weir run SCRIPT`"),
+                ),
                 Requester::Application { .. } => object::invalid(format!(
                     "{reason}, or deploy a local script with `weir app deploy`"
                 )),
             });
         }
-        let uploads = self.uploads()?;
-        let object = Object::open(self.leader, &profile, path, "").await?;
+        let uploads = self.uploads().map_err(planning_error)?;
+        let object = Object::open(self.jobs, &profile, path, "").await?;
         let (jar, _) = object.upload(&uploads).await?;
         known.files.add(uploads.url(), &jar);
         known.bundle.jars.insert(path.to_owned(), jar.clone());
         Ok(jar)
     }
 
-    pub async fn ask(&self, mut question: v1::JavaQuestion) -> Result<v1::JavaAnswer, Status> {
+    pub async fn ask(
+        &self,
+        mut question: v1::JavaQuestion,
+    ) -> Result<v1::JavaAnswer, PlanningError> {
         let mut known = self.known.lock().await;
         let environment = question.environment.get_or_insert_default();
         if environment.flink_version.is_empty() {
@@ -185,8 +189,8 @@ impl<'a> Java<'a> {
         &self,
         known: &mut Known,
         mut question: v1::JavaQuestion,
-    ) -> Result<v1::JavaAnswer, Status> {
-        let (profile, owner) = (self.profile()?, JobId::random());
+    ) -> Result<v1::JavaAnswer, PlanningError> {
+        let (profile, owner) = (self.profile().map_err(planning_error)?, JobId::random());
         self.stage(known, question.environment.get_or_insert_default())
             .await?;
         let tenant = match self.requester {
@@ -199,16 +203,20 @@ impl<'a> Java<'a> {
         };
         inspect_java(
             Planner {
-                leader: self.leader,
+                jobs: self.jobs,
                 tenant,
             },
             question,
         )
         .await
+        .map_err(planning_error)
     }
 
     /// Puts the jars where the profile's task managers can read them for a while, and sets the location.
-    pub async fn provide(&self, environment: &mut v1::JavaEnvironment) -> Result<(), Status> {
+    pub async fn provide(
+        &self,
+        environment: &mut v1::JavaEnvironment,
+    ) -> Result<(), PlanningError> {
         let mut known = self.known.lock().await;
         self.stage(&mut known, environment).await
     }
@@ -217,13 +225,15 @@ impl<'a> Java<'a> {
         &self,
         known: &mut Known,
         environment: &mut v1::JavaEnvironment,
-    ) -> Result<(), Status> {
+    ) -> Result<(), PlanningError> {
         environment.location.clear();
         if environment.jars.is_empty() {
             return Ok(());
         }
-        let uploads = self.uploads()?;
-        let fresh = uploads.for_task_managers(&self.profile()?)?;
+        let uploads = self.uploads().map_err(planning_error)?;
+        let fresh = uploads
+            .for_task_managers(&self.profile().map_err(planning_error)?)
+            .map_err(planning_error)?;
         known
             .staging
             .get_or_insert(fresh)
@@ -231,12 +241,17 @@ impl<'a> Java<'a> {
             .clone_into(&mut environment.location);
         for jar in &mut environment.jars {
             if known.files.directory_of(jar).is_none() {
-                uploads.take_all(vec![&mut *jar]).await?;
+                uploads
+                    .take_all(vec![&mut *jar])
+                    .await
+                    .map_err(planning_error)?;
             }
             if !known.staged.contains(&jar.sha256) {
                 let directory = known.files.directory_of(jar).unwrap_or(uploads.url());
                 let file = StoredFiles::new(directory, std::iter::once(&*jar));
-                copy_files(&self.leader.s3, &file, &environment.location).await?;
+                copy_files(&self.jobs.env.s3, &file, &environment.location)
+                    .await
+                    .map_err(planning_error)?;
                 known.staged.insert(jar.sha256.clone());
             }
         }
@@ -244,14 +259,14 @@ impl<'a> Java<'a> {
     }
 
     /// Fails unless the requester may run Java code in it.
-    fn profile(&self) -> Result<Profile<'a>, Status> {
+    fn profile(&self) -> Result<Profile<'a>, Problem> {
         self.check_cluster_version()?;
         let profile = match self.requester {
             Requester::Application { tenant, .. } => {
-                Profile::recorded(self.leader, tenant.profile)?
+                Profile::recorded(&self.jobs.storage, tenant.profile)?
             }
             Requester::Caller { principal, profile } => {
-                let profile = Profile::named(self.leader, profile)?;
+                let profile = Profile::named(&self.jobs.storage, profile)?;
                 profile.check_caller(principal)?;
                 profile
             }
@@ -260,22 +275,20 @@ impl<'a> Java<'a> {
         Ok(profile)
     }
 
-    fn uploads(&self) -> Result<Uploads, Status> {
+    fn uploads(&self) -> Result<Uploads, Problem> {
         match self.requester {
             Requester::Application { uploads, .. } => uploads.clone(),
-            Requester::Caller { principal, .. } => Ok(Uploads::of(self.leader, principal)?),
+            Requester::Caller { principal, .. } => Ok(Uploads::of(&self.jobs.storage, principal)?),
         }
     }
 
-    fn check_cluster_version(&self) -> Result<(), Status> {
-        let supported = self
-            .leader
-            .raft
-            .view()
-            .read()
-            .require_version(CLUSTER_VERSION_3);
+    fn check_cluster_version(&self) -> Result<(), Problem> {
+        let supported = self.jobs.term.view().require_version(CLUSTER_VERSION_3);
         supported.map_err(|error| {
-            Status::failed_precondition(format!("cannot use Java code in native SQL: {error}"))
+            Problem::new(
+                ErrorCode::FailedPrecondition,
+                format!("cannot use Java code in native SQL: {error}"),
+            )
         })
     }
 }
@@ -283,16 +296,14 @@ impl<'a> Java<'a> {
 #[async_trait]
 impl SqlPlanner for Java<'_> {
     async fn run(&self, profile: &str, task: PlannerTask) -> weir_planning::Result<()> {
-        self.plan(&ProfileGrant::single(profile), task)
-            .await
-            .map_err(planning_error)
+        self.plan(&ProfileGrant::single(profile), task).await
     }
 
     async fn provide_jars(
         &self,
         environment: &mut v1::JavaEnvironment,
     ) -> weir_planning::Result<()> {
-        self.provide(environment).await.map_err(planning_error)
+        self.provide(environment).await
     }
 }
 
@@ -316,14 +327,14 @@ impl RecordingPlanner for Java<'_> {
 /// For a planner that runs elsewhere in this process. It is served until it is dropped or the leadership ends.
 /// Each of its requests needs a permit of `waiting`.
 pub fn java_resolver(
-    leader: &Arc<Leadership>,
+    jobs: &Arc<Jobs>,
     caller: Principal,
     profile: String,
     waiting: Arc<Semaphore>,
 ) -> Arc<dyn JavaResolver> {
     let (resolver, mut requests) = relay::channel();
-    let owned = Arc::clone(leader);
-    leader.spawn(async move {
+    let owned = Arc::clone(jobs);
+    jobs.term.spawn(async move {
         let java = Java::of_caller(&owned, &caller, &profile, v1::JavaBundle::default());
         while let Some(request) = requests.recv().await {
             let Ok(_permit) = waiting.try_acquire() else {

@@ -6,15 +6,15 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use md5::Md5;
 use sha2::{Digest as _, Sha256};
-use tonic::Status;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_planning::files::{file_name, s3_path};
 use weir_proto::v1;
 use weir_snapshot::{SnapshotError, Store};
 
 use super::Uploads;
-use crate::application::{planning_error, planning_status};
+use crate::job::Jobs;
 use crate::job::profile::Profile;
-use crate::leadership::Leadership;
+use weir_planning::Error as PlanningError;
 
 /// For a script, or an object's size.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
@@ -29,18 +29,18 @@ pub struct Object<'a> {
 impl<'a> Object<'a> {
     /// An empty `version_id` means the latest version.
     pub async fn open(
-        leader: &Leadership,
+        jobs: &Jobs,
         profile: &Profile<'_>,
         url: &'a str,
         version_id: &str,
-    ) -> Result<Self, Status> {
+    ) -> Result<Self, PlanningError> {
         let Some(path) = s3_path(url) else {
             return Err(invalid(
                 "the code is empty; a client must send its content unless it is at an s3:// URL",
             ));
         };
         let allowed = profile.check_code_location(url);
-        allowed.map_err(|status| planning_status(planning_error(status).caused_by_code()))?;
+        allowed.map_err(|problem| PlanningError::Failed(problem).caused_by_code())?;
         let parts = path.rsplit_once('/').filter(|(_, file)| !file.is_empty());
         let Some((directory, file)) = parts else {
             return Err(invalid(format!(
@@ -48,7 +48,7 @@ impl<'a> Object<'a> {
             )));
         };
         let directory =
-            Store::open(&format!("s3://{directory}"), &leader.s3).map_err(unreadable)?;
+            Store::open(&format!("s3://{directory}"), &jobs.env.s3).map_err(unreadable)?;
         let directory = directory.at_version(version_id);
         let Some(object) = in_time(url, directory.head(file)).await? else {
             return Err(invalid(match version_id {
@@ -63,13 +63,13 @@ impl<'a> Object<'a> {
         })
     }
 
-    pub async fn content(&self) -> Result<Bytes, Status> {
+    pub async fn content(&self) -> Result<Bytes, PlanningError> {
         in_time(self.url, self.directory.get(file_name(self.url))).await
     }
 
     /// Also returns the MD5. Reads the object twice, because its SHA-256 becomes its name.
-    pub async fn upload(&self, uploads: &Uploads) -> Result<(v1::Artifact, String), Status> {
-        Uploads::check_size(self.url, self.size_bytes)?;
+    pub async fn upload(&self, uploads: &Uploads) -> Result<(v1::Artifact, String), PlanningError> {
+        Uploads::check_size(self.url, self.size_bytes).map_err(PlanningError::Failed)?;
         let name = file_name(self.url);
         let read = || self.directory.read_from(name, 0);
         let (mut sha256, mut md5) = (Sha256::new(), <Md5 as md5::Digest>::new());
@@ -85,8 +85,11 @@ impl<'a> Object<'a> {
             content: Vec::new(),
         };
         let chunks = read().await.map_err(unreadable)?;
-        let chunks = chunks.map_err(unreadable).boxed();
-        uploads.receive(&artifact, chunks).await?;
+        let chunks = chunks.map_err(|error| unreadable(error).into()).boxed();
+        uploads
+            .receive(&artifact, chunks)
+            .await
+            .map_err(PlanningError::Failed)?;
         Ok((artifact, hex::encode(md5::Digest::finalize(md5))))
     }
 }
@@ -94,25 +97,37 @@ impl<'a> Object<'a> {
 async fn in_time<T>(
     url: &str,
     read: impl Future<Output = Result<T, SnapshotError>>,
-) -> Result<T, Status> {
+) -> Result<T, PlanningError> {
     match tokio::time::timeout(READ_TIMEOUT, read).await {
         Ok(read) => read.map_err(unreadable),
-        Err(_) => Err(Status::unavailable(format!(
-            "code: cannot read {url}: timed out after {} s",
-            READ_TIMEOUT.as_secs()
-        ))),
+        Err(_) => Err(failed(
+            ErrorCode::Unavailable,
+            format!(
+                "code: cannot read {url}: timed out after {} s",
+                READ_TIMEOUT.as_secs()
+            ),
+        )),
     }
 }
 
-fn unreadable(error: SnapshotError) -> Status {
+fn unreadable(error: SnapshotError) -> PlanningError {
     match error {
         SnapshotError::Store { .. } | SnapshotError::Timeout { .. } => {
-            Status::unavailable(format!("code: {error}"))
+            failed(ErrorCode::Unavailable, format!("code: {error}"))
         }
         _ => invalid(error),
     }
 }
 
-pub fn invalid(reason: impl std::fmt::Display) -> Status {
-    planning_status(weir_planning::Error::of_code(reason))
+pub fn invalid(reason: impl std::fmt::Display) -> PlanningError {
+    PlanningError::of_code(reason)
+}
+
+pub fn failed(code: ErrorCode, message: impl Into<String>) -> PlanningError {
+    PlanningError::Failed(Problem::new(code, message))
+}
+
+/// For the failures of I/O that planning has asked for.
+pub fn planning_error(error: impl Into<Problem>) -> PlanningError {
+    PlanningError::Failed(error.into())
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tonic::{Code, Status};
+use tonic::Code;
 use weir_common::backoff::Backoff;
 use weir_common::ids::JobId;
 use weir_job::validate::HOSTED_GRAPH_FORMAT;
@@ -13,8 +13,8 @@ use weir_proto::v1;
 use crate::cluster::members::Tenant;
 use crate::cluster::provisioning::{self, Reservation};
 use crate::cluster::task_managers::call;
-use crate::leadership::Leadership;
-use crate::monitor::applications::follow_planning;
+use crate::job::Jobs;
+use weir_common::problem::{ErrorCode, Problem};
 
 /// Includes the first download of a runtime library.
 const TIMEOUT: Duration = Duration::from_secs(900);
@@ -26,12 +26,12 @@ const TRIES: u32 = 3;
 /// The application on whose task managers main() runs.
 #[derive(Clone, Copy)]
 pub struct Planner<'a> {
-    pub leader: &'a Arc<Leadership>,
+    pub jobs: &'a Arc<Jobs>,
     pub tenant: Tenant<'a>,
 }
 
 /// The graph of the program's first job. It comes from user code and is not validated.
-pub async fn plan(planner: Planner<'_>, program: v1::Program) -> Result<v1::JobGraph, Status> {
+pub async fn plan(planner: Planner<'_>, program: v1::Program) -> Result<v1::JobGraph, Problem> {
     let request = v1::PlanProgramRequest {
         program: Some(program),
         ..Default::default()
@@ -44,7 +44,7 @@ pub async fn plan(planner: Planner<'_>, program: v1::Program) -> Result<v1::JobG
 pub async fn inspect(
     planner: Planner<'_>,
     sources: v1::PythonSources,
-) -> Result<v1::PythonBundle, Status> {
+) -> Result<v1::PythonBundle, Problem> {
     let request = v1::PlanProgramRequest {
         python: Some(sources),
         ..Default::default()
@@ -57,22 +57,25 @@ pub async fn inspect(
 pub async fn inspect_java(
     planner: Planner<'_>,
     question: v1::JavaQuestion,
-) -> Result<v1::JavaAnswer, Status> {
+) -> Result<v1::JavaAnswer, Problem> {
     let request = v1::PlanProgramRequest {
         java: Some(question),
         ..Default::default()
     };
     let response = send(planner, "inspect the Java code", request).await?;
-    response
-        .java
-        .ok_or_else(|| Status::internal("the task manager has not described the Java code"))
+    response.java.ok_or_else(|| {
+        Problem::new(
+            ErrorCode::Internal,
+            "the task manager has not described the Java code",
+        )
+    })
 }
 
 /// One result for each table, of which there must be at least one.
 pub async fn check_connections(
     planner: Planner<'_>,
     tables: Vec<v1::TableUse>,
-) -> Result<Vec<v1::TableConnection>, Status> {
+) -> Result<Vec<v1::TableConnection>, Problem> {
     let request = v1::PlanProgramRequest {
         tables,
         ..Default::default()
@@ -84,7 +87,7 @@ pub async fn check_connections(
 pub async fn infer_table(
     planner: Planner<'_>,
     infer: v1::InferTableRequest,
-) -> Result<v1::InferTableResponse, Status> {
+) -> Result<v1::InferTableResponse, Problem> {
     let request = v1::PlanProgramRequest {
         infer: Some(infer),
         ..Default::default()
@@ -96,7 +99,7 @@ pub async fn infer_table(
 pub async fn run_tests(
     planner: Planner<'_>,
     tests: v1::PlannedTests,
-) -> Result<v1::TestScriptResponse, Status> {
+) -> Result<v1::TestScriptResponse, Problem> {
     let request = v1::PlanProgramRequest {
         tests: Some(tests),
         ..Default::default()
@@ -109,14 +112,15 @@ pub async fn run_tests(
 pub async fn compare(
     planner: Planner<'_>,
     tests: v1::PlannedTests,
-) -> Result<v1::ApplicationDiff, Status> {
+) -> Result<v1::ApplicationDiff, Problem> {
     let request = v1::PlanProgramRequest {
         tests: Some(tests),
         ..Default::default()
     };
     let response = send(planner, "compare versions", request).await?;
     let too_old = || {
-        Status::failed_precondition(
+        Problem::new(
+            ErrorCode::FailedPrecondition,
             "the task managers are too old to compare versions; upgrade them",
         )
     };
@@ -127,16 +131,17 @@ async fn send(
     planner: Planner<'_>,
     task: &str,
     request: v1::PlanProgramRequest,
-) -> Result<v1::PlanProgramResponse, Status> {
-    let leader = planner.leader;
+) -> Result<v1::PlanProgramResponse, Problem> {
+    let jobs = planner.jobs;
     let request = v1::PlanProgramRequest {
-        cluster_id: leader.cluster_id.clone(),
+        cluster_id: jobs.env.cluster_id.clone(),
         log_id: JobId::random().as_str().to_owned(),
         profile: planner.tenant.profile.to_owned(),
         timeout_ms: TIMEOUT.as_millis() as u64,
         ..request
     };
-    follow_planning(leader, &request.log_id, planner.tenant);
+    let Tenant { owner, profile, .. } = planner.tenant;
+    jobs.planning_logs().follow(&request.log_id, owner, profile);
     let mut tries = 0;
     loop {
         tries += 1;
@@ -145,7 +150,8 @@ async fn send(
             application = planner.tenant.owner,
             "asking {address} to {task}"
         );
-        let mut client = leader
+        let mut client = jobs
+            .cluster
             .task_managers
             .client(&address, planner.tenant.profile)?;
         let planned = client.plan_program(request.clone());
@@ -156,19 +162,23 @@ async fn send(
         match status.code() {
             // The answer of a release that does not know the request's field.
             _ if status.message().ends_with("the request has no program") => {
-                return Err(Status::failed_precondition(format!(
-                    "the task managers are too old to {task}; upgrade them"
-                )));
+                return Err(Problem::new(
+                    ErrorCode::FailedPrecondition,
+                    format!("the task managers are too old to {task}; upgrade them"),
+                ));
             }
-            Code::InvalidArgument | Code::FailedPrecondition => return Err(status),
+            Code::InvalidArgument | Code::FailedPrecondition => return Err(status.into()),
             Code::Unavailable | Code::Unknown | Code::Cancelled if tries < TRIES => {
                 tokio::time::sleep(Backoff::CALLS.delay_jittered(tries + 2)).await;
             }
             _ => {
-                return Err(Status::aborted(format!(
-                    "task manager {address} failed to {task}: {}",
-                    status.message()
-                )));
+                return Err(Problem::new(
+                    ErrorCode::Conflict,
+                    format!(
+                        "task manager {address} failed to {task}: {}",
+                        status.message()
+                    ),
+                ));
             }
         }
     }
@@ -177,9 +187,9 @@ async fn send(
 impl Planner<'_> {
     /// Planning takes no slot, so a full task manager will do. The reservation makes the
     /// provisioner start a task manager, and keeps it from stopping an idle one.
-    async fn task_manager(&self, task: &str) -> Result<(String, Option<Reservation>), Status> {
-        let leader = self.leader;
-        let reserved = provisioning::reserve(leader, self.tenant, 1, None);
+    async fn task_manager(&self, task: &str) -> Result<(String, Option<Reservation>), Problem> {
+        let jobs = self.jobs;
+        let reserved = provisioning::reserve(&jobs.cluster, self.tenant, 1, None);
         if let Some(address) = self.choose() {
             return Ok((address, reserved.ok()));
         }
@@ -194,14 +204,16 @@ impl Planner<'_> {
         };
         let message = format!("no task manager can {task}: {reason}");
         // A new leader has not heard from all task managers yet.
-        match leader.monotonic_ms() < leader.limits.restarting_timeout_ms {
-            true => Err(Status::unavailable(message)),
-            false => Err(Status::failed_precondition(message)),
-        }
+        let code = if jobs.is_settling() {
+            ErrorCode::Unavailable
+        } else {
+            ErrorCode::FailedPrecondition
+        };
+        Err(Problem::new(code, message))
     }
 
     fn choose(&self) -> Option<String> {
-        let members = self.leader.members.lock();
+        let members = self.jobs.cluster.members();
         let pool = members.pool_for(self.tenant);
         members
             .least_used(&pool, HOSTED_GRAPH_FORMAT)

@@ -4,10 +4,13 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tonic::Status;
+use weir_common::problem::ErrorCode;
+use weir_planning::Error as PlanningError;
 use weir_proto::v1;
 use weir_sql::SqlError;
 use weir_sql::java::JavaResolver;
+
+use super::object::failed;
 
 pub enum Request {
     Jar(String, Reply<v1::Artifact>),
@@ -16,10 +19,10 @@ pub enum Request {
 
 impl Request {
     pub fn refuse(self, message: &str) {
-        let status = Status::resource_exhausted(message);
+        let error = failed(ErrorCode::Limit, message);
         let refused = match self {
-            Self::Jar(_, reply) => reply.send(Err(status)),
-            Self::Question(_, reply) => reply.send(Err(status)),
+            Self::Jar(_, reply) => reply.send(Err(error)),
+            Self::Question(_, reply) => reply.send(Err(error)),
         };
         refused.ok();
     }
@@ -29,11 +32,13 @@ pub struct Reply<T>(Sender<weir_sql::Result<T>>);
 
 impl<T> Reply<T> {
     /// Also returns a failure, because the planner does not keep its status code.
-    pub fn send(self, result: Result<T, Status>) -> Result<(), Status> {
-        let failure = result.as_ref().err().cloned();
-        let result = result.map_err(|status| SqlError::new(status.message()));
-        self.0.send(result).ok();
-        failure.map_or(Ok(()), Err)
+    pub fn send(self, result: Result<T, PlanningError>) -> Result<(), PlanningError> {
+        let (answer, outcome) = match result {
+            Ok(value) => (Ok(value), Ok(())),
+            Err(error) => (Err(SqlError::new(error.to_string())), Err(error)),
+        };
+        self.0.send(answer).ok();
+        outcome
     }
 }
 
@@ -80,9 +85,12 @@ mod tests {
             panic!("expected a request for a jar");
         };
         let failure = reply
-            .send(Err(Status::unavailable("S3 is down")))
+            .send(Err(failed(ErrorCode::Unavailable, "S3 is down")))
             .unwrap_err();
-        assert_eq!(failure.code(), tonic::Code::Unavailable);
+        assert_eq!(
+            weir_common::problem::Problem::from(failure).code,
+            ErrorCode::Unavailable
+        );
         drop(requests.blocking_recv());
         assert_eq!(
             planner.join().unwrap(),

@@ -8,15 +8,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
 use sha2::{Digest as _, Sha256};
-use tonic::Status;
 use weir_access::Principal;
+use weir_common::problem::{ErrorCode, Problem};
 use weir_job::validate;
 use weir_proto::v1;
 use weir_snapshot::{SnapshotError, Store};
 
 use crate::job::profile::Profile;
-use crate::leadership::Leadership;
 use crate::storage::files::{self, StorageError};
+use crate::storage::{Candidate, Storage};
 
 /// No application's directory has this name, because those end with an ID.
 const DIRECTORY: &str = weir_common::storage_layout::UPLOADS;
@@ -29,7 +29,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 pub struct Uploads(Store);
 
 /// Lets errors of the source and of the store pass through [`Store::put_stream`].
-struct Failure(Status);
+struct Failure(Problem);
 
 impl From<SnapshotError> for Failure {
     fn from(error: SnapshotError) -> Self {
@@ -38,14 +38,14 @@ impl From<SnapshotError> for Failure {
 }
 
 impl Uploads {
-    pub fn of(leader: &Leadership, caller: &Principal) -> Result<Self, StorageError> {
+    pub fn of(storage: &Storage, caller: &Principal) -> Result<Self, StorageError> {
         let caller = &weir_job::artifacts::sha256(caller.name.as_bytes())[..32];
-        Ok(Self(directory(leader, "")?.child(caller)?))
+        Ok(Self(directory(storage, "")?.child(caller)?))
     }
 
     /// Uses the directory of a version, for a program that is planned after its deployment.
-    pub fn in_version(leader: &Leadership, url: &str) -> Result<Self, StorageError> {
-        Ok(Self(Store::open(url, &leader.s3)?))
+    pub fn in_version(storage: &Storage, url: &str) -> Result<Self, StorageError> {
+        Ok(Self(Store::open(url, &storage.env.s3)?))
     }
 
     /// A directory that the profile's task managers can access: a new one, or this one without a profile.
@@ -65,12 +65,15 @@ impl Uploads {
         self.0.url()
     }
 
-    pub fn check_size(name: &str, size_bytes: u64) -> Result<(), Status> {
+    pub fn check_size(name: &str, size_bytes: u64) -> Result<(), Problem> {
         match size_bytes <= FILE_BYTES_MAX {
             true => Ok(()),
-            false => Err(Status::invalid_argument(format!(
-                "'{name}' is too large: {size_bytes} bytes, and the limit is {FILE_BYTES_MAX}"
-            ))),
+            false => Err(Problem::new(
+                ErrorCode::Invalid,
+                format!(
+                    "'{name}' is too large: {size_bytes} bytes, and the limit is {FILE_BYTES_MAX}"
+                ),
+            )),
         }
     }
 
@@ -78,9 +81,9 @@ impl Uploads {
     pub async fn receive(
         &self,
         artifact: &v1::Artifact,
-        chunks: impl Stream<Item = Result<Bytes, Status>> + Unpin,
-    ) -> Result<(), Status> {
-        validate::artifacts([artifact].into_iter()).map_err(Status::invalid_argument)?;
+        chunks: impl Stream<Item = Result<Bytes, Problem>> + Unpin,
+    ) -> Result<(), Problem> {
+        validate::artifacts([artifact].into_iter()).map_err(invalid)?;
         Self::check_size(&artifact.name, artifact.size_bytes)?;
         let start = (chunks, Sha256::new(), 0_u64);
         let verified = stream::try_unfold(start, |(mut chunks, mut hash, size)| async move {
@@ -101,11 +104,11 @@ impl Uploads {
             Ok(Some((chunk, (chunks, hash, size))))
         });
         let stored = self.0.put_stream(&artifact.sha256, verified).await;
-        stored.map_err(|Failure(status)| status)
+        stored.map_err(|Failure(problem)| problem)
     }
 
     /// Afterwards all artifacts are here, and none has content.
-    pub async fn take_all(&self, artifacts: Vec<&mut v1::Artifact>) -> Result<(), Status> {
+    pub async fn take_all(&self, artifacts: Vec<&mut v1::Artifact>) -> Result<(), Problem> {
         for artifact in artifacts {
             self.take(artifact).await?;
         }
@@ -113,12 +116,12 @@ impl Uploads {
     }
 
     /// Moves the artifact's content here if it has any, and otherwise checks that it was uploaded.
-    async fn take(&self, artifact: &mut v1::Artifact) -> Result<(), Status> {
+    async fn take(&self, artifact: &mut v1::Artifact) -> Result<(), Problem> {
         let content = Bytes::from(std::mem::take(&mut artifact.content));
         if !content.is_empty() || artifact.size_bytes == 0 {
             return self.receive(artifact, stream::iter([Ok(content)])).await;
         }
-        validate::artifacts([&*artifact].into_iter()).map_err(Status::invalid_argument)?;
+        validate::artifacts([&*artifact].into_iter()).map_err(invalid)?;
         match self
             .0
             .head(&artifact.sha256)
@@ -127,34 +130,45 @@ impl Uploads {
         {
             Some(file) if file.size_bytes == artifact.size_bytes => Ok(()),
             Some(_) => Err(mismatch(artifact).0),
-            None => Err(Status::failed_precondition(format!(
-                "artifact '{}' has no content and was not uploaded in the last {} minutes; upload \
+            None => Err(Problem::new(
+                ErrorCode::FailedPrecondition,
+                format!(
+                    "artifact '{}' has no content and was not uploaded in the last {} minutes; upload \
                  it with UploadArtifact, as the same user",
-                artifact.name,
-                LIFETIME.as_secs() / 60
-            ))),
+                    artifact.name,
+                    LIFETIME.as_secs() / 60
+                ),
+            )),
         }
     }
 }
 
-fn mismatch(artifact: &v1::Artifact) -> Failure {
-    Failure(Status::invalid_argument(format!(
-        "the content of artifact '{}' does not match its size and SHA-256",
-        artifact.name
-    )))
+fn invalid(reason: String) -> Problem {
+    Problem::new(ErrorCode::Invalid, reason)
 }
 
-fn directory(leader: &Leadership, profile: &str) -> Result<Store, StorageError> {
-    let root = weir_common::storage_layout::of_profile(&files::root(leader)?, profile);
-    Ok(Store::open(&root, &leader.s3)?.child(DIRECTORY)?)
+fn mismatch(artifact: &v1::Artifact) -> Failure {
+    Failure(Problem::new(
+        ErrorCode::Invalid,
+        format!(
+            "the content of artifact '{}' does not match its size and SHA-256",
+            artifact.name
+        ),
+    ))
+}
+
+fn directory(storage: &Storage, profile: &str) -> Result<Store, StorageError> {
+    let root = weir_common::storage_layout::of_profile(&files::root(storage)?, profile);
+    Ok(Store::open(&root, &storage.env.s3)?.child(DIRECTORY)?)
 }
 
 /// Runs until the leadership ends.
-pub async fn delete_expired(leader: Arc<Leadership>) {
+pub async fn delete_expired(storage: Arc<Storage>) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         let profiles = Vec::from_iter(
-            leader
+            storage
+                .env
                 .config
                 .profiles
                 .0
@@ -163,34 +177,28 @@ pub async fn delete_expired(leader: Arc<Leadership>) {
                 .chain([""]),
         );
         for profile in profiles {
-            if let Ok(directory) = directory(&leader, profile)
-                && let Err(error) = sweep(&directory, leader.clock.now_ms()).await
-            {
-                tracing::warn!("failed to delete expired uploads: {error}");
-            }
+            let Ok(directory) = directory(&storage, profile) else {
+                continue;
+            };
+            let expired = Candidate::ExpiredFiles {
+                path: directory.url().to_owned(),
+                lifetime: LIFETIME,
+                now_ms: storage.env.clock.now_ms(),
+                needed: Vec::new(),
+            };
+            storage.collect(&expired).await.ok();
         }
     }
 }
 
-async fn sweep(directory: &Store, now_ms: i64) -> Result<(), SnapshotError> {
-    let oldest_ms = now_ms - LIFETIME.as_millis() as i64;
-    let files = directory.list("").await?.into_iter();
-    let expired = files.filter(|file| file.modified_ms < oldest_ms);
-    directory
-        .delete(&Vec::from_iter(expired.map(|it| it.path)))
-        .await?;
-    directory.sweep_unfinished(LIFETIME).await.map(drop)
-}
-
 #[cfg(test)]
 mod tests {
-    use weir_common::clock::Clock;
     use weir_common::config::S3Config;
 
     use super::*;
 
     #[tokio::test]
-    async fn only_intact_uploads_are_stored_and_they_expire() {
+    async fn only_intact_uploads_are_stored() {
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(&directory.path().to_string_lossy(), &S3Config::default()).unwrap();
         let uploads = Uploads(store.clone());
@@ -206,18 +214,11 @@ mod tests {
         let is_there = async || uploads.take(&mut artifact.clone()).await.is_ok();
         for chunks in [["co", "pe"], ["co", "d"], ["code", "s"]] {
             let refusal = send(chunks).await.unwrap_err();
-            assert!(refusal.message().contains("'app.jar' does not match"));
+            assert!(refusal.message.contains("'app.jar' does not match"));
             assert_eq!(store.list("").await.unwrap(), []);
         }
         assert!(!is_there().await);
         send(["co", "de"]).await.unwrap();
-
-        let now_ms = Clock::System.now_ms();
-        sweep(&store, now_ms).await.unwrap();
         assert!(is_there().await);
-        sweep(&store, now_ms + 2 * LIFETIME.as_millis() as i64)
-            .await
-            .unwrap();
-        assert!(!is_there().await);
     }
 }

@@ -11,8 +11,8 @@ use super::content::BackupExt as _;
 use super::journal::Journal;
 use super::scan::{Found, Scan, Unreadable, scan};
 use super::selection;
-use crate::leadership::Leadership;
 use crate::raft::meta::references::Reference;
+use crate::storage::Storage;
 
 /// How long a request waits for the storage to write or to find a reference.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
@@ -27,6 +27,7 @@ pub(super) struct Neighbors {
 #[derive(Default)]
 struct Survey {
     number: u64,
+    began_ms: i64,
     root: String,
     applications: Vec<Neighbor>,
 }
@@ -37,23 +38,28 @@ struct Neighbor {
 }
 
 /// The references into `path`, which is in the application directory `directory`, from the same storage.
+/// A scan that began less than `max_age` ago is reused.
 pub async fn references(
-    leader: &Leadership,
+    storage: &Storage,
     directory: &str,
     path: &str,
+    max_age: Duration,
 ) -> Result<Vec<Reference>, SnapshotError> {
     if layout::contains(&layout::versions(directory), path) {
         return Ok(Vec::new());
     }
-    let (neighbors, root) = (&leader.backups.neighbors, layout::root(directory));
+    let (neighbors, root) = (&storage.backups.neighbors, layout::root(directory));
     // A scan that began before this call can lack a reference.
     let outdated = neighbors.scans_begun.load(Ordering::SeqCst);
     let mut survey = neighbors.latest.lock().await;
-    if survey.number <= outdated || survey.root != root {
+    let now_ms = storage.term.monotonic_ms();
+    let is_recent = Duration::from_millis(now_ms.abs_diff(survey.began_ms)) < max_age;
+    if (survey.number <= outdated && !is_recent) || survey.root != root {
         *survey = Survey {
             number: neighbors.scans_begun.fetch_add(1, Ordering::SeqCst) + 1,
+            began_ms: now_ms,
             root: root.to_owned(),
-            applications: read_neighbors(leader, root).await?,
+            applications: read_neighbors(storage, root).await?,
         };
     }
     let mut references = Vec::new();
@@ -68,17 +74,17 @@ pub async fn references(
     Ok(references)
 }
 
-async fn read_neighbors(leader: &Leadership, root: &str) -> Result<Vec<Neighbor>, SnapshotError> {
+async fn read_neighbors(storage: &Storage, root: &str) -> Result<Vec<Neighbor>, SnapshotError> {
     let is_foreign = |directory: &str| {
-        layout::is_application_directory(directory) && !leader.backups.holds(directory)
+        layout::is_application_directory(directory) && !storage.backups.holds(directory)
     };
     let Scan {
         mut found,
         unreadable,
-    } = scan(root, is_foreign, &leader.s3).await?;
+    } = scan(root, is_foreign, &storage.env.s3).await?;
     for Unreadable { directory, error } in unreadable {
         let intact = if error.is_damage() {
-            Journal::open(&directory, &leader.s3)?
+            Journal::open(&directory, &storage.env.s3)?
                 .newest_intact()
                 .await?
         } else {
@@ -89,7 +95,7 @@ async fn read_neighbors(leader: &Leadership, root: &str) -> Result<Vec<Neighbor>
             None => tracing::warn!("cannot check which state {directory} starts from: {error}"),
         }
     }
-    let state = leader.raft.view().read();
+    let state = storage.term.view();
     let neighbor = |found: &Found| {
         let record = found.relocated()?.record?;
         (!record.is_remainder() && selection::is_recoverable(&state, found)).then(|| Neighbor {

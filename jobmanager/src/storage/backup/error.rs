@@ -1,10 +1,7 @@
 //! Why a directory cannot be backed up or recovered.
 
-use tonic::Status;
 use weir_common::problem::{ErrorCode, Problem};
 use weir_snapshot::SnapshotError;
-
-use crate::application::refusal_status;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -17,18 +14,17 @@ pub enum BackupError {
     Store(#[from] SnapshotError),
 }
 
-impl From<BackupError> for Status {
+impl From<BackupError> for Problem {
     fn from(error: BackupError) -> Self {
-        match &error {
-            BackupError::Taken(_) => {
-                refusal_status(Problem::new(ErrorCode::OtherCluster, error.to_string()))
-            }
+        let code = match &error {
+            BackupError::Taken(_) => ErrorCode::OtherCluster,
             BackupError::Store(cause)
                 if cause.is_damage() || matches!(cause, SnapshotError::Local { .. }) =>
             {
-                Self::failed_precondition(error.to_string())
+                ErrorCode::FailedPrecondition
             }
-            _ => Self::unavailable(error.to_string()),
-        }
+            _ => ErrorCode::Unavailable,
+        };
+        Self::new(code, error.to_string())
     }
 }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::watch;
 use weir_application::reconcile::{RecordExt as _, layout};
 use weir_common::backoff::Backoff;
 use weir_proto::v1;
@@ -14,9 +13,9 @@ use super::borrowers::Neighbors;
 use super::content::{self, BackupExt as _};
 use super::journal::{Entry, Journal};
 use super::{BackupError, tombstone};
-use crate::leadership::Leadership;
 use crate::raft::meta::MetaState;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
+use crate::storage::Storage;
 
 const TRIES: u32 = 10;
 /// Slow storage must fail a checkpoint by its own timeout, and not keep it from beginning.
@@ -25,10 +24,6 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// What one leader knows about the storage.
 #[derive(Default)]
 pub struct Backups {
-    /// The token of this leader's tenure, once the log has it.
-    pub(super) token: watch::Sender<Option<u64>>,
-    /// A recovery excludes other recoveries and the creation of applications.
-    pub recovery: tokio::sync::RwLock<()>,
     pub(super) neighbors: Neighbors,
     directories: Mutex<HashMap<String, Arc<Directory>>>,
 }
@@ -57,10 +52,6 @@ pub enum Check {
 }
 
 impl Backups {
-    pub fn token(&self) -> Option<u64> {
-        *self.token.borrow()
-    }
-
     fn ownership(&self, directory: &str) -> Ownership {
         let known = self.directories.lock().get(directory).cloned();
         known
@@ -97,8 +88,8 @@ impl Backups {
 }
 
 /// A backup without content, which names this cluster as the owner.
-pub(super) fn signed(leader: &Leadership, state: &MetaState) -> Result<v1::Backup, BackupError> {
-    let token = leader.backups.token();
+pub(super) fn signed(storage: &Storage, state: &MetaState) -> Result<v1::Backup, BackupError> {
+    let token = storage.term.tenure();
     let position = state
         .cluster
         .tenures
@@ -106,12 +97,12 @@ pub(super) fn signed(leader: &Leadership, state: &MetaState) -> Result<v1::Backu
         .filter(|tenure| Some(tenure.token) == token);
     Ok(v1::Backup {
         format_version: state.cluster_version(),
-        written_ms: leader.clock.now_ms(),
+        written_ms: storage.env.clock.now_ms(),
         owner: Some(v1::BackupOwner {
             owner_id: state.cluster.owner_id.clone(),
             identity: state.cluster.identity.clone(),
-            name: leader.cluster_id.clone(),
-            address: leader.raft.own().address.clone(),
+            name: storage.env.cluster_id.clone(),
+            address: storage.term.raft.own().address.clone(),
             position: Some(*position.ok_or(BackupError::Contended)?),
         }),
         ..Default::default()
@@ -119,37 +110,38 @@ pub(super) fn signed(leader: &Leadership, state: &MetaState) -> Result<v1::Backu
 }
 
 /// Waits for this leader's tenure. False during an upgrade, while an older leader could still take over and write no backups.
-pub async fn has_tenure(leader: &Leadership) -> Result<bool, BackupError> {
-    if leader.raft.view().read().cluster_version() < CLUSTER_VERSION_3 {
+pub async fn has_tenure(storage: &Storage) -> Result<bool, BackupError> {
+    if storage.term.view().cluster_version() < CLUSTER_VERSION_3 {
         return Ok(false);
     }
-    let mut token = leader.backups.token.subscribe();
-    let begun = async { token.wait_for(Option::is_some).await.is_ok() };
-    leader
-        .ended()
-        .run_until_cancelled(begun)
-        .await
-        .ok_or(BackupError::Contended)
+    if storage.term.wait_for_tenure().await {
+        Ok(true)
+    } else {
+        Err(BackupError::Contended)
+    }
 }
 
 /// On success, the backup has at least the state that the log had before the call. A directory without a backup is adopted,
 /// unless it was deleted.
-pub async fn secure(leader: &Leadership, directory: &str, check: Check) -> Result<(), BackupError> {
-    if !has_tenure(leader).await? {
+pub async fn secure(storage: &Storage, directory: &str, check: Check) -> Result<(), BackupError> {
+    if !has_tenure(storage).await? {
         // This log predates backups, so any backup is another log's, unless the version has risen meanwhile.
-        match Journal::open(directory, &leader.s3)?.newest(None).await? {
-            _ if has_tenure(leader).await? => {}
+        match Journal::open(directory, &storage.env.s3)?
+            .newest(None)
+            .await?
+        {
+            _ if has_tenure(storage).await? => {}
             Some(entry) => return Err(BackupError::Taken(entry.backup.describe_owner(""))),
             None => return Ok(()),
         }
     }
-    let known = leader.backups.directory(directory);
+    let known = storage.backups.directory(directory);
     let mut written = known.written.lock().await;
     let backup = {
-        let view = leader.raft.view().read();
+        let view = storage.term.view();
         v1::Backup {
             content: content::of(&view, directory),
-            ..signed(leader, &view)?
+            ..signed(storage, &view)?
         }
     };
     let recorded = backup
@@ -157,11 +149,11 @@ pub async fn secure(leader: &Leadership, directory: &str, check: Check) -> Resul
         .map(|record| record.state().taken_by.clone());
     if let Some(owner) = recorded
         .filter(|owner| !owner.is_empty())
-        .or_else(|| leader.backups.taken_by(directory))
+        .or_else(|| storage.backups.taken_by(directory))
     {
         return Err(BackupError::Taken(owner));
     }
-    let result = write(leader, directory, &mut written, backup, check).await;
+    let result = write(storage, directory, &mut written, backup, check).await;
     match &result {
         Ok(()) => *known.ownership.lock() = Ownership::Held,
         Err(BackupError::Taken(owner)) => {
@@ -176,7 +168,7 @@ pub async fn secure(leader: &Leadership, directory: &str, check: Check) -> Resul
 }
 
 async fn write(
-    leader: &Leadership,
+    storage: &Storage,
     directory: &str,
     written: &mut Option<Entry>,
     backup: v1::Backup,
@@ -190,7 +182,7 @@ async fn write(
     if is_current && (check == Check::IfChanged || backup.is_removing()) {
         return Ok(());
     }
-    let journal = Journal::open(directory, &leader.s3)?;
+    let journal = Journal::open(directory, &storage.env.s3)?;
     let mut entry = Entry {
         sequence: 0,
         backup,
@@ -198,18 +190,16 @@ async fn write(
     for _ in 0..TRIES {
         let newest = journal.newest(written.as_ref()).await?;
         if newest.is_none() || newest != *written {
-            check_not_deleted(leader, directory, &entry.backup).await?;
+            check_not_deleted(storage, directory, &entry.backup).await?;
         }
         let last_writer = newest.as_ref().map(|newest| &newest.backup);
-        if let Some(other) =
-            last_writer.filter(|backup| !leader.raft.view().read().continues(backup))
-        {
+        if let Some(other) = last_writer.filter(|backup| !storage.term.view().continues(backup)) {
             return Err(BackupError::Taken(
                 other.describe_owner(&entry.backup.owner().owner_id),
             ));
         }
         // A deposed leader's view may include what its successor has written.
-        let signature = signed(leader, &leader.raft.view().read())?;
+        let signature = signed(storage, &storage.term.view())?;
         // An empty backup records a deletion that a storage outage has hidden.
         let looks_alive = newest.as_ref().is_some_and(|newest| {
             newest.backup.content.is_some()
@@ -226,10 +216,10 @@ async fn write(
         if journal.append(&entry).await? {
             // Only the appended backup decides the deletion: until then, a recovery can take the directory.
             if entry.backup.is_removing() {
-                tombstone::write(directory, &signature, &leader.s3).await?;
+                tombstone::write(directory, &signature, &storage.env.s3).await?;
             }
             // A late write also succeeds in a directory that was deleted meanwhile.
-            check_not_deleted(leader, directory, &entry.backup).await?;
+            check_not_deleted(storage, directory, &entry.backup).await?;
             *written = Some(entry);
             return Ok(());
         }
@@ -238,11 +228,11 @@ async fn write(
 }
 
 async fn check_not_deleted(
-    leader: &Leadership,
+    storage: &Storage,
     directory: &str,
     backup: &v1::Backup,
 ) -> Result<(), BackupError> {
-    match tombstone::overriding(backup, directory, &leader.s3).await? {
+    match tombstone::overriding(backup, directory, &storage.env.s3).await? {
         Some(deleter) => Err(BackupError::Taken(
             deleter.describe_owner(&backup.owner().owner_id),
         )),
@@ -252,18 +242,18 @@ async fn check_not_deleted(
 
 /// Takes a directory from its owner, whose last backup `convert` gets. Returns the new backup.
 pub async fn seize(
-    leader: &Leadership,
+    storage: &Storage,
     directory: &str,
     convert: impl Fn(v1::Backup) -> Option<v1::backup::Content>,
 ) -> Result<v1::Backup, BackupError> {
     let (known, journal) = (
-        leader.backups.directory(directory),
-        Journal::open(directory, &leader.s3)?,
+        storage.backups.directory(directory),
+        Journal::open(directory, &storage.env.s3)?,
     );
     let mut written = known.written.lock().await;
     for _ in 0..TRIES {
         let newest = journal.newest(None).await?.ok_or(BackupError::Contended)?;
-        let signature = signed(leader, &leader.raft.view().read())?;
+        let signature = signed(storage, &storage.term.view())?;
         let backup = v1::Backup {
             content: convert(newest.backup),
             is_recovering: true,
@@ -283,8 +273,8 @@ pub async fn seize(
 }
 
 /// `None` for a plain job.
-fn directory_of(leader: &Leadership, job_id: &str) -> Option<String> {
-    let view = leader.raft.view().read();
+pub fn directory_of(storage: &Storage, job_id: &str) -> Option<String> {
+    let view = storage.term.view();
     let job = view.job(job_id).filter(|job| !job.application.is_empty())?;
     if job.checkpoint_directory.is_empty() {
         return Some(
@@ -298,26 +288,22 @@ fn directory_of(leader: &Leadership, job_id: &str) -> Option<String> {
 }
 
 /// [`secure`] for the directory of a job's application.
-pub async fn secure_job(
-    leader: &Leadership,
-    job_id: &str,
-    check: Check,
-) -> Result<(), BackupError> {
-    match directory_of(leader, job_id) {
-        Some(directory) => secure(leader, &directory, check).await,
+pub async fn secure_job(storage: &Storage, job_id: &str, check: Check) -> Result<(), BackupError> {
+    match directory_of(storage, job_id) {
+        Some(directory) => secure(storage, &directory, check).await,
         None => Ok(()),
     }
 }
 
 /// Retries, because a failure restarts the job.
 pub async fn before_commit(
-    leader: &Leadership,
+    storage: &Storage,
     job_id: &str,
     check: Check,
 ) -> Result<(), BackupError> {
     let mut failures = 0;
     loop {
-        match secure_job(leader, job_id, check).await {
+        match secure_job(storage, job_id, check).await {
             Err(BackupError::Store(_) | BackupError::Contended) if failures < TRIES => {
                 failures += 1
             }
@@ -328,33 +314,30 @@ pub async fn before_commit(
 }
 
 pub async fn before_checkpoint(
-    leader: &Leadership,
+    storage: &Storage,
     job_id: &str,
     graph: &v1::JobGraph,
 ) -> Result<(), BackupError> {
     // Flink's sinks name transactions by checkpoint ID, so even a checkpoint that fails could abort those of a new owner.
     if graph.has_hosted_vertices() {
-        return before_commit(leader, job_id, Check::Always).await;
+        return before_commit(storage, job_id, Check::Always).await;
     }
-    let Some(directory) = directory_of(leader, job_id) else {
+    let Some(directory) = directory_of(storage, job_id) else {
         return Ok(());
     };
-    if leader.backups.holds(&directory) {
+    if storage.backups.holds(&directory) {
         let _ =
-            tokio::time::timeout(CONFIRM_TIMEOUT, secure(leader, &directory, Check::Always)).await;
+            tokio::time::timeout(CONFIRM_TIMEOUT, secure(storage, &directory, Check::Always)).await;
     }
-    if leader.backups.holds(&directory) {
+    if storage.backups.holds(&directory) {
         Ok(())
     } else {
-        before_commit(leader, job_id, Check::IfChanged).await
+        before_commit(storage, job_id, Check::IfChanged).await
     }
 }
 
 /// Whether a checkpoint or savepoint is in the directory of an application of any cluster.
-pub async fn is_application_state(
-    leader: &Leadership,
-    location: &str,
-) -> Result<bool, BackupError> {
+pub async fn is_application_state(storage: &Storage, location: &str) -> Result<bool, BackupError> {
     for (end, _) in location
         .match_indices("/snapshots/")
         .chain(location.match_indices("/checkpoints/"))
@@ -363,7 +346,9 @@ pub async fn is_application_state(
         // A user's own directory may have such a name too, and need not be listable.
         let directory = &location[..end];
         if layout::is_application_directory(directory)
-            && let Some(entry) = Journal::open(directory, &leader.s3)?.newest(None).await?
+            && let Some(entry) = Journal::open(directory, &storage.env.s3)?
+                .newest(None)
+                .await?
         {
             return Ok(entry
                 .backup

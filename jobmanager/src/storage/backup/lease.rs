@@ -13,8 +13,8 @@ use weir_snapshot::{SnapshotError, Store};
 use super::content::{self, BackupExt as _};
 use super::guard::{self, Check};
 use super::{BackupError, journal};
-use crate::leadership::Leadership;
 use crate::raft::meta::version::CLUSTER_VERSION_3;
+use crate::storage::Storage;
 use crate::storage::files;
 
 /// How often the lease is renewed, and the owners of running applications are checked.
@@ -27,18 +27,18 @@ const TICK: Duration = Duration::from_millis(250);
 const FILE: &str = "lease";
 
 /// Enters this leader into the log's history.
-pub(super) async fn begin_tenure(leader: &Leadership) {
-    while leader.raft.view().read().cluster_version() < CLUSTER_VERSION_3 {
+pub(super) async fn begin_tenure(storage: &Storage) {
+    while storage.term.view().cluster_version() < CLUSTER_VERSION_3 {
         sleep(TICK).await;
     }
-    let (site, token) = (own_site(leader).await, rand::random());
+    let (site, token) = (own_site(storage).await, rand::random());
     let mut begin = v1::BeginTenureCommand {
         token,
         site: Some(site.clone()),
         is_copy: false,
     };
     loop {
-        match is_copy(leader, &site).await {
+        match is_copy(storage, &site).await {
             Ok(is_copy) => break begin.is_copy = is_copy,
             Err(error) => tracing::warn!(
                 "cannot check whether this cluster also runs elsewhere, retrying: {error}"
@@ -46,19 +46,20 @@ pub(super) async fn begin_tenure(leader: &Leadership) {
         }
         sleep(RENEWAL).await;
     }
-    while leader
+    while storage
+        .term
         .propose(Command::BeginTenure(begin.clone()))
         .await
         .is_err()
     {
         sleep(TICK).await;
     }
-    leader.backups.token.send_replace(Some(token));
+    storage.term.set_tenure(token);
 }
 
-async fn own_site(leader: &Leadership) -> v1::LeaderSite {
-    let configured = leader.config.jobmanager.data_dir.clone();
-    let located = leader.links.threads.run(move || {
+async fn own_site(storage: &Storage) -> v1::LeaderSite {
+    let configured = storage.env.config.jobmanager.data_dir.clone();
+    let located = storage.env.threads.run(move || {
         let host = std::fs::read_to_string("/etc/hostname").unwrap_or_default();
         (
             host,
@@ -66,7 +67,7 @@ async fn own_site(leader: &Leadership) -> v1::LeaderSite {
         )
     });
     let (host, path) = located.await.unwrap_or_default();
-    let own = leader.raft.own();
+    let own = storage.term.raft.own();
     v1::LeaderSite {
         member_id: own.id,
         address: own.address.clone(),
@@ -75,34 +76,34 @@ async fn own_site(leader: &Leadership) -> v1::LeaderSite {
 }
 
 /// Only a cluster that has moved waits for the answer, so that a restart or a failover takes no longer.
-async fn is_copy(leader: &Leadership, own: &v1::LeaderSite) -> Result<bool, SnapshotError> {
-    let cluster = leader.raft.view().read().cluster.clone();
+async fn is_copy(storage: &Storage, own: &v1::LeaderSite) -> Result<bool, SnapshotError> {
+    let cluster = storage.term.view().cluster.clone();
     let has_moved = cluster.site.is_some_and(|last| {
         if last.member_id == own.member_id {
             return last.data_directory != own.data_directory;
         }
-        let mut peers = (1..).zip(&leader.config.jobmanager.peers);
+        let mut peers = (1..).zip(&storage.env.config.jobmanager.peers);
         peers.any(|(id, address)| id == last.member_id && *address != last.address)
     });
-    match roots(leader, |_| true).first().filter(|_| has_moved) {
-        Some(root) => is_renewed(leader, root, &cluster.owner_id).await,
+    match roots(storage, |_| true).first().filter(|_| has_moved) {
+        Some(root) => is_renewed(storage, root, &cluster.owner_id).await,
         None => Ok(false),
     }
 }
 
 /// Whether a cluster is alive. Takes up to [`OBSERVATION`].
 pub async fn is_renewed(
-    leader: &Leadership,
+    storage: &Storage,
     root: &str,
     owner_id: &str,
 ) -> Result<bool, SnapshotError> {
-    let store = Store::open(&content::cluster_directory(root, owner_id), &leader.s3)?;
+    let store = Store::open(&content::cluster_directory(root, owner_id), &storage.env.s3)?;
     let (deadline, mut renewals) = (Instant::now() + OBSERVATION, BTreeSet::new());
     while renewals.len() < 3 {
         match journal::read_if_intact(&store, FILE).await? {
             Some(lease)
                 if Instant::now() < deadline
-                    && leader.clock.now_ms().saturating_sub(lease.written_ms) < EXPIRY_MS =>
+                    && storage.env.clock.now_ms().saturating_sub(lease.written_ms) < EXPIRY_MS =>
             {
                 renewals.insert(lease.written_ms)
             }
@@ -114,45 +115,44 @@ pub async fn is_renewed(
 }
 
 /// `None` while there is nothing to back up.
-fn catalog_root(leader: &Leadership) -> Option<String> {
-    let is_used = leader.raft.view().read().catalog.revision > 0;
-    is_used.then(|| files::root(leader).ok()).flatten()
+fn catalog_root(storage: &Storage) -> Option<String> {
+    let is_used = storage.term.view().catalog.revision > 0;
+    is_used.then(|| files::root(storage).ok()).flatten()
 }
 
-fn directories(leader: &Leadership) -> BTreeSet<String> {
-    leader
-        .raft
+fn directories(storage: &Storage) -> BTreeSet<String> {
+    storage
+        .term
         .view()
-        .read()
         .application_records()
         .map(|record| record.state().directory.clone())
         .collect()
 }
 
 /// An application stays in its storage when the configuration changes.
-fn roots(leader: &Leadership, counts: impl Fn(&str) -> bool) -> Vec<String> {
-    let directories = directories(leader);
+fn roots(storage: &Storage, counts: impl Fn(&str) -> bool) -> Vec<String> {
+    let directories = directories(storage);
     let counted = directories.iter().filter(|directory| counts(directory));
     let mut roots: Vec<String> = counted
         .map(|directory| layout::root(directory).to_owned())
-        .chain(catalog_root(leader))
+        .chain(catalog_root(storage))
         .collect();
     roots.dedup();
     roots
 }
 
 /// Renews the lease and backs up the catalog.
-pub(super) async fn keep(leader: &Leadership) {
+pub(super) async fn keep(storage: &Storage) {
     let (mut renewed, mut due) = (None, Instant::now());
     loop {
-        let revision = leader.raft.view().read().catalog.revision;
+        let revision = storage.term.view().catalog.revision;
         let wanted = (
-            roots(leader, |directory| leader.backups.holds(directory)),
+            roots(storage, |directory| storage.backups.holds(directory)),
             revision,
         );
         if renewed.as_ref() != Some(&wanted) || Instant::now() >= due {
             due = Instant::now() + RENEWAL;
-            if let Err(BackupError::Store(error)) = renew(leader, &wanted.0).await {
+            if let Err(BackupError::Store(error)) = renew(storage, &wanted.0).await {
                 tracing::warn!(
                     "failed to renew the cluster's lease or to back up the catalog: {error}"
                 );
@@ -163,23 +163,23 @@ pub(super) async fn keep(leader: &Leadership) {
     }
 }
 
-async fn renew(leader: &Leadership, roots: &[String]) -> Result<(), BackupError> {
-    let lease = guard::signed(leader, &leader.raft.view().read())?;
+async fn renew(storage: &Storage, roots: &[String]) -> Result<(), BackupError> {
+    let lease = guard::signed(storage, &storage.term.view())?;
     let own = |root: &str| content::cluster_directory(root, &lease.owner().owner_id);
     let (catalog, directories) = (
-        catalog_root(leader).map(|root| own(&root)),
-        directories(leader),
+        catalog_root(storage).map(|root| own(&root)),
+        directories(storage),
     );
-    leader.backups.retain(|directory| {
+    storage.backups.retain(|directory| {
         directories.contains(directory) || catalog.as_deref() == Some(directory)
     });
     for root in roots {
-        Store::open(&own(root), &leader.s3)?
+        Store::open(&own(root), &storage.env.s3)?
             .put(FILE, journal::encode(&lease))
             .await?;
     }
     match catalog {
-        Some(directory) => guard::secure(leader, &directory, Check::IfChanged).await,
+        Some(directory) => guard::secure(storage, &directory, Check::IfChanged).await,
         None => Ok(()),
     }
 }

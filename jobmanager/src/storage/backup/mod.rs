@@ -16,20 +16,12 @@ mod tombstone;
 use std::sync::Arc;
 
 pub use error::BackupError;
-pub use guard::Backups;
+pub(super) use guard::Backups;
 
-use crate::application::recovery;
-use crate::leadership::Leadership;
+use crate::storage::Storage;
 
-/// Runs until the leadership ends.
-pub async fn run(leader: Arc<Leadership>) {
-    let recovering = leader.backups.recovery.write().await;
-    lease::begin_tenure(&leader).await;
-    let recovery = async {
-        if leader.config.applications.recover {
-            recovery::automatically(&leader).await;
-        }
-        drop(recovering);
-    };
-    tokio::join!(recovery, lease::keep(&leader));
+/// Runs until the term ends.
+pub(super) async fn run(storage: Arc<Storage>) {
+    lease::begin_tenure(&storage).await;
+    lease::keep(&storage).await;
 }

@@ -1,0 +1,156 @@
+//! The gRPC statuses of the errors of the other layers.
+
+use tonic::metadata::MetadataValue;
+use tonic::{Code, Status};
+use weir_application::reconcile::Refusal;
+use weir_client::{LeaderChange, name_leader};
+use weir_common::problem::{ErrorCode, Problem, REFUSAL_KEY};
+use weir_planning::Error as PlanningError;
+
+use crate::application::RequestError;
+use crate::cluster::membership::ChangeError;
+use crate::job::JobError;
+use crate::leadership::leader::NotLeader;
+use crate::raft::ProposeError;
+use crate::storage::backup::BackupError;
+use crate::storage::files::StorageError;
+
+impl From<NotLeader> for Status {
+    fn from(error: NotLeader) -> Self {
+        not_leader(error.leader.as_deref())
+    }
+}
+
+impl From<StorageError> for Status {
+    fn from(error: StorageError) -> Self {
+        Problem::from(error).into()
+    }
+}
+
+impl From<ChangeError> for Status {
+    fn from(error: ChangeError) -> Self {
+        match error {
+            ChangeError::Failed(problem) => problem.into(),
+            ChangeError::Log(error) => propose_status(&error),
+            ChangeError::Yielded { successor } => not_leader(successor.as_deref()),
+        }
+    }
+}
+
+impl From<JobError> for Status {
+    fn from(error: JobError) -> Self {
+        match error {
+            JobError::Gone => interrupted(error.to_string()),
+            JobError::Busy => Self::deadline_exceeded(error.to_string()),
+            JobError::Failed { reason } => Self::failed_precondition(reason),
+        }
+    }
+}
+
+impl From<RequestError> for Status {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::Refused(refusal) => {
+                let status = code_of(&refusal);
+                refusal_status(Problem::from(refusal).with_status(status))
+            }
+            RequestError::Rejected(problem) => refusal_status(problem),
+            RequestError::Storage(error) => error.into(),
+            RequestError::Backup(error @ BackupError::Taken(_)) => refusal_status(error.into()),
+            RequestError::Backup(error) => Problem::from(error).into(),
+            RequestError::Version(error) => Self::failed_precondition(error.to_string()),
+            RequestError::Log(error) => propose_status(&error),
+            RequestError::Failed(problem) => problem.into(),
+        }
+    }
+}
+
+/// Refusal of a member that does not lead; names the leader if it is known.
+pub fn not_leader(leader: Option<&str>) -> Status {
+    let Some(leader) = leader else {
+        return LeaderChange::NotDelivered.mark(Status::unavailable(
+            "no leader is elected; check that a quorum of job managers is running, and try again",
+        ));
+    };
+    let message = format!("this job manager is not the leader; the leader is {leader}");
+    LeaderChange::NotDelivered.mark(name_leader(Status::unavailable(message), leader))
+}
+
+/// The error of a call that a leader change has interrupted, perhaps after it took effect.
+fn interrupted(message: impl Into<String>) -> Status {
+    LeaderChange::Interrupted.mark(Status::unavailable(message))
+}
+
+/// A proposal's error for a caller who can repeat the call.
+pub fn propose_status(error: &ProposeError) -> Status {
+    match error {
+        ProposeError::NotLeader | ProposeError::Unknown(_) => interrupted(error.to_string()),
+        ProposeError::Refused(refusal) => Status::failed_precondition(refusal.0.clone()),
+        ProposeError::Membership(refusal) => Status::failed_precondition(refusal.to_string()),
+    }
+}
+
+fn code_of(refusal: &Refusal) -> Code {
+    match refusal {
+        Refusal::NoApplication(_) | Refusal::NoVersion(_) | Refusal::NoSnapshot(_) => {
+            Code::NotFound
+        }
+        Refusal::ApplicationExists(_)
+        | Refusal::OtherOwner(..)
+        | Refusal::SnapshotExists(_)
+        | Refusal::RequestIdReused(_) => Code::AlreadyExists,
+        Refusal::Deleting(_)
+        | Refusal::Busy(_)
+        | Refusal::VersionMismatch { .. }
+        | Refusal::WrongCreationTime(_) => Code::Aborted,
+        Refusal::TooManySnapshots(_) | Refusal::TooManyTags(..) | Refusal::Limit(_) => {
+            Code::ResourceExhausted
+        }
+        Refusal::Invalid(_) => Code::InvalidArgument,
+        Refusal::NoPreviousVersion
+        | Refusal::NoCode(_)
+        | Refusal::OtherCluster { .. }
+        | Refusal::Borrowed { .. }
+        | Refusal::Backfilling(_)
+        | Refusal::NoBackfill(_)
+        | Refusal::BackfillSwitching(_)
+        | Refusal::WrongStatus { .. }
+        | Refusal::NotRunning(_)
+        | Refusal::AlreadyRunning(_)
+        | Refusal::SnapshotNotReady(_)
+        | Refusal::SnapshotInUse(_) => Code::FailedPrecondition,
+    }
+}
+
+/// The status of a refused request, which also names its code in the metadata.
+pub fn refusal_status(problem: Problem) -> Status {
+    let reason = problem.code;
+    naming(problem.into(), reason)
+}
+
+pub fn planning_status(error: PlanningError) -> Status {
+    match error {
+        PlanningError::InvalidSpec(error) => refusal_status(error.into()),
+        // The planner's more specific code stays in the details.
+        PlanningError::InvalidCode(problem) => naming(problem.into(), ErrorCode::InvalidCode),
+        PlanningError::Refused(refusal) => refused(refusal),
+        PlanningError::Rejected(problem) => refusal_status(problem),
+        PlanningError::Storage(error) => StorageError::from(error).into(),
+        PlanningError::CorruptBundle { .. } => Status::data_loss(error.to_string()),
+        PlanningError::Failed(problem) => problem.into(),
+    }
+}
+
+fn naming(mut status: Status, reason: ErrorCode) -> Status {
+    let value = MetadataValue::from_static(reason.name());
+    status.metadata_mut().insert(REFUSAL_KEY, value);
+    status
+}
+
+pub fn refused(refusal: Refusal) -> Status {
+    RequestError::from(refusal).into()
+}
+
+pub fn check_snapshot_name(name: &str) -> Result<(), Status> {
+    weir_planning::state::check_snapshot_name(name).map_err(planning_status)
+}
