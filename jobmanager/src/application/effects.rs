@@ -248,7 +248,9 @@ impl Site {
             },
             Effect::Savepoint { job_id, path } => {
                 // A directory is used for one try only.
-                let taken = async { self.job(job_id)?.savepoint(path.clone()).await }.await;
+                let job = self.job(job_id);
+                let job = job.map_err(|_| Setback::failed("the job is not available"))?;
+                let taken = job.savepoint(path.clone()).await;
                 taken.map_err(|error| Setback::failed(error.to_string()))?;
             }
             Effect::Copy { from, to } => {

@@ -51,7 +51,7 @@ impl Jobs {
         let job_id = &fence.job_id;
         let before = self.term.view().job(job_id).unwrap_or_default();
         // The previous leader may have ended before its deletions.
-        let was_tidy = self.cleanup.tidy.lock().remove(job_id);
+        let was_tidy = !self.cleanup.tidy.lock().insert(job_id.clone());
         let settled = if was_tidy {
             newest_checkpoint_id(&before)
         } else {
@@ -62,10 +62,11 @@ impl Jobs {
             attempt: fence.attempt,
             checkpoint: Some(info.clone()),
         };
-        self.term
+        let proposed = self
+            .term
             .propose(Command::CompleteCheckpoint(complete))
-            .await?;
-        self.cleanup.tidy.lock().insert(job_id.clone());
+            .await;
+        proposed.inspect_err(|_| self.cleanup.forget(job_id))?;
         let after = self.term.view().job(job_id).unwrap_or_default();
         self.delete_subsumed(&after);
         let dropped =
@@ -100,7 +101,10 @@ impl Jobs {
         }
         let (jobs, job_id) = (Arc::clone(self), job.job_id.clone());
         self.term.spawn(async move {
-            let candidate = Candidate::ClaimedSnapshot { path: path.clone() };
+            let candidate = Candidate::ClaimedSnapshot {
+                job_id: job_id.clone(),
+                path: path.clone(),
+            };
             if let Ok(collected) = jobs.storage.collect(&candidate).await {
                 if collected == Collected::Deleted {
                     tracing::info!(job = %job_id, "deleted {candidate}");

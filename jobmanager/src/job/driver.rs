@@ -79,6 +79,8 @@ impl Driver {
             if interruption == Interruption::End {
                 break;
             }
+            // A checkpoint may have reached the log after its proposal was aborted.
+            self.jobs.cleanup.forget(self.job_id.as_str());
             self.requests.abandon();
             self.status.send_modify(|status| status.attaching = true);
             if !settle_proposals(&self.jobs.term).await {

@@ -39,6 +39,9 @@ pub enum CollectError {
     /// The protections are not known.
     #[error(transparent)]
     Check(#[from] BackupError),
+    /// Of the backups of other clusters, which may change meanwhile.
+    #[error(transparent)]
+    Scan(SnapshotError),
     #[error(transparent)]
     Delete(#[from] SnapshotError),
 }
@@ -60,6 +63,8 @@ impl Storage {
         candidate: &Candidate,
         report: impl Fn(String),
     ) -> Result<Collected, CollectError> {
+        // These fields put a line into the log of the application.
+        let (job, application) = (candidate.job_id(), candidate.application());
         let mut tries = 0_u32;
         loop {
             let reason = match self.try_collect(candidate).await {
@@ -72,13 +77,17 @@ impl Storage {
                 Ok(Progress::Waiting { reason, .. }) => reason,
                 Err(error) if candidate.is_retried(&error, tries + 1) => error.to_string(),
                 Err(error) => {
-                    tracing::warn!("failed to delete {candidate}: {error}");
+                    tracing::warn!(job, application, "failed to delete {candidate}: {error}");
                     return Err(error);
                 }
             };
             tries = tries.saturating_add(1).min(u32::MAX - 1);
             if tries.is_multiple_of(TRIES_PER_WARNING) {
-                tracing::warn!("cannot delete {candidate} yet: {reason}");
+                tracing::warn!(
+                    job,
+                    application,
+                    "failed to delete {candidate}, retrying: {reason}"
+                );
             }
             report(reason);
             tokio::time::sleep(RETRIES.delay_jittered(tries)).await;
@@ -104,7 +113,10 @@ impl Storage {
             Verdict::Wait(reason) => return Ok(Progress::Waiting { reason, is_polled }),
             Verdict::Keep(reason) => {
                 if matches!(candidate, Candidate::ClaimedSnapshot { .. }) {
-                    tracing::warn!("keeping {candidate}, because {reason}");
+                    tracing::warn!(
+                        job = candidate.job_id(),
+                        "keeping {candidate}, because {reason}"
+                    );
                 }
                 Collected::Protected
             }
@@ -150,13 +162,13 @@ impl Storage {
     }
 
     /// Also brings the backup up to date, which must precede the deletion.
-    async fn other_clusters(&self, candidate: &Candidate) -> Result<OtherClusters, BackupError> {
+    async fn other_clusters(&self, candidate: &Candidate) -> Result<OtherClusters, CollectError> {
         let mut found = OtherClusters::default();
         let directory = match candidate {
             Candidate::DroppedCheckpoints { job_id, .. } => guard::directory_of(self, job_id),
             Candidate::Leftovers { job, .. } => guard::directory_of(self, &job.job_id),
             Candidate::ApplicationFiles { directory, .. } => Some(directory.clone()),
-            Candidate::ClaimedSnapshot { path } => {
+            Candidate::ClaimedSnapshot { path, .. } => {
                 found.is_application_state = guard::is_application_state(self, path).await?;
                 None
             }
@@ -172,8 +184,9 @@ impl Storage {
         } else {
             (Check::Always, Duration::ZERO)
         };
-        found.references =
-            borrowers::references(self, &directory, candidate.path(), max_age).await?;
+        found.references = borrowers::references(self, &directory, candidate.path(), max_age)
+            .await
+            .map_err(CollectError::Scan)?;
         match guard::secure(self, &directory, check).await {
             Err(BackupError::Taken(owner)) => found.owner = Some(owner),
             secured => secured?,

@@ -40,19 +40,19 @@ impl Holds {
     /// Forgets the holds that have ended, and returns the others.
     pub fn current(&mut self, now_ms: i64, is_read: impl Fn(&str) -> bool) -> Vec<Held> {
         let mut idle: HashMap<String, usize> = HashMap::new();
+        let mut held = Vec::new();
         self.0.retain(|hold| {
-            if is_read(&hold.path) {
-                return true;
-            }
+            let is_read = is_read(&hold.path);
             let count = idle.entry(hold.application.clone()).or_default();
-            *count += 1;
-            *count <= MAX_IDLE && now_ms < hold.until_ms
+            *count += usize::from(!is_read);
+            let stays = is_read || (*count <= MAX_IDLE && now_ms < hold.until_ms);
+            held.extend(stays.then(|| Held {
+                path: hold.path.clone(),
+                is_read,
+            }));
+            stays
         });
-        let held = |hold: &Hold| Held {
-            path: hold.path.clone(),
-            is_read: is_read(&hold.path),
-        };
-        self.0.iter().map(held).collect()
+        held
     }
 }
 

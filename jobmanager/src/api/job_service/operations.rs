@@ -217,7 +217,6 @@ async fn run(
     folder: String,
     drain: bool,
 ) {
-    handle.attached().await;
     let trigger_id = operation.trigger_id.clone();
     let outcome = match operation.kind() {
         Kind::Checkpoint => checkpoint(&leader, &job.job_id, &handle).await.map(|it| {
@@ -269,6 +268,7 @@ async fn checkpoint(
     job_id: &str,
     handle: &JobHandle,
 ) -> Result<v1::CheckpointStats, Status> {
+    handle.attached().await;
     let newest_id = leader
         .jobs
         .history()

@@ -1,8 +1,10 @@
 //! Finds the applications of other clusters that can start from this cluster's state. Only their backups know them.
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::time::Instant;
 use weir_application::reconcile::{RecordExt as _, layout};
 use weir_proto::v1;
 use weir_snapshot::SnapshotError;
@@ -21,14 +23,14 @@ pub const TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(super) struct Neighbors {
     scans_begun: AtomicU64,
-    latest: tokio::sync::Mutex<Survey>,
+    /// By the root of the storage.
+    latest: tokio::sync::Mutex<HashMap<String, Survey>>,
 }
 
 #[derive(Default)]
 struct Survey {
     number: u64,
-    began_ms: i64,
-    root: String,
+    tried: Option<Instant>,
     applications: Vec<Neighbor>,
 }
 
@@ -38,7 +40,7 @@ struct Neighbor {
 }
 
 /// The references into `path`, which is in the application directory `directory`, from the same storage.
-/// A scan that began less than `max_age` ago is reused.
+/// Unless `max_age` is zero, the storage is scanned only once in that time, and a failure leaves the previous result.
 pub async fn references(
     storage: &Storage,
     directory: &str,
@@ -51,16 +53,21 @@ pub async fn references(
     let (neighbors, root) = (&storage.backups.neighbors, layout::root(directory));
     // A scan that began before this call can lack a reference.
     let outdated = neighbors.scans_begun.load(Ordering::SeqCst);
-    let mut survey = neighbors.latest.lock().await;
-    let now_ms = storage.term.monotonic_ms();
-    let is_recent = Duration::from_millis(now_ms.abs_diff(survey.began_ms)) < max_age;
-    if (survey.number <= outdated && !is_recent) || survey.root != root {
-        *survey = Survey {
-            number: neighbors.scans_begun.fetch_add(1, Ordering::SeqCst) + 1,
-            began_ms: now_ms,
-            root: root.to_owned(),
-            applications: read_neighbors(storage, root).await?,
-        };
+    let mut surveys = neighbors.latest.lock().await;
+    let survey = surveys.entry(root.to_owned()).or_default();
+    let is_shared = !max_age.is_zero();
+    let is_recent = survey.tried.is_some_and(|tried| tried.elapsed() < max_age);
+    if survey.number <= outdated && !is_recent {
+        let number = neighbors.scans_begun.fetch_add(1, Ordering::SeqCst) + 1;
+        let read = read_neighbors(storage, root).await;
+        survey.tried = Some(Instant::now());
+        match read {
+            Ok(applications) => (survey.number, survey.applications) = (number, applications),
+            Err(error) if is_shared => {
+                tracing::debug!("failed to look for the applications of other clusters: {error}");
+            }
+            Err(error) => return Err(error),
+        }
     }
     let mut references = Vec::new();
     for Neighbor { record, owner } in &survey.applications {

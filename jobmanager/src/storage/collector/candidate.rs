@@ -32,7 +32,7 @@ pub enum Candidate {
         path: String,
     },
     /// A job has claimed it, and has completed a checkpoint of its own.
-    ClaimedSnapshot { path: String },
+    ClaimedSnapshot { job_id: String, path: String },
     /// A directory of an application, such as that of a snapshot or a version.
     ApplicationFiles {
         application: String,
@@ -66,7 +66,7 @@ impl Candidate {
         match self {
             Self::DroppedCheckpoints { path, .. }
             | Self::Leftovers { path, .. }
-            | Self::ClaimedSnapshot { path }
+            | Self::ClaimedSnapshot { path, .. }
             | Self::ApplicationFiles { path, .. }
             | Self::UnusedDirectory { path }
             | Self::JobArtifacts { path, .. }
@@ -76,9 +76,9 @@ impl Candidate {
 
     pub(super) fn job_id(&self) -> Option<&str> {
         match self {
-            Self::DroppedCheckpoints { job_id, .. } | Self::JobArtifacts { job_id, .. } => {
-                Some(job_id)
-            }
+            Self::DroppedCheckpoints { job_id, .. }
+            | Self::ClaimedSnapshot { job_id, .. }
+            | Self::JobArtifacts { job_id, .. } => Some(job_id),
             Self::Leftovers { job, .. } => Some(&job.job_id),
             _ => None,
         }
@@ -120,7 +120,7 @@ impl Candidate {
                 !is_damage && !self.is_of_running_job()
             }
             Self::ApplicationFiles { .. } => match error {
-                CollectError::Check(_) => true,
+                CollectError::Check(_) | CollectError::Scan(_) => true,
                 CollectError::Delete(cause) => weir_planning::storage::is_transient(cause),
             },
         }

@@ -33,7 +33,7 @@ pub(super) async fn run(
             checkpoints(&open()?, dropped, given_up, &kept).await
         }
         Candidate::Leftovers { job, .. } => leftovers(&open()?, job, &exceptions.retained).await,
-        Candidate::ClaimedSnapshot { path } => snapshot(s3, path).await,
+        Candidate::ClaimedSnapshot { path, .. } => snapshot(s3, path).await,
         Candidate::ApplicationFiles { .. }
         | Candidate::UnusedDirectory { .. }
         | Candidate::JobArtifacts { .. } => directory(&open()?).await,

@@ -184,7 +184,10 @@ mod tests {
 
     fn claimed() -> Candidate {
         let path = BORROWED.to_owned();
-        Candidate::ClaimedSnapshot { path }
+        Candidate::ClaimedSnapshot {
+            job_id: "job".to_owned(),
+            path,
+        }
     }
 
     fn files() -> Candidate {
