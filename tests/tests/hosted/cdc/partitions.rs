@@ -97,7 +97,7 @@ fn a_partition_that_is_dropped_during_a_stop_fails_each_start_until_it_is_accept
 fn a_restore_notices_what_leaves_little_trace_in_the_catalog() {
     let site = site();
     let brief = partition("brief", 30) + "INSERT INTO t VALUES (31, 1)";
-    let cases: [(&[&str], &str); 8] = [
+    let cases: [(&[&str], &str); 9] = [
         (
             &["TRUNCATE low; ALTER TABLE low ALTER n SET DEFAULT 1; INSERT INTO t VALUES (2, 1)"],
             "public.low was truncated",
@@ -119,6 +119,13 @@ fn a_restore_notices_what_leaves_little_trace_in_the_catalog() {
         (
             &["INSERT INTO t VALUES (21, 1); TRUNCATE unused", "ANALYZE t"],
             "public.unused was truncated",
+        ),
+        (
+            &["CREATE TABLE staging (LIKE t, extra INT); ALTER TABLE staging REPLICA IDENTITY FULL",
+              "INSERT INTO staging VALUES (61, 1)",
+              "ALTER TABLE staging DROP extra; ALTER TABLE staging RENAME TO swapped;
+               ALTER TABLE t ATTACH PARTITION swapped FOR VALUES FROM (60) TO (70)"],
+            "public.swapped was attached with rows",
         ),
         (&[&brief, "DROP TABLE brief"], "public.brief was dropped"),
         (

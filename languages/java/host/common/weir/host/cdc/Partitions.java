@@ -37,16 +37,18 @@ final class Partitions {
 
   /**
    * The recent commands that have attached a partition or an ancestor. If the same transaction has
-   * created the partition, also that command: the row type is as old as the table. Unlike ATTACH
+   * created the partition, also that command: a system column is as old as the table. Unlike ATTACH
    * PARTITION, PARTITION OF leaves the columns as they were created.
    */
   private static final String ATTACHMENTS =
       """
-      SELECT i.xmin, i.cmin, CASE WHEN i.xmin = t.xmin THEN t.cmin END,
-        EXISTS (SELECT FROM pg_attribute a WHERE attrelid = inhrelid AND attnum > 0 AND a.xmin = i.xmin
-          AND a.cmin::text::bigint < i.cmin::text::bigint)::text
-      FROM pg_inherits i, pg_type t
-      WHERE typrelid = ?::oid AND inhrelid IN (SELECT relid FROM pg_partition_ancestors(typrelid))
+      SELECT i.xmin, i.cmin, CASE WHEN i.xmin = created.xmin THEN created.cmin END,
+        EXISTS (SELECT FROM pg_attribute a JOIN pg_attribute own USING (attrelid)
+          WHERE attrelid = inhrelid AND own.attnum = -1 AND own.xmin = i.xmin AND a.attnum > 0
+            AND NOT a.attisdropped AND a.xmin = i.xmin AND a.cmin::text::bigint < i.cmin::text::bigint)::text
+      FROM pg_inherits i, pg_attribute created
+      WHERE created.attrelid = ?::oid AND created.attnum = -1
+        AND inhrelid IN (SELECT relid FROM pg_partition_ancestors(created.attrelid))
         AND age(i.xmin) BETWEEN 0 AND age(?::xid)
       """;
 
@@ -60,8 +62,12 @@ final class Partitions {
 
   private static final String IS_OLDER = "age(writer) NOT BETWEEN 0 AND age(?::xid)";
   private static final String IS_EARLIER_COMMAND = "writer = ?::xid AND command < ?::bigint";
-  private static final String IS_BETWEEN_COMMANDS = "command > ?::bigint AND command < ?::bigint";
   private static final String IS_OTHER_WRITER = "NOT writer = ?::xid";
+
+  /** It shares the numbering of commands with its parent, and gets its ID soon after that. */
+  private static final String MAY_BE_SUBTRANSACTION =
+      "command > ?::bigint AND command < ?::bigint AND age(?::xid) - age(writer) BETWEEN 0 AND"
+          + " 10000";
 
   private final Catalog catalog;
   private final Captured parent;
@@ -177,8 +183,8 @@ final class Partitions {
       return true;
     }
     if (creation.isPresent()) {
-      // Only subtransactions could see the table, and they share the numbering of commands.
-      return hasRow(oid, 1, IS_BETWEEN_COMMANDS, creation.get(), command);
+      // Only subtransactions could see the table.
+      return hasRow(oid, 1, MAY_BE_SUBTRANSACTION, creation.get(), command, transaction);
     }
     boolean isFirstCommand = command.equals("0");
     return hasRow(oid, SAMPLE_ROWS, isFirstCommand ? IS_OLDER : IS_OTHER_WRITER, transaction);

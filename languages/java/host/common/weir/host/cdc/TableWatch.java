@@ -1,10 +1,10 @@
 package weir.host.cdc;
 
-import java.io.IOException;
 import java.sql.SQLException;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
+import java.util.concurrent.Callable;
 
 /** The latest inventory of a source, which the subtasks in one JVM share. Thread-safe. */
 final class TableWatch {
@@ -23,13 +23,13 @@ final class TableWatch {
   }
 
   /** Compares the database with the inventories of all subtasks, before the first one reads. */
-  void start(Iterable<String> stored, boolean isRestored) throws IOException {
+  void start(Callable<List<String>> stored, boolean isRestored) throws Exception {
     synchronized (comparing) {
       if (isStarted()) {
         return;
       }
       Set<Inventory> earlier = new LinkedHashSet<>();
-      for (String json : stored) {
+      for (String json : stored.call()) {
         earlier.add(Inventory.parse(json));
       }
       try (Catalog catalog = source.connect()) {

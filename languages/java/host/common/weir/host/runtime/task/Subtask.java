@@ -302,7 +302,7 @@ public final class Subtask {
       }
       flink.restore();
       if (!context.closing().isDone()) {
-        inventories.restore(task.chain(), id -> job.restore().of(vertex, id).isPresent());
+        inventories.restore(task.chain(), id -> job.restore().of(vertex, id));
       }
       running = true;
       status = new StatusReporter(task, context, metrics, job.databases());
