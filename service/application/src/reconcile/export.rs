@@ -46,6 +46,9 @@ impl Pass<'_> {
                 Outcome::Failed(error) => (Status::Failed, Some(error.to_string())),
                 _ => (Status::Ready, None),
             };
+            if status == Status::Failed {
+                self.discard_partial(&self.draft.snapshots[index].path.clone());
+            }
             let snapshot = &mut self.draft.snapshots[index];
             snapshot.set_status(status);
             end_snapshot_operation(snapshot, Create, error.as_deref(), self.world.now_ms);

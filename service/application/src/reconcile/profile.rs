@@ -107,6 +107,9 @@ impl Pass<'_> {
         if self.draft.state.profile == profile {
             return;
         }
+        for snapshot in self.draft.snapshots.clone() {
+            self.abandon_move(&snapshot.path);
+        }
         let former_code = layout::code(&self.draft.home());
         let state = &mut self.draft.state;
         let former = std::mem::replace(&mut state.profile, profile.to_owned());
@@ -119,6 +122,18 @@ impl Pass<'_> {
             .garbage
             .retain(|garbage| garbage.path != code);
         self.discard(former_code, 0);
+    }
+
+    /// Deletes what may have been copied of a snapshot that was to move into the current profile.
+    pub(super) fn abandon_move(&mut self, snapshot: &str) {
+        if self.draft.is_in_former_home(snapshot) {
+            let changes = self.draft.state.profile_changes;
+            self.discard_late(layout::moved_snapshot(
+                &self.draft.home(),
+                snapshot,
+                changes,
+            ));
+        }
     }
 
     /// The path from which a job of the profile reads the state at `path`. Fails with the progress of the copy until that is complete.

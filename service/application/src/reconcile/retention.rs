@@ -134,6 +134,7 @@ impl Pass<'_> {
         let paths: Vec<String> = unneeded.map(|it| it.path.clone()).collect();
         for path in paths {
             if self.is_removed(&path) {
+                self.abandon_move(&path);
                 self.draft.snapshots.retain(|it| it.path != path);
             }
         }
@@ -159,7 +160,12 @@ impl Pass<'_> {
     /// Deletes the directory of a failed snapshot now, and again when no writer can be left.
     pub(super) fn discard_partial(&mut self, path: &str) {
         self.discard(path.to_owned(), 0);
-        self.discard(path.to_owned(), self.world.now_ms + LATE_WRITES_MS);
+        self.discard_late(path.to_owned());
+    }
+
+    /// Deletes a directory when no writer can be left.
+    pub(super) fn discard_late(&mut self, path: String) {
+        self.discard(path, self.world.now_ms + LATE_WRITES_MS);
     }
 
     /// The request has marked the snapshot, and [`Self::remove_snapshots`] deletes it.

@@ -1,10 +1,10 @@
 //! The world asserts that a job starts from its own profile's storage, and that output stays exact.
 
 use rand::RngExt as _;
-use weir_application::reconcile::{Command, Deploy};
+use weir_application::reconcile::{Command, Deploy, RecordExt as _};
 use weir_proto::v1;
 
-use crate::commands::{deploy, take};
+use crate::commands::{deploy, discard, take};
 use crate::jobs::Code;
 use crate::world::World;
 
@@ -104,4 +104,32 @@ fn a_failed_move_into_the_first_profile_returns_to_no_profile() {
         (world.state().job_active, world.state().profile.as_str()),
         (true, "")
     );
+}
+
+#[test]
+fn an_interrupted_move_of_a_snapshot_leaves_no_copy() {
+    for is_deleted in [false, true] {
+        let mut world = World::running(0);
+        world.complete(in_profile("shop", Code::Good, false));
+        world.complete(take("first"));
+        world.complete(Command::Stop { force: true });
+        world.storage_is_down = true;
+        world.complete(in_profile("pay", Code::Good, true));
+        world.run_until(|world| world.state().profile == "pay");
+        let first = world.record().snapshot("first").unwrap();
+        let name = first.path.rsplit('/').next().unwrap();
+        let (directory, changes) = (&world.state().directory, world.state().profile_changes);
+        let partial = format!("/_profiles/pay{directory}/snapshots/p{changes}-{name}/part");
+        world.outside.files.insert(partial.clone(), 0);
+        if is_deleted {
+            world.request(discard("first")).unwrap();
+        } else {
+            world.complete(in_profile("other", Code::Good, true));
+            world.run_until(|world| world.state().profile == "other");
+        }
+        world.storage_is_down = false;
+        world.settle();
+        world.now_ms += 600_000;
+        world.run_until(|world| !world.outside.files.contains_key(&partial));
+    }
 }
